@@ -73,6 +73,17 @@ func (a *Attacher) waitDisk(ctx context.Context, t attach.Target, s session, reu
 	return d, err
 }
 
+// wasRead reports whether the kernel has read from a disk, which proves that the disk can be
+// opened. sysfs lists a new disk while opening it still fails with ENXIO. The kernel then
+// enables the disk and reads its partition table (device_add_disk in block/genhd.c).
+//
+// wasRead does not open the disk itself, because that blocks while the target does not respond.
+func (a *Attacher) wasRead(d disk) bool {
+	stat, err := attribute(filepath.Join(a.sys, "block", d.name), "stat")
+	reads, _, _ := strings.Cut(stat, " ") // see Documentation/block/stat.rst
+	return err == nil && reads != "0"
+}
+
 // scan makes the kernel look for one LUN. It writes "CHANNEL TARGET LUN" to the scan file of
 // the SCSI host. CHANNEL and TARGET are given as the wildcard "-", because an iSCSI session
 // has only one of each.

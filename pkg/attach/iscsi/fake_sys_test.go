@@ -39,6 +39,7 @@ func (w world) disk(n, lun int, serial string) string {
 	w.set("sys/"+scsi+"/state", "running\n")
 	w.block(scsi+"/block/"+name, name, 8, minor)
 	w.link("../..", "sys/"+scsi+"/block/"+name+"/device")
+	w.set("sys/block/"+name+"/stat", "       0        0        0        0\n")
 	return name
 }
 

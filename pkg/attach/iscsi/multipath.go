@@ -64,9 +64,9 @@ func (a *Attacher) listDir(dir string) ([]string, error) {
 // report that a new disk is not a multipath member just before multipathd builds a map for
 // that disk. This happens in multipath-tools 0.9.4 with "find_multipaths no".
 //
-// The wait for udev is needed without multipathd too. sysfs lists a new disk while opening it
-// still fails with ENXIO, and udev gets its event only afterwards (device_add_disk in
-// block/genhd.c).
+// If multipathd is not running, no map can appear, and current multipath-tools claim no disk
+// (libmultipath/valid.c, is_path_valid). waitClaim then only waits until the disk can be opened.
+// udev can take much longer, because all disks share its queue.
 func (a *Attacher) waitClaim(ctx context.Context, t attach.Target, d disk, number string) (string, error) {
 	var m multipath
 	var unlisted time.Time
@@ -79,11 +79,13 @@ func (a *Attacher) waitClaim(ctx context.Context, t attach.Target, d disk, numbe
 		}
 		handled, byMultipath := a.readUdevRecord(number)
 		claimed = byMultipath
-		if !handled || claimed {
+		switch {
+		case claimed:
 			return false, nil
-		}
-		if !a.isMultipathdRunning() {
-			return true, nil
+		case !a.isMultipathdRunning():
+			return handled || a.wasRead(d), nil
+		case !handled:
+			return false, nil
 		}
 		known, mapped := a.queryMultipathd(ctx, d.name)
 		switch {

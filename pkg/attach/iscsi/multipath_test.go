@@ -20,6 +20,7 @@ func TestMultipathMapIsUsed(t *testing.T) {
 		w := newWorld(t)
 		w.serve(map[string]server{testPortal: open()})
 		w.set("udev/control", "")
+		w.add("proc/net/unix", multipathdSocket)
 		a := w.attacher(io.Discard)
 		time.AfterFunc(100*time.Millisecond, func() { w.set(udevRecord, "S:disk/by-id/x\nE:DM_MULTIPATH_DEVICE_PATH=1\n") })
 		time.AfterFunc(300*time.Millisecond, func() { w.dm(3, "mpatha", "mpath-3600", "sdbb") })
@@ -47,18 +48,38 @@ func TestDiskIsUsedWhenMultipathDoesNotClaimIt(t *testing.T) {
 	})
 }
 
-func TestDiskIsUsedAfterUdevTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.serve(map[string]server{testPortal: open()})
-		w.set("udev/control", "")
-		a := w.attacher(io.Discard)
-		a.deviceTimeout = 300 * time.Millisecond
-		d, err := a.Attach(ctx, testTarget(), nil)
-		if err != nil || d.Path != w.path("dev/sdbb") {
-			t.Errorf("%+v, %v", d, err)
-		}
-	})
+func TestAttachWaitsUntilTheDiskIsUsable(t *testing.T) {
+	const (
+		eventAt, timeout = time.Second, 10 * time.Second
+		stat             = "sys/block/sdbb/stat"
+	)
+	read := func(w world) { w.set(stat, "       1        0        8        2\n") }
+	handled := func(w world) { w.set(udevRecord, "") }
+	for name, c := range map[string]struct {
+		sockets string
+		event   func(world)
+		want    time.Duration
+	}{
+		"the kernel reads the disk":          {"", read, eventAt},
+		"the kernel keeps no statistics":     {"", handled, eventAt},
+		"nothing happens":                    {"", func(world) {}, timeout},
+		"multipathd runs, and udev is stuck": {multipathdSocket, read, timeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.serve(map[string]server{testPortal: open()})
+			w.set("udev/control", "")
+			w.add("proc/net/unix", c.sockets)
+			a := w.attacher(io.Discard)
+			a.deviceTimeout = timeout
+			time.AfterFunc(eventAt, func() { c.event(w) })
+			start := time.Now()
+			d, err := a.Attach(ctx, testTarget(), nil)
+			if waited := time.Since(start); err != nil || d.Path != w.path("dev/sdbb") || waited < c.want || waited > c.want+lastInterval {
+				t.Errorf("%s: %+v, %v after %s, want %s", name, d, err, waited, c.want)
+			}
+		})
+	}
 }
 
 const multipathdSocket = "0: 2 @/org/kernel/linux/storage/multipathd\n"

@@ -92,6 +92,9 @@ func (a *Attacher) DetachOrphan(ctx context.Context, iqn, initiator string) (rem
 			return nil, fault.New(fault.Precondition, "session %d belongs to initiator %q, but this node uses %s", s.id, s.initiator, initiator)
 		}
 	}
+	if err := a.waitUdev(ctx, sessions); err != nil {
+		return nil, err
+	}
 	if err := a.checkUnused(ctx, sessions); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
@@ -102,6 +103,24 @@ func TestDetachOrphanIsNotHeldUpByOthers(t *testing.T) {
 		t.Error(err)
 	}
 	w.nothingLeft(t, "orphan")
+}
+
+// Attach can return while udev still has the new disk open.
+func TestDetachOrphanWaitsForUdev(t *testing.T) {
+	for name, finishes := range map[string]bool{"udev finishes": true, "udev is stuck elsewhere": false} {
+		synctest.Test(t, func(t *testing.T) {
+			w, a := attached(t)
+			w.set("udev/control", "")
+			if finishes {
+				w.process(7, "devtmpfs", w.path("dev/sdbb"))
+				time.AfterFunc(udevTimeout/2, func() { w.remove("proc/7"); w.set(udevRecord, "") })
+			}
+			if _, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			w.nothingLeft(t, name)
+		})
+	}
 }
 
 func TestDetachOrphanLeavesAnotherInitiators(t *testing.T) {

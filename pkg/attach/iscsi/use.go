@@ -2,7 +2,10 @@ package iscsi
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/fault"
@@ -132,6 +135,30 @@ func (a *Attacher) checkUnused(ctx context.Context, sessions []session) error {
 		return inUseError(name, user, err)
 	}
 	return nil
+}
+
+// udevTimeout limits the wait in waitUdev. It can be short: if udev still has a disk open
+// afterwards, the next sweep for orphaned sessions tries again.
+const udevTimeout = 3 * time.Second
+
+// waitUdev gives udev time to process the sessions' disks. udev opens each new disk, and
+// checkUnused would count that as a use.
+func (a *Attacher) waitUdev(ctx context.Context, sessions []session) error {
+	names, err := a.deviceStacks(sessions)
+	if err != nil {
+		return err
+	}
+	err = poll(ctx, udevTimeout, func() (bool, error) {
+		return !slices.ContainsFunc(names, func(name string) bool {
+			number, err := attribute(filepath.Join(a.sys, "class/block", name), "dev")
+			handled, _ := a.readUdevRecord(number)
+			return err == nil && !handled
+		}), nil
+	})
+	if errors.Is(err, errPollTimeout) {
+		return nil
+	}
+	return err
 }
 
 func inUseError(name, user string, err error) error {
