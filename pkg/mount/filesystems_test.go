@@ -193,7 +193,7 @@ func TestProbeOfAHungDiskEndsAtTheDeadline(t *testing.T) {
 
 func TestFormat(t *testing.T) {
 	for fsType, want := range map[string]string{
-		"ext4": "mkfs.ext4 -q -m 0 -b 4096 -E nodiscard -O " + ext4Features + " -- ",
+		"ext4": "mkfs.ext4 -q -m 0 -b 4096 -E nodiscard,lazy_journal_init -O " + ext4Features + " -- ",
 		"ext3": "mkfs.ext3 -q -m 0 -b 4096 -E nodiscard -O " + ext3Features + " -- ",
 		"xfs":  "mkfs.xfs -q -K -- ",
 	} {
@@ -219,6 +219,9 @@ func TestFormat(t *testing.T) {
 		got := w.calls("mkfs." + fsType)
 		if forced := strings.Contains(got[len(got)-1], " -f "); len(got) != 2 || forced != (fsType == "xfs") {
 			t.Errorf("%s: started %q", fsType, got)
+		}
+		if strings.Contains(got[len(got)-1], "lazy_journal_init") {
+			t.Errorf("%s: the journal is not zeroed, although the disk is not blank: %q", fsType, got)
 		}
 	}
 }

@@ -63,11 +63,19 @@ func (f *Filesystems) mkfs(ctx context.Context, device, fsType string, args []st
 // size is always 4 KiB. With the default of 1 KiB for small filesystems, each zvol block
 // would be rewritten many times.
 //
+// The journal of a new ext4 filesystem is not zeroed, because the disk is blank. This saves up
+// to 1 GiB of writes. Even a stale block would be harmless, because the journal's checksums
+// include the filesystem's UUID (do_one_pass in fs/jbd2/recovery.c). ext3 has no such checksums.
+//
 // For XFS, -f is passed only to overwrite the result of an interrupted mkfs.
 func mkfsArgs(fsType string, overwrite bool) ([]string, bool) {
 	switch fsType {
 	case "ext4", "ext3":
-		return []string{"-q", "-m", "0", "-b", "4096", "-E", "nodiscard"}, true
+		extended := "nodiscard"
+		if fsType == "ext4" && !overwrite {
+			extended += ",lazy_journal_init"
+		}
+		return []string{"-q", "-m", "0", "-b", "4096", "-E", extended}, true
 	case "xfs":
 		args := []string{"-q", "-K"}
 		if overwrite {
