@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
@@ -80,6 +81,15 @@ var zfsProperties = map[string]struct {
 	"secondarycache": {values: `all|none|metadata`, mutable: true},
 	"checksum":       {values: `on|off|fletcher2|fletcher4|sha256|noparity|sha512|skein|edonr`, mutable: true},
 }
+
+// zfsPatterns returns the compiled values of zfsProperties.
+var zfsPatterns = sync.OnceValue(func() map[string]*regexp.Regexp {
+	patterns := map[string]*regexp.Regexp{}
+	for name, rule := range zfsProperties {
+		patterns[name] = regexp.MustCompile(`^(` + rule.values + `)$`)
+	}
+	return patterns
+})
 
 var baseParameters = []string{
 	"pool", "protocol", "fsType", "thin", "squash", "anonuid", "anongid",
@@ -207,11 +217,11 @@ func (p *params) set(key, value string) error {
 
 func (p *params) setZFS(key, value string) error {
 	name, ok := strings.CutPrefix(key, "zfs.")
-	rule, listed := zfsProperties[name]
+	pattern, listed := zfsPatterns()[name]
 	if !ok || !listed {
 		return unknownParameter(key)
 	}
-	if !regexp.MustCompile(`^(` + rule.values + `)$`).MatchString(value) {
+	if !pattern.MatchString(value) {
 		return invalidParam(key, value, propertyValues(name))
 	}
 	p.ZFS[name] = value
