@@ -53,6 +53,8 @@ type Exporter struct {
 	log       logrus.FieldLogger
 	etabCache etabCache
 	caches    caches
+	// ready runs checkServer. A reconcile calls it for hundreds of volumes at once.
+	ready *sharedCheck
 	// cachesCurrent is true if the kernel's caches are known to match mountd's table. It is false
 	// at startup and after a failure, which makes the next batch flush the caches.
 	cachesCurrent atomic.Bool
@@ -72,7 +74,9 @@ var _ export.Exporter = (*Exporter)(nil)
 // New returns an Exporter. The names of its export files contain a hash of the instance
 // name, so that several driver instances can share a host.
 func New(r Runner, paths Paths, instance string, log logrus.FieldLogger) *Exporter {
-	return &Exporter{run: r, paths: paths, instance: instance, log: log, caches: caches{paths.Proc}}
+	e := &Exporter{run: r, paths: paths, instance: instance, log: log, caches: caches{paths.Proc}}
+	e.ready = newSharedCheck(e.checkServer)
+	return e
 }
 
 // Ensure implements export.Exporter.

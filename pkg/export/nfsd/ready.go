@@ -12,7 +12,9 @@ import (
 // Ready implements export.Exporter. It checks that the NFS server has threads, that it
 // listens on a port, and that mountd is running. Checking the export table is not enough,
 // because the table exists even while the server is down.
-func (e *Exporter) Ready(context.Context) error {
+func (e *Exporter) Ready(context.Context) error { return e.ready.run() }
+
+func (e *Exporter) checkServer() error {
 	server := Server{Proc: e.paths.Proc}
 	threads, err := server.Threads()
 	if err != nil {
