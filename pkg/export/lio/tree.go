@@ -28,11 +28,11 @@ func (t tree) op(name, path string, call func() error) error {
 		return fmt.Errorf("cannot start configfs operation %s on %s: %w", name, path, err)
 	}
 	err := call()
-	entry := t.log.WithFields(logrus.Fields{"operation": name, "path": path})
+	log := t.log
 	if err != nil {
-		entry = entry.WithError(err)
+		log = log.WithError(err)
 	}
-	entry.Debug("configfs")
+	log.Debugf("configfs: %s %s", name, path) // fields would be allocated at every log level
 	return err
 }
 
