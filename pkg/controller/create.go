@@ -301,8 +301,11 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, 
 	if err != nil {
 		return Volume{}, err
 	}
-	atime := c.zfs["atime"] != "off"
-	if err := c.cfg.Host.Mount(ctx, dataset, dir, atime); err != nil {
+	mount := c.cfg.Host.MountNew
+	if c.isFullCopy() || c.params.Encrypted {
+		mount = c.cfg.Host.Mount // the dataset can still be mounted under its temporary name
+	}
+	if err := mount(ctx, dataset, dir, c.zfs["atime"] != "off"); err != nil {
 		return Volume{}, wrapZFSError(err, "mount volume %s", c.id)
 	}
 	if c.from != nil {

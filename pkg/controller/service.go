@@ -107,6 +107,8 @@ type Mounter interface {
 	// MountedAt returns the mount point of a filesystem, and whether it is mounted.
 	MountedAt(ctx context.Context, dataset string) (string, bool, error)
 	Mount(ctx context.Context, dataset, dir string, atime bool) error
+	// MountNew is like Mount, but faster. The filesystem must be new and never have been renamed.
+	MountNew(ctx context.Context, dataset, dir string, atime bool) error
 	// Remount changes the atime option of a mounted filesystem.
 	Remount(ctx context.Context, dir string, atime bool) error
 	// Unmount fails with zfs.ErrBusy while the filesystem is in use.

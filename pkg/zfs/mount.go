@@ -41,6 +41,20 @@ func (c *Client) Mount(ctx context.Context, dataset, dir string, atime bool) err
 	} else if mounted {
 		return &os.PathError{Op: "mount " + dataset + " (mounted at " + at + ") at", Path: dir, Err: unix.EBUSY}
 	}
+	return mountOnEmptyDir(ctx, dataset, dir, atime)
+}
+
+// MountNew is like Mount, for a filesystem that the caller has just created with the mount point
+// dir. Another program can have mounted it only there. If dir does not exist, MountNew therefore
+// skips the mount table, which is slow to read on a host with thousands of volumes.
+func (c *Client) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
+	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
+		return mountOnEmptyDir(ctx, dataset, dir, atime)
+	}
+	return c.Mount(ctx, dataset, dir, atime)
+}
+
+func mountOnEmptyDir(ctx context.Context, dataset, dir string, atime bool) error {
 	if err := failpoint.Do(ctx, failpoint.File, "mkdir", func() error { return os.MkdirAll(dir, 0o755) }); err != nil {
 		return err
 	}

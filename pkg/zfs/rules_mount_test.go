@@ -52,6 +52,15 @@ var mountRules = []rule{
 		w.errno(w.Mount(w.Context(), name, dir, true), syscall.EBUSY)
 		w.errno(w.Mount(w.Context(), name, dir+" elsewhere", true), syscall.EBUSY)
 	}},
+	{"a new filesystem is mounted only once", func(w *world) {
+		name, dir := w.fs("v"), filepath.Join(w.dir, "v")
+		w.works(w.MountNew(w.Context(), name, dir, true))
+		at, _, err := w.MountedAt(w.Context(), name)
+		w.works(err)
+		equal(w, "where", at, dir)
+		w.errno(w.MountNew(w.Context(), name, dir, true), syscall.EBUSY)
+		w.works(w.Unmount(w.Context(), dir))
+	}},
 	{"mount over files is refused", func(w *world) {
 		name, dir := w.fs("v"), filepath.Join(w.dir, "v")
 		w.must(os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "keep"), nil, 0o600))

@@ -82,6 +82,11 @@ func (f *ZFS) Mount(ctx context.Context, dataset, dir string, atime bool) error 
 	})
 }
 
+// MountNew implements controller.Host.
+func (f *ZFS) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
+	return f.Mount(ctx, dataset, dir, atime)
+}
+
 // Remount implements controller.Host.
 func (f *ZFS) Remount(ctx context.Context, dir string, atime bool) error {
 	return do0(ctx, f, "remount", dir, func() error {
