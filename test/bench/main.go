@@ -50,6 +50,7 @@ type config struct {
 	rows, protocols        []string
 	calls, restore, unlock int
 	rebootVolumes, reboots int
+	restarts               int
 	bareReads              bool
 	// other is the directory of democratic-csi, or empty for a run against bare commands.
 	other string
@@ -86,6 +87,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.BoolVar(&c.bareReads, "bare-reads", true, "the baseline runs zfs get before it changes or clones a dataset")
 	set.IntVar(&c.restore, "restore", 1000, "how many published volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.unlock, "unlock", 200, "how many locked volumes a starting daemon brings back; 0: not measured")
+	set.IntVar(&c.restarts, "restarts", 3, "how often the driver and the baseline each bring these volumes back")
 	set.IntVar(&c.rebootVolumes, "reboot", 64, "how many iSCSI volumes start at once on a rebooted node; 0: not measured")
 	set.IntVar(&c.reboots, "reboots", 2, "how often the driver and the baseline each start these volumes")
 	set.StringVar(&c.other, "compare", "", "directory of an installed democratic-csi, which replaces the bare commands")
@@ -100,8 +102,8 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 			c.out = "build/compare.json"
 		}
 	}
-	if min(c.calls, c.reboots, c.lives) < 1 {
-		return c, errors.New("-calls, -reboots and -lives must be above zero")
+	if min(c.calls, c.restarts, c.reboots, c.lives) < 1 {
+		return c, errors.New("-calls, -restarts, -reboots and -lives must be above zero")
 	}
 	var errs [4]error
 	c.volumes, errs[0] = numbers(*volumes)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,8 @@ import (
 const restorePrefix = "restore"
 
 // restore measures how long a starting daemon takes to restore the exports of many published
-// volumes. The baseline is the configfs writes and one `exportfs -r`. As after a reboot, the
-// kernel has no exports but the files in /etc remain.
+// volumes. The baseline is the configfs writes and one `exportfs -r`. Both start without exports
+// in the kernel and in mountd's table, but the files in /etc remain.
 func (b *bench) restore(ctx context.Context, daemon *harness.Daemon) (row, error) {
 	volumes := b.config.restore
 	created := volumes
@@ -36,50 +37,57 @@ func (b *bench) restore(ctx context.Context, daemon *harness.Daemon) (row, error
 	if err != nil {
 		return row{}, err
 	}
-	if err := errors.Join(b.loseState(ctx, bare, len(keys)), settle(ctx)); err != nil {
+	ours, theirs := b.restoreSides(ctx, daemon, bare, keys)
+	loseState := func(ctx context.Context) error { return errors.Join(b.loseState(ctx, bare, len(keys)), settle(ctx)) }
+	if err := alternate(ctx, b.restarts, 1, loseState, ours, theirs); err != nil {
 		return row{}, err
 	}
-	start := time.Now()
-	if err := b.loadKeys(ctx, bare, keys); err != nil {
-		return row{}, err
-	}
-	for i := 1; i < volumes; i += 2 {
-		if err := bare.targetUp(ctx, i); err != nil {
-			return row{}, err
-		}
-	}
-	if err := command(ctx, "exportfs", "-r"); err != nil {
-		return row{}, err
-	}
-	theirs := time.Since(start)
-	printSpan("baseline", start)
-	if err := errors.Join(b.loseState(ctx, bare, len(keys)), settle(ctx)); err != nil {
-		return row{}, err
-	}
-	start = time.Now()
-	ready := make(chan error, 1)
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	go func() {
-		err := daemon.Start(ctx)
-		if err != nil {
-			stop() // no exports will be restored
-		}
-		ready <- err
-	}()
-	err = b.waitRestored(waiting, volumes)
-	ours := time.Since(start)
-	printSpan("daemon", start)
-	if err := errors.Join(err, <-ready); err != nil {
-		return row{}, err
-	}
-	fmt.Printf("ready %.1f s after all exports were back\n", (time.Since(start) - ours).Seconds())
 	// The volumes are destroyed with the pool.
-	daemon.Kill()
-	if err := errors.Join(b.loseState(ctx, bare, len(keys)), removeExportFiles()); err != nil {
+	if err := errors.Join(loseState(ctx), removeExportFiles()); err != nil {
 		return row{}, err
 	}
-	return startupRow("restore", "both", 1, volumes, []time.Duration{ours}, []time.Duration{theirs}), nil
+	return startupRow("restore", "both", 1, volumes, ours.took, theirs.took), nil
+}
+
+// restoreSides returns the two ways to restore all exports: starting the daemon, and bare writes.
+func (b *bench) restoreSides(ctx context.Context, daemon *harness.Daemon, bare *bare, keys [][]byte) (ours, theirs *side) {
+	volumes := b.config.restore
+	ready := make(chan error, 1)
+	ours = &side{name: "tarn"}
+	ours.do = func(context.Context, int) error {
+		waiting, stop := context.WithCancel(ctx)
+		defer stop()
+		go func() {
+			err := daemon.Start(ctx) // the daemon gets ready only after this turn
+			if err != nil {
+				stop() // no exports will be restored
+			}
+			ready <- err
+		}()
+		if err := waitRestored(waiting, volumes); err != nil {
+			return errors.Join(err, <-ready)
+		}
+		return nil
+	}
+	ours.undo = func(context.Context, int) error {
+		start := time.Now()
+		err := <-ready
+		fmt.Printf("all exports were back after %.1f s, and the daemon was ready %.1f s later\n", ours.took[len(ours.took)-1].Seconds(), time.Since(start).Seconds())
+		daemon.Kill()
+		return err
+	}
+	theirs = &side{name: "bare", do: func(ctx context.Context, _ int) error {
+		if err := b.loadKeys(ctx, bare, keys); err != nil {
+			return err
+		}
+		for i := 1; i < volumes; i += 2 {
+			if err := bare.targetUp(ctx, i); err != nil {
+				return err
+			}
+		}
+		return command(ctx, "exportfs", "-r")
+	}}
+	return ours, theirs
 }
 
 // startupRow compares the times that the daemon and the baseline took for all volumes.
@@ -87,11 +95,6 @@ func startupRow(op, protocol string, callers, volumes int, ours, theirs []time.D
 	p50, bareP50 := percentile(ours, 50), percentile(theirs, 50)
 	return row{Op: op, Protocol: protocol, Callers: callers, Volumes: volumes, P50: p50, P99: percentile(ours, 99), BareP50: bareP50,
 		Ratio: p50 / bareP50, Throughput: bareP50 / p50, Calls: len(ours)}
-}
-
-// printSpan prints when a measurement ran, so that a reader can compare it with the host's load.
-func printSpan(what string, start time.Time) {
-	fmt.Printf("the %s ran from %s to %s\n", what, start.Format(time.TimeOnly), time.Now().Format(time.TimeOnly))
 }
 
 // protocolOf alternates between NFS and iSCSI.
@@ -102,52 +105,45 @@ func (b *bench) published(ctx context.Context, i int) error {
 	return inOrder(ctx, c.create, c.publish)
 }
 
-// restoreTimeout bounds how long the exports may take to come back.
+// restoreTimeout bounds how long a daemon with many volumes may take to get ready.
 const restoreTimeout = 15 * time.Minute
 
-// waitRestored waits until all exports are restored.
-func (b *bench) waitRestored(ctx context.Context, volumes int) error {
-	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
-	defer cancel()
-	look := time.NewTicker(500 * time.Millisecond) // each poll reads hundreds of directory entries
-	defer look.Stop()
-	for {
-		targets, exports, err := served(volumes / 2)
-		if err != nil || targets == volumes/2 && exports == (volumes+1)/2 {
-			return err
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return fmt.Errorf("of %d volumes %d targets and %d exports are back: %w", volumes, targets, exports, ctx.Err())
-		}
+// waitRestored waits until all exports are restored. It reads as little as possible, because it
+// competes with the daemon for the processor.
+func waitRestored(ctx context.Context, volumes int) error {
+	wantTargets, wantExports := volumes/2, (volumes+1)/2
+	err := poll(ctx, "the NFS exports", func() (bool, error) {
+		table, err := os.ReadFile("/var/lib/nfs/etab")
+		return bytes.Count(table, []byte("/"+restorePrefix+"-")) == wantExports, err
+	})
+	if err != nil {
+		return err
 	}
+	var pending []string
+	return poll(ctx, "the iSCSI targets", func() (_ bool, err error) {
+		if len(pending) == 0 {
+			if pending, err = filepath.Glob(configfs + "/iscsi/iqn*"); err != nil || len(pending) < wantTargets {
+				pending = nil
+				return false, err
+			}
+		}
+		pending, err = skipEnabled(pending)
+		return len(pending) == 0, err
+	})
 }
 
-// served counts the enabled targets and the NFS exports. To keep polling cheap, it returns
-// early while fewer than want targets exist.
-func served(want int) (targets, exports int, err error) {
-	all, err := filepath.Glob(configfs + "/iscsi/iqn*")
-	if err != nil || len(all) < want {
-		return len(all), 0, err
-	}
-	for _, target := range all {
+// skipEnabled removes the enabled targets from the start of the list.
+func skipEnabled(targets []string) ([]string, error) {
+	for i, target := range targets {
 		enabled, err := os.ReadFile(target + "/tpgt_1/enable")
-		if errors.Is(err, os.ErrNotExist) {
-			continue // the target is still being created
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
 		}
-		if err != nil {
-			return 0, 0, err
-		}
-		if strings.TrimSpace(string(enabled)) == "1" {
-			targets++
+		if strings.TrimSpace(string(enabled)) != "1" {
+			return targets[i:], nil
 		}
 	}
-	table, err := os.ReadFile("/var/lib/nfs/etab")
-	if err != nil {
-		return 0, 0, err
-	}
-	return targets, strings.Count(string(table), "/"+restorePrefix+"-"), nil
+	return nil, nil
 }
 
 // loseExports removes all exports from the kernel and mountd.

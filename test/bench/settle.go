@@ -6,23 +6,43 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 )
 
 // settle waits for the aftereffects of earlier calls, so that one side does not pay for the other.
 func settle(ctx context.Context) error {
-	return errors.Join(settleFlushClock(ctx), poll(ctx, "udev to finish", udevIdle))
+	return errors.Join(settleFlushClock(ctx), poll(ctx, "udev to finish", udevFinished))
 }
 
-// udevIdle reports whether udev has no events left. `udevadm settle` checks the same file.
-func udevIdle() (bool, error) {
-	_, err := os.Stat("/run/udev/queue")
-	if errors.Is(err, fs.ErrNotExist) {
+// udevFinished reports whether udev has no events left, and every zvol has its link. udev loses
+// links while many zfs commands run. udevFinished asks for these links again, because otherwise
+// the next side to publish a zvol would repair them for both sides.
+func udevFinished() (bool, error) {
+	if _, err := os.Stat("/run/udev/queue"); !errors.Is(err, fs.ErrNotExist) { // `udevadm settle` checks the same file
+		return false, err
+	}
+	zvols, err := filepath.Glob("/sys/block/zd*")
+	if err != nil {
+		return false, err
+	}
+	links := 0
+	err = filepath.WalkDir("/dev/zvol", func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			links++
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if links >= len(zvols) {
 		return true, nil
 	}
-	return false, err
+	return false, lio.TriggerUnlinkedZvols()
 }
 
 // settleFlushClock waits until the last flush of the kernel's export caches is in the past. The
