@@ -13,9 +13,13 @@ import (
 
 // fakeDisk stands in for the diskio child on a blank disk with a fault.
 // disk.mode is "fail at N" for a medium error, "short" for missing bytes, or "silent".
+// If disk.header is set, the disk's header has data.
 func fakeDisk(w fakeTools, args []string) int {
-	var sample diskio.Sample
-	for _, region := range args[3:] {
+	sample, regions := diskio.Sample{NonZero: w.get("disk.header") != ""}, args[3:]
+	if sample.NonZero && args[0] == "peek" {
+		regions = regions[:1]
+	}
+	for _, region := range regions {
 		var offset, length int64
 		if _, err := fmt.Sscanf(region, "%d+%d", &offset, &length); err != nil {
 			return complain(1, "%v", err)

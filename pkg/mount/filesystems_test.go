@@ -154,6 +154,20 @@ func TestUnreadableIsNeverBlank(t *testing.T) {
 	}
 }
 
+// After an interrupted mkfs, the node formats a disk with unknown data. A read error must
+// therefore never look like unknown data.
+func TestOnlyAFilesystemSavesTheSamples(t *testing.T) {
+	for blkid, want := range map[string]error{"TYPE=ext4\nUSAGE=filesystem\n": nil, "2": fault.Unavailable, "8": fault.Unavailable} {
+		w := newFakeTools(t)
+		w.set("blkid.mode", blkid)
+		w.set("disk.mode", "fail at 4096")
+		w.set("disk.header", "data")
+		if c, err := w.filesystems().Probe(ctx, w.volume(t, 16*mib)); !errors.Is(err, want) {
+			t.Errorf("blkid %q: got %+v, %v, want %v", blkid, c, err, want)
+		}
+	}
+}
+
 func TestProbeRejectsNonDevices(t *testing.T) {
 	w := newFakeTools(t)
 	f := w.filesystems()

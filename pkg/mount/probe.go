@@ -40,7 +40,8 @@ const xfsInProgress = 126
 
 // Probe identifies the content of a device. It runs blkid and also reads samples from the
 // device. The samples are needed because blkid exits with status 2 for both blank and
-// unreadable disks. Probe returns fault.Unavailable if any read fails.
+// unreadable disks. If blkid finds a filesystem, the device's header is the only sample. Probe
+// returns fault.Unavailable if any read fails.
 //
 // The reads bypass the page cache, so cached data cannot hide a failed disk. They run in a
 // child process, so a hung disk does not prevent cancellation through ctx.
@@ -52,7 +53,9 @@ func (f *Filesystems) Probe(ctx context.Context, device string) (Content, error)
 	if err != nil {
 		return Content{}, err
 	}
-	sample, err := f.read(ctx, device, uncachedMode(block), probeRegions(sizeBytes)...)
+	mode, regions := uncachedMode(block), probeRegions(sizeBytes)
+	header := diskio.Region{Length: min(sizeBytes, diskio.HeaderBytes)}
+	sample, onlyHeader, err := f.peek(ctx, device, mode, header, regions)
 	if err != nil {
 		return Content{}, err
 	}
@@ -60,6 +63,18 @@ func (f *Filesystems) Probe(ctx context.Context, device string) (Content, error)
 	if err != nil {
 		return Content{}, err
 	}
+	c = c.withSample(sample, sizeBytes)
+	if c.FSType == "" && onlyHeader {
+		// A read error may have hidden a filesystem from blkid, and the caller might format the device.
+		if _, err := f.read(ctx, device, mode, regions...); err != nil {
+			return Content{}, err
+		}
+	}
+	return c, nil
+}
+
+// withSample combines the result of blkid with a sample of the device.
+func (c Content) withSample(sample *diskio.Sample, sizeBytes int64) Content {
 	switch {
 	case c.FSType == "xfs" && sample.Header[xfsInProgress] != 0:
 		c = Content{Description: "an xfs filesystem whose mkfs was interrupted"}
@@ -75,7 +90,7 @@ func (f *Filesystems) Probe(ctx context.Context, device string) (Content, error)
 	default:
 		c.Description = "unknown data"
 	}
-	return c, nil
+	return c
 }
 
 // residueRegions returns regions of the device that still contain data after a filesystem's
@@ -118,29 +133,6 @@ func uncachedMode(block bool) diskio.Mode {
 		return diskio.Direct
 	}
 	return diskio.Cached
-}
-
-// read samples regions of the device, in order, using one child process.
-func (f *Filesystems) read(ctx context.Context, device string, mode diskio.Mode, list ...diskio.Region) (*diskio.Sample, error) {
-	out, err := f.run.Run(ctx, run.Cmd{Tool: diskio.Tool, Path: f.diskio, Args: diskio.ReadArgs(device, mode, list...)})
-	if isContextError(err) {
-		return nil, err
-	}
-	var sample *diskio.Sample
-	if err == nil {
-		sample, err = diskio.ParseSample(out)
-	}
-	if err != nil {
-		return nil, fault.New(fault.Unavailable, "cannot read %s to identify its content: %w", device, err)
-	}
-	var want int64
-	for _, r := range list {
-		want += r.Length
-	}
-	if sample.Bytes != want {
-		return nil, fault.New(fault.Unavailable, "cannot identify the content of %s: only %d of %d bytes could be read", device, sample.Bytes, want)
-	}
-	return sample, nil
 }
 
 // SizeBytes returns the size of a device as reported by the kernel. It does not open the

@@ -36,10 +36,10 @@ func init() {
 // serve runs the child process's command.
 func serve(args []string, stdout io.Writer) error {
 	switch {
-	case len(args) >= 4 && args[0] == "read":
-		return read(args[1], Mode(args[2]), args[3:], stdout)
+	case len(args) >= 4 && (args[0] == "read" || args[0] == "peek"):
+		return read(args[1], Mode(args[2]), args[3:], args[0] == "peek", stdout)
 	case len(args) == 3 && args[0] == "grow":
 		return grow(args[1], args[2])
 	}
-	return errors.New("usage: " + Tool + " read DEVICE direct|cached OFFSET+LENGTH... | grow DIRECTORY BLOCKS")
+	return errors.New("usage: " + Tool + " read|peek DEVICE direct|cached OFFSET+LENGTH... | grow DIRECTORY BLOCKS")
 }

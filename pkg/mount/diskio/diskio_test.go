@@ -47,6 +47,23 @@ func TestReadSamplesRegionsInOrder(t *testing.T) {
 	})
 }
 
+func TestPeekStopsOnlyAfterAFirstRegionWithData(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "disk")
+	if err := os.WriteFile(path, []byte("\x00\x00x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	zero, data := Region{0, 2}, Region{2, 1}
+	for want, regions := range map[int64][]Region{1: {data, zero}, 5: {zero, data, zero}} {
+		var got bytes.Buffer
+		if err := serve(PeekArgs(path, Cached, regions...), &got); err != nil {
+			t.Fatal(err)
+		}
+		if sample, err := ParseSample(got.Bytes()); err != nil || sample.Bytes != want || !sample.NonZero {
+			t.Errorf("%v: want %d bytes with data, got %q: %v", regions, want, got.Bytes()[HeaderBytes:], err)
+		}
+	}
+}
+
 func TestSampleFindsAnyByteThatIsNotZero(t *testing.T) {
 	data := make([]byte, 2*len(zeros)+1)
 	for at := -1; at < len(data); at++ {

@@ -49,7 +49,15 @@ func ReadArgs(device string, mode Mode, regions ...Region) []string {
 	return args
 }
 
-func read(device string, mode Mode, regions []string, to io.Writer) (err error) {
+// PeekArgs is like ReadArgs, but the child stops after the first region if that region contains
+// a byte other than zero.
+func PeekArgs(device string, mode Mode, regions ...Region) []string {
+	args := ReadArgs(device, mode, regions...)
+	args[0] = "peek"
+	return args
+}
+
+func read(device string, mode Mode, regions []string, peek bool, to io.Writer) (err error) {
 	flags, known := map[Mode]int{Direct: syscall.O_DIRECT, Cached: 0}[mode]
 	if !known {
 		return fmt.Errorf("mode %q is neither %s nor %s", mode, Direct, Cached)
@@ -67,7 +75,7 @@ func read(device string, mode Mode, regions []string, to io.Writer) (err error) 
 	}
 	defer func() { err = errors.Join(err, syscall.Munmap(buffer)) }()
 	var sample Sample
-	for _, text := range regions {
+	for i, text := range regions {
 		r, err := parseRegion(text)
 		if err != nil {
 			return err
@@ -78,6 +86,9 @@ func read(device string, mode Mode, regions []string, to io.Writer) (err error) 
 				return fmt.Errorf("cannot read at byte %d: %w", at+int64(n), err)
 			}
 			sample.add(buffer[:n])
+		}
+		if peek && i == 0 && sample.NonZero {
+			break
 		}
 	}
 	_, err = to.Write(sample.Encode())
