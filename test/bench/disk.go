@@ -71,6 +71,10 @@ func (d disk) iscsiadm(ctx context.Context, args ...string) (err error) {
 	return err
 }
 
+// lazyJournal makes mkfs skip zeroing the journal. The flag -bare-lazy-journal sets it. It is off
+// by default, because the baseline does not verify that the disk is blank.
+var lazyJournal bool
+
 // stage logs in with mutual CHAP and mounts the disk. It neither probes nor checks the filesystem.
 func (d disk) stage(ctx context.Context, format bool) error {
 	const auth = "node.session.auth."
@@ -89,8 +93,12 @@ func (d disk) stage(ctx context.Context, format bool) error {
 		return err
 	}
 	if format {
-		// These are the driver's options that affect the amount of I/O.
-		if err := command(ctx, "mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-E", "nodiscard", device); err != nil {
+		// These are the driver's options that affect the amount of I/O, except for lazyJournal.
+		extended := "nodiscard"
+		if lazyJournal {
+			extended += ",lazy_journal_init"
+		}
+		if err := command(ctx, "mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-E", extended, device); err != nil {
 			return err
 		}
 	}

@@ -85,6 +85,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.IntVar(&c.calls, "calls", 32, "calls of one kind in one cell, rounded up to a multiple of the callers")
 	set.Int64Var(&volumeMiB, "mib", volumeMiB, "size of each volume in MiB")
 	set.BoolVar(&c.bareReads, "bare-reads", true, "the baseline runs zfs get before it changes or clones a dataset")
+	set.BoolVar(&lazyJournal, "bare-lazy-journal", false, "the baseline's mkfs skips zeroing the journal, as the driver does on a blank disk")
 	set.IntVar(&c.restore, "restore", 1000, "how many published volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.unlock, "unlock", 200, "how many locked volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.restarts, "restarts", 3, "how often the driver and the baseline each bring these volumes back")
