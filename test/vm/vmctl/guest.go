@@ -146,7 +146,7 @@ func (g *guest) writeBoot() error {
 	}
 	config := ""
 	for _, kv := range [][2]string{
-		{"TARN_TREE", g.tree}, {"TARN_HOSTNAME", hostname}, {"TARN_ADDRESS", address},
+		{"TARN_TREE", g.tree}, {"TARN_HOSTNAME", hostname}, {"TARN_ADDRESS", address}, {"TARN_ROOT_DISK", g.root},
 		{"TARN_SHARES", strings.Join(shares, " ")}, {"TARN_SERVICES", g.services}, {"TARN_9P_CACHE", cache},
 	} {
 		config += kv[0] + "=" + shellQuote(kv[1]) + "\n"
