@@ -80,7 +80,15 @@ func (g guest) unexport(dir string) {
 	flushed, err := LastFlush(g.proc)
 	g.must(err)
 	g.must(WaitPastSecond(g.Context(), flushed))
-	g.must(machine.Run("exportfs", "-u", "127.0.0.1:"+dir))
+	g.unexportNow(dir)
+}
+
+// unexportNow edits mountd's table, as Tarn does, and flushes the caches. With nfs-utils 3.1 on
+// Linux 7.2, `exportfs -u` would also free the filesystem, and leave nothing to test.
+func (g guest) unexportNow(dir string) {
+	g.Helper()
+	_, err := editEtab(g.Context(), HostPaths.Etab, []*job{{source: dir, drop: []string{"127.0.0.1"}}})
+	g.must(err, caches{g.proc}.flush(exportCaches()...))
 }
 
 func (g guest) busy(err error) {
@@ -196,7 +204,7 @@ func TestGuestQuickExportsAreWaitedFor(t *testing.T) {
 		g.must(os.WriteFile("/proc/net/rpc/nfsd.fh/flush", []byte("1\n"), 0o644), os.WriteFile("/proc/net/rpc/nfsd.export/flush", []byte("1\n"), 0o644))
 	}
 	g.must(machine.Run("mount", "-t", "nfs4", "-o", "vers=4.2,retry=0", "127.0.0.1:"+dir, mountpoint), unix.Unmount(mountpoint, 0))
-	g.must(machine.Run("exportfs", "-u", "127.0.0.1:"+dir))
+	g.unexportNow(dir)
 	flushed, err := LastFlush(g.proc)
 	g.must(err)
 	if flushed <= time.Now().Unix() {
