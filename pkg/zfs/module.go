@@ -32,7 +32,7 @@ func (c *Client) UseModule() {
 }
 
 // moduleVersions lists the releases of OpenZFS whose requests and responses are known.
-var moduleVersions = []string{"2.1.", "2.2.", "2.3."}
+var moduleVersions = []string{"2.1.", "2.2.", "2.3.", "2.4."}
 
 // These requests are values of zfs_ioc_t in include/sys/fs/zfs.h.
 const (

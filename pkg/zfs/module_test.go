@@ -87,7 +87,7 @@ func TestZFSRunsUnlessTheResponseIsUnderstood(t *testing.T) {
 }
 
 func TestOnlyKnownModulesGetRequests(t *testing.T) {
-	for version, want := range map[string]error{"2.1.11-1\n": unix.ENOENT, "2.0.7\n": errors.ErrUnsupported, "2.10.0\n": errors.ErrUnsupported} {
+	for version, want := range map[string]error{"2.1.11-1\n": unix.ENOENT, "2.4.4-1\n": unix.ENOENT, "2.0.7\n": errors.ErrUnsupported, "2.10.0\n": errors.ErrUnsupported} {
 		dir := t.TempDir()
 		m := hostModule{device: filepath.Join(dir, "missing"), versionFile: filepath.Join(dir, "version")}
 		if err := os.WriteFile(m.versionFile, []byte(version), 0o644); err != nil {
