@@ -25,7 +25,7 @@ func TestFormatUsesTheDefaultsOfAnOldMke2fs(t *testing.T) {
 	w := newFakeTools(t)
 	w.set("unknown feature", "metadata_csum")
 	err := w.filesystems().probeAndFormat(ctx, w.volume(t, mib), "ext4")
-	if got := w.calls("mkfs.ext4"); err != nil || len(got) != 2 || strings.Contains(got[1], " -O ") {
+	if got := w.calls("mkfs.ext4"); err != nil || len(got) != 2 || strings.Contains(got[1], " -O ") || strings.Contains(got[1], "lazy_journal_init") {
 		t.Errorf("started %q: %v", got, err)
 	}
 }

@@ -156,7 +156,7 @@ func TestUnreadableIsNeverBlank(t *testing.T) {
 
 // After an interrupted mkfs, the node formats a disk with unknown data. A read error must
 // therefore never look like unknown data.
-func TestOnlyAFilesystemSavesTheSamples(t *testing.T) {
+func TestProbeReadsAllSamplesUnlessItFindsAFilesystem(t *testing.T) {
 	for blkid, want := range map[string]error{"TYPE=ext4\nUSAGE=filesystem\n": nil, "2": fault.Unavailable, "8": fault.Unavailable} {
 		w := newFakeTools(t)
 		w.set("blkid.mode", blkid)

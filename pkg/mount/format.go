@@ -47,8 +47,9 @@ func (f *Filesystems) mkfs(ctx context.Context, device, fsType string, args []st
 	_, err = f.run.Run(ctx, run.Cmd{Tool: tool, Args: slices.Concat(args, features, operand)})
 	if strings.Contains(run.Stderr(err), unknownExtFeature) {
 		// This mke2fs is so old that it does not know all the requested features. Retry with its
-		// default features, which every supported node can use.
-		_, err = f.run.Run(ctx, run.Cmd{Tool: tool, Args: slices.Concat(args, operand)})
+		// default features, which every supported node can use. They lack journal checksums, so the
+		// journal must be zeroed.
+		_, err = f.run.Run(ctx, run.Cmd{Tool: tool, Args: slices.Concat(extArgs(false), operand)})
 	}
 	return err
 }
@@ -59,23 +60,11 @@ func (f *Filesystems) mkfs(ctx context.Context, device, fsType string, args []st
 // Discard is disabled, because a new zvol is already empty and discarding over the network
 // is slow.
 //
-// For ext, no blocks are reserved for root, because a volume is not a system disk. The block
-// size is always 4 KiB. With the default of 1 KiB for small filesystems, each zvol block
-// would be rewritten many times.
-//
-// The journal of a new ext4 filesystem is not zeroed, because the disk is blank. This saves up
-// to 1 GiB of writes. Even a stale block would be harmless, because the journal's checksums
-// include the filesystem's UUID (do_one_pass in fs/jbd2/recovery.c). ext3 has no such checksums.
-//
 // For XFS, -f is passed only to overwrite the result of an interrupted mkfs.
 func mkfsArgs(fsType string, overwrite bool) ([]string, bool) {
 	switch fsType {
 	case "ext4", "ext3":
-		extended := "nodiscard"
-		if fsType == "ext4" && !overwrite {
-			extended += ",lazy_journal_init"
-		}
-		return []string{"-q", "-m", "0", "-b", "4096", "-E", extended}, true
+		return extArgs(fsType == "ext4" && !overwrite), true
 	case "xfs":
 		args := []string{"-q", "-K"}
 		if overwrite {
@@ -84,4 +73,22 @@ func mkfsArgs(fsType string, overwrite bool) ([]string, bool) {
 		return args, true
 	}
 	return nil, false
+}
+
+// extArgs returns the arguments of mke2fs.
+//
+// No blocks are reserved for root, because a volume is not a system disk. The block size is
+// always 4 KiB. With the default of 1 KiB for small filesystems, each zvol block would be
+// rewritten many times.
+//
+// lazyJournal skips zeroing the journal, which saves up to 1 GiB of writes. It is meant for a
+// blank disk, but Probe reads only samples. The filesystem must therefore have metadata_csum.
+// Its journal checksums include the filesystem's UUID, so that recovery ignores the blocks of an
+// older journal (do_one_pass in fs/jbd2/recovery.c).
+func extArgs(lazyJournal bool) []string {
+	extended := "nodiscard"
+	if lazyJournal {
+		extended += ",lazy_journal_init"
+	}
+	return []string{"-q", "-m", "0", "-b", "4096", "-E", extended}
 }

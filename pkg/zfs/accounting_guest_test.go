@@ -20,12 +20,13 @@ func TestGuestEncryptedCopyIsAccounted(t *testing.T) {
 	objects := func(snapshot string) string {
 		return strings.TrimSpace(machine.Sh(t, "zfs", "get", "-Hp", "-o", "value", "userobjused@0", w.at(snapshot)))
 	}
-	// OpenZFS 2.4 leaves the accounting incomplete, but does not have the crash either.
-	complete := machine.Sh(t, "cat", "/sys/module/zfs/version") < "2.4"
-	if got, want := objects("c@after"), objects("v@s"); complete && (got != want || got == "-") {
-		t.Errorf("root owns %s objects in the copy and %s in the source", got, want)
-	}
 	if dir, mounted, err := w.MountedAt(ctx, w.at("c")); mounted || err != nil {
 		t.Errorf("the copy is still mounted at %q: %v", dir, err)
+	}
+	if machine.Sh(t, "cat", "/sys/module/zfs/version") >= "2.4" {
+		t.Skip("OpenZFS 2.4 finishes the accounting only at the first writable mount; the crash was fixed in 2.2.5")
+	}
+	if got, want := objects("c@after"), objects("v@s"); got != want || got == "-" {
+		t.Errorf("root owns %s objects in the copy and %s in the source", got, want)
 	}
 }

@@ -44,9 +44,9 @@ func (c *Client) Mount(ctx context.Context, dataset, dir string, atime bool) err
 	return mountOnEmptyDir(ctx, dataset, dir, atime)
 }
 
-// MountNew is like Mount, for a filesystem that the caller has just created with the mount point
-// dir. Another program can have mounted it only there. If dir does not exist, MountNew therefore
-// skips the mount table, which is slow to read on a host with thousands of volumes.
+// MountNew mounts a filesystem that the caller has just created with the mount point dir. If dir
+// does not exist yet, the filesystem cannot be mounted. MountNew then skips the check of the mount
+// table, which is slow on a host with thousands of volumes.
 func (c *Client) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
 	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
 		return mountOnEmptyDir(ctx, dataset, dir, atime)

@@ -93,7 +93,7 @@ func (d disk) stage(ctx context.Context, format bool) error {
 		return err
 	}
 	if format {
-		// These are the driver's options that affect the amount of I/O, except for lazyJournal.
+		// With lazyJournal, these are the driver's options that affect the amount of I/O.
 		extended := "nodiscard"
 		if lazyJournal {
 			extended += ",lazy_journal_init"

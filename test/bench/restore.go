@@ -58,7 +58,7 @@ func (b *bench) restoreSides(ctx context.Context, daemon *harness.Daemon, bare *
 		waiting, stop := context.WithCancel(ctx)
 		defer stop()
 		go func() {
-			err := daemon.Start(ctx) // the daemon gets ready only after this turn
+			err := daemon.Start(ctx) // returns after the exports are back, so undo waits for it
 			if err != nil {
 				stop() // no exports will be restored
 			}
