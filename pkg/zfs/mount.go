@@ -41,20 +41,13 @@ func (c *Client) Mount(ctx context.Context, dataset, dir string, atime bool) err
 	} else if mounted {
 		return &os.PathError{Op: "mount " + dataset + " (mounted at " + at + ") at", Path: dir, Err: unix.EBUSY}
 	}
-	return mountOnEmptyDir(ctx, dataset, dir, atime)
+	return c.MountNew(ctx, dataset, dir, atime)
 }
 
-// MountNew mounts a filesystem that the caller has just created with the mount point dir. If dir
-// does not exist yet, the filesystem cannot be mounted. MountNew then skips the check of the mount
-// table, which is slow on a host with thousands of volumes.
+// MountNew mounts a filesystem that is not mounted anywhere else, such as a new one. Unlike Mount,
+// it does not read the mount table, which is slow on a host with thousands of volumes. The kernel
+// refuses a second mount at dir itself (do_add_mount in fs/namespace.c).
 func (c *Client) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
-	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
-		return mountOnEmptyDir(ctx, dataset, dir, atime)
-	}
-	return c.Mount(ctx, dataset, dir, atime)
-}
-
-func mountOnEmptyDir(ctx context.Context, dataset, dir string, atime bool) error {
 	if err := failpoint.Do(ctx, failpoint.File, "mkdir", func() error { return os.MkdirAll(dir, 0o755) }); err != nil {
 		return err
 	}
