@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -152,8 +153,9 @@ func (t etab) isAlias(source, host string, own []client) bool {
 // parent directory with the crossmnt option.
 func (t etab) crossmntParents(source string) []string {
 	var list []string
-	for path, hosts := range t {
-		for host, o := range hosts {
+	for path := source; path != filepath.Dir(path); {
+		path = filepath.Dir(path)
+		for host, o := range t[path] {
 			if (EtabEntry{path, host, o}).ExposesChild(source) {
 				list = append(list, hostPath(host, path))
 			}

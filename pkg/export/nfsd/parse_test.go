@@ -38,6 +38,9 @@ func TestParseEtab(t *testing.T) {
 	if got := table.crossmntParents("/srv/c/volume"); !cmp.Equal(got, []string{"*:/srv/c"}) {
 		t.Errorf("above: %q", got)
 	}
+	if got := parseEtab("/\t*(crossmnt)\n/srv\t*(crossmnt)\n").crossmntParents("/srv/c/volume"); !cmp.Equal(got, []string{"*:/", "*:/srv"}) {
+		t.Errorf("further above: %q", got)
+	}
 	if got := append(table.crossmntParents("/srv/c"), table.crossmntParents("/srv/cc")...); len(got) > 0 {
 		t.Errorf("above: %q", got)
 	}

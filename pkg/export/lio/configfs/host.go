@@ -166,7 +166,7 @@ func (h *Host) do(op, p string, call func(full string) error) error {
 	if !fs.ValidPath(p) {
 		return &fs.PathError{Op: op, Path: p, Err: unix.EINVAL}
 	}
-	full := filepath.Join(h.root, p)
+	full := h.root + "/" + p // both parts are already clean
 	err := call(full)
 	for errors.Is(err, unix.EINTR) {
 		err = call(full)
