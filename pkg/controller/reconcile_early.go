@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -29,6 +30,12 @@ type earlyTargets struct {
 	written []*record
 }
 
+// earlyExporter has the methods of *lio.Exporter that earlyTargets needs.
+type earlyExporter interface {
+	WithoutReadBack() export.Exporter
+	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
+}
+
 func (s *Service) newEarlyTargets(p *pool, state *reconcileState) *earlyTargets {
 	return &earlyTargets{Service: s, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
@@ -40,33 +47,47 @@ func (e *earlyTargets) reader(ctx context.Context) childrenReader {
 	if e.p.knownVolumes() != nil {
 		return e.cfg.ZFS.Children
 	}
-	found := func(zfs.Dataset) {}
-	if exporter, ok := e.cfg.Exporters[ISCSI].(interface{ WithoutReadBack() export.Exporter }); ok {
+	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
+		exporter, ok := e.cfg.Exporters[ISCSI].(earlyExporter)
+		if !ok {
+			return e.cfg.ZFS.ScanChildren(listing, parent, func(zfs.Dataset) {})
+		}
 		exporters := maps.Clone(e.cfg.Exporters)
 		exporters[ISCSI] = exporter.WithoutReadBack()
-		found = func(d zfs.Dataset) { e.start(ctx, d, exporters) }
-	}
-	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
-		return e.cfg.ZFS.ScanChildren(listing, parent, found)
+		var open openZvols
+		if len(e.state.before[ISCSI].byUUID) == 0 {
+			// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
+			// listing and once for its target. An open zvol stays loaded.
+			open = exporter.OpenDevices(listing, zfs.DevicePath(parent))
+		}
+		defer open.closeAll()
+		return e.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
+			// An open zvol can be neither destroyed nor locked, so close it as early as possible.
+			if closeZvol := open.take(d.Name); !e.start(ctx, d, exporters, closeZvol) {
+				closeZvol()
+			}
+		})
 	}
 }
 
-// start writes the target of d in the background, if the target is missing and needs no KMS.
-func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[string]export.Exporter) {
+// start writes the target of d in the background, and then calls done. It does nothing and
+// returns false unless the target is missing and needs no KMS.
+func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[string]export.Exporter, done func()) bool {
 	if d.Type() != zfs.Volume {
-		return
+		return false
 	}
 	r, ours := e.p.readChild(d)
 	if !ours || r.err != nil || len(r.publications) == 0 || r.isEncrypted() {
-		return
+		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if _, exists := e.state.before[ISCSI].byUUID[r.uuid]; exists || e.ended || e.started[d.Name] {
-		return
+		return false
 	}
 	e.started[d.Name] = true
 	e.writers.Go(func() {
+		defer done()
 		// This wait ends, because each writer that holds a slot has a timeout.
 		e.slots <- struct{}{}
 		defer func() { <-e.slots }()
@@ -78,6 +99,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		defer e.mu.Unlock()
 		e.written = append(e.written, r)
 	})
+	return true
 }
 
 // others returns the records that e does not restore.
@@ -94,4 +116,24 @@ func (e *earlyTargets) finish(ctx context.Context) {
 	e.mu.Unlock()
 	e.writers.Wait()
 	e.reconcileEach(ctx, e.written, reconcileWorkers, nil, e.state)
+}
+
+// openZvols holds open devices by path.
+type openZvols map[string]io.Closer
+
+// take removes a dataset's device from the map, and returns a function that closes the device.
+func (o openZvols) take(dataset string) func() {
+	path := zfs.DevicePath(dataset)
+	device, ok := o[path]
+	if !ok {
+		return func() {}
+	}
+	delete(o, path)
+	return func() { _ = device.Close() } // nothing was written
+}
+
+func (o openZvols) closeAll() {
+	for _, device := range o {
+		_ = device.Close() // nothing was written
+	}
 }

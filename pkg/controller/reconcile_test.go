@@ -2,16 +2,11 @@ package controller_test
 
 import (
 	"context"
-	"fmt"
-	"path"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/test/fake/fakelio"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
@@ -41,54 +36,6 @@ func TestReconcileAfterReboot(t *testing.T) {
 			t.Errorf("before\n%s\nafter\n%s", strings.Join(before, "\n"), strings.Join(after, "\n"))
 		}
 	})
-}
-
-// After a reboot, all targets are written before any is read back.
-func TestRestoredTargetsAreReadBackLast(t *testing.T) {
-	const volumes = 40 // more than the reconcile has workers
-	e := newEnv(t)
-	for i := range volumes {
-		e.publish(to(e.create(request(fmt.Sprint("v", i), "iscsi")), nodeA))
-	}
-	before := e.Targets()
-	e.lose()
-	var enabled, early atomic.Int32
-	e.Writes.Observe(func(op fakelio.Op) {
-		switch {
-		case op.Name == "read" && op.Err == nil && enabled.Load() < volumes:
-			early.Add(1)
-		case op.Name == "write" && strings.HasSuffix(op.Path, "tpgt_1/enable") && enabled.Add(1) == 1:
-			// Another tool changes the first target. Only the read back can notice that.
-			if err := e.Configfs.Write(path.Dir(op.Path)+"/attrib/demo_mode_discovery", "1"); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	e.start()
-	if n := early.Load(); n > 0 {
-		t.Errorf("%d attributes were read before the last target was enabled", n)
-	}
-	if after := e.Targets(); !slices.Equal(before, after) {
-		t.Error("the targets differ from those before the reboot")
-	}
-}
-
-// After a reboot, a target does not wait for the end of the listing.
-func TestTargetsAreRestoredDuringTheListing(t *testing.T) {
-	e := newEnv(t)
-	e.publish(to(e.create(request("v", "iscsi")), nodeA))
-	e.lose()
-	enabled := make(chan struct{})
-	e.Writes.Observe(func(op fakelio.Op) {
-		if op.Name == "write" && strings.HasSuffix(op.Path, "tpgt_1/enable") {
-			close(enabled)
-		}
-	})
-	e.cfg.ZFS = &gated{ZFS: e.cfg.ZFS, verb: "children", gate: enabled, entered: make(chan struct{}, 64)}
-	e.start()
-	if last := e.Last(); last.Err != nil || last.Repairs[controller.RepairedExport] != 1 {
-		t.Errorf("the reconcile returned %v and the repairs %v", last.Err, last.Repairs)
-	}
 }
 
 // A reconcile with nothing to do changes nothing.

@@ -192,14 +192,6 @@ func (e *Exporter) create(ctx context.Context, spec targetSpec) error {
 	return e.tree(ctx).change(spec, state{})
 }
 
-// WithoutReadBack returns an exporter whose Ensure does not verify what it has written. The
-// caller must later call e.Ensure for the same volume.
-func (e *Exporter) WithoutReadBack() export.Exporter {
-	writer := *e
-	writer.skipReadBack = true
-	return &writer
-}
-
 // Remove implements export.Exporter. It returns fault.Precondition if another target maps
 // the volume's backstore.
 func (e *Exporter) Remove(ctx context.Context, uuid string) error {

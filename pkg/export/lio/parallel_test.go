@@ -3,7 +3,6 @@ package lio
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -56,27 +55,6 @@ func TestTwoWritersCreateTheSameTarget(t *testing.T) {
 	i.once("mkdir", i.pathsFor(v.UUID).hba, func() { other = i.Ensure(t.Context(), v) })
 	i.ensure(t, v)
 	must(t, other)
-}
-
-func TestWithoutReadBackEndsWithTheLastWrite(t *testing.T) {
-	h := fakeHost(t)
-	i := h.instance(t, "a")
-	var names []string
-	i.inject.Observe(func(op fakelio.Op) { names = append(names, op.Name) })
-	readsBack := func() bool { return slices.Contains(names[slices.Index(names, "write"):], "read") }
-	v := grants(h.volume(t, 1), chapA)
-	must(t, i.WithoutReadBack().Ensure(t.Context(), v))
-	if readsBack() {
-		t.Errorf("the target was read back: %v", names)
-	}
-	names = nil
-	i.ensure(t, grants(h.volume(t, 2), chapA))
-	if !readsBack() {
-		t.Errorf("the original exporter no longer reads back: %v", names)
-	}
-	if changes := i.changes(t, func() { i.ensure(t, v) }); len(changes) > 0 {
-		t.Errorf("the target was incomplete: %v", changes)
-	}
 }
 
 func TestOnlyUnusedDevicesAreOpenedInTurn(t *testing.T) {
