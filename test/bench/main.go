@@ -52,6 +52,7 @@ type config struct {
 	rebootVolumes, reboots int
 	restarts               int
 	bareReads              bool
+	reconcile              time.Duration
 	// other is the directory of democratic-csi, or empty for a run against bare commands.
 	other string
 	lives int
@@ -86,6 +87,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.Int64Var(&volumeMiB, "mib", volumeMiB, "size of each volume in MiB")
 	set.BoolVar(&c.bareReads, "bare-reads", true, "the baseline runs zfs get before it changes or clones a dataset")
 	set.BoolVar(&lazyJournal, "bare-lazy-journal", false, "the baseline's mkfs skips zeroing the journal, as the driver does on a blank disk")
+	set.DurationVar(&c.reconcile, "reconcile-interval", 12*time.Hour, "how often the daemon reconciles; a reconcile slows down whichever side has its turn")
 	set.IntVar(&c.restore, "restore", 1000, "how many published volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.unlock, "unlock", 200, "how many locked volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.restarts, "restarts", 3, "how often the driver and the baseline each bring these volumes back")
@@ -198,7 +200,8 @@ func inPool(ctx context.Context, c config, measure func(b *bench, daemon *harnes
 		return err
 	}
 	pool := harness.Pool{Name: "bench", Dir: dir}
-	daemon := &harness.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: []string{"--log-level", "warn"}, ReadyTimeout: restoreTimeout}
+	args := []string{"--log-level", "warn", "--reconcile-interval", c.reconcile.String()}
+	daemon := &harness.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: args, ReadyTimeout: restoreTimeout}
 	defer func() {
 		daemon.Kill()
 		if err != nil {

@@ -52,28 +52,20 @@ func (b *bench) restore(ctx context.Context, daemon *harness.Daemon) (row, error
 // restoreSides returns the two ways to restore all exports: starting the daemon, and bare writes.
 func (b *bench) restoreSides(ctx context.Context, daemon *harness.Daemon, bare *bare, keys [][]byte) (ours, theirs *side) {
 	volumes := b.config.restore
-	ready := make(chan error, 1)
+	var start time.Time
 	ours = &side{name: "tarn"}
 	ours.do = func(context.Context, int) error {
-		waiting, stop := context.WithCancel(ctx)
-		defer stop()
-		go func() {
-			err := daemon.Start(ctx) // returns after the exports are back, so undo waits for it
-			if err != nil {
-				stop() // no exports will be restored
-			}
-			ready <- err
-		}()
-		if err := waitRestored(waiting, volumes); err != nil {
-			return errors.Join(err, <-ready)
-		}
-		return nil
+		start = time.Now()
+		return inOrder(ctx, daemon.Start, func(ctx context.Context) error { return waitRestored(ctx, volumes) })
 	}
+	// The daemon becomes ready long after the exports are back. Polling for them would compete with
+	// the daemon for the processor, so the time comes from the exports themselves.
 	ours.undo = func(context.Context, int) error {
-		start := time.Now()
-		err := <-ready
-		fmt.Printf("all exports were back after %.1f s, and the daemon was ready %.1f s later\n", ours.took[len(ours.took)-1].Seconds(), time.Since(start).Seconds())
 		daemon.Kill()
+		end, err := lastExportTime()
+		took := &ours.took[len(ours.took)-1]
+		fmt.Printf("all exports were back after %.1f s, and the daemon was ready after %.1f s\n", end.Sub(start).Seconds(), took.Seconds())
+		*took = end.Sub(start)
 		return err
 	}
 	theirs = &side{name: "bare", do: func(ctx context.Context, _ int) error {
@@ -108,42 +100,51 @@ func (b *bench) published(ctx context.Context, i int) error {
 // restoreTimeout bounds how long a daemon with many volumes may take to get ready.
 const restoreTimeout = 15 * time.Minute
 
-// waitRestored waits until all exports are restored. It reads as little as possible, because it
-// competes with the daemon for the processor.
+// etab is mountd's export table.
+const etab = "/var/lib/nfs/etab"
+
+// waitRestored waits until all exports are restored.
 func waitRestored(ctx context.Context, volumes int) error {
 	wantTargets, wantExports := volumes/2, (volumes+1)/2
-	err := poll(ctx, "the NFS exports", func() (bool, error) {
-		table, err := os.ReadFile("/var/lib/nfs/etab")
-		return bytes.Count(table, []byte("/"+restorePrefix+"-")) == wantExports, err
-	})
-	if err != nil {
-		return err
-	}
-	var pending []string
-	return poll(ctx, "the iSCSI targets", func() (_ bool, err error) {
-		if len(pending) == 0 {
-			if pending, err = filepath.Glob(configfs + "/iscsi/iqn*"); err != nil || len(pending) < wantTargets {
-				pending = nil
-				return false, err
-			}
+	return poll(ctx, "the exports", func() (bool, error) {
+		targets, err := enabledTargets()
+		if err != nil {
+			return false, err
 		}
-		pending, err = skipEnabled(pending)
-		return len(pending) == 0, err
+		table, err := os.ReadFile(etab)
+		return targets == wantTargets && bytes.Count(table, []byte("/"+restorePrefix+"-")) == wantExports, err
 	})
 }
 
-// skipEnabled removes the enabled targets from the start of the list.
-func skipEnabled(targets []string) ([]string, error) {
-	for i, target := range targets {
-		enabled, err := os.ReadFile(target + "/tpgt_1/enable")
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
-		if strings.TrimSpace(string(enabled)) != "1" {
-			return targets[i:], nil
+// enabledTargets counts the enabled iSCSI targets.
+func enabledTargets() (n int, err error) {
+	files, err := filepath.Glob(configfs + "/iscsi/iqn*/tpgt_1/enable")
+	for _, file := range files {
+		enabled, readErr := os.ReadFile(file)
+		if err = errors.Join(err, readErr); strings.TrimSpace(string(enabled)) == "1" {
+			n++
 		}
 	}
-	return nil, nil
+	return n, err
+}
+
+// lastExportTime returns when the last NFS export was written or the last LUN was mapped. After
+// mapping its LUN, a target needs only one more write.
+func lastExportTime() (last time.Time, err error) {
+	links, err := filepath.Glob(configfs + "/iscsi/iqn*/tpgt_1/acls/*/lun_1/lun_1")
+	if err != nil || len(links) == 0 {
+		return last, errors.Join(err, errors.New("no target maps a LUN"))
+	}
+	for _, path := range append(links, etab) {
+		info, err := os.Lstat(path)
+		if err != nil {
+			return last, err
+		}
+		if info.ModTime().After(last) {
+			last = info.ModTime()
+		}
+	}
+	return last, nil
 }
 
 // loseExports removes all exports from the kernel and mountd.
