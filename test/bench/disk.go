@@ -75,7 +75,11 @@ func (d disk) iscsiadm(ctx context.Context, args ...string) (err error) {
 // by default, because the baseline does not verify that the disk is blank.
 var lazyJournal bool
 
-// stage logs in with mutual CHAP and mounts the disk. It neither probes nor checks the filesystem.
+// checkDisk makes the baseline run blkid and e2fsck on a formatted disk, as SafeFormatAndMount of
+// mount-utils does. The flag -bare-checks sets it.
+var checkDisk bool
+
+// stage logs in with mutual CHAP and mounts the disk.
 func (d disk) stage(ctx context.Context, format bool) error {
 	const auth = "node.session.auth."
 	for _, args := range [][]string{
@@ -99,6 +103,10 @@ func (d disk) stage(ctx context.Context, format bool) error {
 			extended += ",lazy_journal_init"
 		}
 		if err := command(ctx, "mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-E", extended, device); err != nil {
+			return err
+		}
+	} else if checkDisk {
+		if err := errors.Join(command(ctx, "blkid", "-p", device), command(ctx, "e2fsck", "-p", device)); err != nil {
 			return err
 		}
 	}

@@ -87,6 +87,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.Int64Var(&volumeMiB, "mib", volumeMiB, "size of each volume in MiB")
 	set.BoolVar(&c.bareReads, "bare-reads", true, "the baseline runs zfs get before it changes or clones a dataset")
 	set.BoolVar(&lazyJournal, "bare-lazy-journal", false, "the baseline's mkfs skips zeroing the journal, as the driver does on a blank disk")
+	set.BoolVar(&checkDisk, "bare-checks", false, "the baseline runs blkid and e2fsck on a formatted disk, as the driver does")
 	set.DurationVar(&c.reconcile, "reconcile-interval", 12*time.Hour, "how often the daemon reconciles; a reconcile slows down whichever side has its turn")
 	set.IntVar(&c.restore, "restore", 1000, "how many published volumes a starting daemon brings back; 0: not measured")
 	set.IntVar(&c.unlock, "unlock", 200, "how many locked volumes a starting daemon brings back; 0: not measured")
