@@ -62,7 +62,7 @@ func (e *earlyTargets) reader(ctx context.Context) childrenReader {
 		}
 		defer open.closeAll()
 		return e.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
-			// An open zvol can be neither destroyed nor locked, so close it as early as possible.
+			// Close the zvol as early as possible, because it blocks zfs destroy and zfs unload-key.
 			if closeZvol := open.take(d.Name); !e.start(ctx, d, exporters, closeZvol) {
 				closeZvol()
 			}
@@ -71,7 +71,7 @@ func (e *earlyTargets) reader(ctx context.Context) childrenReader {
 }
 
 // start writes the target of d in the background, and then calls done. It does nothing and
-// returns false unless the target is missing and needs no KMS.
+// returns false if d needs no target, already has one, or needs a KMS.
 func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[string]export.Exporter, done func()) bool {
 	if d.Type() != zfs.Volume {
 		return false

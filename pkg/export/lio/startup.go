@@ -15,7 +15,7 @@ import (
 const maxOpenDevices = 1024
 
 // OpenDevices opens the zvols whose links are in dir, and returns them by path. The caller must
-// close them. While a zvol is open, reading its properties and exporting it are much faster.
+// close them. ZFS keeps an open zvol in memory, which speeds up reading its properties.
 //
 // OpenDevices only saves time, so it skips a zvol that it cannot open. If that zvol is
 // published, Ensure reports the error.
