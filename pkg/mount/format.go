@@ -83,8 +83,9 @@ func mkfsArgs(fsType string, overwrite bool) ([]string, bool) {
 //
 // lazyJournal skips zeroing the journal, which saves up to 1 GiB of writes. It is meant for a
 // blank disk, but Probe reads only samples. The filesystem must therefore have metadata_csum.
-// Its journal checksums include the filesystem's UUID, so that recovery ignores the blocks of an
-// older journal (do_one_pass in fs/jbd2/recovery.c).
+// Its journal checksums include the filesystem's UUID, so recovery never replays the blocks of a
+// previous journal. Recovery skips these blocks if they are older than the last valid commit, and
+// fails otherwise. It compares whole seconds (do_one_pass in fs/jbd2/recovery.c).
 func extArgs(lazyJournal bool) []string {
 	extended := "nodiscard"
 	if lazyJournal {

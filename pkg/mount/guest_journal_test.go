@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -39,6 +40,13 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 	}
 	fill("old", 8)
 	must(m.Unmount(ctx, dir))
+	// Recovery skips only older commits, and compares whole seconds of the coarse clock.
+	unmountedAt := time.Now().Unix()
+	machine.Eventually(t, "the next second", func() bool {
+		var now unix.Timespec
+		must(unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now))
+		return now.Sec > unmountedAt
+	})
 	fill("new", 2)
 
 	// A copy of a mounted disk is in the same state as after a power loss.
