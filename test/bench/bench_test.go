@@ -13,7 +13,7 @@ import (
 // A small benchmark run measures and writes every result row.
 func TestBench(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "bench.json")
-	c, err := parse("-mib 16 -volumes 20 -callers 2 -calls 2 -restore 4 -unlock 4 -restarts 2 -reboot 2 -reboots 1 -out " + out)
+	c, err := parse("-mib 16 -volumes 20 -callers 2 -calls 2 -restore 4 -unlock 4 -restarts 2 -reboot 2 -reboots 1 -bare-checks -bare-lazy-journal -out " + out)
 	if err != nil {
 		t.Fatal(err)
 	}
