@@ -183,6 +183,7 @@ func TestGuestC31UnreadableDisk(t *testing.T) {
 	m, f := guestTools(t)
 	const sectors = 64 * mib / 512
 	_, device := zvol(t, sectors*512)
+	_, blank := zvol(t, sectors*512)
 	whole := fmt.Sprintf("0 %d linear %s 0", sectors, device)
 	d := newDM(t, whole)
 	if err := f.probeAndFormat(ctx, d.device, "ext4"); err != nil {
@@ -202,12 +203,20 @@ func TestGuestC31UnreadableDisk(t *testing.T) {
 		"all but the last":  fmt.Sprintf("0 %d linear DEV 0\n%d 8 error", sectors-8, sectors-8),
 		"hole in the first": fmt.Sprintf("0 1024 linear DEV 0\n1024 8 error\n1032 %d linear DEV 1032", sectors-1032),
 	} {
-		d.load(strings.ReplaceAll(table, "DEV", device))
+		d.load(strings.ReplaceAll(table, "DEV", blank))
 		if c, err := f.Probe(ctx, d.device); !errors.Is(err, fault.Unavailable) {
+			t.Errorf("%s: Probe of a blank disk: %+v, %v", name, c, err)
+		}
+		// Some versions of blkid find the filesystem despite a read error behind the header.
+		d.load(strings.ReplaceAll(table, "DEV", device))
+		want := fault.Unavailable
+		if c, err := f.Probe(ctx, d.device); err == nil && c.FSType == "ext4" {
+			want = fault.Precondition
+		} else if !errors.Is(err, want) {
 			t.Errorf("%s: Probe: %+v, %v", name, c, err)
 		}
 		for _, fsType := range []string{"ext4", "xfs"} {
-			if err := f.probeAndFormat(ctx, d.device, fsType); !errors.Is(err, fault.Unavailable) {
+			if err := f.probeAndFormat(ctx, d.device, fsType); !errors.Is(err, want) {
 				t.Errorf("%s: Format as %s: %v", name, fsType, err)
 			}
 		}
