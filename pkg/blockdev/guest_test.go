@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
-var pool = machine.Pool{Name: "tarn-blockdev-test", Bytes: 256 << 20}
+var pool = machine.Pool{Name: "tarn-blockdev-test", Bytes: 256 << 20, Options: []string{"-O", "volmode=dev"}}
 
 func TestMain(m *testing.M) {
 	os.Exit(pool.Run(m, func() error { return machine.Run("modprobe", "dm_mod") }, machine.Nothing))
@@ -57,15 +57,8 @@ func (g guest) must(errs ...error) {
 func TestGuestLogicalVolumes(t *testing.T) {
 	g := newGuest(t)
 	dataset := pool.Name + "/z"
-	g.must(g.zfs.Create(t.Context(), zfs.Spec{Name: dataset, VolumeBytes: 64 << 20, Thin: true, Properties: []zfs.Setting{{Name: "volmode", Value: "dev"}}}))
-	device := zfs.DevicePath(dataset)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if _, err := os.Stat(device); err == nil {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	g.must(g.zfs.Create(t.Context(), zfs.Spec{Name: dataset, VolumeBytes: 64 << 20, Thin: true}))
+	device := machine.Device(t, dataset)
 	g.must(machine.Run("vgcreate", "tarn-vg", device), machine.Run("lvcreate", "-an", "-Zn", "-n", "a-b", "-L", "16M", "tarn-vg"),
 		machine.Run("lvcreate", "-an", "-Zn", "-n", "c", "-L", "16M", "tarn-vg"), machine.Run("vgchange", "-ay", "tarn-vg"))
 	if err := g.zfs.Destroy(t.Context(), dataset); !errors.Is(err, zfs.ErrBusy) {

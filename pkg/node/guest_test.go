@@ -114,9 +114,9 @@ func (g *guest) disk(c volume.Capability, origin string) *guestVolume {
 	name := fmt.Sprintf("pvc-%d", guestVolumes)
 	v := &guestVolume{g: g, id: "tank/" + name, dataset: pool.Name + "/" + name, cap: c, staging: filepath.Join(g.dir, "staging", name)}
 	if origin == "" {
-		machine.Sh(g.t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-o", "volmode=dev", "-V", fmt.Sprint(guestSize), v.dataset)
+		machine.Sh(g.t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-V", fmt.Sprint(guestSize), v.dataset)
 	} else {
-		machine.Sh(g.t, "zfs", "clone", "-o", "volmode=dev", origin, v.dataset)
+		machine.Sh(g.t, "zfs", "clone", origin, v.dataset)
 	}
 	pool.DestroyAtEnd(g.t, v.dataset)
 	machine.Device(g.t, v.dataset)
