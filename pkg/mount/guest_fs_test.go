@@ -207,10 +207,10 @@ func TestGuestC31UnreadableDisk(t *testing.T) {
 		if c, err := f.Probe(ctx, d.device); !errors.Is(err, fault.Unavailable) {
 			t.Errorf("%s: Probe of a blank disk: %+v, %v", name, c, err)
 		}
-		// Some versions of blkid find the filesystem despite a read error behind the header.
 		d.load(strings.ReplaceAll(table, "DEV", device))
 		want := fault.Unavailable
-		if c, err := f.Probe(ctx, d.device); err == nil && c.FSType == "ext4" {
+		if c, err := f.Probe(ctx, d.device); name == "all but the last" && err == nil && c.FSType == "ext4" {
+			// The blkid of Debian 13 finds the filesystem although the last block is unreadable.
 			want = fault.Precondition
 		} else if !errors.Is(err, want) {
 			t.Errorf("%s: Probe: %+v, %v", name, c, err)
