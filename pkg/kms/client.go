@@ -55,12 +55,16 @@ type Client struct {
 	version string
 	// dialErr is the result of the last attempt to connect.
 	dialErr error
+	// keys holds the plugin's last answer for each key id.
+	keys map[string]keyState
+	// probed is the current key id at the end of the last Probe.
+	probed string
 }
 
 // New returns a client. The client connects on its first call and whenever the plugin restarts.
 func New(config Config) (*Client, error) {
 	config.Timeout = cmp.Or(config.Timeout, DefaultTimeout)
-	c := &Client{config: config, status: Status{Name: config.Name, Err: errors.New("the plugin has not answered yet")}}
+	c := &Client{config: config, keys: map[string]keyState{}, status: Status{Name: config.Name, Err: errors.New("the plugin has not answered yet")}}
 	// Reconnect quickly, so that a call reaches a restarted plugin before the call times out. By
 	// default, gRPC waits up to two minutes between attempts.
 	delay := min(config.Timeout/4, time.Second)
@@ -164,6 +168,9 @@ func (c *Client) decrypt(ctx context.Context, w Wrapped) ([]byte, error) {
 	answer, err := call(ctx, c, "Decrypt", func(ctx context.Context) (*api.DecryptResponse, error) {
 		return c.plugin.Decrypt(ctx, &api.DecryptRequest{Ciphertext: w.Ciphertext, KeyId: w.KeyID, Annotations: w.Annotations, Uid: uuid.NewString()})
 	})
+	if err == nil {
+		c.recordDecryption(w.KeyID)
+	}
 	return answer.GetPlaintext(), err
 }
 

@@ -38,7 +38,7 @@ func TestPollingAndTheLifetimeOfAStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, logged := test.NewNullLogger()
 		p := &echoPlugin{}
-		c := &Client{config: Config{Timeout: DefaultTimeout, Log: log}, plugin: p}
+		c := &Client{config: Config{Timeout: DefaultTimeout, Log: log}, plugin: p, keys: map[string]keyState{}}
 		go Clients{c}.Run(t.Context())
 		for i, step := range []struct {
 			sealed  bool

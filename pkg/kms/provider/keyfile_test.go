@@ -2,6 +2,7 @@ package provider
 
 import (
 	"encoding/binary"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -141,5 +142,18 @@ func TestRotateFollowsLinksAndRefusesOtherFiles(t *testing.T) {
 	}
 	if keys, err := load(path); len(keys) != 2 {
 		t.Errorf("the link's target has %d keys, %v", len(keys), err)
+	}
+}
+
+// A rotation that locked the replaced file would not exclude one that locks the new file.
+func TestTheLockOfAReplacedFileIsRefused(t *testing.T) {
+	path := keyFile(t, "")
+	old, err := os.Open(path)
+	must(t, err)
+	defer old.Close()
+	_, err = Rotate(t.Context(), path)
+	must(t, err)
+	if err := lockCurrent(old); !errors.Is(err, errLocked) {
+		t.Errorf("got %v, want %v", err, errLocked)
 	}
 }
