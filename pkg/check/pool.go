@@ -35,6 +35,7 @@ func (c *Checker) pool(ctx context.Context, p config.Pool, add func(...Finding))
 	if err != nil {
 		return
 	}
+	add(c.inheritedProperties(parent)...)
 	add(c.keysLoaded(ctx, client, p, parent))
 	c.movable(ctx, client, p, add)
 	c.exports(ctx, client, p, parent, add)

@@ -23,13 +23,14 @@ type rule struct {
 
 var rules = [][]rule{
 	createRules, destroyRules, propertyRules, readRules, renameRules, spaceRules, mountRules, emptyRules, keyRules,
-	snapshotRules, useRules, deferRules, cloneRules, setAllRules, copyRules, watchRules, rawKeyRules, lookupRules,
+	snapshotRules, useRules, deferRules, cloneRules, setAllRules, copyRules, watchRules, rawKeyRules, lookupRules, inheritedRules,
 }
 
 // subject is the implementation under test: a Client on real ZFS, or the fake.
 type subject interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	Inherited(ctx context.Context, filesystem string) (zfs.Inherited, error)
 	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	ScanChildren(ctx context.Context, parent string, found func(zfs.Dataset)) ([]zfs.Dataset, error)
 	Create(ctx context.Context, s zfs.Spec) error

@@ -34,8 +34,14 @@ func (c *Client) isEmptyFilesystem(ctx context.Context, d Dataset) (empty bool, 
 		}
 		defer func() { err = errors.Join(err, unix.Unmount(dir, unix.UMOUNT_NOFOLLOW), os.Remove(dir)) }()
 	}
+	return isEmptyRoot(dir)
+}
+
+// isEmptyRoot reports whether the root directory of a mounted filesystem has no entries. It ignores
+// the directory .zfs, which ZFS lists with snapdir=visible.
+func isEmptyRoot(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
-	return err == nil && len(entries) == 0, err
+	return err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == ".zfs"), err
 }
 
 // probePrefix is the name prefix of the temporary zvol that isEmptyZvol creates for

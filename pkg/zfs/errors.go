@@ -138,7 +138,7 @@ var causes = []struct {
 		"must be", "invalid ", "bad numeric value", "size is less than current used", "too long", "cannot be zero",
 		"does not apply to datasets of this type", "is readonly", "delimiter", "slash in name", "reference, '",
 		"cannot be a descendant", "can not be modified", "only allowed on volumes", "target pools differ",
-		"multiple snapshots of same fs",
+		"multiple snapshots of same fs", "cannot have 3 copies", "Encryption feature not enabled", "property setting is not allowed on",
 	}},
 }
 

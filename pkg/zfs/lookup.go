@@ -146,10 +146,10 @@ const (
 	objsetZvol       uint64 = 3
 )
 
-// isConverted reports whether convertProperties needs a property.
+// isConverted reports whether convertProperties or convertInherited needs a property.
 func isConverted(name []byte) bool {
 	_, native := lookupProperties[string(name)]
-	return native || bytes.IndexByte(name, ':') >= 0 || string(name) == "type"
+	return native || bytes.IndexByte(name, ':') >= 0 || string(name) == "type" || string(name) == "readonly" || string(name) == "zoned"
 }
 
 // convertProperties converts a response of the module to what `zfs get -p` prints. It returns

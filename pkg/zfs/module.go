@@ -24,7 +24,7 @@ type module interface {
 	loadKey(root string, key []byte) error
 }
 
-// UseModule lets Lookup, GetWithParent, ScanChildren and LoadKey send their requests directly
+// UseModule lets Lookup, GetWithParent, Inherited, ScanChildren and LoadKey send their requests directly
 // to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
 // UseModule must be called before the client is used.
 func (c *Client) UseModule() {

@@ -153,8 +153,7 @@ func (c *Client) SetRoot(ctx context.Context, dir string, r Root) error {
 	if have == r || !isPartlyApplied(have, r) {
 		return nil
 	}
-	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) > 0 {
+	if empty, err := isEmptyRoot(dir); !empty {
 		return err
 	}
 	if err := failpoint.Do(ctx, failpoint.File, "chown", func() error { return os.Chown(dir, int(r.UID), int(r.GID)) }); err != nil {

@@ -236,6 +236,9 @@ func (f *ZFS) set(n *node, list ...zfs.Setting) error {
 			return refuse(zfs.ErrBadValue, "property '%s' specified multiple times", s.Name)
 		}
 		v, err := n.settable(s)
+		if err == nil && s.Name == "copies" && v == "3" && f.encryptionRoot(n) != nil {
+			err = errors.New("encrypted datasets cannot have 3 copies")
+		}
 		if err != nil {
 			return refuse(zfs.ErrBadValue, "cannot set property for '%s': %s", n.name, err)
 		}

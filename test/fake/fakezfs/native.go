@@ -58,6 +58,7 @@ var natives = map[string]native{
 	"snapdir":      {def: "hidden", only: zfs.Filesystem, values: words("hidden visible")},
 	"dnodesize":    {def: "legacy", only: zfs.Filesystem, values: words("legacy auto 1k 2k 4k 8k 16k")},
 	"recordsize":   {def: "131072", only: zfs.Filesystem, bytes: true},
+	"zoned":        {def: "off", only: zfs.Filesystem, values: words("on off")},
 	"sharenfs":     {def: "off", only: zfs.Filesystem},
 	"sharesmb":     {def: "off", only: zfs.Filesystem},
 	"mountpoint":   {only: zfs.Filesystem},
