@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/input"
 )
 
 func keysCommand() *cobra.Command {
@@ -28,7 +29,7 @@ For the keys of iSCSI authentication (CHAP), see "tarn key".`,
 		Example: `  tarn keys status
   tarn keys rewrap --all`,
 	}
-	c.AddCommand(keysStatusCommand(), keysRewrapCommand(), keysRekeyCommand(), keysVerifyCommand(), keysExportCommand())
+	c.AddCommand(keysStatusCommand(), keysRewrapCommand(), keysRekeyCommand(), keysVerifyCommand(), keysExportCommand(), keysImportCommand())
 	return c
 }
 
@@ -37,8 +38,8 @@ func keysStatusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the health of each KMS and the key of each encrypted volume",
 		Long: `Show the health of each KMS, and the KMS key that wraps the key of each volume. The
-command changes nothing. The exit status is 1 if a pool cannot be read or a KMS is
-unhealthy.`,
+command changes nothing. The exit status is 1 if a pool cannot be read, or if a KMS is
+unhealthy or refuses a key.`,
 		Example: `  tarn keys status --json`,
 		Args:    cobra.NoArgs,
 	}
@@ -55,35 +56,10 @@ unhealthy.`,
 				err = errors.Join(err, fmt.Errorf("KMS %q is unhealthy", k.Name))
 			}
 		}
-		return errors.Join(printAs(out, status, controller.PrintKeyStatus), err)
-	}
-	return c
-}
-
-func keysExportCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "export",
-		Short: "Print the wrapped keys of all volumes for a backup",
-		Long: `Print the wrapped keys of all volumes as JSON. The output contains no plain key, and
-is useless without the KMS.
-
-Each volume's entry has the fields "dataset" and "properties". To restore a volume's
-key, run "zfs set NAME=VALUE DATASET" for each name and value in "properties". Then
-check the key with "tarn keys verify".
-
-The exit status is 1 if the output is incomplete.`,
-		Example: `  tarn keys export`,
-		Args:    cobra.NoArgs,
-	}
-	flags := config.Bind(c.Flags())
-	out := bindOutput(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		volumes, err := openVolumes(c, flags)
-		if err != nil {
-			return err
+		if slices.ContainsFunc(status.Volumes, func(e controller.KeyEntry) bool { return e.State == controller.KeyRefused }) {
+			err = errors.Join(err, errors.New("a KMS refuses the keys of some volumes: do not reboot; restore the KMS key, or run `tarn keys rekey` for each volume that is not locked"))
 		}
-		list, err := volumes.ExportKeys(c.Context())
-		return errors.Join(printAs(out, list, printJSON), err)
+		return errors.Join(printAs(out, status, controller.PrintKeyStatus), err)
 	}
 	return c
 }
@@ -107,9 +83,15 @@ A linked clone is a volume that was created from another volume or its snapshot 
 cloneMode: linked, the default. A volume and its linked clones share one key and are
 updated together.
 
-With --all, keys that are already current are skipped.`,
+With --all, keys that are already current are skipped. Add --force if the KMS has
+changed its key but kept the key id.
+
+With --to, the keys move to another KMS. Both must be configured and healthy.`,
 		Example: `  tarn keys rewrap --all
-  tarn keys rewrap tank/pvc-1`,
+  tarn keys rewrap tank/pvc-1
+
+  # Move all keys from the KMS "local" to the KMS "vault"
+  tarn keys rewrap --all --from local --to vault`,
 		Args: cobra.MaximumNArgs(1),
 	})
 }
@@ -125,8 +107,10 @@ A linked clone is a volume that was created from another volume or its snapshot 
 cloneMode: linked, the default. A volume and its linked clones share one key and are
 updated together.
 
+The command also rescues an unlocked volume whose KMS key or wrapped key is lost.
+
 If the command is interrupted, the volumes stay usable and you can repeat it. Run
-"tarn keys export" afterwards, because older backups do not contain the new key.`,
+"tarn keys export --output FILE" afterwards, to back up the new key.`,
 		Example: `  tarn keys rekey tank/pvc-1`,
 		Args:    cobra.ExactArgs(1),
 	})
@@ -152,8 +136,18 @@ func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Comm
 	if action != controller.Rekey {
 		c.Flags().BoolVar(&request.All, "all", false, "select all encrypted volumes")
 	}
+	if action != controller.VerifyKey {
+		c.Flags().StringVar(&request.To, "to", "", "wrap the keys with this `KMS` instead of their own")
+	}
+	if action == controller.RewrapKey {
+		c.Flags().StringVar(&request.From, "from", "", "with --all, select only the keys that this `KMS` wraps")
+		c.Flags().BoolVar(&request.Force, "force", false, "with --all, also rewrap the keys that are already current")
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
+		request.From, request.To = input.Word(request.From), input.Word(request.To)
 		switch {
+		case len(args) > 0 && request.From != "":
+			return errors.New("cannot combine a volume with --from: pass --all instead of the volume")
 		case len(args) > 0 && request.All:
 			return errors.New("cannot combine a volume with --all: pass only one of them")
 		case len(args) > 0:
@@ -173,11 +167,16 @@ func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Comm
 		if err != nil {
 			return err
 		}
-		err = printAs(out, outcomes, controller.PrintKeyOutcomes)
-		if slices.ContainsFunc(outcomes, func(o controller.KeyOutcome) bool { return o.Error != "" }) {
-			err = errors.Join(err, fmt.Errorf("cannot %s some volumes: fix the listed causes and repeat the command", action))
-		}
-		return err
+		return printKeyOutcomes(out, string(action), outcomes)
 	}
 	return c
+}
+
+// printKeyOutcomes prints the outcomes of an action, and returns an error if any has failed.
+func printKeyOutcomes(out *printer, action string, outcomes []controller.KeyOutcome) error {
+	err := printAs(out, outcomes, controller.PrintKeyOutcomes)
+	if slices.ContainsFunc(outcomes, func(o controller.KeyOutcome) bool { return o.Error != "" }) {
+		err = errors.Join(err, fmt.Errorf("cannot %s some volumes: fix the listed causes and repeat the command", action))
+	}
+	return err
 }

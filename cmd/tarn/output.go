@@ -24,6 +24,8 @@ const (
 type printer struct {
 	command *cobra.Command
 	format  string
+	// file is the value of --output if that value is a file name; see allowFile.
+	file string
 }
 
 // bindOutput adds the flags --output and --json, and sets c.PreRunE to validate them. The
@@ -45,6 +47,22 @@ func bindOutput(c *cobra.Command, more ...string) *printer {
 		return nil
 	}
 	return o
+}
+
+// allowFile lets --output also name a file. A file name must contain a dot or a slash, so that a
+// mistyped format does not become a file.
+func (o *printer) allowFile() {
+	c, checkFormat := o.command, o.command.PreRunE
+	c.Flags().Lookup("output").Usage = "a file to update, such as keys.json, or the format to print: json, yaml"
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		if strings.ContainsAny(o.format, "./") {
+			o.file, o.format = o.format, ""
+		}
+		if err := checkFormat(c, args); err != nil {
+			return fmt.Errorf("%w, or a file name with a dot or a slash", err)
+		}
+		return nil
+	}
 }
 
 // printAs prints v as JSON or YAML. For all other formats, it calls text.

@@ -15,8 +15,8 @@ func unpublishCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "unpublish VOLUME NODE",
 		Short: "Revoke a node's access to a volume",
-		Long: `Revoke a node's access to a volume and end its session. VOLUME is an ID from
-"tarn volumes". NODE is a node name or ID.
+		Long: `Revoke a node's access to a volume and end its session. NODE is a node name or ID.
+VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.
 
 Use this command if the orchestrator has lost its record of the attachment (in
 Kubernetes, the VolumeAttachment). A node that still uses the volume gets I/O errors.

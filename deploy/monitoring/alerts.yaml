@@ -74,7 +74,7 @@ groups:
           summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} are not accessible ({{ $labels.reason }})'
           description: Run `tarn volumes` to list the volumes and suggested fixes.
       - alert: TarnVolumeDegraded
-        expr: sum by (instance, pool, reason) (tarn_volume_conditions{severity="DEGRADED"}) > 0
+        expr: sum by (instance, pool, reason) (tarn_volume_conditions{severity="DEGRADED", reason!="WrappedKeyUnusable"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: '{{ $value }} published volumes of pool {{ $labels.pool }} on {{ $labels.instance }} are locked'
           description: Nodes cannot use these volumes until their KMS unwraps their keys. Run `tarn keys verify` for the cause.
+      - alert: TarnKeysAtRisk
+        expr: sum by (instance, pool) (tarn_volume_conditions{severity="DEGRADED", reason="WrappedKeyUnusable"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} could not be unlocked after a reboot'
+          description: Do not reboot the host. Run `tarn keys status`, then restore the KMS key or rescue each volume with `tarn keys rekey`.
       - alert: TarnRepairs
         expr: increase(tarn_reconcile_repairs_total[1h]) > 0 and on (job, instance) tarn_reconcile_rounds_total > 60
         labels: {severity: warning}

@@ -36,6 +36,10 @@ nodeAddresses: [192.0.2.10, 198.51.100.10]
 topology:
   topology.tarn-csi.github.io/zone: z1
 
+# The names of former pools. Their volumes and snapshots count as deleted. A call for
+# any other unknown pool fails, so that the orchestrator does not forget its volumes.
+retiredPools: [old]
+
 # The KMS v2 plugins that wrap the keys of encrypted volumes (docs/kms.md).
 kms:
     # The name that storage classes use. Never change it: each volume records it.

@@ -144,7 +144,8 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		work.Go(func() error { return hosted.run(background) })
 	}
 	if volumes != nil {
-		manageKeys.Handle(&commands, volumes.ManageKeys)
+		handleKeys(&commands, volumes)
+		handleFind(&commands, volumes)
 		handleTrash(&commands, volumes)
 		handleDrains(&commands, volumes, hosted)
 		work.Go(func() error { return serveAdmin(background, c, &commands, log) })

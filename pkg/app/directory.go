@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -100,6 +101,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	identity := map[string]map[string]string{}
 	for _, p := range d.config.Pools {
 		identity[p.Name] = d.config.Identity(p, d.volumes.MasterKey()) // a key from a Secret is not known at startup
+		addKeyIDs(identity[p.Name], d.volumes.KMSStatus())
 	}
 	hostID := directory.HostID(os.DirFS("/")) // read each time: an administrator can run zgenhostid later
 	d.reports = d.volumes.Reports(ctx)
@@ -107,6 +109,16 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
 	}
 	return d.server.Publish(d.reports)
+}
+
+// addKeyIDs adds the current key id of each KMS to a host's identity. A KMS that has never answered
+// is omitted, so that its outage does not look like a different key.
+func addKeyIDs(identity map[string]string, plugins []kms.Status) {
+	for _, k := range plugins {
+		if k.KeyID != "" {
+			identity["the key id of KMS "+k.Name] = k.KeyID
+		}
+	}
 }
 
 // answer returns the published reports and the subscribers.

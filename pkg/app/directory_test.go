@@ -19,3 +19,10 @@ func TestLaggardsIncludeDisconnectedNodes(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestANodeIsSubscribedOnlyAfterAnAcknowledgement(t *testing.T) {
+	got := unsubscribed([]directory.Subscriber{{Node: "done", LastACK: time.Now()}, {Node: "silent"}}, []string{"done", "silent", "gone"})
+	if want := []string{"silent", "gone"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
@@ -17,31 +18,69 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Unpublish revokes a node's access to a volume and returns the node's ID. The node can be
-// given by name or by ID. Unpublish sends the request to the running daemon. If no daemon is
+const findVolume admin.Method[string, admin.None, string] = "volumes/find"
+
+func handleFind(commands *admin.Server, volumes *controller.Service) {
+	findVolume.Handle(commands, func(ctx context.Context, name string, _ func(admin.None)) (string, error) {
+		return volumes.FindVolume(ctx, name)
+	})
+}
+
+// Unpublish revokes a node's access to a volume and returns the node's ID. The volume can be
+// given by any of its names, and the node by name or by ID. Unpublish sends the request to the running daemon. If no daemon is
 // running, Unpublish locks the pool and does the work itself.
 //
 // The error is fault.NotFound if the volume does not exist or is not published to the node.
-func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, volumeID, node string) (string, error) {
+func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, name, node string) (string, error) {
 	if c.Mode == config.Node {
 		return "", nodeModeError()
 	}
-	p, closePublisher, err := openPublisher(ctx, c, log, volumeID)
+	p, err := openPublisher(ctx, c, log)
 	if err != nil {
 		return "", err
 	}
-	id, err := unpublish(ctx, p, volumeID, node)
-	return id, errors.Join(err, closePublisher())
+	id, err := unpublish(ctx, p, name, node)
+	return id, errors.Join(err, p.Close())
 }
 
 // publisher looks up and unpublishes volumes. It is a client of the daemon if the daemon is
 // running, and an in-process controller otherwise.
 type publisher interface {
+	// find returns the ID of the volume with the given name, and prepares for calls with that ID.
+	find(ctx context.Context, name string) (string, error)
 	Get(ctx context.Context, volumeID string) (controller.Volume, error)
 	Unpublish(ctx context.Context, volumeID, nodeID string) error
+	Close() error
 }
 
-func unpublish(ctx context.Context, p publisher, volumeID, node string) (string, error) {
+type daemonPublisher struct {
+	*csi.Client
+	adminSocket string
+}
+
+func (d daemonPublisher) find(ctx context.Context, name string) (string, error) {
+	id, err := findVolume.Call(ctx, d.adminSocket, name, nil)
+	if errors.Is(err, admin.ErrNotRunning) || errors.Is(err, fault.Precondition) {
+		return name, nil // an older daemon, or one with other settings, accepts only IDs
+	}
+	return id, err
+}
+
+type localPublisher struct{ *controller.Service }
+
+func (l localPublisher) find(ctx context.Context, name string) (string, error) {
+	id, err := l.FindVolume(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return id, l.Open(ctx, id)
+}
+
+func unpublish(ctx context.Context, p publisher, name, node string) (string, error) {
+	volumeID, err := p.find(ctx, name)
+	if err != nil {
+		return "", err
+	}
 	v, err := p.Get(ctx, volumeID)
 	if err != nil {
 		return "", err
@@ -70,40 +109,31 @@ func findNode(nodes []string, want string) (string, bool) {
 	return "", false
 }
 
-// openPublisher connects to the daemon, or opens the volume's pool if no daemon is running.
-// The returned function closes the publisher.
-func openPublisher(ctx context.Context, c config.Config, log logrus.FieldLogger, volumeID string) (publisher, func() error, error) {
+// openPublisher connects to the daemon, or builds a controller if no daemon is running.
+func openPublisher(ctx context.Context, c config.Config, log logrus.FieldLogger) (publisher, error) {
 	path, err := c.DaemonSocket()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	conn, err := net.DialTimeout("unix", path, dialTimeout)
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", path)
 	switch {
 	case err == nil:
-		if err := conn.Close(); err != nil {
-			return nil, nil, err
+		socket, err := AdminSocket(c)
+		if err := errors.Join(err, conn.Close()); err != nil {
+			return nil, err
 		}
 		client, err := csi.NewClient(path)
-		if err != nil {
-			return nil, nil, err
-		}
-		return client, client.Close, nil
+		return daemonPublisher{client, socket}, err
 	case !errors.Is(err, unix.ECONNREFUSED) && !errors.Is(err, fs.ErrNotExist):
-		return nil, nil, err
+		return nil, err
 	}
 	keys, err := readKeys(c)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := EnterHostRoot(c.HostRoot); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	volumes, err := commandVolumes(c, keys.master, log, false)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := volumes.Open(ctx, volumeID); err != nil {
-		return nil, nil, errors.Join(err, volumes.Close())
-	}
-	return volumes, volumes.Close, nil
+	return localPublisher{volumes}, err
 }

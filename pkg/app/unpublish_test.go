@@ -17,6 +17,12 @@ type fakePublisher struct {
 	got  string
 }
 
+func (*fakePublisher) find(_ context.Context, name string) (string, error) {
+	return "tank/" + name, nil
+}
+
+func (*fakePublisher) Close() error { return nil }
+
 func (t *fakePublisher) Get(context.Context, string) (controller.Volume, error) {
 	return controller.Volume{Nodes: t.list}, t.err
 }
@@ -35,7 +41,7 @@ func TestUnpublishFindsTheNode(t *testing.T) {
 	} {
 		for _, node := range given {
 			p := &fakePublisher{list: nodes}
-			id, err := unpublish(t.Context(), p, "tank/v", node)
+			id, err := unpublish(t.Context(), p, "v", node)
 			if want == "" {
 				if !errors.Is(err, fault.NotFound) || p.got != "" || !strings.Contains(err.Error(), strings.Join(nodes, ", ")) {
 					t.Errorf("%q: %v, calls %q", node, err, p.got)

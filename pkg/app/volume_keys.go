@@ -11,7 +11,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 )
 
-const manageKeys admin.Method[controller.KeyRequest, admin.Progress, []controller.KeyOutcome] = "keys/manage"
+type keysMethod = admin.Method[controller.KeyRequest, admin.Progress, []controller.KeyOutcome]
+
+// Both methods have the same handler. Only moveKeys may have the fields From, To and Force, because
+// an older daemon would ignore them and report success.
+const (
+	manageKeys keysMethod = "keys/manage"
+	moveKeys   keysMethod = "keys/move"
+)
+
+func handleKeys(commands *admin.Server, volumes *controller.Service) {
+	manageKeys.Handle(commands, volumes.ManageKeys)
+	moveKeys.Handle(commands, volumes.ManageKeys)
+}
 
 // ManageKeys verifies, rewraps or replaces the encryption keys of volumes. It sends the request
 // to the running daemon. If no daemon is running, ManageKeys does the work itself.
@@ -20,7 +32,11 @@ func ManageKeys(ctx context.Context, c config.Config, log logrus.FieldLogger, r 
 	if err != nil {
 		return nil, err
 	}
-	outcomes, err := manageKeys.Call(ctx, socket, r, report)
+	method := manageKeys
+	if r.From != "" || r.To != "" || r.Force {
+		method = moveKeys
+	}
+	outcomes, err := method.Call(ctx, socket, r, report)
 	if !errors.Is(err, admin.ErrNotRunning) {
 		return outcomes, err
 	}

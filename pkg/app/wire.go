@@ -107,6 +107,7 @@ func newVolumes(c config.Config, instance controller.Instance, master chap.Key, 
 	return controller.New(controller.Config{
 		Driver:            c.DriverName,
 		Pools:             pools,
+		RetiredPools:      c.RetiredPools,
 		Naming:            naming,
 		Instance:          instance,
 		MasterKey:         master,

@@ -15,11 +15,7 @@ import (
 // kmsPlugin checks that a plugin is healthy, and that it wraps and unwraps a test key.
 func kmsPlugin(ctx context.Context, k config.KMS) Finding {
 	name := "kms " + k.Name
-	socket, err := config.KMSSocketPath(k.Endpoint)
-	if err != nil {
-		return fail(name, "correct its endpoint", "%v", err)
-	}
-	client, err := kms.New(kms.Config{Name: k.Name, Socket: socket, Timeout: k.Timeout})
+	client, err := newKMSClient(k)
 	if err != nil {
 		return fail(name, "correct its endpoint", "%v", err)
 	}
@@ -31,9 +27,42 @@ func kmsPlugin(ctx context.Context, k config.KMS) Finding {
 	return ok(name, "healthy, key id %q", wrapped.KeyID)
 }
 
+func newKMSClient(k config.KMS) (*kms.Client, error) {
+	socket, err := config.KMSSocketPath(k.Endpoint)
+	if err != nil {
+		return nil, err
+	}
+	return kms.New(kms.Config{Name: k.Name, Socket: socket, Timeout: k.Timeout})
+}
+
+// refusedKeys returns the datasets whose key id a healthy plugin refuses, and one of its errors.
+// kmsPlugin reports all other problems of the plugin.
+func refusedKeys(ctx context.Context, plugin config.KMS, keys []controller.ManagedKey) (datasets []string, cause error) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k controller.ManagedKey) bool { return k.KMS != plugin.Name || k.Wrapped.KeyID == "" })
+	client, err := newKMSClient(plugin)
+	if err != nil {
+		return nil, nil
+	}
+	defer client.Close() //nolint:errcheck // all calls have returned
+	var wrapped []kms.Wrapped
+	for _, k := range keys {
+		wrapped = append(wrapped, k.Wrapped)
+	}
+	if len(wrapped) > 0 {
+		_, _ = client.Refresh(ctx) // Probe skips an unhealthy plugin
+		client.Probe(ctx, wrapped)
+	}
+	for _, k := range keys {
+		if err := client.Refusal(k.Wrapped.KeyID); err != nil {
+			datasets, cause = append(datasets, k.Dataset), err
+		}
+	}
+	return datasets, cause
+}
+
 // keysLoaded checks that the encryption keys of the parent and its volumes are loaded. It also
-// checks that each wrapped key is readable and its KMS is configured, so that the daemon can
-// load the key again.
+// checks that each wrapped key is readable and that its KMS still has the key id, so that the
+// daemon can load the key again.
 func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.Pool, d zfs.Dataset) Finding {
 	what := "encryption of " + p.Parent
 	if d.KeyMissing() {
@@ -61,6 +90,12 @@ func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.P
 			locked = append(locked, k.Dataset)
 		}
 		delete(missing, k.Dataset)
+	}
+	for _, plugin := range c.cfg.KMS {
+		if refused, cause := refusedKeys(ctx, plugin, keys); len(refused) > 0 {
+			return fail(what, "do not reboot; restore the KMS key, or run `tarn keys rekey` for each volume that is still unlocked",
+				"these volumes cannot be unlocked again: %s (%v)", volume.ShortList(refused), cause)
+		}
 	}
 	switch status, encrypted := d.Value("keystatus"); {
 	case len(locked) > 0:

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -38,4 +39,34 @@ func TestWrappedKeys(t *testing.T) {
 		c.cfg.KMS = []config.KMS{{Name: "local"}}
 		return named(t, look1(c), "encryption of tank/csi")
 	})
+}
+
+func TestKeysThatTheKMSRefuses(t *testing.T) {
+	plugin := fakekms.Start(t)
+	w, err := plugin.Client(t, "local", time.Minute).Wrap(t.Context(), []byte("key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	record, err := json.Marshal(map[string]any{"id": "1", "current": map[string]any{"kms": "local", "keyID": w.KeyID, "ciphertext": w.Ciphertext, "annotations": w.Annotations}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := volumeText("a", uuidA, "nfs", false) + get("tank/csi/a", "tarn:key", string(record), "local")
+	for _, step := range []struct {
+		name   string
+		change func()
+		status Status
+		words  []string
+	}{
+		{"rotated", plugin.Rotate, OK, nil},
+		{"replaced", plugin.Replace, Fail, []string{"tank/csi/a", "key-1", "tarn keys rekey"}},
+		{"unhealthy", func() { plugin.Set(fakekms.Behavior{Healthz: "sealed"}) }, OK, nil},
+	} {
+		step.change()
+		pool := zfsTools(toolResult{out: parentText()}, toolResult{out: text}, toolResult{out: "tank/csi\t-\ntank/csi/a\tavailable\n"})
+		checkRows(t, []row{{step.name, storageFiles, pool, step.status, step.words}}, func(c *Checker) Finding {
+			c.cfg.KMS = []config.KMS{{Name: "local", Endpoint: plugin.Endpoint(), Timeout: time.Minute}}
+			return named(t, look1(c), "encryption of tank/csi")
+		})
+	}
 }

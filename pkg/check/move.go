@@ -80,7 +80,7 @@ func (c *Checker) sameHosts(pool string, reports []directory.Report) Finding {
 	unique := func(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 	switch {
 	case len(differences) > 0:
-		return fail(what, "copy the settings and the master key of the host that has the pool to the other hosts, and restart Tarn there", "%s", strings.Join(unique(differences), "; "))
+		return fail(what, "copy the settings, the master key and the KMS keys of the host that has the pool to the other hosts, and restart Tarn there", "%s", strings.Join(unique(differences), "; "))
 	case len(unique(names)) < 2:
 		return warn(what, "configure the pool on a second host, and start Tarn on both", "fewer than two hosts report the pool, so the pool cannot move")
 	}

@@ -36,6 +36,12 @@ func TestHostsOfAPoolAreCompared(t *testing.T) {
 	want(t, compare(clone), Fail, "a and b have the same hostid", "zgenhostid -f")
 	want(t, compare(answer("a", directory.Exported, c.cfg, "k")), Warn, "cannot move") // one host answers twice
 
+	a, b := answer("a", directory.Exported, c.cfg, "k"), answer("b", directory.Online, c.cfg, "k")
+	a.Reports[0].Identity["the key id of KMS local"] = "1-a"
+	want(t, named(t, c.Directories([]directory.Answer{a, b}, nil), "hosts of pool tank"), OK) // b has an older version
+	b.Reports[0].Identity["the key id of KMS local"] = "1-b"
+	want(t, named(t, c.Directories([]directory.Answer{a, b}, nil), "hosts of pool tank"), Fail, `KMS local is "1-a" on a, but "1-b" on b`, "KMS keys")
+
 	other := c.cfg
 	other.Instance, other.IQNPrefix, other.DriverName, other.KMS = "x", "x", "x", []config.KMS{{Name: "x"}}
 	want(t, compare(answer("b", directory.Online, other, "x")), Fail, "master key is", "instance is", "iqnPrefix is", "driverName is", "kms is")

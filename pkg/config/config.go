@@ -62,6 +62,9 @@ type Config struct {
 	ControllerEndpoint string    `yaml:"controllerEndpoint"`
 
 	Pools []Pool `yaml:"pools"`
+	// RetiredPools names former pools. Their volumes count as deleted, whereas a call for any other
+	// unknown pool fails.
+	RetiredPools []string `yaml:"retiredPools"`
 	// KMS lists the plugins that wrap the keys of encrypted volumes.
 	KMS []KMS `yaml:"kms"`
 	// PortalHints are addresses of storage hosts. A node detects its own addresses from the
@@ -264,6 +267,9 @@ func (c *Config) Complete() error {
 	if err := c.completePools(); err != nil {
 		return err
 	}
+	if err := c.checkRetiredPools(); err != nil {
+		return err
+	}
 	if err := c.completeKMS(); err != nil {
 		return err
 	}
@@ -319,6 +325,18 @@ func (c *Config) completeHTTP() error {
 		return invalidSetting("httpAddress", c.HTTPAddress, "a port of the loopback address from 1 to 65535, such as 9805, or ADDRESS:PORT with a literal address; :9805 listens on all addresses")
 	}
 	c.HTTPAddress = address
+	return nil
+}
+
+func (c *Config) checkRetiredPools() error {
+	for _, name := range c.RetiredPools {
+		if !volume.ValidPool(name) {
+			return invalidSetting("retiredPools", name, "the name of a former pool, which is the start of its volume ids")
+		}
+		if slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.Name == name }) {
+			return fault.New(fault.Invalid, "pool %q is both configured and retired: remove it from pools or from retiredPools", name)
+		}
+	}
 	return nil
 }
 

@@ -42,6 +42,7 @@ var given = map[string]struct{ args, field string }{
 	"key-service-port": {"19806", "KeyService.Port"}, "key-service-dir": {"/d", "KeyService.Dir"},
 	"key-service-config-map": {"c", "KeyService.ConfigMap"}, "key-service-node-account": {"n", "KeyService.NodeAccount"},
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
+	"retired-pool":          {"old", "RetiredPools"},
 	"log-level":             {"debug", "LogLevel"}, "log-format": {"json", "LogFormat"}, "address": {"192.0.2.10", "PortalHints"},
 }
 
@@ -77,6 +78,7 @@ logFormat: text
 controllerEndpoint: /run/other.sock
 ephemeral: {pool: fast, defaultBytes: 1048576, maxBytes: 1073741824, maxVolumes: 9}
 portalHints: [192.0.2.98]
+retiredPools: [file]
 `
 
 func TestEveryFlagWinsOverTheFile(t *testing.T) {
@@ -139,11 +141,11 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		MaxVolumesPerNode: 7, Topology: map[string]string{"example.com/zone": "file"},
 		IQNPrefix: "iqn.1999-01.com.example", Instance: "file", MasterKeyFile: "/file/m", NodeKeyFile: "/file/n", HostRoot: "/file",
 		StateDir: "/file/s", RunDir: "/file/r", DeleteForeignSnapshots: true, OperationTimeout: 9 * time.Minute, ReconcileInterval: 8 * time.Minute, ISCSIOutage: 7 * time.Minute,
-		ControllerEndpoint: "/run/other.sock",
-		KeyService:         KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
-		Directory:          Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
-		Ephemeral:          Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
-		LogLevel:           "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
+		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"},
+		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
+		Directory:  Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
+		Ephemeral:  Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
+		LogLevel:   "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
 	}
 	if diff := cmp.Diff(want, c); diff != "" {
 		t.Error(diff)
@@ -233,6 +235,14 @@ func TestNoVariableOfOurOwnBeginsWithCSI(t *testing.T) {
 		})
 		if err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+func TestAPoolCannotBeBothConfiguredAndRetired(t *testing.T) {
+	for retired, text := range map[string]string{"old, Tank": "both configured and retired", "tank/csi": "retiredPools"} {
+		if _, err := load(t, "--pool=tank=tank/csi", "--address=192.0.2.10", "--retired-pool="+retired); err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("%s: %v", retired, err)
 		}
 	}
 }

@@ -36,6 +36,7 @@ func (c *Config) normalize() {
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)
 	c.NodeNetworks = normalizeList(c.NodeNetworks, input.Word)
+	c.RetiredPools = normalizeList(c.RetiredPools, input.Word)
 	for key, value := range c.Topology {
 		// Trim the key, unless the trimmed key is already in the map. checkTopology later rejects
 		// any key that still contains white space.

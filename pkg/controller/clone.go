@@ -27,6 +27,9 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (Volume, error) {
 	if err != nil {
 		return Volume{}, err
 	}
+	if err := c.readSourceKMS(ctx, o); err != nil {
+		return Volume{}, err
+	}
 	if c, err = c.withProtocol(o.params.Protocol).withSourceParams(o.params.withFilesystemOf(o.caps)).withSourceSize(o); err != nil {
 		return Volume{}, err
 	}

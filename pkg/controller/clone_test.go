@@ -357,9 +357,9 @@ func TestCloneBudgets(t *testing.T) {
 		e.create(request("v", protocol))
 		e.snapshot("s", "tank/v")
 		a, b := from(request("a", protocol), ofSnapshot("tank/v@s")), from(request("b", protocol), ofVolume("tank/v"))
-		e.wantCommands("CreateVolume from a snapshot", 3, func() { e.create(sized(a, 2*gib, 0)) })
-		e.wantCommands("CreateVolume from a volume", 4, func() { e.create(sized(b, 2*gib, 0)) })
-		e.wantCommands("CreateVolume from a volume again", 1, func() { e.create(sized(b, 2*gib, 0)) })
+		e.wantCommands("CreateVolume from a snapshot", 4, func() { e.create(sized(a, 2*gib, 0)) })
+		e.wantCommands("CreateVolume from a volume", 5, func() { e.create(sized(b, 2*gib, 0)) })
+		e.wantCommands("CreateVolume from a volume again", 2, func() { e.create(sized(b, 2*gib, 0)) })
 		must(t, e.Delete(t.Context(), "tank/v")) // makes .tombstones
 		e.create(request("w", protocol))
 		e.create(from(request("x", protocol), ofVolume("tank/w")))
@@ -377,7 +377,7 @@ func TestPublishedCloneComesBackAfterAReboot(t *testing.T) {
 	e := newEnv(t)
 	e.create(request("v", "nfs"))
 	c := e.create(from(request("c", "nfs"), ofVolume("tank/v")))
-	e.wantCommands("ControllerPublishVolume of a clone", 2, func() { e.publish(to(c, nodeA)) })
+	e.wantCommands("ControllerPublishVolume of a clone", 3, func() { e.publish(to(c, nodeA)) })
 	must(t, e.Pool.Reboot(true))
 	if dir, ok, err := e.ZFS().MountedAt(t.Context(), parent+"/c"); !ok || err != nil {
 		t.Errorf("it is mounted at %q: %v", dir, err)

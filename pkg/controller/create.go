@@ -120,6 +120,9 @@ func (c creation) run(ctx context.Context) (Volume, error) {
 	if err != nil {
 		return Volume{}, err
 	}
+	if err := c.checkParent(ctx, p); err != nil {
+		return Volume{}, err
+	}
 	create := c.runEmpty
 	if c.from != nil {
 		create = c.runFromSource
@@ -197,9 +200,10 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 		// privileges on this host.
 		zfs.Setting{Name: "setuid", Value: "off"},
 		zfs.Setting{Name: "devices", Value: "off"},
-		// Turn sharenfs off. An inherited value could export the volume to clients that it was never
+		// Turn sharing off. An inherited value could export the volume to clients that it was never
 		// published to.
 		zfs.Setting{Name: "sharenfs", Value: "off"},
+		zfs.Setting{Name: "sharesmb", Value: "off"},
 	)
 	return spec, nil
 }
@@ -287,6 +291,7 @@ func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
 // mode of its root directory.
 func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, error) {
 	v := Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.params.withFilesystemOf(c.caps).context(), Source: c.request.Source}
+	c.warnOfIneffective(c.id, c.zfs, c.params.Encrypted)
 	if c.params.Encrypted {
 		done, err := c.useKeyOf(ctx, c.id, dataset)
 		if err != nil {
@@ -305,7 +310,7 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, 
 	if c.isFullCopy() || c.params.Encrypted {
 		mount = c.cfg.Host.Mount // the dataset can still be mounted under its temporary name
 	}
-	if err := mount(ctx, dataset, dir, c.zfs["atime"] != "off"); err != nil {
+	if err := mount(ctx, dataset, dir, p.wantsAtime(c.zfs["atime"])); err != nil {
 		return Volume{}, wrapZFSError(err, "mount volume %s", c.id)
 	}
 	if c.from != nil {

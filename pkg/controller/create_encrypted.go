@@ -168,3 +168,20 @@ func (c creation) addSharedKey(ctx context.Context, o *origin, spec *zfs.Spec) (
 	}
 	return release, nil
 }
+
+// readSourceKMS sets o.params.KMS to the KMS that wraps the source's key now, which differs from
+// the stored request after `tarn keys rewrap --to`. A request that names the original KMS keeps
+// it, so that the source's own class can still clone the source.
+func (c creation) readSourceKMS(ctx context.Context, o *origin) error {
+	if !o.params.Encrypted || c.request.Parameters["kms"] == o.params.KMS {
+		return nil
+	}
+	d, err := c.cfg.ZFS.Lookup(ctx, o.dataset)
+	if errors.Is(err, zfs.ErrNotExist) {
+		return nil // useKeyOf reports that the source is being deleted
+	}
+	if k, damage := readKeyRecord(d); damage == nil {
+		o.params.KMS = k.Current.KMS
+	}
+	return wrapZFSError(err, "read %s", o.label)
+}

@@ -21,6 +21,7 @@ func TestEncryptionParameters(t *testing.T) {
 	refused(withKey("v", "nfs"), fault.Invalid, "no KMS is configured")
 	e.addKMS("a")
 	e.create(withKey("v", "nfs", "encryption", "True"))
+	e.create(withKey("v", "nfs", "encryption", "AES-256-GCM"))
 	e.create(withKey("plain", "nfs", "encryption", "off", "relock", "never"))
 	e.create(withKey("plain", "nfs", "encryption", "No", "relock", "false"))
 	d, err := e.Pool.Get(t.Context(), parent+"/plain")

@@ -26,7 +26,7 @@ type DesiredExport struct {
 // the base argument is the mountpoint of that parent. A volume with invalid properties is
 // skipped and reported in the list of errors.
 func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
-	p := &pool{cfg: cfg, base: base}
+	p := &pool{cfg: cfg, parent: zfs.Inherited{Mountpoint: base}}
 	var list []DesiredExport
 	var broken []error
 	for _, d := range datasets {

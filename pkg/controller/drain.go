@@ -38,7 +38,8 @@ type DrainRequest struct {
 	Pool string `json:"pool"`
 	// Timeout limits the wait for running calls, and then the wait for the nodes.
 	Timeout time.Duration `json:"timeout"`
-	// Force continues the drain even if some nodes do not acknowledge it.
+	// Force continues the drain even if some nodes do not acknowledge it, or if some keys could not
+	// be loaded again.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -77,6 +78,9 @@ func (s *Service) hasDrainMark(p *pool, importID string) (bool, error) {
 func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
 	return s.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool) error {
 		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool) bool { return p.currentImportState().drained })
+		if err := s.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
+			return fmt.Errorf("%w; the pool was not drained", err)
+		}
 		records, err := s.quiesce(ctx, r, found, nodes, progress)
 		if err != nil {
 			if len(fresh) == len(pools) {
@@ -127,6 +131,27 @@ func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Co
 		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.order, ", "))
 	}
 	return found, s.ops.Do(ctx, op.Spec{What: "drain", Keys: []string{"drain " + found.Zpool}}, func(ctx context.Context) error { return fn(ctx, found, pools) })
+}
+
+// checkKeysCanMove returns an error if `zpool export` would discard the last usable copy of a key.
+// With force, it only warns.
+func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool, force bool, progress func(string)) error {
+	for _, p := range pools {
+		if err := p.lastError(); err != nil {
+			return err
+		}
+		names, err := s.lastKeyCopies(ctx, p)
+		if len(names) > 0 {
+			err = fault.New(fault.Precondition, "no host could unlock these volumes after the move: %s; see `tarn keys verify`, and rescue them with `tarn keys rekey`", volume.ShortList(names))
+		}
+		if err != nil && !force {
+			return fmt.Errorf("%w, or risk their data with --force", err)
+		}
+		if err != nil {
+			progress("warning: " + err.Error())
+		}
+	}
+	return nil
 }
 
 // quiesce waits for the running calls of the pools, marks the pools as drained, and waits for

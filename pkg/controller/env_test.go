@@ -44,7 +44,8 @@ func newEnv(t *testing.T, change ...func(*controller.Config)) *env {
 		Pools: []controller.PoolConfig{{
 			Name: "tank", Parent: parent, Addresses: []netip.Addr{netip.MustParseAddr(address)}, ISCSIPort: 3260, CHAP: chap.Derived,
 		}},
-		Naming: h.Naming, MasterKey: chap.Key(strings.Repeat("k", chap.KeySize)),
+		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
+		Naming:       h.Naming, MasterKey: chap.Key(strings.Repeat("k", chap.KeySize)),
 		ZFS: pool, Host: pool, Devices: storage.Devices{Host: h}, Secrets: chap.Store{Dir: h.Dir("chap")},
 		Operation: 5 * time.Second, ReconcileInterval: time.Minute, LockDir: h.Dir("run"), Log: storage.Quiet(),
 	}}

@@ -353,10 +353,7 @@ func (s *Service) parseGroup(id string) (volume.GroupID, error) {
 	if err != nil {
 		return g, err
 	}
-	if s.pools[g.Pool] == nil {
-		return g, fault.New(fault.NotFound, "group snapshot %s does not exist: no pool %q is configured", g, g.Pool)
-	}
-	return g, nil
+	return g, s.checkPoolOf("group snapshot", g, g.Pool)
 }
 
 // checkMembers returns an error if snapshotIDs is not empty and differs from the group's

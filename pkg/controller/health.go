@@ -20,6 +20,7 @@ const (
 	PoolUnavailable      = "PoolUnavailable"
 	PropertiesUnreadable = "PropertiesUnreadable"
 	EncryptionKeyMissing = "EncryptionKeyMissing"
+	WrappedKeyUnusable   = "WrappedKeyUnusable"
 	NotMounted           = "NotMounted"
 	MountedElsewhere     = "MountedElsewhere"
 	ServerUnavailable    = "ServerUnavailable"
@@ -247,6 +248,13 @@ func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Co
 	}
 	if obs.keyMissing(rec.dataset.Name) && rec.wantsKey() {
 		return lost(EncryptionKeyMissing, "%s", s.lockedMessage(rec)), nil
+	}
+	if err := s.keyRisk(rec); err != nil {
+		if obs.keyMissing(rec.dataset.Name) {
+			return lost(WrappedKeyUnusable, "%s", s.lockedMessage(rec)), nil
+		}
+		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: WrappedKeyUnusable,
+			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
 	}
 	published := len(rec.publications) > 0
 	if rec.params.Protocol == NFS {

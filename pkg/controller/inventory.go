@@ -98,6 +98,10 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 			return wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
 		}
 		found := groupDescendants(below)
+		if slices.ContainsFunc(records, (*record).isEncrypted) {
+			s.refreshKMS(ctx)
+			s.probeKeys(ctx, records)
+		}
 		v.keyMissing = func(dataset string) bool { return found.datasets[dataset].KeyMissing() }
 		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
 			return err
@@ -137,9 +141,7 @@ func (s *Service) loadParentMountpoint(ctx context.Context, p *pool) error {
 	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.base, _ = d.Value("mountpoint")
+	s.cacheInherited(p, d.Inherited())
 	return nil
 }
 

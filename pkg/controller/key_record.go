@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -33,6 +34,18 @@ type wrappedKey struct {
 	KeyID       string            `json:"keyID"`
 	Ciphertext  []byte            `json:"ciphertext"`
 	Annotations map[string][]byte `json:"annotations,omitempty"`
+}
+
+// wrappedKeys returns the current key, followed by any pending key.
+func (k keyRecord) wrappedKeys() []wrappedKey {
+	if k.Pending == nil {
+		return []wrappedKey{k.Current}
+	}
+	return []wrappedKey{k.Current, *k.Pending}
+}
+
+func (w wrappedKey) wrapped() kms.Wrapped {
+	return kms.Wrapped{KeyID: w.KeyID, Ciphertext: w.Ciphertext, Annotations: w.Annotations}
 }
 
 // keyParts is the value of volume.PropKey if the record is too long for one property. The
@@ -84,7 +97,7 @@ func readKeyRecord(d zfs.Dataset) (keyRecord, error) {
 		err = errors.New("the wrapped key is missing")
 	}
 	if err != nil {
-		return keyRecord{}, fault.New(fault.Precondition, "invalid property %s on %s (%v): restore the property from the output of `tarn keys export`", volume.PropKey, d.Name, err)
+		return keyRecord{}, fault.New(fault.Precondition, "invalid property %s on %s (%v): restore the property from a file of `tarn keys export` with `tarn keys import`", volume.PropKey, d.Name, err)
 	}
 	return k, nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/admin"
 	"github.com/tarn-csi/tarn/pkg/fault"
 	"github.com/tarn-csi/tarn/pkg/op"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // KeyAction is a subcommand of `tarn keys` that calls the KMS for each selected key.
@@ -34,13 +33,19 @@ type KeyRequest struct {
 	// Volume selects the key of one volume, unless All is true.
 	Volume string `json:"volume,omitempty"`
 	All    bool   `json:"all,omitempty"`
+	// From limits All to the keys that this KMS wraps.
+	From string `json:"from,omitempty"`
+	// To is the KMS that wraps the keys afterwards. If To is empty, each key keeps its KMS.
+	To string `json:"to,omitempty"`
+	// Force lets All rewrap the keys that are already current.
+	Force bool `json:"force,omitempty"`
 }
 
 // KeyOutcome is the result of an action for one dataset. For a pool that cannot be read, Volume
 // is empty and Dataset is the parent.
 type KeyOutcome struct {
 	KeyHolder
-	// Result is "verified", "rewrapped", "rekeyed", "unchanged" or "failed".
+	// Result is "verified", "rewrapped", "rekeyed", "imported", "unchanged" or "failed".
 	Result string `json:"result"`
 	Error  string `json:"error,omitempty"`
 }
@@ -59,12 +64,21 @@ func keyOutcome(h KeyHolder, result string, err error) KeyOutcome {
 // the pool, so it can be outdated.
 type keyFamily []KeyEntry
 
+// withRecord returns the first dataset with a readable key record, or else the first dataset. An
+// action on that dataset also replaces the damaged records of the others.
+func (f keyFamily) withRecord() KeyEntry {
+	return f[max(0, slices.IndexFunc(f, func(e KeyEntry) bool { return e.err == nil }))]
+}
+
 // ManageKeys applies an action to the selected keys, one after the other. If the action fails
 // for one key, ManageKeys reports that in the outcomes and continues. If ctx ends, the work on
 // the current key still finishes.
 func (s *Service) ManageKeys(ctx context.Context, r KeyRequest, report func(admin.Progress)) ([]KeyOutcome, error) {
 	if keyResults[r.Action] == "" {
 		return nil, fault.New(fault.Invalid, "unknown key action %q: upgrade the daemon", r.Action)
+	}
+	if r.To != "" && s.cfg.KMS.Find(r.To) == nil {
+		return nil, fault.New(fault.Invalid, "--to is %q; it must be a configured KMS: %s", r.To, strings.Join(s.cfg.KMS.Names(), ", "))
 	}
 	plugins := s.refreshKMS(ctx)
 	families, outcomes, err := s.selectKeys(ctx, r)
@@ -96,50 +110,77 @@ func (s *Service) selectKeys(ctx context.Context, r KeyRequest) ([]keyFamily, []
 		}
 		all = append(all, families...)
 	}
-	return all, failures, nil
+	all, err := selectByKMS(all, r, s.cfg.KMS.Names())
+	return all, failures, err
 }
 
-// familyOf returns the datasets that share the key of the requested volume. A live volume
-// takes precedence over a deleted volume with the same name.
+// selectByKMS applies r.From to the keys of all volumes. Without r.From, it refuses to move the keys
+// of several KMS into one, because each KMS may belong to another tenant.
+func selectByKMS(all []keyFamily, r KeyRequest, configured []string) ([]keyFamily, error) {
+	var others []string
+	for _, e := range slices.Concat(all...) {
+		if e.KMS != "" && e.KMS != r.To && !slices.Contains(others, e.KMS) {
+			others = append(others, e.KMS)
+		}
+	}
+	slices.Sort(others)
+	switch {
+	case r.From == "" && r.To != "" && len(others) > 1:
+		return nil, fault.New(fault.Invalid, "the volumes use more than one other KMS: add --from with one of %s", strings.Join(others, ", "))
+	case r.From == "":
+		return all, nil
+	case !slices.Contains(configured, r.From) && !slices.Contains(others, r.From):
+		return nil, fault.New(fault.Invalid, "--from is %q; it must be a KMS from `tarn keys status`", r.From)
+	}
+	return slices.DeleteFunc(all, func(f keyFamily) bool {
+		return !slices.ContainsFunc(f, func(e KeyEntry) bool { return e.KMS == r.From })
+	}), nil
+}
+
+// familyOf returns the datasets that share the key of the requested volume. An id takes precedence
+// over the other names of a volume, and a live volume over a deleted one.
 func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error) {
-	id, err := s.findEncrypted(ctx, r.Volume)
-	if err != nil {
+	if id, err := s.parseVolumeID(r.Volume); err == nil {
+		f, err := s.familyWith(ctx, s.pools[id.Pool], r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
+		if f != nil || err != nil {
+			return f, err
+		}
+	}
+	list, unreadable := s.listKeys(ctx)
+	list = slices.DeleteFunc(list, func(e KeyEntry) bool {
+		return !refersTo(r.Volume, e.Volume, e.UUID, e.Dataset, readOwner(e.record.dataset))
+	})
+	if slices.ContainsFunc(list, func(e KeyEntry) bool { return !e.Deleted }) {
+		list = slices.DeleteFunc(list, func(e KeyEntry) bool { return e.Deleted })
+	}
+	var names []string
+	for _, e := range list {
+		if names = append(names, e.Volume); e.Deleted {
+			names[len(names)-1] = e.UUID // deleted volumes can have the same id
+		}
+	}
+	notFound := fault.New(fault.NotFound, "%q is not an encrypted volume; use a volume from `tarn keys status`", r.Volume)
+	if _, err := onlyMatch(r.Volume, names, cmp.Or(unreadable, notFound)); err != nil {
 		return nil, err
 	}
-	families, err := s.keyFamilies(ctx, s.pools[id.Pool], r.Action)
-	if err != nil {
-		return nil, err
+	f, err := s.familyWith(ctx, list[0].pool, r.Action, func(e KeyEntry) bool { return e.Dataset == list[0].Dataset })
+	if f == nil {
+		return nil, cmp.Or(err, notFound)
 	}
+	return f, nil
+}
+
+// familyWith returns the first family with a member that matches, or nil. It prefers live volumes.
+func (s *Service) familyWith(ctx context.Context, p *pool, action KeyAction, matches func(KeyEntry) bool) (keyFamily, error) {
+	families, err := s.keyFamilies(ctx, p, action)
 	for _, deleted := range []bool{false, true} {
 		for _, f := range families {
-			if slices.ContainsFunc(f, func(e KeyEntry) bool { return e.Volume == id.String() && e.Deleted == deleted }) {
+			if slices.ContainsFunc(f, func(e KeyEntry) bool { return e.Deleted == deleted && matches(e) }) {
 				return f, nil
 			}
 		}
 	}
-	return nil, fault.New(fault.NotFound, "volume %s does not exist or has no wrapped key; use a volume from `tarn keys status`", id)
-}
-
-// findEncrypted converts a command's argument to a volume id. An argument that is not an id must
-// refer to exactly one live encrypted volume.
-func (s *Service) findEncrypted(ctx context.Context, argument string) (volume.ID, error) {
-	if id, err := s.parseVolumeID(argument); err == nil {
-		return id, nil
-	}
-	list, err := s.listKeys(ctx)
-	var ids []string
-	for _, e := range list {
-		if !e.Deleted && refersTo(argument, e.Volume, e.UUID, e.Dataset, readOwner(e.record.dataset)) {
-			ids = append(ids, e.Volume)
-		}
-	}
-	switch len(ids) {
-	case 0:
-		return volume.ID{}, cmp.Or(err, fault.New(fault.NotFound, "%q is not an encrypted volume; use a volume from `tarn keys status`", argument))
-	case 1:
-		return s.parseVolumeID(ids[0])
-	}
-	return volume.ID{}, fault.New(fault.Invalid, "%q matches several volumes; use one of %s", argument, strings.Join(ids, ", "))
+	return nil, err
 }
 
 // keyFamilies groups the datasets of a pool by encryption key. If the action changes keys,
@@ -171,13 +212,10 @@ func (s *Service) manageKey(ctx context.Context, r KeyRequest, f keyFamily, plug
 	switch {
 	case r.Action == VerifyKey:
 		return s.verifyFamily(ctx, f, plugins)
-	case r.Action == RewrapKey && r.All && !slices.ContainsFunc(f, func(e KeyEntry) bool { return e.State != KeyCurrent }):
+	case r.Action == RewrapKey && r.All && !r.Force && !slices.ContainsFunc(f, func(e KeyEntry) bool { return e.State != KeyCurrent || e.KMS != cmp.Or(r.To, e.KMS) }):
 		result = "unchanged"
 	default:
-		// Use the first dataset with a readable key record. The action then also replaces the
-		// damaged records of the other datasets.
-		e := f[max(0, slices.IndexFunc(f, func(e KeyEntry) bool { return e.err == nil }))]
-		err = s.runKeyAction(ctx, r.Action, e, len(f), plugins)
+		err = s.runKeyAction(ctx, r, f.withRecord(), len(f), plugins)
 	}
 	var list []KeyOutcome
 	for _, e := range f {
@@ -196,7 +234,7 @@ func (s *Service) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEn
 		var list []KeyOutcome
 		outdated := false
 		for _, e := range f {
-			err := s.runKeyAction(ctx, VerifyKey, e, 1, plugins)
+			err := s.runKeyAction(ctx, KeyRequest{Action: VerifyKey}, e, 1, plugins)
 			outdated = outdated || errors.Is(err, fault.NotFound)
 			list = append(list, keyOutcome(e.KeyHolder, keyResults[VerifyKey], err))
 		}
@@ -217,18 +255,21 @@ func (s *Service) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEn
 const timePerSharer = 2 * time.Second
 
 // runKeyAction runs an action under the key's lock.
-func (s *Service) runKeyAction(ctx context.Context, action KeyAction, e KeyEntry, sharers int, plugins []KMSEntry) error {
+func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sharers int, plugins []KMSEntry) error {
 	if e.err != nil {
-		return e.err
+		if r.Action != Rekey || e.Locked {
+			return e.err
+		}
+		e.key.ID = e.UUID // the ID of the record that replaces the damaged one
 	}
 	for _, plugin := range plugins {
-		if plugin.Name == e.KMS && plugin.Error != "" {
+		if (plugin.Name == e.KMS || plugin.Name == r.To) && plugin.Error != "" {
 			// The KMS is unhealthy. Fail at once instead of waiting for a timeout for each key.
 			return errors.New(plugin.Error)
 		}
 	}
 	spec := op.Spec{
-		What: "tarn keys " + string(action), Group: "pool " + e.pool.cfg.Name, Detached: true,
+		What: "tarn keys " + string(r.Action), Group: "pool " + e.pool.cfg.Name, Detached: true,
 		Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer,
 	}
 	return s.ops.Do(ctx, spec, func(ctx context.Context) error {
@@ -236,11 +277,11 @@ func (s *Service) runKeyAction(ctx context.Context, action KeyAction, e KeyEntry
 		if err != nil {
 			return err
 		}
-		if action == VerifyKey {
+		if r.Action == VerifyKey {
 			defer release()
 			return s.verifyKey(ctx, e)
 		}
-		err = s.rotateKey(ctx, action, e)
+		err = s.rotateKey(ctx, r, e)
 		release()
 		if !e.record.wantsKey() {
 			// A rekey loads the key. Unload it again if the volume should stay locked.

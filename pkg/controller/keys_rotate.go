@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -29,9 +31,10 @@ func (s *Service) verifyKey(ctx context.Context, e KeyEntry) error {
 }
 
 // acceptedKey unwraps the keys in the records of the datasets, and returns the first key that
-// opens the encryption root. The second result is the wrapped form of that key.
+// opens the encryption root. The second result is the wrapped form of that key. The error is
+// fault.Precondition only if every key is certainly unusable.
 func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.Dataset) ([]byte, wrappedKey, error) {
-	var first error
+	var first, undecided error
 	tried := map[string]bool{}
 	for _, d := range datasets {
 		k, err := readKeyRecord(d)
@@ -39,50 +42,66 @@ func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.
 			first = cmp.Or(first, err)
 			continue
 		}
-		for _, w := range []*wrappedKey{&k.Current, k.Pending} {
-			if w == nil || tried[string(w.Ciphertext)] {
+		for _, w := range k.wrappedKeys() {
+			if tried[string(w.Ciphertext)] {
 				continue
 			}
 			tried[string(w.Ciphertext)] = true
-			key, err := s.unwrapKey(ctx, *w)
+			key, err := s.unwrapKey(ctx, w)
 			if err == nil {
 				err = s.cfg.ZFS.CheckKey(ctx, root, key)
 			}
 			if err == nil {
-				return key, *w, nil
+				return key, w, nil
 			}
 			clear(key)
-			if !errors.Is(err, zfs.ErrWrongKey) {
-				first = cmp.Or(first, wrapZFSError(err, "check the key of %s", root))
+			switch err = wrapZFSError(err, "check the key of %s", root); {
+			case errors.Is(err, zfs.ErrWrongKey):
+			case fault.Kind(err) == fault.Precondition:
+				first = cmp.Or(first, err)
+			default:
+				undecided = cmp.Or(undecided, err)
 			}
 		}
 	}
-	return nil, wrappedKey{}, cmp.Or(first, fault.New(fault.Precondition,
-		"ZFS rejects the unwrapped key of %s; check the KMS plugin, or restore the wrapped key from the output of `tarn keys export`", datasets[0].Name))
+	return nil, wrappedKey{}, cmp.Or(undecided, first, fault.New(fault.Precondition,
+		"ZFS rejects the unwrapped key of %s; check the KMS plugin, or restore the wrapped key from the newest export with `tarn keys import`", datasets[0].Name))
 }
 
 // rotateKey rewraps or replaces a key in all datasets that share the key. After every step, the
 // stored records contain the key that ZFS currently accepts, so a crash is harmless. The caller
 // must hold the key's lock.
-func (s *Service) rotateKey(ctx context.Context, action KeyAction, e KeyEntry) error {
+//
+// A rekey also rescues an unlocked volume that has no usable record, because `zfs change-key`
+// needs only the loaded key.
+func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error {
 	sharers, err := s.lockedSharers(ctx, e)
 	if err != nil {
 		return err
 	}
 	root := sharers[0]
 	old, current, err := s.acceptedKey(ctx, root.Name, sharers...)
+	if fault.Kind(err) == fault.Precondition && canRescue(e.pool, root) {
+		if r.Action != Rekey {
+			return fmt.Errorf("%w; the volume is still unlocked, so `tarn keys rekey` can rescue it", err)
+		}
+		current, err = e.key.Current, nil
+	}
 	if err != nil {
 		return err
 	}
 	defer clear(old)
-	key, err := s.nextKey(ctx, action, root, old)
+	key, err := s.nextKey(ctx, r.Action, root, old)
 	if err != nil {
 		return err
 	}
 	defer clear(key)
-	next, err := s.wrapKey(ctx, current.KMS, key)
+	next, err := s.wrapKey(ctx, cmp.Or(r.To, current.KMS, e.record.params.KMS), key)
 	if err != nil {
 		return err
+	}
+	if current.KMS == "" {
+		current = next // a damaged record has no key to keep
 	}
 	if !bytes.Equal(key, old) {
 		if err := s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: current, Pending: &next}); err != nil {
@@ -101,8 +120,16 @@ func (s *Service) rotateKey(ctx context.Context, action KeyAction, e KeyEntry) e
 	if err := s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: next}); err != nil {
 		return err
 	}
-	s.cfg.Log.WithFields(logrus.Fields{"volume": e.Volume, "datasets": len(sharers), "kms": next.KMS, "key_id": next.KeyID}).Info("volume " + keyResults[action])
+	s.cfg.Log.WithFields(logrus.Fields{"volume": e.Volume, "datasets": len(sharers), "kms": next.KMS, "key_id": next.KeyID}).Info("volume " + keyResults[r.Action])
 	return nil
+}
+
+// canRescue reports whether Tarn may replace the loaded key of an encryption root without knowing
+// that key. The key of any dataset but a volume or tombstone belongs to the administrator.
+func canRescue(p *pool, root zfs.Dataset) bool {
+	id, valid := p.volumeOf(root.Name)
+	r, ours := readRecord(id, root)
+	return valid && ours && r.isEncrypted() && !root.KeyMissing()
 }
 
 // nextKey returns the ZFS key that root must have after the action.
@@ -133,7 +160,8 @@ func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset,
 	sharers, err := s.keySharers(ctx, e.pool, e.Dataset)
 	if err == nil && !slices.ContainsFunc(sharers, func(d zfs.Dataset) bool {
 		k, err := readKeyRecord(d)
-		return err == nil && k.ID == e.key.ID
+		uuid, _ := d.Own(volume.PropUUID)
+		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && uuid == e.UUID
 	}) {
 		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran; repeat the command", e.Volume)
 	}

@@ -47,8 +47,13 @@ func keyedRequest(name, source string) controller.CreateRequest {
 // manage runs an action for one volume or for all, and returns the results and the errors.
 func (h keyedHost) manage(action controller.KeyAction, id string) (results, errs string) {
 	h.t.Helper()
-	list, err := h.ManageKeys(h.t.Context(), controller.KeyRequest{Action: action, Volume: id, All: id == ""}, func(admin.Progress) {})
-	must(h.t, err)
+	return h.run(controller.KeyRequest{Action: action, Volume: id, All: id == ""})
+}
+
+func (e *env) run(r controller.KeyRequest) (results, errs string) {
+	e.t.Helper()
+	list, err := e.ManageKeys(e.t.Context(), r, func(admin.Progress) {})
+	must(e.t, err)
 	for _, o := range list {
 		results, errs = results+" "+o.Result, errs+o.Error
 	}
@@ -208,6 +213,10 @@ func TestKeysAreNotChangedByABadKMS(t *testing.T) {
 	for want, behavior := range map[string]fakekms.Behavior{"sealed": {Healthz: "sealed"}, "ZFS rejects": {WrongPlaintext: true}} {
 		h.plugin.Set(behavior)
 		for _, action := range []controller.KeyAction{controller.VerifyKey, controller.RewrapKey, controller.Rekey} {
+			want := want
+			if action == controller.Rekey && behavior.WrongPlaintext {
+				want = "a different key" // a rekey does not need the old key, so it fails at the new one
+			}
 			if errs := h.want(action, "tank/other", "failed"); !strings.Contains(errs, want) {
 				t.Errorf("%s: %q lacks %q", action, errs, want)
 			}
@@ -276,4 +285,59 @@ func TestVerifyFollowsDeletionsAfterItsListing(t *testing.T) {
 	if want := []string{"tank/a verified", "tank/b verified", "tank/c verified", "tank/d verified"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+// failingCheck makes `zfs load-key -n` fail without an answer.
+type failingCheck struct{ controller.ZFS }
+
+func (failingCheck) CheckKey(context.Context, string, []byte) error { return errKilled }
+
+func TestRekeyDoesNotGiveUpOnAKeyThatItCannotCheck(t *testing.T) {
+	h := newKeyedHost(t)
+	key := h.Pool.KeyOf(parent + "/other")
+	h.cfg.ZFS = failingCheck{h.cfg.ZFS}
+	h.start()
+	h.want(controller.Rekey, "tank/other", "failed")
+	if !bytes.Equal(key, h.Pool.KeyOf(parent+"/other")) {
+		t.Error("the ZFS key has changed")
+	}
+}
+
+func TestRekeyRefusesAVolumeThatWasRecreatedMeanwhile(t *testing.T) {
+	h := newKeyedHost(t)
+	list, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: "tank/other"}, func(admin.Progress) {
+		must(t, h.Delete(t.Context(), "tank/other"))
+		h.create(keyedRequest("other", ""))
+	})
+	if err != nil || !strings.Contains(list[0].Error, "was replaced") {
+		t.Errorf("got %+v, %v", list, err)
+	}
+}
+
+func TestALongRecordIsReplacedAtomically(t *testing.T) {
+	for cut, done := 0, false; !done; cut++ {
+		e := newEnv(t)
+		e.addKMS("a").Set(fakekms.Behavior{Annotations: map[string][]byte{"big.example.com": make([]byte, 10000)}})
+		v := e.create(withKey("v", "nfs"))
+		e.Pool.CutAfter(cut, errKilled)
+		list, err := e.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: v.ID}, func(admin.Progress) {})
+		done = err == nil && list[0].Error == ""
+		e.Pool.Heal()
+		e.powerCycle()
+		e.wantKeyLoaded("v", true)
+	}
+}
+
+func TestImportKeepsTheKeyOfAnInterruptedRekey(t *testing.T) {
+	h := newKeyedHost(t)
+	backups, err := h.ExportKeys(t.Context())
+	must(t, err)
+	delayed := &delayedChange{ZFS: h.cfg.ZFS}
+	h.cfg.ZFS = delayed
+	h.start()
+	h.want(controller.Rekey, "tank/other", "failed")
+	_, err = h.ImportKey(t.Context(), "tank/other", backups)
+	must(t, err)
+	must(t, delayed.ZFS.ChangeKey(t.Context(), delayed.root, delayed.key))
+	h.wantVerified()
 }

@@ -47,6 +47,8 @@ const (
 	KeyRekeying = "rekeying"
 	// KeyDamaged means that the record is missing or unreadable.
 	KeyDamaged = "damaged"
+	// KeyRefused means that the KMS is healthy but no longer unwraps keys with this key id.
+	KeyRefused = "refused"
 	// KeyUnknown means that the KMS is unhealthy or not configured.
 	KeyUnknown = "unknown"
 )
@@ -102,6 +104,14 @@ func (s *Service) refreshKMS(ctx context.Context) []KMSEntry {
 func (s *Service) KeyStatus(ctx context.Context) (KeyStatus, error) {
 	plugins := s.refreshKMS(ctx)
 	list, err := s.listKeys(ctx)
+	var records []*record
+	for _, e := range list {
+		records = append(records, e.record)
+	}
+	s.probeKeys(ctx, records)
+	for i, e := range list {
+		list[i].State = s.keyState(e)
+	}
 	return KeyStatus{KMS: plugins, Volumes: list}, err
 }
 
@@ -178,24 +188,32 @@ func (s *Service) keyEntry(p *pool, d zfs.Dataset, state zfs.KeyState) (KeyEntry
 	}
 	e.key, e.err = readKeyRecord(d)
 	e.KMS, e.KeyID = e.key.Current.KMS, e.key.Current.KeyID
+	e.State = s.keyState(e)
+	return e, true
+}
+
+// keyState returns the value of e.State, without calling a KMS.
+func (s *Service) keyState(e KeyEntry) string {
 	switch client := s.cfg.KMS.Find(e.KMS); {
 	case e.err != nil:
-		e.State = KeyDamaged
+		return KeyDamaged
+	case e.key.refusal(s.cfg.KMS) != nil:
+		return KeyRefused
 	case e.key.Pending != nil:
-		e.State = KeyRekeying
+		return KeyRekeying
 	case client == nil || client.Status().Err != nil:
-		e.State = KeyUnknown
+		return KeyUnknown
 	case client.Status().KeyID != e.KeyID:
-		e.State = KeyOutdated
-	default:
-		e.State = KeyCurrent
+		return KeyOutdated
 	}
-	return e, true
+	return KeyCurrent
 }
 
 // ManagedKey describes the wrapped key of a volume for `tarn check`.
 type ManagedKey struct {
 	Dataset, KMS string
+	// Wrapped is the current key. It is empty during a rekey, when either of two keys can be valid.
+	Wrapped kms.Wrapped
 	// Needed is true if the daemon keeps the key loaded.
 	Needed bool
 	// Err is set if the key record is unreadable.
@@ -210,7 +228,11 @@ func ManagedKeys(cfg PoolConfig, datasets []zfs.Dataset) []ManagedKey {
 		id, valid := p.volumeOf(d.Name)
 		if r, ours := readRecord(id, d); valid && ours && r.isEncrypted() {
 			k, err := readKeyRecord(d)
-			list = append(list, ManagedKey{Dataset: d.Name, KMS: k.Current.KMS, Needed: r.wantsKey() && d.Name == p.dataset(id.Component), Err: err})
+			key := ManagedKey{Dataset: d.Name, KMS: k.Current.KMS, Needed: r.wantsKey() && d.Name == p.dataset(id.Component), Err: err}
+			if k.Pending == nil {
+				key.Wrapped = k.Current.wrapped()
+			}
+			list = append(list, key)
 		}
 	}
 	return list

@@ -76,6 +76,7 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		if err := s.modify(ctx, rec, want); err != nil {
 			return err
 		}
+		s.warnOfIneffective(id, merge(rec.ownProperties(), want), rec.dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
 			return s.remount(ctx, rec, atime != "off")
 		}

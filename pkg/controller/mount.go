@@ -24,6 +24,10 @@ func (r *record) mountpoint(p *pool) string {
 	return dir
 }
 
+// wantsAtime reports whether a volume records access times. The argument is the volume's own
+// value of atime, or "" if the volume inherits the property.
+func (p *pool) wantsAtime(own string) bool { return own == "on" || own == "" && p.inherited().Atime }
+
 // checkSharePath returns an error if nodes cannot mount dir over NFS.
 func checkSharePath(dir string) error {
 	if volume.ValidShare(dir) || !strings.HasPrefix(dir, "/") { // accept "none" and "legacy" here, because ensureMounted rejects them
@@ -48,8 +52,8 @@ func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string
 		}
 		return dir, nil
 	}
-	atime, _ := r.dataset.Value("atime")
-	if err := s.cfg.Host.Mount(ctx, r.dataset.Name, want, atime != "off"); err != nil {
+	atime, _ := r.dataset.Own("atime")
+	if err := s.cfg.Host.Mount(ctx, r.dataset.Name, want, p.wantsAtime(atime)); err != nil {
 		return "", wrapZFSError(err, "mount volume %s", r.id)
 	}
 	return want, nil

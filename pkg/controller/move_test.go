@@ -14,7 +14,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
 // moving is a host with a movable pool. One NFS and one iSCSI volume are published.
@@ -25,13 +27,22 @@ type moving struct {
 	// missing and await determine how the nodes behave.
 	missing []string
 	await   func() error
+	// awaited lists the nodes that the last drain waited for.
+	awaited []string
 }
 
 func (m *moving) ImportID(string) (string, error)                            { return m.importID.Load().(string), nil }
 func (*moving) PoolProperty(context.Context, string, string) (string, error) { return "42", nil }
 func (*moving) ReleasePool(context.Context, []string) error                  { return nil }
-func (m *moving) Missing([]string) []string                                  { return m.missing }
-func (m *moving) Await(context.Context, []string, []string) error            { return m.await() }
+
+func (m *moving) Missing(nodes []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return !slices.Contains(m.missing, n) })
+}
+
+func (m *moving) Await(_ context.Context, _, nodes []string) error {
+	m.awaited = nodes
+	return m.await()
+}
 
 func newMoving(t *testing.T, change ...func(*controller.Config)) *moving {
 	m := &moving{await: func() error { return nil }}
@@ -132,12 +143,18 @@ func TestDrainNeedsTheNodesUnlessForced(t *testing.T) {
 	m.await = func() error { return errors.New("worker-a is late") }
 	wantKind(t, m.drain(false), fault.Unavailable, "worker-a is late", "not drained")
 	m.wantServed()
+	if !slices.Equal(m.awaited, []string{"worker-a", "worker-b"}) {
+		t.Errorf("the drain waited for %q", m.awaited)
+	}
 	m.start()
 	m.missing = []string{"worker-b"}
 	wantKind(t, m.drain(false), fault.Precondition, "worker-b", "--force")
 	m.wantServed()
 
 	must(t, m.drain(true))
+	if !slices.Equal(m.awaited, []string{"worker-a"}) {
+		t.Errorf("the forced drain waited for %q", m.awaited)
+	}
 	m.wantOpened()
 	_, err := m.UndoDrain(t.Context(), "tank")
 	must(t, err)
@@ -275,4 +292,40 @@ func TestDrainWaitsForACopyOutOfThePool(t *testing.T) {
 	must(t, <-copied)
 	wantKind(t, err, fault.Busy, `copy from pool "tank"`, "not drained")
 	must(t, m.drain(false))
+}
+
+// sharedExporter also has an export of another zpool, and records each removal.
+type sharedExporter struct {
+	export.Exporter
+	removed *sync.Map
+}
+
+const otherUUID = "00000000-0000-4000-8000-000000000000"
+
+func (e sharedExporter) List(ctx context.Context) ([]export.Status, error) {
+	list, err := e.Exporter.List(ctx)
+	return append(list, export.Status{UUID: otherUUID, Source: "/tank2/csi/share"}), err
+}
+
+func (e sharedExporter) Remove(ctx context.Context, uuid string) error {
+	e.removed.Store(uuid, true)
+	return e.Exporter.Remove(ctx, uuid)
+}
+
+func TestDrainKeepsTheExportsOfOtherPools(t *testing.T) {
+	m := newMoving(t)
+	var removed sync.Map
+	m.cfg.Exporters = m.Exporters(storage.Quiet())
+	for protocol, e := range m.cfg.Exporters {
+		m.cfg.Exporters[protocol] = sharedExporter{e, &removed}
+	}
+	m.start()
+	m.create(request("replica", controller.NFS))
+	must(t, m.Pool.Put(parent+"/replica", volume.PropUUID, otherUUID)) // an unpublished replica of the other pool's volume
+	removed.Clear()
+	must(t, m.drain(false))
+	m.wantOpened()
+	if _, gone := removed.Load(otherUUID); gone {
+		t.Error("the drain removed an export of another pool")
+	}
 }

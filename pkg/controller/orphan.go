@@ -198,10 +198,7 @@ func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 func (s *Service) parentOf(source string) string {
 	for _, name := range s.order {
 		p := s.pools[name]
-		p.mu.Lock()
-		base := p.base
-		p.mu.Unlock()
-		for _, above := range []string{base, zfs.DevicePath(p.cfg.Parent)} {
+		for _, above := range []string{p.inherited().Mountpoint, zfs.DevicePath(p.cfg.Parent)} {
 			if strings.HasPrefix(above, "/") && strings.HasPrefix(source+"/", above+"/") {
 				return p.cfg.Parent
 			}

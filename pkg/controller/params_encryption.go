@@ -36,6 +36,8 @@ func normalizeEncryption(key, value string) string {
 		return relockNever
 	case key == "relock":
 		return input.Key(value, []string{relockNever, relockOnUnpublish})
+	case input.Word(value) == "aes-256-gcm": // the cipher that ZFS selects for "on"
+		return "on"
 	case !isBool:
 		return value
 	case on:
@@ -48,7 +50,7 @@ func (e *encryption) setEncryption(key, value string) error {
 	switch key {
 	case "encryption":
 		if e.Encrypted = value == "on"; !e.Encrypted && value != "off" {
-			return invalidParam(key, value, "on or off")
+			return invalidParam(key, value, "on or off; the only cipher is aes-256-gcm")
 		}
 	case "relock":
 		if e.Relock = value == relockOnUnpublish; !e.Relock && value != relockNever {

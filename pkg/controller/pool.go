@@ -34,8 +34,9 @@ type pool struct {
 
 	mu sync.Mutex
 	// err is the reason why the pool is unusable, or nil if it is open.
-	err  error
-	base string // the parent's mountpoint
+	err error
+	// parent holds the properties that the volumes inherit, as last read.
+	parent zfs.Inherited
 	// usedBytes and availableBytes describe the parent dataset.
 	usedBytes, availableBytes int64
 	lock                      *os.File
@@ -85,13 +86,12 @@ func (p *pool) dataset(component string) string { return p.cfg.Parent + "/" + co
 
 // mountpoint returns the mount point that an NFS volume inherits from the parent.
 func (p *pool) mountpoint(component string) (string, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !strings.HasPrefix(p.base, "/") {
+	base := p.inherited().Mountpoint
+	if !strings.HasPrefix(base, "/") {
 		return "", fault.New(fault.Precondition, "pool %q: dataset %s has mountpoint %q, so its volumes cannot be exported over NFS: set the mountpoint to a path",
-			p.cfg.Name, p.cfg.Parent, p.base)
+			p.cfg.Name, p.cfg.Parent, base)
 	}
-	return filepath.Join(p.base, component), nil
+	return filepath.Join(base, component), nil
 }
 
 // pool returns the named pool, or an error if it is unknown or unusable.
@@ -110,38 +110,38 @@ func (s *Service) pool(name string) (*pool, error) {
 // this driver. It stores the result in p.err, which determines whether RPCs can use the
 // pool.
 func (s *Service) open(ctx context.Context, p *pool) error {
-	base, err := s.claim(ctx, p)
+	err := s.claim(ctx, p)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.err, p.base = err, base
+	p.err = err
 	return err
 }
 
-func (s *Service) claim(ctx context.Context, p *pool) (string, error) {
+func (s *Service) claim(ctx context.Context, p *pool) error {
 	if err := s.acquirePool(p); err != nil {
-		return "", err
+		return err
 	}
 	d, marked, err := s.readParent(ctx, p)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if !marked {
 		if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, zfs.Setting{Name: volume.PropDriver, Value: s.cfg.Driver}); err != nil {
-			return "", wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.cfg.Parent)
+			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.cfg.Parent)
 		}
 		// Create the container datasets for tombstones and incoming copies now. Otherwise a later
 		// RPC would have to create them, and each reconcile would try to list datasets that do not
 		// exist.
 		for _, dir := range []string{tombstoneDir, incomingDir} {
 			if err := s.createContainer(ctx, p.dataset(dir)); err != nil {
-				return "", err
+				return err
 			}
 		}
 	}
 	s.admitMasterKey(ctx, p, d)
 	p.recordUsage(d)
-	base, _ := d.Value("mountpoint")
-	return base, s.mountParent(ctx, p, d, base)
+	s.cacheInherited(p, d.Inherited())
+	return s.mountParent(ctx, p, d, d.Inherited().Mountpoint)
 }
 
 // Open opens the pool that contains the given volume. It is meant for one-off commands, and

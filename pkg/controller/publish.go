@@ -82,6 +82,10 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if err := rec.checkPublication(node.Name, wanted); err != nil {
 		return nil, err
 	}
+	_, repeated := rec.publications[node.Name]
+	if err := s.checkParentForPublish(ctx, p, rec, !repeated && !wanted.isReadOnly()); err != nil {
+		return nil, err
+	}
 	if protocol == NFS {
 		if err := checkSharePath(rec.mountpoint(p)); err != nil {
 			return nil, err

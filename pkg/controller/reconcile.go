@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -98,7 +99,8 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // waitForChange sleeps for the given duration. It returns early if a pool's state changes, if a
-// missing encryption key is loaded, if a KMS recovers from an outage, or if ctx ends.
+// missing encryption key is loaded, if a KMS recovers from an outage or changes its key, or if ctx
+// ends.
 func (s *Service) waitForChange(ctx context.Context, pause time.Duration, seen string) (changed, ended bool) {
 	end := time.NewTimer(pause)
 	defer end.Stop()
@@ -110,7 +112,7 @@ func (s *Service) waitForChange(ctx context.Context, pause time.Duration, seen s
 		select {
 		case <-look.C:
 			s.heartbeat.Beat()
-			if s.poolStates(ctx) != seen || s.hasKMSReturned() {
+			if s.poolStates(ctx) != seen || s.hasKMSReturned() || slices.ContainsFunc(s.cfg.KMS, (*kms.Client).NeedsProbe) {
 				return true, false
 			}
 		case <-keys.C:
@@ -221,6 +223,12 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	}
 	s.removeStray(ctx, state, known, complete)
 	s.reportForeign(ctx)
+	s.heartbeat.Beat()
+	var holders []*record
+	for _, name := range s.order {
+		holders = slices.Concat(holders, state.records[name], s.pools[name].index.listTombstones())
+	}
+	s.probeKeys(ctx, holders)
 	s.heartbeat.Beat()
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
 	err := errors.Join(errs...)

@@ -27,7 +27,8 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*recor
 		locked := listed && !key.Loaded && r.isEncrypted()
 		state.setLocked(r, locked)
 		if locked && r.err == nil && r.wantsKey() {
-			byKMS[r.params.KMS] = append(byKMS[r.params.KMS], r)
+			name := r.kmsName()
+			byKMS[name] = append(byKMS[name], r)
 		} else {
 			ready = append(ready, r)
 		}
@@ -146,7 +147,7 @@ func (u *unlockPass) unlock(ctx context.Context, r *record) error {
 	}
 	k, err := readKeyRecord(r.dataset)
 	if outage := u.outage.Load(); outage != nil {
-		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.params.KMS, k.Current.KeyID, *outage)
+		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.kmsName(), k.Current.KeyID, *outage)
 	}
 	if err == nil {
 		err = u.tryKeys(ctx, root, k, u.cfg.ZFS.LoadKey)

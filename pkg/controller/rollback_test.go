@@ -58,11 +58,11 @@ func TestRollbackRemovesOnlyNewVolumes(t *testing.T) {
 
 func TestRollbackFailureIsNotFinal(t *testing.T) {
 	e := newEnv(t)
-	e.Pool.CutAfter(1, errKilled) // after zfs create
+	e.Pool.CutAfter(2, errKilled) // after zfs create
 	_, err := e.Create(t.Context(), request("v", "nfs"))
 	wantKind(t, err, fault.Unavailable, "killed", "cannot remove")
 	e.Pool.Heal()
-	e.Pool.FailNth(4, errKilled) // the mount of the existing dataset
+	e.Pool.FailNth(5, errKilled) // the mount of the existing dataset
 	_, err = e.Create(t.Context(), request("v", "nfs"))
 	wantKind(t, err, fault.Unavailable, "mount")
 	e.wantDatasets("v")

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -44,6 +45,8 @@ type Datasets interface {
 	// Lookup normally starts no process, but reads only the properties of zfs.Dataset.Brief. A
 	// Lookup that hangs in the kernel delays the daemon's exit, so periodic checks use Get.
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	// Inherited has the same limits as Lookup and normally starts no process.
+	Inherited(ctx context.Context, filesystem string) (zfs.Inherited, error)
 	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	// ScanChildren is like Children, but has the same limits as Lookup and normally starts no
 	// process. It passes each child to found, if possible before the listing has ended.
@@ -120,7 +123,9 @@ type Config struct {
 	// Driver is the driver name. It is stored on each parent dataset to mark ownership.
 	Driver string
 	Pools  []PoolConfig
-	Naming volume.IQNScheme
+	// RetiredPools names former pools, whose volumes count as deleted.
+	RetiredPools []string
+	Naming       volume.IQNScheme
 	// MasterKey is required if a pool uses derived CHAP passwords.
 	MasterKey chap.Key
 	// ManagedKey means that the master key arrives later, through SetMasterKey, so MasterKey may
@@ -385,8 +390,18 @@ func (s *Service) parseVolumeID(id string) (volume.ID, error) {
 	if err != nil {
 		return v, err
 	}
-	if s.pools[v.Pool] == nil {
-		return v, fault.New(fault.NotFound, "volume %s does not exist: no pool %q is configured", v, v.Pool)
+	return v, s.checkPoolOf("volume", v, v.Pool)
+}
+
+// checkPoolOf returns an error unless the pool in an id is configured. The error is fault.NotFound
+// only for a retired pool. Any other pool might have been dropped by mistake, and NOT_FOUND would
+// make the orchestrator forget objects that still exist.
+func (s *Service) checkPoolOf(kind string, id fmt.Stringer, pool string) error {
+	switch {
+	case s.pools[pool] != nil:
+		return nil
+	case slices.Contains(s.cfg.RetiredPools, pool):
+		return fault.New(fault.NotFound, "%s %s does not exist: pool %q is retired", kind, id, pool)
 	}
-	return v, nil
+	return fault.New(fault.Unavailable, "cannot find %s %s: pool %q is not configured; add it to pools, or to retiredPools if its data is gone", kind, id, pool)
 }

@@ -195,10 +195,7 @@ func (s *Service) parseSnapshot(id string) (volume.SnapshotID, error) {
 	if err != nil {
 		return snap, err
 	}
-	if s.pools[snap.Volume.Pool] == nil {
-		return snap, fault.New(fault.NotFound, "snapshot %s does not exist: no pool %q is configured", snap, snap.Volume.Pool)
-	}
-	return snap, nil
+	return snap, s.checkPoolOf("snapshot", snap, snap.Volume.Pool)
 }
 
 // findSnapshot reads a snapshot and checks that it is usable. It also finds snapshots of

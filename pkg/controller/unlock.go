@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,13 @@ func (r *record) keyLockID() string {
 	return k.ID
 }
 
+// kmsName returns the KMS that wraps the volume's key. After `tarn keys rewrap --to`, it differs
+// from the KMS of the stored request.
+func (r *record) kmsName() string {
+	k, _ := readKeyRecord(r.dataset)
+	return cmp.Or(k.Current.KMS, r.params.KMS)
+}
+
 func (s *Service) kmsClient(name string) (*kms.Client, error) {
 	if c := s.cfg.KMS.Find(name); c != nil {
 		return c, nil
@@ -54,7 +62,7 @@ func (s *Service) unwrapKey(ctx context.Context, w wrappedKey) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := c.Unwrap(ctx, kms.Wrapped{KeyID: w.KeyID, Ciphertext: w.Ciphertext, Annotations: w.Annotations})
+	key, err := c.Unwrap(ctx, w.wrapped())
 	if err == nil && len(key) != zfs.KeyBytes {
 		clear(key)
 		return nil, w.wrongKeyError()
@@ -194,13 +202,10 @@ func (s *Service) logRelockError(r *record, err error) {
 }
 
 // relock unmounts the volumes that share r's key and unloads the key. It does nothing while one
-// of the volumes is published or an operation needs the key. The result reports whether the key
-// is now unloaded.
+// of the volumes is published or an operation needs the key. It fails if the key could not be
+// loaded again. The result reports whether the key is now unloaded.
 func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 	p, id := s.pools[r.id.Pool], r.keyLockID()
-	if _, err := readKeyRecord(r.dataset); err != nil {
-		return false, err // without a readable record, the key could never be loaded again
-	}
 	release, err := s.lockKey(ctx, id)
 	if err != nil {
 		return false, err
@@ -210,7 +215,8 @@ func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 		return false, nil
 	}
 	states, err := s.keyStates(ctx, p)
-	key := states[s.currentName(ctx, r)]
+	name := s.currentName(ctx, r)
+	key := states[name]
 	if err != nil || !key.Loaded || p.inheritsKey(key.Root) {
 		return err == nil && !key.Loaded, err
 	}
@@ -228,6 +234,9 @@ func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 			filesystems = append(filesystems, other)
 		}
 	}
+	if err := s.checkReloadable(ctx, name); err != nil {
+		return false, fmt.Errorf("the key stays loaded, because it could not be loaded again: %w", err)
+	}
 	for _, other := range filesystems {
 		if err := s.unmount(ctx, other); err != nil {
 			return false, err
@@ -242,12 +251,9 @@ func (s *Service) lockedMessage(r *record) string {
 	if !r.isEncrypted() {
 		return keyMissingError(r.dataset.Name).Error()
 	}
-	k, err := readKeyRecord(r.dataset)
-	if err == nil {
-		_, err = s.kmsClient(k.Current.KMS)
-	}
-	if err != nil {
+	if err := s.keyRisk(r); err != nil {
 		return "the volume is locked: " + err.Error()
 	}
+	k, _ := readKeyRecord(r.dataset) // keyRisk has reported any damage
 	return fmt.Sprintf("the volume is locked until KMS %q unwraps its key (key id %q): run `tarn keys verify` to see the cause", k.Current.KMS, k.Current.KeyID)
 }

@@ -28,3 +28,11 @@ tests:
         exp_samples:
           - {labels: '{alertname="TarnInternalErrors", instance="zero"}', value: 1}
           - {labels: '{alertname="TarnTrashEvicted", instance="zero"}', value: 1}
+  - name: an unusable wrapped key raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'tarn_volume_conditions{instance="a", pool="tank", severity="DEGRADED", reason="WrappedKeyUnusable"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="TarnKeysAtRisk"}', value: 1}]

@@ -19,17 +19,18 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/certs"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
 // startMovable replaces the shared daemon, for one test, with a daemon that follows its own
 // directory.
-func startMovable(t *testing.T) harness.Pool {
+func startMovable(t *testing.T, args ...string) harness.Pool {
 	t.Helper()
 	pool := harness.Pool{Name: "movable", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "movable-"))}
 	d := &harness.Daemon{Dir: filepath.Join(pool.Dir, "daemon"), Pool: "p=" + pool.Parent(),
-		Args: []string{"--instance", "movable", "--directory-address", harness.Address, "--directory-server", harness.Address}}
+		Args: append(args, "--instance", "movable", "--directory-address", harness.Address, "--directory-server", harness.Address)}
 	shared := host.Daemon
 	host.Daemon = d
 	t.Cleanup(func() {
@@ -61,7 +62,8 @@ func wantOutput(t *testing.T, command string, words ...string) {
 
 // Writes to open files wait while the pool is exported, and succeed after the import.
 func TestDrainExportAndImportUnderOpenFiles(t *testing.T) {
-	pool := startMovable(t)
+	plugin := fakekms.Start(t)
+	pool := startMovable(t, "--kms", "a="+plugin.Endpoint())
 	var volumes []*testVolume
 	var writers []*pipeWriter
 	for _, k := range kinds[:2] {
@@ -73,6 +75,7 @@ func TestDrainExportAndImportUnderOpenFiles(t *testing.T) {
 	wantOutput(t, "pool drain --undo p", "is served")
 	wantOutput(t, "pool drain p", "zpool export movable", "zpool import movable")
 	wantOutput(t, "directory", "draining", "node-1")
+	wantOutput(t, "directory --json", `"the key id of KMS a": "`+plugin.KeyID())
 	for _, w := range writers {
 		w.finish("during\n")
 	}

@@ -119,7 +119,7 @@ var badCreations = []bad{
 // strangeIDs are malformed or unknown volume IDs.
 var strangeIDs = []string{
 	"../../etc", "tank/../csi", "tank/a@b", "tank/a%b", "tank/a,b", "-r", "tank/-r/..", "tank/a\x00b", "tank//a", "/tank/a", "tank/a/b",
-	"tank/.tombstones", "tank/ ", "tank/" + strings.Repeat("n", 200), "tänk/a", "tank/none", "other/a", "@", "tank", "\t", "tank/a\nb",
+	"tank/.tombstones", "tank/ ", "tank/" + strings.Repeat("n", 200), "tänk/a", "tank/none", "Other/a", "@", "tank", "\t", "tank/a\nb",
 }
 
 // strangeNodes are node IDs that are malformed or would grant access to several nodes.
@@ -170,9 +170,18 @@ func TestBadInput(t *testing.T) {
 }
 
 // badIDs returns calls for volumes that do not exist. Deleting and unpublishing them must
-// succeed.
+// succeed, unless their pool is unknown.
 func badIDs() []bad {
-	var list []bad
+	list := []bad{
+		{"DeleteVolume in an unknown pool", codes.Unavailable, "retiredPools", func(ctx context.Context, c csi.ControllerClient) error {
+			_, err := c.DeleteVolume(ctx, &csi.DeleteVolumeRequest{VolumeId: "other/a"})
+			return err
+		}},
+		{"ControllerUnpublishVolume in an unknown pool", codes.Unavailable, `"other"`, func(ctx context.Context, c csi.ControllerClient) error {
+			_, err := c.ControllerUnpublishVolume(ctx, &csi.ControllerUnpublishVolumeRequest{VolumeId: "other/a", NodeId: OtherNodeID})
+			return err
+		}},
+	}
 	for _, id := range strangeIDs {
 		if !utf8.ValidString(id) {
 			continue // gRPC itself refuses it

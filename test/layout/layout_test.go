@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"pkg/app", "pkg/check"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/join", "pkg/keyservice", "pkg/monitoring"},
+	{"pkg/csi", "pkg/join", "pkg/keyexport", "pkg/keyservice", "pkg/monitoring"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "proto/csi/v0"},
 

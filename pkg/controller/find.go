@@ -1,0 +1,59 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// FindVolume returns the id of the live volume to which a command's argument refers; see refersTo.
+// The id of an existing volume takes precedence over a claim with the same spelling.
+func (s *Service) FindVolume(ctx context.Context, argument string) (string, error) {
+	pools := s.order
+	if id, err := s.parseVolumeID(argument); err == nil {
+		pools = append([]string{id.Pool}, pools...)
+	}
+	matches := map[string]bool{}
+	var unreadable error
+	for _, name := range pools {
+		var records []*record
+		err := s.read(ctx, "list", name, func(ctx context.Context) (err error) {
+			records, err = s.listRecords(ctx, s.pools[name])
+			return err
+		})
+		if err != nil {
+			if strings.HasPrefix(argument, name+"/") {
+				return "", err
+			}
+			unreadable = errors.Join(unreadable, err)
+			continue
+		}
+		for _, r := range records {
+			if r.id.String() == argument {
+				return argument, nil
+			}
+			if refersTo(argument, r.id.String(), r.uuid, r.dataset.Name, readOwner(r.dataset)) {
+				matches[r.id.String()] = true
+			}
+		}
+	}
+	return onlyMatch(argument, slices.Sorted(maps.Keys(matches)),
+		cmp.Or(unreadable, fault.New(fault.NotFound, "volume %s does not exist; use a volume from `tarn volumes`", volume.Printable(argument))))
+}
+
+// onlyMatch returns the only element of matches, or the error notFound if matches is empty.
+func onlyMatch(argument string, matches []string, notFound error) (string, error) {
+	switch len(matches) {
+	case 0:
+		return "", notFound
+	case 1:
+		return matches[0], nil
+	}
+	return "", fault.New(fault.Invalid, "%q matches several volumes; use one of %s", argument, strings.Join(matches, ", "))
+}

@@ -1,0 +1,169 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/op"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// This file finds the keys that could not be loaded again. The kernel has the last usable copy of
+// such a key, so Tarn must not unload it.
+
+// rescueAdvice is the remedy for an unusable wrapped key while the volume is unlocked.
+const rescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys rekey` before the next reboot"
+
+// probeKeys asks each KMS whether it still has the keys that the volumes need. keyRisk then
+// reports the answers.
+func (s *Service) probeKeys(ctx context.Context, records []*record) {
+	byKMS := wrappedKeysByKMS(records)
+	ctx, cancel := context.WithTimeout(ctx, min(reconcileTimeout, s.cfg.Operation))
+	defer cancel()
+	var all sync.WaitGroup
+	for _, c := range s.cfg.KMS {
+		all.Go(func() { c.Probe(ctx, byKMS[c.Name()]) })
+	}
+	all.Wait()
+}
+
+func wrappedKeysByKMS(records []*record) map[string][]kms.Wrapped {
+	byKMS := map[string][]kms.Wrapped{}
+	for _, r := range records {
+		if !hasKeyRecord(r.dataset) {
+			continue
+		}
+		if k, damage := readKeyRecord(r.dataset); damage == nil {
+			for _, w := range k.wrappedKeys() {
+				byKMS[w.KMS] = append(byKMS[w.KMS], w.wrapped())
+			}
+		}
+	}
+	return byKMS
+}
+
+// refusal returns an error if the last probe found that no key of the record can be unwrapped.
+func (k keyRecord) refusal(clients kms.Clients) error {
+	var err error
+	for _, w := range slices.Backward(k.wrappedKeys()) {
+		c := clients.Find(w.KMS)
+		if c == nil {
+			return nil
+		}
+		if err = c.Refusal(w.KeyID); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// keyRisk returns the reason why an encrypted volume could not be unlocked, as far as that is
+// known without calling a KMS. An unavailable KMS is not such a reason.
+func (s *Service) keyRisk(r *record) error {
+	if !r.isEncrypted() {
+		return nil
+	}
+	k, err := readKeyRecord(r.dataset)
+	if err != nil {
+		return err
+	}
+	if _, err := s.kmsClient(k.Current.KMS); err != nil && k.Pending == nil {
+		return err
+	}
+	return k.refusal(s.cfg.KMS)
+}
+
+// reloadWait limits how long checkReloadable waits for the KMS.
+const reloadWait = 5 * time.Second
+
+// checkReloadable returns fault.Precondition if the key of a dataset could not be loaded again.
+// It unwraps the key and lets ZFS check it. If the KMS is unavailable, its last answer counts.
+// The caller must hold the key's lock.
+func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
+	d, err := s.cfg.ZFS.Lookup(ctx, dataset)
+	if err != nil {
+		return wrapZFSError(err, "read %s", dataset)
+	}
+	k, err := readKeyRecord(d)
+	if err != nil {
+		return err
+	}
+	// Limit only the wait for the KMS, so that the caller has time left to unload the key.
+	wait, cancel := context.WithTimeout(ctx, reloadWait)
+	defer cancel()
+	var failure error
+	err = s.tryKeys(wait, d.EncryptionRoot(), k, func(_ context.Context, root string, key []byte) error {
+		failure = s.cfg.ZFS.CheckKey(ctx, root, key)
+		return failure
+	})
+	if fault.Kind(err) == fault.Unavailable && (failure == nil || errors.Is(failure, zfs.ErrWrongKey)) {
+		return k.refusal(s.cfg.KMS)
+	}
+	return err
+}
+
+// lastKeyCopies returns the volumes of a pool whose key is loaded and could not be loaded again.
+// The list includes deleted volumes that still exist.
+func (s *Service) lastKeyCopies(ctx context.Context, p *pool) ([]string, error) {
+	s.refreshKMS(ctx)
+	families, err := s.keyFamilies(ctx, p, VerifyKey)
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var names []string
+	var group errgroup.Group
+	group.SetLimit(unlockWorkers)
+	for _, f := range families {
+		group.Go(func() error {
+			last, err := s.hasLastCopy(ctx, f)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, e := range f {
+				if last {
+					names = append(names, e.printName())
+				}
+			}
+			return err
+		})
+	}
+	err = group.Wait()
+	slices.Sort(names)
+	return names, err
+}
+
+// hasLastCopy reports whether a key is loaded although none of its records could load it again.
+func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
+	if f[0].Locked || f[0].EncryptionRoot == "" || f[0].pool.inheritsKey(f[0].EncryptionRoot) {
+		return false, nil
+	}
+	for _, e := range f {
+		err := s.keyRisk(e.record)
+		if c := s.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
+			spec := op.Spec{What: "check key", Group: "pool " + e.pool.cfg.Name, Timeout: s.cfg.Operation}
+			err = s.ops.Do(ctx, spec, func(ctx context.Context) error {
+				release, err := s.lockKey(ctx, e.key.ID)
+				if err != nil {
+					return err
+				}
+				defer release()
+				return s.checkReloadable(ctx, s.currentName(ctx, e.record))
+			})
+		}
+		if fault.Kind(err) != fault.Precondition {
+			if err = ignoreNotFound(err); err != nil {
+				err = fmt.Errorf("cannot check the key of volume %s: %w", e.Volume, err)
+			}
+			return false, err
+		}
+	}
+	return true, nil
+}

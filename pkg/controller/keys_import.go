@@ -1,0 +1,71 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/op"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// ImportKey restores the wrapped key of a volume, and of all volumes that share the key, from an
+// export. It stores only a key that the KMS unwraps and ZFS accepts, so it cannot destroy a usable
+// record. The key's lock makes it safe while the daemon runs.
+func (s *Service) ImportKey(ctx context.Context, name string, backups []KeyBackup) ([]KeyOutcome, error) {
+	f, err := s.familyOf(ctx, KeyRequest{Action: VerifyKey, Volume: name})
+	if err != nil {
+		return nil, err
+	}
+	var candidates []zfs.Dataset
+	for _, b := range backups {
+		if slices.ContainsFunc(f, func(e KeyEntry) bool { return e.UUID == b.UUID || e.Dataset == b.Dataset }) {
+			candidates = append(candidates, b.dataset())
+		}
+	}
+	if len(candidates) == 0 {
+		return nil, fault.New(fault.NotFound, "the export has no entry for volume %s; use another export", f[0].Volume)
+	}
+	e := f.withRecord()
+	e.key.ID = cmp.Or(e.key.ID, e.UUID)
+	spec := op.Spec{What: "tarn keys import", Timeout: s.cfg.Operation + time.Duration(len(f))*timePerSharer}
+	err = s.ops.Do(ctx, spec, func(ctx context.Context) error { return s.importKey(ctx, e, candidates) })
+	var list []KeyOutcome
+	for _, member := range f {
+		list = append(list, keyOutcome(member.KeyHolder, "imported", err))
+	}
+	return list, nil
+}
+
+func (s *Service) importKey(ctx context.Context, e KeyEntry, candidates []zfs.Dataset) error {
+	release, err := s.lockKey(ctx, e.key.ID)
+	if err != nil {
+		return err
+	}
+	defer release()
+	sharers, err := s.lockedSharers(ctx, e)
+	if err != nil {
+		return err
+	}
+	key, wrapped, err := s.acceptedKey(ctx, sharers[0].Name, sharers...)
+	if fault.Kind(err) == fault.Precondition {
+		key, wrapped, err = s.acceptedKey(ctx, sharers[0].Name, candidates...)
+	}
+	clear(key)
+	if err != nil {
+		return err
+	}
+	stored, _ := readKeyRecord(sharers[0]) // keep the key of an interrupted rekey; see nextKey
+	return s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: wrapped, Pending: stored.Pending})
+}
+
+// dataset returns a dataset that has only the exported properties.
+func (b KeyBackup) dataset() zfs.Dataset {
+	properties := map[string]zfs.Property{}
+	for name, value := range b.Properties {
+		properties[name] = zfs.Property{Value: value, Source: "local"}
+	}
+	return zfs.NewDataset(b.Dataset, properties)
+}
