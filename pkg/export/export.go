@@ -110,6 +110,24 @@ type Exporter interface {
 	Ready(ctx context.Context) error
 }
 
+// Mount describes how a node will mount a volume.
+type Mount struct {
+	// Source is the filesystem's mount point on the storage host.
+	Source string
+	// Server is the address that the node connects to, and Addresses are the node's own.
+	Server    netip.Addr
+	Addresses []netip.Addr
+	// Options are the user's mount options, one in each item.
+	Options []string
+}
+
+// Sharer is an Exporter whose nodes mount a path.
+type Sharer interface {
+	// Share returns the path that the node must mount. It changes nothing. If a setting of the
+	// server would make the mount fail, the error is fault.Precondition and names the setting.
+	Share(ctx context.Context, m Mount) (string, error)
+}
+
 // SortedGrants returns the grants ordered by node name.
 func (v Volume) SortedGrants() []Grant {
 	g := slices.Clone(v.Grants)

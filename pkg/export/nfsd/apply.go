@@ -2,6 +2,7 @@ package nfsd
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ const maxCommits = 2
 func (e *Exporter) apply(ctx context.Context, source string, wanted []client, before exportFile) error {
 	var commitErr error
 	for attempt := 0; ; attempt++ {
-		table, err := e.etabCache.read(e.paths.Etab)
+		table, err := e.table()
 		if err != nil {
 			return err
 		}
@@ -37,6 +38,8 @@ func (e *Exporter) apply(ctx context.Context, source string, wanted []client, be
 		case matches && commitErr == nil && (attempt > 0 || e.cachesCurrent.Load()):
 			return nil
 		case attempt < maxCommits: // Commit below.
+		case foreign && e.settings.recent().SplitTables() != nil:
+			return fmt.Errorf("cannot remove %s from the export of %s: %w: %s", strings.Join(drop, ", "), source, e.settings.recent().SplitTables(), SplitTablesAdvice)
 		case foreign:
 			return fault.New(fault.Precondition, "%s is exported to %s by another export file on the host: remove that entry from /etc/exports or from the files in %s",
 				source, strings.Join(drop, ", "), e.paths.ExportsDir)

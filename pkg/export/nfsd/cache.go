@@ -43,6 +43,8 @@ type cacheEntry struct {
 	// has no path.
 	handle       bool
 	domain, path string
+	// fsid is the filesystem ID of a volume's handle, in the form of a request.
+	fsid string
 	// valid is true if the entry grants access and has not expired.
 	valid bool
 	// denial is true if mountd denied access or has not answered yet.
@@ -62,6 +64,15 @@ func (k caches) entries() ([]cacheEntry, error) {
 	return entries, nil
 }
 
+// served is like entries, but returns paths on the server. The kernel lists those of the host.
+func (k caches) served(root RootDir) ([]cacheEntry, error) {
+	entries, err := k.entries()
+	for i := range entries {
+		entries[i].path, _ = root.Served(entries[i].path)
+	}
+	return entries, err
+}
+
 // parseCache parses the listing of a cache. A line is "DOMAIN TYPE 0xID PATH" for the handle
 // cache, and "PATH<tab>DOMAIN(OPTIONS)" for the export cache. A denial has no path or no options.
 // Entries that are not valid start with "# " (expkey_show and svc_export_show in fs/nfsd/export.c).
@@ -72,7 +83,7 @@ func parseCache(cache, raw string) []cacheEntry {
 		f := strings.FieldsFunc(line, func(c rune) bool { return c == ' ' || c == '\t' || c == '\n' })
 		switch {
 		case cache == handleCache && len(f) >= 3 && strings.HasPrefix(f[2], "0x"):
-			entry := cacheEntry{handle: true, domain: mount.Unescape(f[0]), valid: !invalid, denial: len(f) == 3}
+			entry := cacheEntry{handle: true, domain: mount.Unescape(f[0]), fsid: requestedID(f[1], f[2]), valid: !invalid, denial: len(f) == 3}
 			if !entry.denial {
 				entry.path = mount.Unescape(f[3])
 			}

@@ -89,6 +89,11 @@ func TestGuestAccessEndsFromAnotherMountNamespace(t *testing.T) {
 	w.works(w.Ensure(t.Context(), v))
 	f := w.openOverNFS3("127.0.0.1", "tcp", v)
 	equal(w, "the client writes", w.canWrite(f), true)
+	w.works(w.inContainer(func() error { return w.ExpireHere(t.Context(), v.Source) }))
+}
+
+// inContainer calls a function in a new mount namespace.
+func (w *world) inContainer(call func() error) error {
 	original, err := os.Open("/proc/self/ns/mnt")
 	w.must(err)
 	defer original.Close()
@@ -98,11 +103,11 @@ func TestGuestAccessEndsFromAnotherMountNamespace(t *testing.T) {
 		err := unix.Unshare(unix.CLONE_NEWNS)
 		if err == nil {
 			// Leave the namespace again, because its copy of the mount would keep the dataset busy.
-			err = errors.Join(w.ExpireHere(t.Context(), v.Source), unix.Setns(int(original.Fd()), unix.CLONE_NEWNS))
+			err = errors.Join(call(), unix.Setns(int(original.Fd()), unix.CLONE_NEWNS))
 		}
 		done <- err
 	}()
-	w.works(<-done)
+	return <-done
 }
 
 // Parallel callers neither flush the caches nor disturb a client of another volume.

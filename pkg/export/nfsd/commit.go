@@ -84,7 +84,7 @@ func (e *Exporter) runBatch(jobs []*job) error {
 		_, err := e.run.Run(ctx, run.Cmd{Tool: "exportfs", Args: []string{"-r"}})
 		return err
 	}
-	newClient, err := editEtab(ctx, e.paths.Etab, jobs)
+	newClient, err := editTables(ctx, e.settings.recent(), jobs)
 	if err != nil {
 		return err
 	}

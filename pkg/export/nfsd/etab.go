@@ -140,13 +140,19 @@ func (t etab) difference(source string, wanted []client) (add []client, drop []s
 // support/export/client.c). isAlias assumes this if a client in own is missing from the table,
 // and host has that client's options.
 func (t etab) isAlias(source, host string, own []client) bool {
-	if _, err := netip.ParseAddr(host); err == nil || strings.ContainsAny(host, "*?[/@") {
+	if !isHostName(host) {
 		return false
 	}
 	return slices.ContainsFunc(own, func(c client) bool {
 		_, listed := t[source][c.addr.String()]
 		return !listed && c.options == t[source][host]
 	})
+}
+
+// isHostName reports whether the client of an export is a single host that is given by name.
+func isHostName(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err != nil && !strings.ContainsAny(host, "*?[/@")
 }
 
 // crossmntParents returns the exports that give access to the source directory through a

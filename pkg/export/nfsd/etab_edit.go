@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,9 +17,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/retry"
 )
 
-// exportLock is the name of the file that exportfs locks while it runs. The file is in the same
-// directory as mountd's table (grab_lockfile in utils/exportfs/exportfs.c).
-const exportLock = "export-lock"
+// editTables applies the jobs to mountd's table. If exportfs writes another table, it changes that
+// one too, because mountd can switch to it at its next start.
+func editTables(ctx context.Context, s Settings, jobs []*job) (newClient bool, err error) {
+	if s.SplitTables() != nil {
+		if _, err := os.Stat(s.ExportfsEtab); err == nil {
+			if _, err := editEtab(ctx, s.ExportfsEtab, s.lockFile(), jobs); err != nil {
+				return false, err
+			}
+		}
+	}
+	return editEtab(ctx, s.Etab, s.lockFile(), jobs)
+}
 
 // editEtab applies the jobs to mountd's table, and keeps all other lines as they are. It
 // reports whether it added a client that the table did not yet list for any path.
@@ -28,11 +36,11 @@ const exportLock = "export-lock"
 // exportfs would make the same change, but it also flushes the kernel's caches (see flush.go)
 // and resolves the host names of all exports. The table has the syntax of exports(5). mountd
 // reads it again when its inode changes (auth_reload in support/export/auth.c).
-func editEtab(ctx context.Context, path string, jobs []*job) (newClient bool, err error) {
+func editEtab(ctx context.Context, path, lockFile string, jobs []*job) (newClient bool, err error) {
 	if !slices.ContainsFunc(jobs, func(j *job) bool { return len(j.add)+len(j.drop) > 0 }) {
 		return false, nil
 	}
-	unlock, err := lockEtab(ctx, path)
+	unlock, err := lockEtab(ctx, lockFile)
 	if err != nil {
 		return false, err
 	}
@@ -78,8 +86,8 @@ func editedEtab(raw string, jobs []*job) (edited string, newClient bool) {
 }
 
 // lockEtab takes the lock that exportfs holds while it changes mountd's table.
-func lockEtab(ctx context.Context, etab string) (unlock func() error, err error) {
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(etab), exportLock), os.O_RDWR|os.O_CREATE, 0o600)
+func lockEtab(ctx context.Context, lockFile string) (unlock func() error, err error) {
+	f, err := os.OpenFile(lockFile, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock mountd's table: %w", err)
 	}

@@ -2,10 +2,8 @@ package nfsd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +19,8 @@ const sweepTimeout = 5 * time.Second
 // that is waiting for the entry during the replacement is denied. expire therefore does not
 // touch entries that a client with unchanged access could need.
 func (e *Exporter) expire(ctx context.Context, jobs []*job) error {
-	entries, err := e.caches.entries()
+	settings := e.settings.recent()
+	entries, err := e.caches.served(settings.RootDir)
 	if err != nil {
 		return err
 	}
@@ -32,19 +31,17 @@ func (e *Exporter) expire(ctx context.Context, jobs []*job) error {
 		if !slices.ContainsFunc(jobs, c.isOutdatedBy) {
 			continue
 		}
-		// Cache entries refer to mounts in mountd's mount namespace. Tarn's container has its own
-		// namespace, so the path must go through mountd's root directory.
-		pid := e.mountdPID()
-		if pid == "" {
-			return errors.New("mountd is not running")
+		path, err := settings.inMountdNamespace(settings.RootDir.OnHost(c.path))
+		if err != nil {
+			return err
 		}
-		if err := e.caches.expireExport(c.domain, filepath.Join(e.paths.Proc, pid, "root", c.path)); err != nil {
+		if err := e.caches.expireExport(c.domain, path); err != nil {
 			return err
 		}
 	}
 	// Read again even if nothing was replaced, because a listing can skip an entry while the
 	// cache changes (__cache_seq_start in net/sunrpc/cache.c).
-	if entries, err = e.caches.entries(); err != nil {
+	if entries, err = e.caches.served(settings.RootDir); err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(entries, func(c cacheEntry) bool { return c.valid && slices.ContainsFunc(jobs, c.isOutdatedBy) }); i >= 0 {

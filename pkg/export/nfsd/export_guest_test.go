@@ -9,3 +9,6 @@ import "context"
 func (e *Exporter) ExpireHere(ctx context.Context, source string) error {
 	return e.expire(ctx, []*job{{source: source}})
 }
+
+// ReplaceDenialsHere replaces denials on the caller's thread.
+func (e *Exporter) ReplaceDenialsHere() error { return e.replaceDenials() }

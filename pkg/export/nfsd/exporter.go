@@ -4,6 +4,9 @@
 // soon disappear, because nearly every zfs command reloads the exports from these files.
 // Tarn makes the same change in mountd's export table, etab, and expires the kernel's cached
 // answers for the path.
+//
+// Export files and etab hold paths on the server. These differ from the host's paths only if
+// nfs.conf sets rootdir.
 package nfsd
 
 import (
@@ -31,14 +34,23 @@ import (
 type Paths struct {
 	// ExportsDir holds the export files. It is created if necessary.
 	ExportsDir string
-	// Etab is mountd's table of active exports (exportfs(8)).
+	// Etab is mountd's table of active exports (exportfs(8)), unless the server's settings move it.
 	Etab string
 	// Proc is the mount point of procfs.
 	Proc string
+	// Root is the host's root directory, to which the paths in nfs.conf refer.
+	Root string
 }
 
 // HostPaths are the standard locations on Linux.
-var HostPaths = Paths{ExportsDir: "/etc/exports.d", Etab: "/var/lib/nfs/etab", Proc: "/proc"}
+var HostPaths = PathsBelow("/")
+
+// PathsBelow returns the standard locations below a root directory.
+func PathsBelow(root string) Paths {
+	return Paths{
+		ExportsDir: filepath.Join(root, "etc/exports.d"), Etab: filepath.Join(root, "var/lib/nfs/etab"), Proc: filepath.Join(root, "proc"), Root: root,
+	}
+}
 
 // Runner runs commands. *run.Runner implements it.
 type Runner interface {
@@ -51,6 +63,7 @@ type Exporter struct {
 	paths     Paths
 	instance  string
 	log       logrus.FieldLogger
+	settings  settingsCache
 	etabCache etabCache
 	caches    caches
 	// ready runs checkServer. A reconcile calls it for hundreds of volumes at once.
@@ -65,8 +78,6 @@ type Exporter struct {
 	working bool
 	// warned suppresses repeated warnings.
 	warned op.LogOnce
-	// mountd is the last known process ID of mountd.
-	mountd string
 }
 
 var _ export.Exporter = (*Exporter)(nil)
@@ -75,6 +86,7 @@ var _ export.Exporter = (*Exporter)(nil)
 // name, so that several driver instances can share a host.
 func New(r Runner, paths Paths, instance string, log logrus.FieldLogger) *Exporter {
 	e := &Exporter{run: r, paths: paths, instance: instance, log: log, caches: caches{paths.Proc}}
+	e.settings.server = Server(paths)
 	e.ready = newSharedCheck(e.checkServer)
 	return e
 }
@@ -94,6 +106,12 @@ func (e *Exporter) Ensure(ctx context.Context, v export.Volume) error {
 	if err := checkNoLinks(v.Source); err != nil {
 		return err
 	}
+	settings := e.settings.recent()
+	e.warnManagedGroups(settings)
+	source, err := settings.ExportPath(v.Source)
+	if err != nil {
+		return err
+	}
 	path := e.file(v.UUID)
 	before, err := readFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -101,15 +119,15 @@ func (e *Exporter) Ensure(ctx context.Context, v export.Volume) error {
 	}
 	// If the volume's path has changed, unexport the old path before overwriting the export
 	// file. After an interruption, the next call needs that file to find the old path.
-	if before.source != "" && before.source != v.Source {
+	if before.source != "" && before.source != source {
 		if err := e.apply(ctx, before.source, nil, before); err != nil {
 			return err
 		}
 	}
-	if err := e.writeFile(path, exportFile{id: v.ID, source: v.Source, clients: wanted}); err != nil {
+	if err := e.writeFile(path, exportFile{id: v.ID, source: source, clients: wanted}); err != nil {
 		return err
 	}
-	return e.apply(ctx, v.Source, wanted, before)
+	return e.apply(ctx, source, wanted, before)
 }
 
 // Remove implements export.Exporter.
@@ -120,28 +138,41 @@ func (e *Exporter) Remove(ctx context.Context, uuid string) error {
 // unexport removes all clients of the volume in three steps. First it removes the clients
 // from the export file, so that exportfs -r cannot restore them. Then it updates mountd's
 // table. It deletes the file last, because a retry needs the file to find the exported path.
-func (e *Exporter) unexport(ctx context.Context, uuid, source string) error {
+// dir is the volume's directory on the host, or "" if it is unknown.
+func (e *Exporter) unexport(ctx context.Context, uuid, dir string) error {
 	path := e.file(uuid)
 	before, err := readFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	missing := errors.Is(err, fs.ErrNotExist)
+	if missing && dir == "" {
+		return nil
+	}
+	if err != nil && !missing {
+		return err
+	}
+	settings, err := e.settings.refresh()
+	if err != nil {
+		return err
+	}
+	source, _ := settings.RootDir.Served(dir) // a directory outside rootdir has no export
+	if missing {
 		if source == "" {
 			return nil
 		}
 		return e.apply(ctx, source, nil, exportFile{})
 	}
-	if err != nil {
-		return err
-	}
 	if before.source == "" {
 		// The export file does not name the exported path. Delete the file and make exportfs
 		// reload all exports instead.
+		if err := settings.SplitTables(); err != nil {
+			return fmt.Errorf("%w: %s", err, SplitTablesAdvice)
+		}
 		if err := atomicfile.Remove(path); err != nil {
 			return err
 		}
 		if err := e.commit(ctx, &job{reread: true}); err != nil {
 			return e.redactError(err, source)
 		}
-		return e.unexport(ctx, uuid, source)
+		return e.unexport(ctx, uuid, dir)
 	}
 	if err := e.writeFile(path, exportFile{id: "closing", source: before.source}); err != nil {
 		return err
@@ -163,7 +194,7 @@ func (e *Exporter) List(context.Context) ([]export.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	table, err := e.etabCache.read(e.paths.Etab)
+	table, err := e.table()
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +215,7 @@ func (e *Exporter) List(context.Context) ([]export.Status, error) {
 func (e *Exporter) ListForeign(context.Context) ([]export.Foreign, error) {
 	// Read mountd's table before the export files. Ensure writes them in the opposite order, so
 	// an export that Tarn is just creating is never reported as foreign.
-	table, err := e.etabCache.read(e.paths.Etab)
+	table, err := e.table()
 	if err != nil {
 		return nil, err
 	}
@@ -192,16 +223,20 @@ func (e *Exporter) ListForeign(context.Context) ([]export.Foreign, error) {
 	if err != nil {
 		return nil, err
 	}
+	root := e.settings.recent().RootDir
 	var list []export.Foreign
 	for source, hosts := range table {
 		for host := range hosts {
 			if !ours[source] {
-				list = append(list, export.Foreign{Name: hostPath(host, source), Client: host, Source: source})
+				list = append(list, export.Foreign{Name: hostPath(host, source), Client: host, Source: root.OnHost(source)})
 			}
 		}
 	}
 	return list, nil
 }
+
+// table returns mountd's export table, which the caller must not modify.
+func (e *Exporter) table() (etab, error) { return e.etabCache.read(e.settings.recent().Etab) }
 
 // sources returns the paths in the export files of this instance.
 func (e *Exporter) sources() (map[string]bool, error) {
@@ -224,7 +259,7 @@ func (e *Exporter) sources() (map[string]bool, error) {
 
 // Status implements export.Exporter.
 func (e *Exporter) Status(_ context.Context, uuid string) (export.Status, bool, error) {
-	table, err := e.etabCache.read(e.paths.Etab)
+	table, err := e.table()
 	if err != nil {
 		return export.Status{}, false, err
 	}
@@ -245,7 +280,7 @@ func (e *Exporter) status(path string, table etab) (export.Status, bool, error) 
 	st := export.Status{
 		UUID:     strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), e.prefix()), suffix),
 		Complete: len(add) == 0 && len(drop) == 0,
-		Source:   f.source,
+		Source:   e.settings.recent().RootDir.OnHost(f.source),
 	}
 	for host := range table[f.source] {
 		st.Clients = append(st.Clients, host)

@@ -15,7 +15,7 @@ import (
 func (e *Exporter) Ready(context.Context) error { return e.ready.run() }
 
 func (e *Exporter) checkServer() error {
-	server := Server{Proc: e.paths.Proc}
+	server := e.settings.server
 	threads, err := server.Threads()
 	if err != nil {
 		return fault.New(fault.Unavailable, "the NFS server is not running (%w): start nfs-server", err)
@@ -30,31 +30,23 @@ func (e *Exporter) checkServer() error {
 	if !listening {
 		return fault.New(fault.Unavailable, "the NFS server is not listening on any port: restart nfs-server")
 	}
-	if _, err := os.Stat(e.paths.Etab); err != nil {
+	settings, err := e.settings.refresh()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(settings.Etab); err != nil {
 		return fault.New(fault.Unavailable, "mountd has no export table (%w): start nfs-mountd", err)
 	}
-	if e.mountdPID() == "" {
-		return fault.New(fault.Unavailable, "mountd is not running, so no node can mount: start nfs-mountd")
+	if settings.mountd.pid == "" {
+		return fault.New(fault.Unavailable, "mountd is not running on the host, so no node can mount: start nfs-mountd there; a mountd in a container does not count")
 	}
 	return nil
 }
 
-// mountdPID returns the process ID of mountd, or "" if it is not running. It scans all
-// processes only if the last known mountd has exited.
-func (e *Exporter) mountdPID() string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if server := (Server{Proc: e.paths.Proc}); e.mountd == "" || !server.isMountd(e.mountd) {
-		e.mountd = server.MountdPID()
-	}
-	return e.mountd
-}
+// Server reads the state and the settings of the host's NFS server.
+type Server Paths
 
-// Server reads the state of the kernel's NFS server.
-type Server struct {
-	// Proc is /proc, except in tests.
-	Proc string
-}
+func (s Server) proc(names ...string) string { return filepath.Join(s.Proc, filepath.Join(names...)) }
 
 // Threads returns the number of server threads as text. A stopped server has "0".
 func (s Server) Threads() (string, error) { return s.read("threads") }
@@ -69,38 +61,6 @@ func (s Server) IsListening() (bool, error) {
 }
 
 func (s Server) read(name string) (string, error) {
-	raw, err := os.ReadFile(filepath.Join(s.Proc, "fs/nfsd", name))
+	raw, err := os.ReadFile(s.proc("fs/nfsd", name))
 	return strings.TrimSpace(string(raw)), err
-}
-
-// MountdPID returns the process id of the daemon that authorizes NFS mounts, or "" if none
-// is running. The daemon is rpc.mountd(8), or nfsv4.exportd(8) on an NFSv4-only server.
-// MountdPID scans all processes, because the NFS server does not report whether the daemon
-// is running.
-func (s Server) MountdPID() string {
-	entries, err := os.ReadDir(s.Proc)
-	if err != nil {
-		return ""
-	}
-	for _, entry := range entries {
-		if pid := entry.Name(); pid[0] >= '1' && pid[0] <= '9' && s.isMountd(pid) {
-			return pid
-		}
-	}
-	return ""
-}
-
-func (s Server) isMountd(pid string) bool {
-	stat, err := os.ReadFile(filepath.Join(s.Proc, pid, "stat"))
-	if err != nil {
-		return false
-	}
-	for _, name := range []string{"rpc.mountd", "nfsv4.exportd"} {
-		// In /proc/PID/stat, the process state follows the command name (proc(5)). The states Z
-		// (zombie) and X (dead) mean that the process has exited.
-		if _, state, ok := strings.Cut(string(stat), " ("+name+") "); ok {
-			return !strings.HasPrefix(state, "Z") && !strings.HasPrefix(state, "X")
-		}
-	}
-	return false
 }

@@ -87,7 +87,7 @@ func (g guest) unexport(dir string) {
 // Linux 7.2, `exportfs -u` would also free the filesystem, and leave nothing to test.
 func (g guest) unexportNow(dir string) {
 	g.Helper()
-	_, err := editEtab(g.Context(), HostPaths.Etab, []*job{{source: dir, drop: []string{"127.0.0.1"}}})
+	_, err := editTables(g.Context(), Settings{Etab: HostPaths.Etab, ExportfsEtab: HostPaths.Etab, server: Server(HostPaths)}, []*job{{source: dir, drop: []string{"127.0.0.1"}}})
 	g.must(err, caches{g.proc}.flush(exportCaches()...))
 }
 

@@ -33,6 +33,9 @@ const (
 // flush (cache_is_expired in include/linux/sunrpc/cache.h). ResumeClients therefore sends
 // the answer itself once the volume is mounted.
 //
+// Newer versions of mountd deny such a request instead. ResumeClients replaces that denial with
+// the same answer.
+//
 // The answer grants no access, because the kernel still asks mountd which clients are
 // allowed to use the path.
 func (e *Exporter) ResumeClients(ctx context.Context) {
@@ -47,7 +50,8 @@ func (e *Exporter) ResumeClients(ctx context.Context) {
 			return
 		}
 		var err error
-		if open, err = e.answerOverdue(open); err != nil && !failing {
+		open, err = e.answerOverdue(open)
+		if err = errors.Join(err, e.replaceDenials()); err != nil && !failing {
 			e.log.WithError(err).Warn("cannot resume NFS clients that are waiting for the server to mount a volume")
 		}
 		failing = err != nil
@@ -104,26 +108,41 @@ func (e *Exporter) mountedSources() (map[string]string, error) {
 	paths, err := e.sources()
 	errs := []error{err}
 	sources := map[string]string{}
+	root := e.settings.recent().RootDir
 	for path := range paths {
-		var st unix.Statfs_t
-		mounted, err := mountinfo.Mounted(path)
-		if mounted {
-			err = unix.Statfs(path, &st)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("%s: %w", path, err))
-		}
-		if err == nil && mounted {
-			// Compute the filesystem id as mountd does for ZFS: pad the id from statfs(2) with zeros to
-			// 16 bytes (uuid_by_path in nfs-utils).
-			sources[fmt.Sprintf(`\x%08x%08x%016x`, uint32(st.Fsid.Val[0]), uint32(st.Fsid.Val[1]), 0)] = path
+		id, err := filesystemID(root.OnHost(path))
+		if errs = append(errs, err); id != "" {
+			sources[id] = root.OnHost(path)
 		}
 	}
 	return sources, errors.Join(errs...)
 }
 
+// filesystemID returns the ID of the filesystem that is mounted at dir, in the form of a request.
+// It returns "" if dir is not a mount point.
+func filesystemID(dir string) (string, error) {
+	var st unix.Statfs_t
+	mounted, err := mountinfo.Mounted(dir)
+	if mounted {
+		err = unix.Statfs(dir, &st)
+	}
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !mounted {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", dir, err)
+	}
+	// Compute the ID as mountd does for ZFS: pad the ID from statfs(2) with zeros to 16 bytes
+	// (uuid_by_path in nfs-utils).
+	return fmt.Sprintf(`\x%08x%08x%016x`, uint32(st.Fsid.Val[0]), uint32(st.Fsid.Val[1]), 0), nil
+}
+
 func (e *Exporter) answer(r handleRequest, source string) error {
-	err := writeProc(e.caches.file(handleCache, "channel"), fmt.Sprintln(r.client, fsidUUID16, r.fsid, time.Now().Add(answerLifetime).Unix(), escape(source)))
+	path, err := e.settings.recent().inMountdNamespace(source)
+	if err != nil {
+		return err
+	}
+	err = writeProc(e.caches.file(handleCache, "channel"), fmt.Sprintln(r.client, fsidUUID16, r.fsid, time.Now().Add(answerLifetime).Unix(), escape(path)))
 	if err == nil {
 		e.log.WithField("path", source).Info("volume is now mounted; resumed the waiting NFS clients")
 	}

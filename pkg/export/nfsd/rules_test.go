@@ -290,7 +290,7 @@ var repairRules = []rule{
 		w.must(w.host.ByHand("-o", "rw,crossmnt,no_subtree_check,fsid=0", "*:"+w.dir))
 		w.works(w.Ensure(w.Context(), v))
 		w.works(w.Ensure(w.Context(), v))
-		equal(w, "warnings", strings.Count(w.log.String(), "level=warning"), 1)
+		equal(w, "warnings", strings.Count(w.log.String(), "remove crossmnt"), 1)
 	}},
 }
 

@@ -39,13 +39,7 @@ func New(dir string) (*Host, error) {
 }
 
 // Paths returns the locations of the host's files.
-func (h *Host) Paths() nfsd.Paths {
-	return nfsd.Paths{
-		ExportsDir: filepath.Join(h.dir, "etc/exports.d"),
-		Etab:       filepath.Join(h.dir, "var/lib/nfs/etab"),
-		Proc:       filepath.Join(h.dir, "proc"),
-	}
-}
+func (h *Host) Paths() nfsd.Paths { return nfsd.PathsBelow(h.dir) }
 
 // Exports returns the path of the host's /etc/exports.
 func (h *Host) Exports() string { return filepath.Join(h.dir, "etc/exports") }

@@ -52,7 +52,7 @@ func parse(opts string) (string, error) {
 		case key == "mountpoint" || key == "mp":
 			more += "mountpoint=" + value + ","
 		case key == "fsid" && valued:
-			more += word + ","
+			more += strings.Replace(word, "=root", "=0", 1) + ","
 		case key == "sec" && valued:
 			is["sec"] = value
 		case key == "anonuid" || key == "anongid":

@@ -1,0 +1,139 @@
+package nfsd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd/nfsconf"
+	"github.com/tarn-csi/tarn/pkg/fault"
+)
+
+var _ export.Sharer = (*Exporter)(nil)
+
+// Share implements export.Sharer.
+func (e *Exporter) Share(_ context.Context, m export.Mount) (string, error) {
+	s, err := e.settings.refresh()
+	if err != nil {
+		return "", err
+	}
+	share, err := s.ExportPath(m.Source)
+	if err != nil {
+		return "", err
+	}
+	if list := e.settings.server.Obstacles(s, m); len(list) > 0 {
+		return "", fault.New(fault.Precondition, "the NFS server %s: %s", list[0].Found, list[0].Advice)
+	}
+	if wants := parseMountOptions(m.Options); !strings.HasPrefix(wants.version, "4") {
+		return share, nil
+	}
+	table, err := e.etabCache.read(s.Etab)
+	if err != nil {
+		return "", err
+	}
+	// The error names no path, because the volume's user must not learn the host's other exports.
+	if len(table.roots()) > 0 && !table.leadsTo(s.RootDir, share, m.Addresses) {
+		return "", fault.New(fault.Precondition, "another export of the storage host has fsid=0, which hides all volumes from NFS 4: %s; `tarn check` names the export", RootExportAdvice)
+	}
+	return share, nil
+}
+
+// Obstacle is a setting of the NFS server that makes a mount fail.
+type Obstacle struct {
+	// Found completes a sentence that starts with "the NFS server".
+	Found, Advice string
+}
+
+// Obstacles returns the reasons why the running server does not offer the version, port or
+// address of a mount. It returns none for a stopped server.
+func (s Server) Obstacles(set Settings, m export.Mount) []Obstacle {
+	ports, err := s.read("portlist")
+	versions, versionsErr := s.Versions()
+	if err != nil || ports == "" {
+		return nil
+	}
+	var list []Obstacle
+	wants := parseMountOptions(m.Options)
+	if disabled := disabledVersion(versions, wants.version); versionsErr == nil && disabled != "" {
+		list = append(list, Obstacle{
+			fmt.Sprintf("does not serve version %s (%s)", wants.version, versions),
+			set.serverAdvice("vers"+disabled, "y") + ", or add a served version to the class's mountOptions, as in nfsvers=4.1",
+		})
+	}
+	// An NFS 3 client asks rpcbind for the port.
+	if strings.HasPrefix(wants.version, "4") && !wants.ownTransport && !slices.Contains(strings.Split(ports, "\n"), "tcp 2049") {
+		advice := set.serverAdvice("port", "2049") + ", or add the port to the class's mountOptions"
+		if !strings.Contains(ports, "tcp") {
+			advice = set.serverAdvice("tcp", "y")
+		}
+		list = append(list, Obstacle{"does not listen on TCP port 2049", advice})
+	}
+	if hosts := set.Conf.Get("nfsd", "host").Text; m.Server.IsValid() && !mayListenOn(hosts, m.Server) {
+		list = append(list, Obstacle{"does not listen on " + m.Server.String(), set.serverAdvice("host", hosts+","+m.Server.String())})
+	}
+	return list
+}
+
+// serverAdvice returns the advice to change a setting of [nfsd] in the file that sets it.
+func (s Settings) serverAdvice(tag, value string) string {
+	return fmt.Sprintf("set %s=%s in the section [nfsd] of %s and restart nfs-server", tag, value, cmp.Or(s.Conf.Get("nfsd", tag).File, nfsconf.File))
+}
+
+// disabledVersion returns the version that must be enabled to serve the wanted one, or "". The
+// kernel lists disabled versions with a minus sign, and "-4" disables all minor versions.
+func disabledVersion(versions, wanted string) string {
+	major, _, _ := strings.Cut(wanted, ".")
+	for _, v := range []string{major, wanted} {
+		if slices.Contains(strings.Fields(versions), "-"+v) {
+			return v
+		}
+	}
+	return ""
+}
+
+// mayListenOn reports whether the setting `host` can include an address. Names are not resolved.
+func mayListenOn(hosts string, server netip.Addr) bool {
+	return slices.ContainsFunc(strings.Split(hosts, ","), func(host string) bool {
+		a, err := netip.ParseAddr(strings.TrimSpace(host))
+		return err != nil || a.IsUnspecified() || a == server
+	})
+}
+
+// wanted is what a node's mount needs from the server.
+type wanted struct {
+	// version is "4" if the client negotiates the minor version.
+	version string
+	// ownTransport is true if the options select another port or protocol than 2049/tcp.
+	ownTransport bool
+}
+
+// parseMountOptions reads the options of nfs(5). Without a version, nodes use 4.2.
+func parseMountOptions(options []string) wanted {
+	var w wanted
+	var minor string
+	for _, option := range options {
+		switch name, value, _ := strings.Cut(option, "="); name {
+		case "vers", "nfsvers":
+			w.version = value
+		case "v2", "v3", "v4", "v4.0", "v4.1", "v4.2":
+			w.version = name[1:]
+		case "minorversion":
+			minor = value
+		case "port", "rdma":
+			w.ownTransport = true
+		case "proto":
+			w.ownTransport = w.ownTransport || !strings.HasPrefix(value, "tcp")
+		}
+	}
+	switch {
+	case minor != "" && (w.version == "" || w.version == "4"):
+		w.version = "4." + minor
+	case w.version == "":
+		w.version = "4.2"
+	}
+	return w
+}
