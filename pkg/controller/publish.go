@@ -86,8 +86,10 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if err := s.checkParentForPublish(ctx, p, rec, !repeated && !wanted.isReadOnly()); err != nil {
 		return nil, err
 	}
+	var share string
 	if protocol == NFS {
-		if err := checkSharePath(rec.mountpoint(p)); err != nil {
+		var err error
+		if share, err = rec.shareFor(ctx, p, exporter, node, req.Capability); err != nil {
 			return nil, err
 		}
 	}
@@ -127,7 +129,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if err := s.mountAndExport(ctx, p, rec, exporter); err != nil {
 		return nil, err
 	}
-	return s.publishContext(p, rec, node.Name, wanted, format), nil
+	return s.publishContext(p, rec, node.Name, share, wanted, format), nil
 }
 
 // storePublication writes the ZFS property that records a publication. The same command
@@ -260,11 +262,11 @@ func (s *Service) cachePublications(r *record) {
 
 // publishContext returns the details that the node needs to connect to the volume. The
 // server addresses come from the current configuration.
-func (s *Service) publishContext(p *pool, r *record, node string, pub publication, format volume.Format) map[string]string {
+func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
 	c := volume.PublishContext{Protocol: r.params.Protocol, ReadOnly: pub.isReadOnly(), Mode: pub.Mode}
 	if c.Protocol == NFS {
 		c.Server = p.cfg.Addresses[0].String()
-		c.Share = r.mountpoint(p)
+		c.Share = share
 		return c.Map()
 	}
 	c.IQN = s.cfg.Naming.Target(r.uuid)

@@ -1,0 +1,27 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// shareFor returns the path that a node must mount for an NFS volume. It fails if a setting of the
+// NFS server would make that mount fail.
+func (r *record) shareFor(ctx context.Context, p *pool, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
+	dir := r.mountpoint(p)
+	if err := checkSharePath(dir); err != nil {
+		return "", err
+	}
+	sharer, ok := e.(export.Sharer)
+	if !ok || !volume.ValidShare(dir) { // ensureMounted rejects "none" and "legacy"
+		return dir, nil
+	}
+	options := c.MountFlags
+	if len(options) == 0 {
+		options = []string{r.params.MountOptions}
+	}
+	return sharer.Share(ctx, export.Mount{Source: dir, Server: p.cfg.Addresses[0], Addresses: node.Addresses, Options: input.MountOptions(options...)})
+}
