@@ -92,6 +92,8 @@ func size(s string, block bool) (int64, bool) {
 	return bytes.Int64(), bytes.IsInt64()
 }
 
+const week = 7 * 24 * time.Hour
+
 var (
 	secondsPattern = regexp.MustCompile(`^` + decimal + `$`)
 	durationPart   = regexp.MustCompile(`^(` + decimal + `) *([a-z]+) *`)
@@ -101,11 +103,12 @@ var (
 		"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
 		"h": time.Hour, "hr": time.Hour, "hrs": time.Hour, "hour": time.Hour, "hours": time.Hour,
 		"d": 24 * time.Hour, "day": 24 * time.Hour, "days": 24 * time.Hour,
+		"w": week, "wk": week, "wks": week, "week": week, "weeks": week,
 	}
 )
 
-// Duration parses a duration such as 90s, 1h30m, "2 minutes" or 1d. The default unit is
-// seconds.
+// Duration parses a duration such as 90s, 1h30m, "2 minutes", 1d or 1w. The default unit is
+// seconds. Months and years are rejected, because their length varies.
 func Duration(s string) (time.Duration, bool) {
 	s = Word(s)
 	if secondsPattern.MatchString(s) {
