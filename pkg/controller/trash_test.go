@@ -70,6 +70,7 @@ func TestTrashRestoresDataSnapshotsAndReservation(t *testing.T) {
 		must(t, e.Discard(t.Context(), stale))
 		e.create(from(request("b", protocol), ofSnapshot(snap.ID)))
 		e.create(with(r, "keepDeleted", "168 Hours"))
+		e.create(with(r, "keepDeleted", "1w"))
 		e.publish(to(v, nodeA))
 		e.wantData("a", protocol, "orders")
 		if d, err := e.Pool.Get(t.Context(), parent+"/a"); err != nil || d.Bytes("refreservation") < gib {
