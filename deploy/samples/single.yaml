@@ -113,7 +113,7 @@ reconcileInterval: 1m
 
 # How long iSCSI disks wait for an unreachable target before I/O fails and
 # filesystems shut down: 1s to 24h. Allow enough time for the storage host to
-# reboot.
+# reboot. `tarn init` sets 30m, and `tarn check` warns about this default.
 iscsiOutage: 2m
 
 # The directory lets mounted volumes follow a pool to another storage host.

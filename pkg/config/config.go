@@ -19,6 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/chap"
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -124,6 +125,7 @@ type Config struct {
 
 	// Warnings describe values that are accepted only for compatibility.
 	Warnings []string `yaml:"-"`
+	Origin   Origin   `yaml:"-"`
 }
 
 // Pool configures a parent dataset for volumes and how nodes reach it.
@@ -431,13 +433,27 @@ func (c *Config) Naming() (volume.IQNScheme, error) {
 func (c *Config) Networks() ([]netip.Prefix, error) {
 	var list []netip.Prefix
 	for _, s := range c.NodeNetworks {
-		p, err := netip.ParsePrefix(s)
-		if err != nil || p.Masked() != p {
-			return nil, invalidSetting("nodeNetworks", s, "a network such as 192.0.2.0/24")
+		p, ok := input.Network(s)
+		if !ok {
+			return nil, invalidSetting("nodeNetworks", s, wantNodeNetwork(s))
 		}
 		list = append(list, p)
 	}
 	return list, nil
+}
+
+// wantNodeNetwork describes a valid item of nodeNetworks, with the networks that an invalid one may
+// stand for.
+func wantNodeNetwork(invalid string) string {
+	nearest, ok := input.NearestNetwork(invalid)
+	if !ok {
+		return "a network such as 192.0.2.0/24"
+	}
+	address, _, _ := strings.Cut(invalid, "/")
+	if host, _ := input.NearestNetwork(address); host.Addr() != nearest.Addr() {
+		return fmt.Sprintf("a network: write %s, or %s for only this address", nearest, host)
+	}
+	return "a network such as 192.0.2.0/24: write " + nearest.String()
 }
 
 // SocketPath returns the path in an endpoint of the form unix:///path, unix:/path or /path.

@@ -18,7 +18,15 @@ import (
 )
 
 // load loads the configuration from a command line and the current environment.
+// load returns a configuration that can be compared with one from another source.
 func load(t *testing.T, args ...string) (Config, error) {
+	t.Helper()
+	c, err := loadWithOrigin(t, args...)
+	c.Origin = Origin{}
+	return c, err
+}
+
+func loadWithOrigin(t *testing.T, args ...string) (Config, error) {
 	t.Helper()
 	set := pflag.NewFlagSet("tarn", pflag.ContinueOnError)
 	flags := Bind(set)

@@ -120,9 +120,9 @@ func (c *Config) completeDirectory() error {
 	case d.RedirectPort == 0:
 		return invalidSetting("directory.redirectPort", "0", "a port from 1 to 65535, such as 860")
 	case !isLocalNetwork(d.NFSNetwork, 32):
-		return invalidSetting("directory.nfsNetwork", d.NFSNetwork, "an unused IPv4 network of at least 256 addresses, such as 198.18.0.0/16")
+		return invalidSetting("directory.nfsNetwork", d.NFSNetwork, "an unused IPv4 network of at least 256 addresses, such as "+localNetworkLike(d.NFSNetwork, defaultDirectory().NFSNetwork, 32))
 	case !isLocalNetwork(d.NFSNetwork6, 128):
-		return invalidSetting("directory.nfsNetwork6", d.NFSNetwork6, "an unused IPv6 network of at least 256 addresses, such as 2001:2::/64")
+		return invalidSetting("directory.nfsNetwork6", d.NFSNetwork6, "an unused IPv6 network of at least 256 addresses, such as "+localNetworkLike(d.NFSNetwork6, defaultDirectory().NFSNetwork6, 128))
 	}
 	return checkOutage("directory.iscsiOutage", d.ISCSIOutage)
 }
@@ -130,8 +130,16 @@ func (c *Config) completeDirectory() error {
 // isLocalNetwork reports whether s is valid as NFSNetwork (bits is 32) or NFSNetwork6 (bits is
 // 128). It must be a unicast network of at least 256 addresses.
 func isLocalNetwork(s string, bits int) bool {
-	p, err := netip.ParsePrefix(s)
-	return err == nil && p.Masked() == p && p.Addr().BitLen() == bits && p.Bits() <= bits-8 && p.Addr().IsGlobalUnicast() && !p.Addr().Is4In6()
+	p, ok := input.Network(s)
+	return ok && p.Addr().BitLen() == bits && p.Bits() <= bits-8 && p.Addr().IsGlobalUnicast() && !p.Addr().Is4In6()
+}
+
+// localNetworkLike returns the valid network that an invalid one probably means, or else example.
+func localNetworkLike(invalid, example string, bits int) string {
+	if nearest, ok := input.NearestNetwork(invalid); ok && isLocalNetwork(nearest.String(), bits) {
+		return nearest.String()
+	}
+	return example
 }
 
 // checkOutage validates an iSCSI timeout. open-iscsi accepts only whole seconds.

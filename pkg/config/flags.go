@@ -83,11 +83,12 @@ func (f *Flags) Load() (Config, error) {
 	if err := f.readEnvironment(); err != nil {
 		return Config{}, err
 	}
-	if file := f.chooseFile(); file != "" {
-		if err := c.Read(file); err != nil {
+	if c.Origin.File = f.chooseFile(); c.Origin.File != "" {
+		if err := c.Read(c.Origin.File); err != nil {
 			return Config{}, err
 		}
 	}
+	inFile := c.digests()
 	if e := os.Getenv(endpointVariable); e != "" {
 		c.Endpoint = e
 	}
@@ -96,12 +97,15 @@ func (f *Flags) Load() (Config, error) {
 	}
 	c.warnOfFlags(f.set)
 	c.normalize()
+	c.Origin.Flags = changedKeys(inFile, c.digests())
 	err := c.CompleteOnHost()
 	return c, err
 }
 
 // CompleteOnHost calls Complete, and then removes the addresses of other hosts from movable pools.
 func (c *Config) CompleteOnHost() error {
+	defaults := Default()
+	c.Origin.Explicit = changedKeys(defaults.digests(), c.digests())
 	if err := c.Complete(); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (c *Config) normalize() {
 		c.HTTPAddress = "127.0.0.1:" + port
 	}
 	c.Directory.normalize()
-	c.Protocols = normalizeList(c.Protocols, input.Word)
+	c.Protocols = NormalizeProtocols(c.Protocols)
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)
 	c.NodeNetworks = normalizeList(c.NodeNetworks, input.Word)
@@ -55,6 +55,16 @@ func (c *Config) normalize() {
 		p.Addresses = normalizeList(p.Addresses, normalizeAddress)
 		p.CHAP = chap.Mode(input.Word(string(p.CHAP)))
 	}
+}
+
+// NormalizeProtocols returns the canonical form of the setting `protocols`, in which "both" stands
+// for nfs and iscsi.
+func NormalizeProtocols(items []string) []string {
+	list := normalizeList(items, input.Word)
+	if i := slices.Index(list, "both"); i >= 0 {
+		return normalizeList(slices.Replace(list, i, i+1, Default().Protocols...), input.Word)
+	}
+	return list
 }
 
 // normalizeList splits each item at commas and white space. It converts the values to their

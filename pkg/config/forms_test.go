@@ -27,6 +27,10 @@ func TestSpellingsGiveTheCanonicalConfiguration(t *testing.T) {
 	for _, c := range []struct{ typed, canonical, warning string }{
 		{"protocols: nfs", "protocols: [nfs]", ""},
 		{"protocols: iSCSI, NFS nfs", "protocols: [iscsi, nfs]", ""},
+		{"protocols: Both", "protocols: [nfs, iscsi]", ""},
+		{"protocols: [iscsi, both]", "protocols: [iscsi, nfs]", ""},
+		{"--protocols=both", "protocols: [nfs, iscsi]", ""},
+		{"--reconcile-interval=0.125w", "reconcileInterval: 21h", ""},
 		{"operationTimeout: 30", "operationTimeout: 30s", ""},
 		{"iscsiOutage: 1 day", "iscsiOutage: 24h", ""},
 		{`maxVolumesPerNode: "100"`, "maxVolumesPerNode: 100", ""},
@@ -110,4 +114,20 @@ func FuzzRead(f *testing.F) {
 			t.Errorf("%q: %v", text, err)
 		}
 	})
+}
+
+func TestInvalidNetworkGetsASuggestion(t *testing.T) {
+	for typed, want := range map[string]string{
+		"nodeNetworks: 10.1.2.10/24":                "write 10.1.2.0/24, or 10.1.2.10/32 for only this address",
+		"--node-network=2001:DB8::10/64":            "write 2001:db8::/64, or 2001:db8::10/128 for",
+		"nodeNetworks: 10.1.0.0/255.255.0.0":        "write 10.1.0.0/16",
+		"nodeNetworks: 10.1.2.10":                   "write 10.1.2.10/32",
+		"directory: {nfsNetwork: 100.64.1.1/16}":    "such as 100.64.0.0/16",
+		"directory: {nfsNetwork: 100.64.1.1/30}":    "such as 198.18.0.0/16",
+		"directory: {nfsNetwork6: 'fd00:1::10/64'}": "such as fd00:1::/64",
+	} {
+		if _, err := loadText(t, typed); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", typed, err, want)
+		}
+	}
 }

@@ -1,0 +1,22 @@
+package config
+
+import "time"
+
+// AdvisedISCSIOutage is long enough for the reboot of a server.
+const AdvisedISCSIOutage = 30 * time.Minute
+
+// NodeISCSIOutage returns how long the iSCSI disks that this process attaches wait for an
+// unreachable storage host. It returns false if the process attaches none.
+func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
+	outage := c.ISCSIOutage
+	if len(c.Directory.Servers) > 0 {
+		outage = max(outage, c.Directory.ISCSIOutage)
+	}
+	return outage, c.Mode != Controller && c.Serves("iscsi")
+}
+
+// HasShortISCSIOutage reports whether this node's iSCSI disks wait no longer than by default.
+func (c *Config) HasShortISCSIOutage() bool {
+	outage, applies := c.NodeISCSIOutage()
+	return applies && outage <= Default().ISCSIOutage
+}
