@@ -36,13 +36,18 @@ func adminSocketOnHost(c config.Config) (string, error) {
 	return filepath.Join(instance.Dir, fmt.Sprintf("admin-%x.sock", sum[:6])), nil
 }
 
-// serveAdmin serves calls from commands until ctx ends. It retries if it cannot listen,
-// because the previous daemon may still be listening on the socket during a restart.
+// serveAdmin serves the controller's calls from commands until ctx ends.
 func serveAdmin(ctx context.Context, c config.Config, commands *admin.Server, log logrus.FieldLogger) error {
 	path, err := adminSocketOnHost(c)
-	if err != nil {
-		return err
+	if err == nil {
+		serveCommands(ctx, path, commands, log)
 	}
+	return err
+}
+
+// serveCommands serves calls on a socket until ctx ends. It retries if it cannot listen, because
+// the previous daemon may still be listening on the socket during a restart.
+func serveCommands(ctx context.Context, path string, commands *admin.Server, log logrus.FieldLogger) {
 	var once op.LogOnce
 	op.Every(ctx, time.Second, func() bool {
 		l, err := listen(path)
@@ -54,5 +59,4 @@ func serveAdmin(ctx context.Context, c config.Config, commands *admin.Server, lo
 		}
 		return ctx.Err() == nil
 	})
-	return nil
 }
