@@ -150,6 +150,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		handleDrains(&commands, volumes, hosted)
 		work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
+	work.Go(func() error { serveSummary(background, c, log); return nil })
 	if httpListener != nil {
 		http := mon.server(readyOrStandby(volumes, identity.Ready))
 		work.Go(func() error {
