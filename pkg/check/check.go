@@ -187,6 +187,9 @@ func (c *Checker) probes() []probe {
 	if c.cfg.Mode != config.Controller {
 		list = append(list, c.nodeProbes()...)
 	}
+	if _, applies := c.cfg.NodeISCSIOutage(); applies {
+		list = append(list, c.simpleProbe("iscsi outage", c.iscsiOutage))
+	}
 	return append(list, c.portalProbes()...)
 }
 
@@ -197,12 +200,12 @@ func (c *Checker) storageProbes() []probe {
 		list = append(list, c.tools("exportfs")...)
 		list = append(list, c.simpleProbe("nfs server module", func() Finding { return c.module("nfs server module", "nfsd") }),
 			c.simpleProbe("nfs server", c.nfsServer), c.simpleProbe("mountd", c.mountd), c.simpleProbe("exports directory", c.exportsDir),
-			c.simpleProbe("boot order", c.bootOrder))
+			probe{"nfs settings", c.nfsSettings}, c.simpleProbe("boot order", c.bootOrder))
 	}
 	if c.cfg.Serves("iscsi") {
 		list = append(list, c.simpleProbe("iscsi target modules", func() Finding {
 			return c.module("iscsi target modules", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
-		}), c.simpleProbe("configfs", c.configfs), probe{"lvm", c.lvm})
+		}), c.simpleProbe("configfs", c.configfs), c.simpleProbe("iscsi port", c.iscsiPorts), probe{"lvm", c.lvm})
 	}
 	if c.cfg.HasMovablePools() {
 		list = append(list, c.simpleProbe("hostid", c.hostID))

@@ -59,7 +59,7 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 			"%s; nodes that connected in between were refused", early))
 	}
 	if c.cfg.Serves(controller.NFS) {
-		add(c.foreignExports(p.Name, base, seen.sources))
+		c.otherExports(p, base, seen.sources, add)
 	}
 }
 
@@ -183,9 +183,7 @@ func (c *Checker) readers(naming volume.IQNScheme) map[string]statusReader {
 	quiet := logrus.New()
 	quiet.SetOutput(io.Discard)
 	return map[string]statusReader{
-		controller.NFS: nfsd.New(c.run, nfsd.Paths{
-			ExportsDir: c.host.path("etc/exports.d"), Etab: c.host.path("var/lib/nfs/etab"), Proc: c.host.path("proc"),
-		}, naming.BaseIQN(), quiet),
+		controller.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), quiet),
 		controller.ISCSI: lio.New(lio.Config{
 			FS: configfs.NewHost(c.host.path(configfsPath)), Naming: naming, Log: quiet,
 		}),

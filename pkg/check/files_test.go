@@ -47,7 +47,6 @@ func TestNFSServer(t *testing.T) {
 		{"no threads", storageFiles.with(files{"proc/fs/nfsd/threads": "0\n"}), nil, Fail, []string{"does not run"}},
 		{"no port", storageFiles.with(files{"proc/fs/nfsd/portlist": "\n"}), nil, Fail, []string{"no port"}},
 		{"no versions", storageFiles.without("proc/fs/nfsd/versions"), nil, Fail, []string{"versions"}},
-		{"not the nodes' version", storageFiles.with(files{"proc/fs/nfsd/versions": "-2 +3 +4 +4.1 -4.2\n"}), nil, Warn, []string{"vers4.2=y"}},
 	}, (*Checker).nfsServer)
 }
 

@@ -4,18 +4,19 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-func (h host) nfsServer() nfsd.Server { return nfsd.Server{Proc: h.path("proc")} }
+func (h host) nfsServer() nfsd.Server { return nfsd.Server(nfsd.PathsBelow(h.root)) }
 
-// nfsServer checks that the NFS server is running, listens on a port and supports version
-// 4.2. It does not rely on the export table, because a stopped server can still have entries
-// there.
+// nfsServer checks that the NFS server is running and listens on a port. It does not rely on the
+// export table, because a stopped server can still have entries there.
 func (c *Checker) nfsServer() Finding {
 	const start = "systemctl start nfs-server"
 	threads, err := c.host.nfsServer().Threads()
@@ -32,18 +33,23 @@ func (c *Checker) nfsServer() Finding {
 	if err != nil {
 		return fail("nfs server", start, "cannot read the enabled versions: %v", err)
 	}
-	if !slices.Contains(strings.Fields(versions), "+4.2") {
-		return warn("nfs server", "set vers4.2=y in /etc/nfs.conf, or nfsvers in each class's mountOptions", "does not serve version 4.2, which nodes use by default (%s)", versions)
-	}
 	return ok("nfs server", "%s threads, versions %s", threads, versions)
 }
 
-// mountd checks that mountd is running and has an export table.
+// mountd checks that the host's mountd is running, is the only one, and has an export table.
 func (c *Checker) mountd() Finding {
-	if c.host.nfsServer().MountdPID() == "" {
+	own, rivals := c.host.nfsServer().Mountds()
+	others := strings.Join(rivals, ", ")
+	switch {
+	case own == "" && others != "":
+		return fail("mountd", "stop that container, then systemctl start nfs-mountd", "runs only in a container (process %s), which does not read the host's exports", others)
+	case own == "":
 		return fail("mountd", "systemctl start nfs-mountd", "does not run, so no node can mount")
+	case others != "":
+		return fail("mountd", "stop that container, or give it its own network", "also runs in a container (process %s), which can deny the mounts of nodes", others)
 	}
-	if !c.host.exists("var/lib/nfs/etab") {
+	s, _ := c.host.nfsServer().Settings() // nfsSettings reports the error
+	if _, err := os.Stat(s.Etab); err != nil {
 		return fail("mountd", "exportfs -r", "runs without an export table")
 	}
 	return ok("mountd", "runs")
@@ -62,17 +68,29 @@ func (c *Checker) exportsDir() Finding {
 	return ok("exports directory", "/etc/exports.d")
 }
 
+// otherExports checks how the host's other NFS exports affect a pool whose volumes are mounted
+// below base.
+func (c *Checker) otherExports(p config.Pool, base string, published []string, add func(...Finding)) {
+	s, _ := c.host.nfsServer().Settings() // nfsSettings reports the error
+	table, err := os.ReadFile(s.Etab)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		add(fail("foreign exports of "+p.Name, "exportfs -v", "the export table cannot be read: %v", err))
+		return
+	}
+	add(foreignExports(p.Name, base, published, s.RootDir, string(table)))
+	if path.IsAbs(base) { // the check of the parent reports any other mountpoint
+		add(nfsPath(p, base, s, string(table)))
+	}
+}
+
 // foreignExports warns about NFS exports that Tarn did not publish but that expose the base
 // directory or its contents. Such exports give other clients access to volumes. The ZFS
 // property sharenfs is a possible cause.
-func (c *Checker) foreignExports(pool, base string, published []string) Finding {
+func foreignExports(pool, base string, published []string, root nfsd.RootDir, table string) Finding {
 	what := "foreign exports of " + pool
-	table, err := c.host.read("var/lib/nfs/etab")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fail(what, "exportfs -v", "the export table cannot be read: %v", err)
-	}
 	var list []string
 	for _, e := range nfsd.EtabEntries(table) {
+		e.Path = root.OnHost(e.Path)
 		inside := e.Path == base || strings.HasPrefix(e.Path, base+"/")
 		if (inside || e.ExposesChild(base)) && !slices.Contains(published, e.Path) {
 			list = append(list, e.Path+" to "+e.Client)
