@@ -35,7 +35,7 @@ status is 1 if any result is FAIL.`,
 	flags := config.Bind(c.Flags())
 	out := bindOutput(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		cfg, err := loadConfig(c, flags)
+		cfg, err := readConfig(c, flags)
 		if err != nil {
 			return err
 		}
@@ -43,6 +43,7 @@ status is 1 if any result is FAIL.`,
 		log.SetOutput(io.Discard)
 		checker := check.New(cfg, run.New(log))
 		findings := checker.Keys() // must run before the chroot, because key files are mounted in the container
+		findings = append(findings, check.Configuration(app.CompareWithDaemon(c.Context(), cfg)))
 		findings = append(findings, checker.Directories(app.QueryDirectories(c.Context(), cfg, log))...)
 		if err := app.EnterHostRoot(cfg.HostRoot); err != nil {
 			return err

@@ -96,8 +96,8 @@ func explainFlag(c *cobra.Command, err error) error {
 	return fmt.Errorf("%w: see `%s --help`", err, c.CommandPath())
 }
 
-// loadConfig loads the configuration and prints its warnings to standard error.
-func loadConfig(c *cobra.Command, flags *config.Flags) (config.Config, error) {
+// readConfig loads the configuration and prints its warnings to standard error.
+func readConfig(c *cobra.Command, flags *config.Flags) (config.Config, error) {
 	cfg, err := flags.Load()
 	for _, warning := range cfg.Warnings {
 		c.PrintErrln("tarn: warning:", warning)
