@@ -24,7 +24,7 @@ func keyCommand() *cobra.Command {
 
 Create the master key once on the storage host, with --create. Then print the key
 of each NODE, copy it to that node, and pass the file to "tarn serve" there with
---node-key-file.
+--node-key-file. If a node is named like a command, write "tarn key -- NODE".
 
 For the keys of encrypted volumes, see "tarn keys".`,
 		Example: `  tarn key --create

@@ -22,13 +22,15 @@ for administration. Run them as root, with the daemon's configuration.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(serveCommand(), checkCommand(), keyCommand(), keysCommand(), kmsCommand(), certCommand(), versionCommand())
+	key, keys := keyCommand(), keysCommand()
+	root.AddCommand(serveCommand(), checkCommand(), key, keys, kmsCommand(), certCommand(), versionCommand())
 	root.AddCommand(volumesCommand(), trashCommand(), orphansCommand(), unpublishCommand(), adoptCommand())
 	root.AddCommand(poolCommand(), directoryCommand())
 	root.AddCommand(joinCommand())
 	root.AddCommand(initCommand(), demoCommand(), manCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
 	explainUsage(root)
+	separateKeyCommands(key, keys)
 	groupFlagsInHelp(root)
 	root.SetOut(escapingWriter{os.Stdout})
 	root.SetErr(escapingWriter{os.Stderr})
