@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/run"
@@ -9,6 +11,7 @@ import (
 
 func initCommand() *cobra.Command {
 	var o setup.Options
+	var fixGroups bool
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "Set up this host and start Tarn",
@@ -16,13 +19,18 @@ func initCommand() *cobra.Command {
 create the parent dataset, the master key and /etc/tarn/tarn.yaml, start
 tarn.service and run "tarn check".
 
-The command is safe to repeat. It never replaces a setting, a dataset or a key.`,
+The command is safe to repeat. It never replaces a setting, a dataset or a key, and
+refuses a parent dataset that holds other data.`,
 		Example: `  tarn init
 
   # Set up a storage host for a cluster, without questions
   tarn init --mode controller --pool tank --address 192.0.2.10`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if c.Flags().Changed("fix-manage-gids") {
+				o.FixGroups = &fixGroups
+			}
+			o.Terminal = isTerminal(os.Stdin)
 			return setup.Run(c.Context(), o, run.New(discardLogger()), c.InOrStdin(), c.OutOrStdout())
 		},
 	}
@@ -33,6 +41,7 @@ The command is safe to repeat. It never replaces a setting, a dataset or a key.`
 	f.StringSliceVar(&o.Protocols, "protocols", nil, "protocols to enable: nfs, iscsi or both (default: both)")
 	f.StringSliceVar(&o.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")
 	f.BoolVarP(&o.Yes, "yes", "y", false, "use the host's only pool and only address without asking")
+	f.BoolVar(&fixGroups, "fix-manage-gids", false, "disable manage-gids, so that pods keep their additional groups; stops the NFS server for 35s")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print the steps and change nothing")
 	return c
 }

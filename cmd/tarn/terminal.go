@@ -2,6 +2,9 @@ package main
 
 import (
 	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -15,4 +18,9 @@ func (e escapingWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+func isTerminal(f *os.File) bool {
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
 }

@@ -46,8 +46,28 @@ func (s *settings) add(lines string) error {
 // load returns the configuration as the daemon will see it.
 func (s *settings) load() (config.Config, error) {
 	c := s.current
+	c.Origin.File = s.path
+	c.Pools, c.KMS = slices.Clone(c.Pools), slices.Clone(c.KMS) // CompleteOnHost changes the items
 	err := c.CompleteOnHost()
 	return c, err
+}
+
+// try returns the configuration that more lines would give. It does not add the lines.
+func (s *settings) try(lines string) (config.Config, error) {
+	trial := *s
+	if err := trial.add(lines); err != nil {
+		return config.Config{}, err
+	}
+	return trial.load()
+}
+
+// addOutage lets iSCSI disks wait for a reboot of the storage host, unless the file sets that time.
+func (s *settings) addOutage() error {
+	var written config.Config
+	if err := written.Parse(s.path, s.text()); err != nil || written.ISCSIOutage != 0 || !s.current.HasShortISCSIOutage() {
+		return err
+	}
+	return s.add(fmt.Sprintf("iscsiOutage: %.0fm\n", config.AdvisedISCSIOutage.Minutes()))
 }
 
 // apply adds a line for each of --mode, --protocols and --node-network that changes a setting.
@@ -55,7 +75,7 @@ func (s *settings) load() (config.Config, error) {
 // file.
 func (s *settings) apply(o Options) error {
 	c := s.current
-	protocols, networks := words(o.Protocols...), words(o.NodeNetworks...)
+	protocols, networks := config.NormalizeProtocols(words(o.Protocols...)), words(o.NodeNetworks...)
 	for _, flag := range []struct {
 		name, line     string
 		given, current []string

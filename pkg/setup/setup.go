@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/chap"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/run"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -39,6 +40,11 @@ type Options struct {
 	// Yes accepts the pool and the address that were found, if there is only one of each.
 	Yes    bool
 	DryRun bool
+	// FixGroups answers the question whether to disable manage-gids. If it is nil, the command may
+	// ask.
+	FixGroups *bool
+	// Terminal is true if the answers come from a terminal.
+	Terminal bool
 }
 
 // setup is one run of the command. Tests replace its access to the host.
@@ -46,11 +52,16 @@ type setup struct {
 	Options
 	in  *bufio.Reader
 	out io.Writer
+	// asked is true after the first question.
+	asked bool
 
 	file      string
+	nfs       nfsd.Server
 	execute   func(context.Context, run.Cmd) ([]byte, error)
 	check     func(context.Context, config.Config) []check.Finding
 	addresses func() ([]netip.Addr, error)
+	examine   func(ctx context.Context, parent, driver string) (obstacle, error)
+	compare   func(context.Context, config.Config) ([]string, error)
 	waitReady func(context.Context, config.Config) error
 }
 
@@ -65,11 +76,17 @@ func Run(ctx context.Context, o Options, runner check.Runner, in io.Reader, out 
 	if os.Geteuid() != 0 {
 		return errors.New("cannot set up this host without root: run the command with sudo")
 	}
-	s := &setup{Options: o, in: bufio.NewReader(in), out: out, file: config.DefaultFile, execute: runner.Run, addresses: check.InterfaceAddresses}
+	s := &setup{Options: o, in: bufio.NewReader(in), out: out, file: config.DefaultFile, nfs: nfsd.Server(nfsd.HostPaths), execute: runner.Run, addresses: check.InterfaceAddresses}
+	client, err := zfs.New(runner, stepTimeout)
+	if err != nil {
+		return err
+	}
+	s.examine = parents{client, s.output}.examine
 	s.check = func(ctx context.Context, cfg config.Config) []check.Finding {
 		checker := check.New(cfg, runner)
-		return append(checker.Keys(), checker.Run(ctx)...)
+		return slices.Concat(checker.Keys(), []check.Finding{check.Configuration(s.compare(ctx, cfg))}, checker.Run(ctx))
 	}
+	s.compare = app.CompareWithDaemon
 	s.waitReady = func(ctx context.Context, cfg config.Config) error {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
@@ -83,7 +100,11 @@ func Run(ctx context.Context, o Options, runner check.Runner, in io.Reader, out 
 }
 
 func (s *setup) run(ctx context.Context) error {
-	steps, err := s.plan(ctx)
+	file, err := s.configure(ctx)
+	if err != nil {
+		return err
+	}
+	steps, err := s.plan(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -98,7 +119,7 @@ func (s *setup) run(ctx context.Context) error {
 			return err
 		}
 	}
-	result := "Tarn is running. Its configuration is " + s.file + "."
+	result := "Tarn is running. Its configuration is " + s.file + ".\nNext: " + nextStep(file.current)
 	if s.DryRun {
 		result = "Nothing was changed, because of --dry-run."
 	}
@@ -106,19 +127,33 @@ func (s *setup) run(ctx context.Context) error {
 	return err
 }
 
-func (s *setup) plan(ctx context.Context) ([]step, error) {
+// nextStep returns what the administrator does after the setup.
+func nextStep(cfg config.Config) string {
+	switch cfg.Mode {
+	case config.Controller:
+		return "install the chart with controller.enabled=false, then connect this host with `tarn join`."
+	case config.Node:
+		return "point your orchestrator at " + cfg.Endpoint + "."
+	}
+	return "test this host with `tarn demo`, then point your orchestrator at " + cfg.Endpoint + "."
+}
+
+// configure returns the configuration file with the settings that the flags and the answers add.
+func (s *setup) configure(ctx context.Context) (*settings, error) {
 	file, err := readSettings(s.file)
 	if err != nil {
 		return nil, err
 	}
-	if err := file.apply(s.Options); err != nil {
+	if err := file.apply(s.Options); err != nil || file.configured {
+		return file, err
+	}
+	if err := s.interview(ctx, file); err != nil {
 		return nil, err
 	}
-	if !file.configured {
-		if err := s.interview(ctx, file); err != nil {
-			return nil, err
-		}
-	}
+	return file, file.addOutage()
+}
+
+func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
 	cfg, err := file.load()
 	if err != nil {
 		return nil, err
@@ -127,19 +162,29 @@ func (s *setup) plan(ctx context.Context) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkParents(ctx, cfg, file.configured); err != nil {
+		return nil, err
+	}
 	key, err := s.keySteps(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	steps = append(steps, key...)
+	groups, err := s.groupSteps(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	steps = slices.Concat(groups, steps, key)
 	if file.added != "" {
 		lines := strings.ReplaceAll("\n"+strings.TrimSpace(file.added), "\n", "\n     ")
 		steps = append(steps, step{"Add to " + s.file + ":" + lines, func(context.Context) error {
 			return errors.Join(os.MkdirAll(filepath.Dir(s.file), 0o755), atomicfile.Replace(s.file, []byte(file.text()), 0o644))
 		}})
 	}
-	unit, err := s.unitSteps(ctx, cfg, file.added != "" || len(key) > 0)
-	verify := step{"tarn check", func(ctx context.Context) error { return s.report(s.check(ctx, cfg)) }}
+	outdated, _ := s.compare(ctx, cfg) // the final check reports a daemon that does not answer
+	unit, err := s.unitSteps(ctx, cfg, file.added != "" || len(key) > 0 || len(outdated) > 0)
+	verify := step{"tarn check", func(ctx context.Context) error {
+		return s.report(slices.DeleteFunc(slices.Clone(s.check(ctx, cfg)), func(f check.Finding) bool { return f.Status == check.OK }))
+	}}
 	return append(append(steps, unit...), verify), err
 }
 
