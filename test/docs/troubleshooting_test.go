@@ -31,7 +31,7 @@ func sources(t *testing.T, folder string) string {
 }
 
 // others are messages of the sidecars, the kubelet, the kernel and its tools.
-var others = []string{"Connection timed out", "driver name ... not found in the list of registered CSI drivers",
+var others = []string{"No such file or directory", "Connection timed out", "driver name ... not found in the list of registered CSI drivers",
 	"no available topology found", "Remounting filesystem read-only", "XFS ... Shutting down"}
 
 // Each quote in a "Message" column must occur in the driver's source. A quote
