@@ -74,12 +74,13 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 		return
 	}
 	mon.sources.Locations = f.table.Locations
-	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: n.NodeID.Name, Log: f.log, Last: f.table.Locations()}
+	f.table.IsStaged = n.IsStaged
+	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: n.NodeID.Name, Log: f.log}
 	work.Go(func() error {
-		client.Follow(ctx, options, func(ctx context.Context, locations directory.Locations) error {
+		client.Follow(ctx, options, func(ctx context.Context, answers []directory.Answer) error {
 			// The client sends an error to the directory as a rejection (an xDS NACK). This stops a
 			// drain before it disconnects a volume that cannot follow its pool.
-			return errors.Join(f.table.Apply(locations), n.CheckMovable(ctx, unservedPools(locations)))
+			return errors.Join(f.table.Apply(ctx, answers), n.CheckMovable(ctx, unservedPools(f.table.Locations())))
 		})
 		return nil
 	})

@@ -42,6 +42,9 @@ type Report struct {
 	Addresses []string `json:"addresses,omitempty"`
 	// GUID is the pool's GUID. It is empty if the host does not know the GUID.
 	GUID string `json:"guid,omitempty"`
+	// Import changes whenever the host imports the pool. It shows that a new GUID is the result of
+	// `zpool reguid`. It is empty if the pool is absent, and in the reports of older hosts.
+	Import string `json:"import,omitempty"`
 	// Host is the name of the storage host.
 	Host string `json:"host"`
 	// HostID is the ZFS hostid, which must differ between the hosts of the pool. It can be empty.

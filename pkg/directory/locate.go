@@ -17,7 +17,8 @@ const (
 	Nowhere Status = "nowhere"
 	// Unknown means that the pool's directory does not answer. Volumes keep their addresses.
 	Unknown Status = "unknown"
-	// Conflict means that several hosts claim the pool. Volumes keep their addresses.
+	// Conflict means that several hosts claim the pool, or that another pool has its name.
+	// Volumes do not follow.
 	Conflict Status = "conflict"
 )
 
@@ -37,7 +38,8 @@ type Location struct {
 type Locations map[Key]Location
 
 // Locate computes the new location of each pool from its last location and the answers of all
-// configured servers. Locate does not modify its arguments.
+// configured servers. Locate does not modify its arguments. It identifies a pool by its name alone,
+// so a node first removes the reports of other pools with that name (see package follow).
 func Locate(last Locations, answers []Answer) Locations {
 	heard := map[Key][]Location{}
 	for key := range last {
@@ -90,14 +92,12 @@ func locate(last Location, heard []Location, servers, silent []string) Location 
 	// A pool without a last known host counts as unserved only if a host is draining it, or if
 	// every server reports on it. Otherwise a host that has not answered might still serve it.
 	unserved := last.Server == "" && (draining || len(heard) == len(servers))
-	lastHostSilent := slices.Contains(servers, last.Server) && !slices.ContainsFunc(heard, func(h Location) bool { return h.Server == last.Server })
 
 	switch {
+	case len(claims) > 1 && slices.ContainsFunc(claims, claims[0].isOtherPool):
+		return keep(Conflict, summary+"; these pools have different GUIDs, so export each one that the nodes have not been using")
 	case len(claims) > 1:
 		return keep(Conflict, summary+"; export the pool on all hosts but one")
-	case len(claims) == 1 && lastHostSilent && differ(claims[0].Report.GUID, last.Report.GUID):
-		return keep(Conflict, fmt.Sprintf("the pool on %s has the GUID %s, but the pool on %s had %s; if the new pool replaces the old one, remove %s from directory.servers",
-			claims[0].Report.Host, claims[0].Report.GUID, last.Report.Host, last.Report.GUID, last.Server))
 	case len(claims) == 1:
 		return claims[0]
 	case last.Status == Nowhere || unserved:
@@ -117,5 +117,7 @@ func (r Report) SameHost(other Report) bool {
 
 func (l Location) sameHost(other Location) bool { return l.Report.SameHost(other.Report) }
 
-// differ reports whether both GUIDs are known and unequal.
-func differ(a, b string) bool { return a != "" && b != "" && a != b }
+// isOtherPool reports whether both GUIDs are known and unequal.
+func (l Location) isOtherPool(other Location) bool {
+	return l.Report.GUID != "" && other.Report.GUID != "" && l.Report.GUID != other.Report.GUID
+}

@@ -19,8 +19,6 @@ func answersOf(words string) []Answer {
 			answer.Err = errors.New("down")
 		case "starting":
 			answer.Reports = nil
-		case "namesake":
-			answer.Reports[0].GUID = "2"
 		case "alias":
 			answer.Reports = answers[0].Reports
 		default:
@@ -56,11 +54,6 @@ func TestLocate(t *testing.T) {
 		{"exported online, online online", Conflict, "b"},
 		{"online exported, online online, exported online", Located, "b"},
 		{"online down down, exported online online", Conflict, ""},
-		{"online exported, down namesake, down namesake", Conflict, "a"},
-		{"online exported, down namesake, starting namesake", Conflict, "a"},
-		{"online exported, draining exported, down namesake", Located, "b"},
-		{"online, namesake", Located, "a"},
-		{"exported online, namesake", Located, "a"},
 	} {
 		var locations Locations
 		for step := range strings.SplitSeq(c.history, ",") {
@@ -68,6 +61,16 @@ func TestLocate(t *testing.T) {
 		}
 		if got := locations[tank]; got.Status != c.status || got.Report.Host != c.host || (got.Reason == "") != (c.status == Located) {
 			t.Errorf("%s: got %+v, want %s at %q", c.history, got, c.status, c.host)
+		}
+	}
+}
+
+func TestAdviceForTwoClaims(t *testing.T) {
+	for guid, want := range map[string]string{"1": "all hosts but one", "": "all hosts but one", "2": "different GUIDs"} {
+		answers := answersOf("online online")
+		answers[1].Reports[0].GUID = guid
+		if got := Locate(nil, answers)[tank].Reason; !strings.Contains(got, want) {
+			t.Errorf("GUID %q: got %q, want %q", guid, got, want)
 		}
 	}
 }

@@ -1,5 +1,6 @@
 // Package follow keeps a node's table of pool locations. The table passes each change to the
-// iSCSI and NFS code, and survives a restart of the daemon.
+// iSCSI and NFS code, and survives a restart of the daemon. It never passes on the location of
+// another pool with the same name while volumes are staged.
 package follow
 
 import (
@@ -32,6 +33,8 @@ type entry struct {
 	// is not enough, because it has no addresses if two hosts claim the pool during a move. The
 	// volumes must not fall back to the outdated Published addresses in that case.
 	WasReported bool `json:"wasReported,omitempty"`
+	// isRefused is true while a host serves another pool of this name, and the pinned pool is not located.
+	isRefused bool
 }
 
 // isReported reports whether a directory has ever located the pool or declared it unserved.
@@ -57,6 +60,9 @@ func (e entry) addresses() ([]netip.AddrPort, error) {
 
 // Table holds the location of each pool. It is safe for concurrent use.
 type Table struct {
+	// IsStaged reports whether the node has a staged volume of a pool. Set it before the first Apply.
+	IsStaged func(ctx context.Context, pool string) (bool, error)
+
 	path      string
 	followers map[string]attach.Follower
 	log       logrus.FieldLogger
@@ -68,6 +74,9 @@ type Table struct {
 
 	mu      sync.Mutex
 	entries map[directory.Key]entry
+	// pins and staging are keyed by pool. staging counts the calls of Locate that await their Release.
+	pins    map[string]pin
+	staging map[string]int
 	// applied holds the addresses that the followers have accepted.
 	applied map[directory.Key][]netip.AddrPort
 	// saved is the content that was last written to the file.
@@ -81,6 +90,7 @@ func Open(path string, followers map[string]attach.Follower, log logrus.FieldLog
 	t := &Table{
 		path: path, followers: followers, log: log, heard: make(chan struct{}),
 		entries: map[directory.Key]entry{}, applied: map[directory.Key][]netip.AddrPort{},
+		pins: map[string]pin{}, staging: map[string]int{},
 	}
 	if err := errors.Join(t.load(), t.followAll()); err != nil {
 		log.WithError(err).Warn("cannot restore the locations of pools; waiting for the directory")
@@ -89,19 +99,15 @@ func Open(path string, followers map[string]attach.Follower, log logrus.FieldLog
 	return t
 }
 
-// Apply stores the locations of the pools and passes changed addresses to the followers. One
-// failure does not stop the other changes. The caller must repeat a call that fails.
-func (t *Table) Apply(locations directory.Locations) error {
+// Apply locates the pools from the answers of all configured directories, stores the locations
+// and passes changed addresses to the followers. One failure does not stop the other changes.
+// Apply also fails while the node refuses to follow a pool. The caller must repeat a call that fails.
+func (t *Table) Apply(ctx context.Context, answers []directory.Answer) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	defer t.heardOnce.Do(func() { close(t.heard) })
-	for key, location := range locations {
-		old := t.entries[key]
-		t.entries[key] = entry{Key: key, Location: location, Published: old.Published, WasReported: old.isReported()}
-	}
-	t.takeSnapshot()
 	// Save first, so that a restart never takes the followers back to an older location.
-	return errors.Join(t.save(), t.followAll())
+	return errors.Join(t.decide(ctx, answers), t.save(), t.followAll(), t.refusals())
 }
 
 // Locate implements node.Directory. After a restart, it waits for the first Apply.
@@ -118,29 +124,65 @@ func (t *Table) Locate(ctx context.Context, pool, protocol string, published []n
 	if !known {
 		e = entry{Key: key, Location: directory.Location{Status: directory.Unknown, Reason: "no directory has reported the pool"}}
 	}
-	if e.Location.Status == directory.Nowhere {
-		return nil, fault.New(fault.Unavailable, "no host serves pool %s: %s; import the pool on a storage host", pool, e.Location.Reason)
+	var err error
+	switch {
+	case e.isRefused:
+		err = e.refusalError()
+	case e.Location.Status == directory.Nowhere:
+		err = fault.New(fault.Unavailable, "no host serves pool %s: %s; import the pool on a storage host", pool, e.Location.Reason)
+	case !e.isReported():
+		e, err = t.fallBack(ctx, e, published)
+	case len(e.Location.Report.Addresses) == 0:
+		err = fault.New(fault.Unavailable, "cannot locate pool %s: %s", pool, e.Location.Reason)
 	}
-	if e.isReported() && len(e.Location.Report.Addresses) == 0 {
-		return nil, fault.New(fault.Unavailable, "cannot locate pool %s: %s", pool, e.Location.Reason)
+	if err != nil {
+		return nil, err
 	}
-	if !e.isReported() {
-		// During a conflict, a publish context must not move the volumes that are already staged.
-		if len(e.Published) == 0 || e.Location.Status != directory.Conflict {
-			e.Published = published
-		}
-		t.log.WithFields(logrus.Fields{"pool": pool, "addresses": e.Published, "reason": e.Location.Reason}).
-			Warn("cannot locate the pool; using the addresses from the publish context")
-		t.entries[key] = e
-		t.takeSnapshot()
-		if err := t.save(); err != nil {
-			return nil, err
-		}
+	// The pin must be on disk before a volume depends on it.
+	if err := t.save(); err != nil {
+		return nil, err
 	}
 	if err := t.follow(e); err != nil {
 		return nil, err
 	}
-	return e.addresses()
+	addresses, err := e.addresses()
+	if err == nil {
+		t.staging[pool]++
+	}
+	return addresses, err
+}
+
+// Release implements node.Directory.
+func (t *Table) Release(pool string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.staging[pool]--
+}
+
+// fallBack gives the addresses of a publish context to an entry that no directory has reported.
+// The context does not identify the pool, so it must not move staged volumes to another host.
+func (t *Table) fallBack(ctx context.Context, e entry, published []netip.AddrPort) (entry, error) {
+	inUse, err := t.isInUse(ctx, e.Pool)
+	if err != nil {
+		return e, err
+	}
+	p, isPinned := t.pins[e.Pool]
+	hosts := hostsOfPorts(published)
+	switch {
+	case len(e.Published) > 0 && e.Location.Status == directory.Conflict:
+	case isPinned && overlap(p.Addresses, hosts):
+		e.Published = published
+	case !isPinned || p.GUID == "" && !inUse:
+		e.Published, t.pins[e.Pool] = published, pin{Addresses: hosts}
+	case !overlap(p.Addresses, hostsOfPorts(e.Published)):
+		return e, fault.New(fault.Unavailable, "cannot locate pool %s: %s, and the publish context names %s instead of the pool's last host %s; check the directories with `tarn directory`",
+			e.Pool, e.Location.Reason, hosts, p.Addresses)
+	}
+	t.log.WithFields(logrus.Fields{"pool": e.Pool, "addresses": e.Published, "reason": e.Location.Reason}).
+		Warn("cannot locate the pool; using the addresses from a publish context")
+	t.entries[e.Key] = e
+	t.takeSnapshot()
+	return e, nil
 }
 
 func (t *Table) followAll() error {

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/sirupsen/logrus"
+	logtest "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -18,34 +17,69 @@ import (
 
 const hostA, hostB = "192.0.2.10:3260", "192.0.2.11:3260"
 
-// testNode is a Table with a follower that records its calls.
+// testNode is a Table with an iSCSI follower that records its calls.
 type testNode struct {
 	*Table
-	t     *testing.T
+	t    *testing.T
+	logs *logtest.Hook
+	// calls has one letter for each call of Follow: the host, or "-" for none.
 	calls string
 	err   error
+	// staged and stagedErr are the results of IsStaged.
+	staged    bool
+	stagedErr error
 }
 
+func newNode(t *testing.T) *testNode { return start(t, t.TempDir()+"/locations.json") }
+
 func start(t *testing.T, path string) *testNode {
-	log := logrus.New()
-	log.SetOutput(io.Discard)
-	n := &testNode{t: t}
+	log, logs := logtest.NewNullLogger()
+	n := &testNode{t: t, logs: logs, staged: true}
 	n.Table = Open(path, map[string]attach.Follower{"iscsi": n}, log)
+	n.IsStaged = func(context.Context, string) (bool, error) { return n.staged, n.stagedErr }
 	return n
 }
 
 func (n *testNode) Follow(_ string, addresses []netip.AddrPort) error {
-	n.calls += fmt.Sprint(addresses)
+	n.calls += map[string]string{"[" + hostA + "]": "a", "[" + hostB + "]": "b", "[]": "-"}[fmt.Sprint(addresses)]
 	return n.err
 }
 
-// hear applies a location and checks the result, which is "<nil>" or part of an error.
-func (n *testNode) hear(want string, status directory.Status, addresses ...string) {
+// answersOf returns the answers of the hosts a and b, with one word for each host. The word is
+// "down", "starting", "removed" for a host that is not configured, or STATE[:GUID[:IMPORT]].
+// Without a colon, a healthy pool has the GUID 1.
+func answersOf(words string) []directory.Answer {
+	var answers []directory.Answer
+	for i, word := range strings.Fields(words) {
+		host := "ab"[i : i+1]
+		answer := directory.Answer{Server: host + ":9806"}
+		switch word {
+		case "removed":
+			continue
+		case "down":
+			answer.Err = errors.New("down")
+		case "starting":
+		default:
+			parts := strings.Split(word+"::", ":")
+			r := directory.Report{State: directory.State(parts[0]), GUID: parts[1], Import: parts[2], Host: host, Addresses: []string{[]string{hostA, hostB}[i]}}
+			if r.State.Healthy() && len(parts) == 3 {
+				r.GUID = "1"
+			}
+			for _, protocol := range []string{"iscsi", "nfs"} {
+				r.Key = directory.Key{Pool: "tank", Protocol: protocol}
+				answer.Reports = append(answer.Reports, r)
+			}
+		}
+		answers = append(answers, answer)
+	}
+	return answers
+}
+
+// hear applies answers and checks the result, which is "<nil>" or part of an error.
+func (n *testNode) hear(want, words string) {
 	n.t.Helper()
-	location := directory.Location{Status: status, Report: directory.Report{Addresses: addresses}}
-	err := n.Apply(directory.Locations{{Pool: "tank", Protocol: "iscsi"}: location, {Pool: "tank", Protocol: "nfs"}: location})
-	if !strings.Contains(fmt.Sprint(err), want) {
-		n.t.Errorf("got %v, want %s", err, want)
+	if err := n.Apply(n.t.Context(), answersOf(words)); !strings.Contains(fmt.Sprint(err), want) {
+		n.t.Errorf("%s: got %v, want %s", words, err, want)
 	}
 }
 
@@ -57,51 +91,59 @@ func (n *testNode) wantCalls(want string) {
 	n.calls = ""
 }
 
+// wantLocation locates the pool as a whole stage does, and checks the addresses or the error.
 func (n *testNode) wantLocation(published, want string) {
 	n.t.Helper()
-	if got := fmt.Sprint(n.Locate(n.t.Context(), "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort(published)})); !strings.Contains(got, want) {
+	addresses, err := n.Locate(n.t.Context(), "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort(published)})
+	if err == nil {
+		n.Release("tank")
+	}
+	if got := fmt.Sprint(addresses, err); !strings.Contains(got, want) {
 		n.t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 func TestMoveWithRestarts(t *testing.T) {
-	n := start(t, t.TempDir()+"/locations.json")
-	n.hear("<nil>", directory.Located, hostA)
-	n.hear("<nil>", directory.Conflict, hostA)
+	n := newNode(t)
+	n.hear("<nil>", "online exported")
+	n.hear("<nil>", "online online")
 	if c, abnormal := n.Condition("tank", "iscsi"); !abnormal || c.Reason != "PoolClaimedTwice" {
 		t.Errorf("the condition is %+v", c)
 	}
-	n.hear("<nil>", directory.Nowhere)
+	if e := n.logs.LastEntry(); !strings.Contains(fmt.Sprint(e.Level, e.Data), "error") || !strings.Contains(fmt.Sprint(e.Data), "online on a and online on b") {
+		t.Errorf("logged %+v", e)
+	}
+	n.hear("<nil>", "draining exported")
 	n.wantLocation(hostA, "no host serves pool tank")
-	n.wantCalls("[" + hostA + "][]")
+	n.wantCalls("a-")
 
 	n = start(t, n.path)
-	n.hear("<nil>", directory.Located, hostB)
-	n.wantCalls("[][" + hostB + "]")
+	n.hear("<nil>", "exported online")
+	n.wantCalls("-b")
 
 	n = start(t, n.path)
-	n.wantCalls("[" + hostB + "]")
-	n.hear("<nil>", directory.Unknown, hostB)
+	n.wantCalls("b")
+	n.hear("<nil>", "down down")
 	n.wantLocation(hostA, hostB)
 	n.wantCalls("")
 }
 
 func TestPublishContextIsTheFallback(t *testing.T) {
-	n := start(t, t.TempDir()+"/locations.json")
+	n := newNode(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := n.Locate(ctx, "tank", "iscsi", nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("Locate did not wait for the directory: %v", err)
 	}
-	n.hear("<nil>", directory.Unknown)
+	n.hear("<nil>", "down down")
 	n.wantLocation(hostA, hostA)
-	n.wantCalls("[" + hostA + "]")
+	n.wantCalls("a")
 
 	n = start(t, n.path)
-	n.hear("<nil>", directory.Conflict)
+	n.hear("<nil>", "online online")
 	n.wantLocation(hostB, hostA)
-	n.hear("<nil>", directory.Located, hostB)
-	n.wantCalls("[" + hostA + "][" + hostB + "]")
+	n.hear("<nil>", "exported online")
+	n.wantCalls("ab")
 }
 
 func TestFailures(t *testing.T) {
@@ -110,29 +152,35 @@ func TestFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := start(t, path)
-	n.hear("invalid address", directory.Located, "nonsense")
+	answers := answersOf("online")
+	answers[0].Reports[0].Addresses = []string{"nonsense"}
+	if err := n.Apply(t.Context(), answers); !strings.Contains(fmt.Sprint(err), "invalid address") {
+		t.Errorf("got %v", err)
+	}
 	n.err = errors.New("the port is taken")
-	n.hear("the port is taken", directory.Located, hostA)
+	n.hear("the port is taken", "online exported")
+	n.wantLocation(hostA, "the port is taken")
 	n.err = nil
-	n.hear("<nil>", directory.Located, hostA)
-	n.wantCalls("[" + hostA + "][" + hostA + "]")
+	n.hear("<nil>", "online exported")
+	n.wantCalls("aaa")
 
 	n.path += "/unwritable"
-	n.hear("cannot store", directory.Located, hostB)
-	n.wantCalls("[" + hostB + "]")
+	n.hear("cannot store", "exported online")
+	n.wantCalls("b")
+	n.wantLocation(hostB, "cannot store")
 }
 
 func TestConflictDuringAMoveKeepsTheVolumesWaiting(t *testing.T) {
-	n := start(t, t.TempDir()+"/locations.json")
-	n.hear("<nil>", directory.Unknown)
+	n := newNode(t)
+	n.hear("<nil>", "down down")
 	n.wantLocation(hostA, hostA)
-	n.hear("<nil>", directory.Nowhere)
-	n.hear("<nil>", directory.Conflict)
-	n.wantCalls("[" + hostA + "][]")
+	n.hear("<nil>", "draining:1 exported")
+	n.hear("<nil>", "online online")
+	n.wantCalls("a-")
 
 	n = start(t, n.path)
-	n.hear("<nil>", directory.Conflict)
+	n.hear("<nil>", "online online")
 	n.wantLocation(hostA, "cannot locate pool tank")
-	n.hear("<nil>", directory.Located, hostB)
-	n.wantCalls("[][" + hostB + "]")
+	n.hear("<nil>", "exported online")
+	n.wantCalls("-b")
 }

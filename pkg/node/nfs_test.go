@@ -12,6 +12,8 @@ import (
 // oneAddress is a Directory in which no pool moves, and an NFSForwarder with one local address.
 type oneAddress struct{}
 
+func (oneAddress) Release(string) {}
+
 func (oneAddress) Locate(_ context.Context, _, _ string, published []netip.AddrPort) ([]netip.AddrPort, error) {
 	return published, nil
 }

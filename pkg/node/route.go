@@ -3,12 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -19,8 +21,11 @@ const nfsPort = 2049
 type Directory interface {
 	// Locate returns at least one address of a pool. If no directory server has reported the
 	// pool, it falls back to published, the addresses from the publish context. It returns
-	// fault.Unavailable if no host serves the pool.
+	// fault.Unavailable if no host serves the pool. After a success, the pool counts as in use
+	// until Release.
 	Locate(ctx context.Context, pool, protocol string, published []netip.AddrPort) ([]netip.AddrPort, error)
+	// Release ends the use that Locate began. By then, IsStaged must cover the staged volume.
+	Release(pool string)
 	// Condition returns the problem with a pool's location, or false if there is no problem.
 	Condition(pool, protocol string) (volume.Condition, bool)
 }
@@ -49,7 +54,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
-	stage.Target.Pool = id.Pool
+	stage.Target.Pool, stage.located = id.Pool, true
 	if stage.Protocol == volume.NFS {
 		stage.Target.Server = current[0].Addr().String()
 		return nil
@@ -70,6 +75,31 @@ func (s *Service) keepRoute(stage *stageOp) error {
 		stage.Target.Pool = cmp.Or(stage.Target.Pool, r.Target.Pool)
 	}
 	return err
+}
+
+// IsStaged reports whether a volume of the pool is mounted or has an iSCSI session. A stage record
+// alone does not count, because records survive a reboot.
+func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
+	records, err := s.records.listStages("")
+	if err != nil {
+		return false, err
+	}
+	table, err := s.Mounter.Mounts(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, r := range records {
+		if r.pool() != pool {
+			continue
+		}
+		if slices.ContainsFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, r) }) {
+			return true, nil
+		}
+		if a := s.Attachers[r.Protocol]; r.Protocol == volume.ISCSI && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // CheckMovable returns fault.Precondition if a staged volume of one of the pools connects

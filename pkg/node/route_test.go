@@ -17,6 +17,8 @@ func (m movedPool) Locate(context.Context, string, string, []netip.AddrPort) ([]
 	return []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:3261")}, m.err
 }
 
+func (movedPool) Release(string) {}
+
 func (m movedPool) Condition(string, string) (volume.Condition, bool) {
 	return volume.Condition{Severity: volume.Inaccessible, Reason: "PoolNotServed"}, m.err != nil
 }
@@ -71,4 +73,55 @@ func TestLostDirectSessionStaysDirect(t *testing.T) {
 	v.lun.ReadError, v.lun.Refuse = true, fault.New(fault.Unavailable, "cannot replace the lost session")
 	wantKind(t, e.stage(v.stageRequest()), fault.Unavailable)
 	wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
+}
+
+func TestIsStagedFollowsTheKernel(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		want := func(when, pool string, want bool) {
+			t.Helper()
+			if got, err := e.s.IsStaged(t.Context(), pool); got != want || err != nil {
+				t.Errorf("%s: IsStaged(%s) = %v, %v", when, pool, got, err)
+			}
+		}
+		must(t, e.stage(v.stageRequest()))
+		e.start()
+		want("after a restart", "tank", true)
+		want("after a restart", "other", false)
+		if v.lun != nil {
+			v.lun.ReadError = true
+			want("with a lost session", "tank", true)
+			v.lun.ReadError = false
+		}
+		e.Reboot()
+		e.start()
+		want("after a reboot", "tank", false)
+		must(t, e.stage(v.stageRequest()))
+		must(t, e.unstage(v, v.staging))
+		want("after Unstage", "tank", false)
+	})
+}
+
+// watchedPool is a Directory that calls a function for each Release.
+type watchedPool struct {
+	Directory
+	release func(pool string)
+}
+
+func (w watchedPool) Release(pool string) { w.release(pool) }
+
+func TestPoolIsReleasedOnceTheVolumeCountsAsStaged(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		var staged []bool
+		release := func(pool string) {
+			is, err := e.s.IsStaged(t.Context(), pool)
+			staged = append(staged, is && err == nil)
+		}
+		e.s.Directory = watchedPool{unserved, release}
+		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable)
+		e.s.Directory = watchedPool{oneAddress{}, release}
+		must(t, e.stage(v.stageRequest()))
+		if !slices.Equal(staged, []bool{true}) {
+			t.Errorf("at each Release, the volume was staged: %v", staged)
+		}
+	})
 }

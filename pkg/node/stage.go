@@ -37,6 +37,11 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 // detachPrevious and probeMount, it chooses again from the updated state. Each of these two
 // actions occurs at most once.
 func (s *Service) stage(ctx context.Context, stage *stageOp) error {
+	defer func() {
+		if stage.located {
+			s.Directory.Release(stage.pool())
+		}
+	}()
 	found, err := s.records.readStage(stage.VolumeID, stage.StagingPath)
 	if err != nil {
 		return err

@@ -25,6 +25,8 @@ type stageOp struct {
 	options, sensitive []string
 	// noWrites forbids all writes to the device, including mkfs, fsck and journal replay.
 	noWrites bool
+	// located is set once Directory.Locate has succeeded.
+	located bool
 	// formatted is set once mkfs has succeeded.
 	formatted bool
 	// format says whether formatting the disk is allowed, and root is the owner and mode for a

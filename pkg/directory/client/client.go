@@ -42,8 +42,6 @@ type Options struct {
 	// Node is the name under which the servers list this subscriber.
 	Node string
 	Log  logrus.FieldLogger
-	// Last holds the locations from before a restart, if the caller has stored them.
-	Last directory.Locations
 
 	// dial replaces the network in tests.
 	dial func(ctx context.Context, network, address string) (net.Conn, error)

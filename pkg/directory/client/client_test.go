@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"strings"
 	"sync"
@@ -41,6 +42,7 @@ type site struct {
 	logs      *logtest.Hook
 	serverTLS *tls.Config
 	hosts     sync.Map
+	last      directory.Locations
 	applied   chan directory.Location
 }
 
@@ -101,8 +103,12 @@ func (h *host) says(state directory.State) *host {
 }
 
 func (s *site) follow() {
-	go Follow(s.t.Context(), s.Options, func(_ context.Context, locations directory.Locations) error {
-		s.applied <- locations[tank]
+	go Follow(s.t.Context(), s.Options, func(_ context.Context, answers []directory.Answer) error {
+		next := directory.Locate(s.last, answers)
+		if s.last == nil || !reflect.DeepEqual(next, s.last) {
+			s.applied <- next[tank]
+		}
+		s.last = next
 		return nil
 	})
 }
@@ -167,7 +173,6 @@ func TestFirstDecisionWaitsForEveryServer(t *testing.T) {
 		s.expect(4*time.Second, "")
 		b.says(directory.Online)
 		s.expect(time.Minute, "conflict@")
-		s.expectLog(logrus.ErrorLevel, "online on a and online on b", 1)
 	})
 }
 
@@ -175,7 +180,7 @@ func TestRestartedNodeKeepsItsLocationWhileAServerHangs(t *testing.T) {
 	inSite(t, func(_ *testing.T, s *site) {
 		s.start("a")
 		b := s.start("b").says(directory.Exported)
-		s.Last = directory.Locations{tank: {Status: directory.Located, Server: "a:1", Report: directory.Report{Key: tank, Host: "a"}}}
+		s.last = directory.Locations{tank: {Status: directory.Located, Server: "a:1", Report: directory.Report{Key: tank, Host: "a"}}}
 		s.follow()
 		s.expect(answerTimeout, "unknown@a")
 		b.says(directory.Online)
@@ -211,7 +216,7 @@ func liveBytes() int64 {
 func TestACKFollowsApply(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		a, results := s.start("a").says(directory.Online), make(chan error)
-		go Follow(t.Context(), s.Options, func(context.Context, directory.Locations) error { return <-results })
+		go Follow(t.Context(), s.Options, func(context.Context, []directory.Answer) error { return <-results })
 		expect := func(pending int, message string) {
 			t.Helper()
 			synctest.Wait()

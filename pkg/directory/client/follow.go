@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -17,14 +16,14 @@ import (
 // applyRetry is the pause before Follow repeats a failed apply.
 const applyRetry = time.Second
 
-// Follow subscribes to all servers and passes the locations of all pools to apply, until ctx
-// ends. It first calls apply once every server has answered or failed, and then again after
-// each change. The calls do not overlap.
+// Follow subscribes to all servers and passes their answers to apply, until ctx ends. It first
+// calls apply once every server has answered or failed, and then again after each change. The
+// calls do not overlap, and apply must not modify the answers.
 //
 // Follow acknowledges a change only after apply has returned nil. After an
 // error, Follow sends a NACK and repeats the call until the call succeeds.
-func Follow(ctx context.Context, o Options, apply func(context.Context, directory.Locations) error) {
-	f := follower{log: o.Log, apply: apply, locations: o.Last, events: make(chan event), due: true}
+func Follow(ctx context.Context, o Options, apply func(context.Context, []directory.Answer) error) {
+	f := follower{log: o.Log, apply: apply, events: make(chan event), due: true}
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, server := range o.Servers {
@@ -42,14 +41,14 @@ func Follow(ctx context.Context, o Options, apply func(context.Context, director
 // follower is the state of one call of Follow.
 type follower struct {
 	log     logrus.FieldLogger
-	apply   func(context.Context, directory.Locations) error
+	apply   func(context.Context, []directory.Answer) error
 	sources []*source
 	events  chan event
 
-	locations directory.Locations
-	due       bool             // whether apply must run even without a change
-	result    error            // of the latest apply
-	retry     <-chan time.Time // set after a failed apply
+	answers []directory.Answer // of the latest apply
+	due     bool               // whether apply must run even without a change
+	result  error              // of the latest apply
+	retry   <-chan time.Time   // set after a failed apply
 }
 
 // awaitAnswers waits until every server has answered or failed. Locating a pool any earlier
@@ -97,20 +96,19 @@ func (f *follower) awaitChange(ctx context.Context) {
 	}
 }
 
-// decide locates the pools and calls apply if a location has changed or a call is due. It then
-// sends the servers an ACK or NACK.
+// decide calls apply if an answer has changed or a call is due. It then sends the servers an
+// ACK or NACK.
 func (f *follower) decide(ctx context.Context) {
 	var answers []directory.Answer
 	for _, s := range f.sources {
 		answers = append(answers, s.answer())
 	}
-	if next := directory.Locate(f.locations, answers); f.due || !reflect.DeepEqual(next, f.locations) {
-		f.logChanges(next)
-		err := f.apply(ctx, maps.Clone(next))
+	if f.due || !slices.EqualFunc(answers, f.answers, isSameAnswer) {
+		err := f.apply(ctx, answers)
 		if err != nil && ctx.Err() == nil && (f.result == nil || f.result.Error() != err.Error()) {
 			f.log.WithError(err).Error("cannot apply the locations of the pools; the node will keep trying")
 		}
-		f.locations, f.result, f.due, f.retry = next, err, false, nil
+		f.answers, f.result, f.due, f.retry = answers, err, false, nil
 		if err != nil {
 			f.retry = time.After(applyRetry)
 		}
@@ -120,21 +118,7 @@ func (f *follower) decide(ctx context.Context) {
 	}
 }
 
-func (f *follower) logChanges(next directory.Locations) {
-	for key, location := range next {
-		if reflect.DeepEqual(location, f.locations[key]) {
-			continue
-		}
-		log := f.log.WithFields(logrus.Fields{"pool": key.Pool, "protocol": key.Protocol})
-		switch location.Status {
-		case directory.Located:
-			log.WithFields(logrus.Fields{"host": location.Report.Host, "addresses": location.Report.Addresses}).Info("the node has located the pool")
-		case directory.Nowhere:
-			log.WithField("reason", location.Reason).Warn("no host serves the pool; I/O waits")
-		case directory.Unknown:
-			log.WithField("reason", location.Reason).Info("the location of the pool is unknown; volumes keep their last addresses")
-		case directory.Conflict:
-			log.WithField("reason", location.Reason).Error("several hosts claim the pool; volumes keep their last addresses")
-		}
-	}
+// isSameAnswer ignores the text of errors, which differs between attempts to connect.
+func isSameAnswer(a, b directory.Answer) bool {
+	return (a.Err == nil) == (b.Err == nil) && reflect.DeepEqual(a.Reports, b.Reports)
 }

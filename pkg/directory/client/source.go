@@ -139,7 +139,11 @@ func (s *source) fail(err error) {
 }
 
 func (s *source) answer() directory.Answer {
-	return directory.Answer{Server: s.server, Reports: slices.Collect(maps.Values(s.reports)), Err: s.err}
+	answer := directory.Answer{Server: s.server, Err: s.err}
+	for _, name := range slices.Sorted(maps.Keys(s.reports)) {
+		answer.Reports = append(answer.Reports, s.reports[name])
+	}
+	return answer
 }
 
 // confirm sends an ACK or NACK for each pending response. result is the error from apply.

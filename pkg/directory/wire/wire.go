@@ -51,6 +51,7 @@ func Encode(r directory.Report) (*endpoint.ClusterLoadAssignment, error) {
 	}
 	metadata, err := structpb.NewStruct(map[string]any{
 		"pool": r.Pool, "protocol": r.Protocol, "state": string(r.State), "guid": r.GUID, "host": r.Host, "hostid": r.HostID, "identity": identity,
+		"import": r.Import,
 	})
 	if err != nil {
 		return nil, err
@@ -127,6 +128,7 @@ func decodeMetadata(fields map[string]*structpb.Value) directory.Report {
 		Key:    directory.Key{Pool: fields["pool"].GetStringValue(), Protocol: fields["protocol"].GetStringValue()},
 		State:  directory.State(fields["state"].GetStringValue()),
 		GUID:   fields["guid"].GetStringValue(),
+		Import: fields["import"].GetStringValue(),
 		Host:   fields["host"].GetStringValue(),
 		HostID: fields["hostid"].GetStringValue(),
 	}

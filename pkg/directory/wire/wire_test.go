@@ -31,6 +31,7 @@ func TestReportsSurviveEncoding(t *testing.T) {
 			State:     directory.Exported,
 			Addresses: rapid.SliceOfDistinct(addresses, rapid.ID).Draw(t, "addresses"),
 			GUID:      rapid.String().Draw(t, "guid"),
+			Import:    rapid.String().Draw(t, "import"),
 			HostID:    rapid.String().Draw(t, "hostid"),
 			Host:      rapid.String().Draw(t, "host"),
 			Identity:  rapid.MapOf(rapid.String(), rapid.String()).Draw(t, "identity"),
