@@ -81,6 +81,9 @@ func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers
 		if err := s.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
 			return fmt.Errorf("%w; the pool was not drained", err)
 		}
+		for _, p := range fresh {
+			s.readGUID(ctx, p)
+		}
 		records, err := s.quiesce(ctx, r, found, nodes, progress)
 		if err != nil {
 			if len(fresh) == len(pools) {

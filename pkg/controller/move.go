@@ -160,25 +160,39 @@ func (s *Service) isAway(ctx context.Context, p *pool) (away, stale bool) {
 	return st.isAbsent() || st.drained || s.isArriving(ctx, p, st), st.isAbsent() && time.Since(st.since) >= s.cfg.StaleAfter
 }
 
+// readGUID updates the GUID in a pool's reports. `zpool reguid` can change it at any time, and the
+// nodes accept a new GUID only while the pool stays imported.
+func (s *Service) readGUID(ctx context.Context, p *pool) {
+	importID := p.currentImportState().importID
+	err := s.inBackground(ctx, "read GUID", "GUID of "+p.cfg.Name, "pool "+p.cfg.Name, func(ctx context.Context) error {
+		guid, err := s.cfg.Movable.PoolProperty(ctx, p.cfg.Parent, "guid")
+		if err != nil {
+			return err
+		}
+		s.locate(p) // the command may have read the pool of a later import
+		p.changeImportState(func(st *importState) {
+			if st.importID == importID {
+				st.guid = guid
+			}
+		})
+		return nil
+	})
+	if s.logOnce.IsNewError("GUID "+p.cfg.Name, err) {
+		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot read the GUID of the pool")
+	}
+}
+
 // recordRestored records which protocols had their exports restored by a reconcile. The
 // argument before is the pool's state when that reconcile began.
 func (s *Service) recordRestored(ctx context.Context, p *pool, before importState, records []*record, state *reconcileState) {
-	if s.cfg.Movable == nil || len(before.restored) == len(s.Protocols()) {
+	if s.cfg.Movable == nil {
+		return
+	}
+	s.readGUID(ctx, p)
+	if len(before.restored) == len(s.Protocols()) {
 		return
 	}
 	log := s.cfg.Log.WithField("pool", p.cfg.Name)
-	if before.guid == "" {
-		err := s.inBackground(ctx, "read GUID", "GUID of "+p.cfg.Name, "pool "+p.cfg.Name, func(ctx context.Context) error {
-			guid, err := s.cfg.Movable.PoolProperty(ctx, p.cfg.Parent, "guid")
-			if err == nil {
-				p.changeImportState(func(st *importState) { st.guid = guid })
-			}
-			return err
-		})
-		if err != nil {
-			log.WithError(err).Warn("cannot read the GUID of the pool")
-		}
-	}
 	failed, served := map[string]int{}, map[string]int{}
 	state.mu.Lock()
 	for _, r := range records {
@@ -228,7 +242,7 @@ func (s *Service) Reports(ctx context.Context) []directory.Report {
 		st := s.locate(p)
 		health, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
 		for _, protocol := range s.Protocols() {
-			r := directory.Report{Key: directory.Key{Pool: name, Protocol: protocol}, GUID: st.guid, Addresses: p.endpoints(protocol)}
+			r := directory.Report{Key: directory.Key{Pool: name, Protocol: protocol}, GUID: st.guid, Import: st.importID, Addresses: p.endpoints(protocol)}
 			switch restored := slices.Contains(st.restored, protocol); {
 			case st.isAbsent() || errors.Is(err, zfs.ErrNotExist):
 				r.State = directory.Exported

@@ -22,7 +22,9 @@ import (
 // moving is a host with a movable pool. One NFS and one iSCSI volume are published.
 type moving struct {
 	*env
-	importID    atomic.Value
+	importID atomic.Value
+	// guid replaces the command that reads the GUID.
+	guid        atomic.Pointer[func() (string, error)]
 	share, disk controller.Volume
 	// missing and await determine how the nodes behave.
 	missing []string
@@ -31,9 +33,11 @@ type moving struct {
 	awaited []string
 }
 
-func (m *moving) ImportID(string) (string, error)                            { return m.importID.Load().(string), nil }
-func (*moving) PoolProperty(context.Context, string, string) (string, error) { return "42", nil }
-func (*moving) ReleasePool(context.Context, []string) error                  { return nil }
+func (m *moving) ImportID(string) (string, error) { return m.importID.Load().(string), nil }
+func (m *moving) PoolProperty(context.Context, string, string) (string, error) {
+	return (*m.guid.Load())()
+}
+func (*moving) ReleasePool(context.Context, []string) error { return nil }
 
 func (m *moving) Missing(nodes []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return !slices.Contains(m.missing, n) })
@@ -47,11 +51,16 @@ func (m *moving) Await(_ context.Context, _, nodes []string) error {
 func newMoving(t *testing.T, change ...func(*controller.Config)) *moving {
 	m := &moving{await: func() error { return nil }}
 	m.importID.Store("first")
+	m.setGUID("42", nil)
 	m.env = newEnv(t, append(change, func(c *controller.Config) { c.Movable = m })...)
 	m.share, m.disk = m.create(request("share", controller.NFS)), m.create(request("disk", controller.ISCSI))
 	m.publish(to(m.share, nodeA))
 	m.publish(to(m.disk, nodeB))
 	return m
+}
+
+func (m *moving) setGUID(guid string, err error) {
+	m.guid.Store(new(func() (string, error) { return guid, err }))
 }
 
 func (m *moving) drain(force bool) error {
@@ -94,6 +103,35 @@ func TestReportsFollowThePoolWithoutCommands(t *testing.T) {
 	if got := fmt.Sprintln(r[0].Addresses, r[1].Addresses, r[0].GUID, m.Pool.Calls()-calls); got != "[192.0.2.10:3260] [192.0.2.10:2049] 42 0\n" {
 		t.Errorf("addresses, GUID and number of commands: %s", got)
 	}
+}
+
+func TestReportsHaveTheCurrentGUID(t *testing.T) {
+	m := newMoving(t)
+	want := func(want string) {
+		t.Helper()
+		if r := m.Reports(t.Context())[0]; r.GUID+" "+r.Import != want {
+			t.Errorf("the GUID and the import are %q and %q, want %q", r.GUID, r.Import, want)
+		}
+	}
+	m.setGUID("", errors.New("zpool fails"))
+	must(t, m.Reconcile(t.Context()))
+	want("42 first")
+	m.setGUID("43", nil)
+	must(t, m.Reconcile(t.Context()))
+	want("43 first")
+
+	m.guid.Store(new(func() (string, error) {
+		m.importID.Store("second")
+		return "44", nil
+	}))
+	_ = m.Reconcile(t.Context()) // the new import can interrupt it
+	want(" second")
+
+	m.setGUID("45", nil)
+	must(t, m.Reconcile(t.Context()))
+	m.setGUID("46", nil)
+	must(t, m.drain(false))
+	want("46 second")
 }
 
 func TestRestartNeverReportsAWorkingPoolAsUnhealthy(t *testing.T) {
