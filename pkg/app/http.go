@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/net/netutil"
+	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
@@ -19,7 +19,7 @@ import (
 const httpDrainTimeout = 2 * time.Second
 
 // listenHTTP listens on address. It returns nil if address is empty.
-func listenHTTP(address string) (net.Listener, error) {
+func listenHTTP(address string, log logrus.FieldLogger) (net.Listener, error) {
 	if address == "" {
 		return nil, nil
 	}
@@ -30,7 +30,7 @@ func listenHTTP(address string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--http-address: %w", err)
 	}
-	return netutil.LimitListener(l, monitoring.MaxConnections), nil
+	return monitoring.Connections.Listener(l, log), nil
 }
 
 // serveHTTP serves until ctx is canceled, then waits for running requests.

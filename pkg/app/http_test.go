@@ -10,21 +10,59 @@ import (
 	"testing"
 	"time"
 
+	logtest "github.com/sirupsen/logrus/hooks/test"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/monitoring"
 )
 
 func TestAnAddressInUseIsRefused(t *testing.T) {
-	if l, err := listenHTTP(""); l != nil || err != nil {
+	if l, err := listenHTTP("", nil); l != nil || err != nil {
 		t.Errorf("no address: %v, %v", l, err)
 	}
-	l, err := listenHTTP("127.0.0.1:0")
+	l, err := listenHTTP("127.0.0.1:0", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	taken := l.Addr().String()
-	if _, err := listenHTTP(taken); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "another process listens on "+taken) {
+	if _, err := listenHTTP(taken, nil); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "another process listens on "+taken) {
 		t.Errorf("taken: %v", err)
+	}
+}
+
+func TestIdleConnectionsDoNotBlockTheProbes(t *testing.T) {
+	log, _ := logtest.NewNullLogger()
+	l, err := listenHTTP("127.0.0.1:0", log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flood := func() error {
+		for range 2 * monitoring.Connections.Total {
+			idle, err := net.Dial("tcp", l.Addr().String())
+			if err != nil {
+				return err
+			}
+			t.Cleanup(func() { _ = idle.Close() })
+		}
+		return nil
+	}
+	// The second flood arrives during the request, and must not end it.
+	server := monitoring.Server(monitoring.Sources{Log: log, Metrics: http.NotFoundHandler(), Stuck: flood})
+	ctx, cancel := context.WithCancel(t.Context())
+	var work errgroup.Group
+	work.Go(func() error { return serveHTTP(ctx, l, server) })
+	if err := flood(); err != nil {
+		t.Fatal(err)
+	}
+	r, err := (&http.Client{Timeout: 30 * time.Second}).Get("http://" + l.Addr().String() + "/healthz")
+	if err != nil || r.Body.Close() != nil || r.StatusCode != http.StatusOK {
+		t.Errorf("got %v, %v", r, err)
+	}
+	cancel()
+	if err := work.Wait(); err != nil {
+		t.Error(err)
 	}
 }
 

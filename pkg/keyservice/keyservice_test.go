@@ -117,6 +117,28 @@ func start(t *testing.T) (*Fetcher, chap.Key, func()) {
 	return &Fetcher{Dir: dir, Node: "worker-1", CacheFile: filepath.Join(t.TempDir(), "state/key"), Log: k.Log}, chap.NodeKey(master, "worker-1"), stop
 }
 
+func TestIdleConnectionsDoNotBlockTheService(t *testing.T) {
+	f, want, _ := start(t)
+	var idle []net.Conn
+	for range 200 {
+		conn, err := net.Dial("tcp", string(f.Dir.(fstest.MapFS)[addressesFile].Data))
+		must(t, err)
+		defer conn.Close()
+		idle = append(idle, conn)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout*2/3)
+	defer cancel()
+	must(t, f.refresh(ctx))
+	wantKey(t, f, want)
+	deadline, _ := ctx.Deadline()
+	for _, conn := range idle {
+		must(t, conn.SetDeadline(deadline))
+		if _, err := conn.Read(make([]byte, 1)); os.IsTimeout(err) {
+			t.Fatal("an idle connection is still open")
+		}
+	}
+}
+
 func wantKey(t *testing.T, f *Fetcher, want chap.Key) {
 	t.Helper()
 	if got, err := f.Key(); got.Hex() != want.Hex() || (err == nil) != (want != nil) {

@@ -13,16 +13,19 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/net/netutil"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tarn-csi/tarn/pkg/chap"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/limit"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// maxConnections limits the open connections. An HTTP/1 connection carries one request at a
-// time, so this also limits the concurrent TokenReview requests to the API server.
-const maxConnections = 64
+// connections has room for all nodes of a large cluster to start at once. A node needs one connection.
+var connections = limit.Connections{Total: 1024, PerAddress: 8}
+
+// maxReviews limits the concurrent TokenReview requests to the API server.
+const maxReviews = 64
 
 // serve answers nodes until ctx ends or the listener fails. Meanwhile it regularly restores
 // the addresses and the certificate in the ConfigMap, because a deployment tool can erase
@@ -41,9 +44,19 @@ func (k *Keeper) serve(ctx context.Context) error {
 		addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+keyPath, k.answer)
+	reviews := semaphore.NewWeighted(maxReviews)
+	mux.HandleFunc("GET "+keyPath, func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+		defer cancel()
+		if reviews.Acquire(ctx, 1) != nil {
+			http.Error(w, "the key service is busy", http.StatusServiceUnavailable)
+			return
+		}
+		defer reviews.Release(1)
+		k.answer(w, r.WithContext(ctx))
+	})
 	server := &http.Server{
-		Handler: mux, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: maxMessageBytes,
+		Handler: mux, ReadTimeout: limit.HandshakeTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: maxMessageBytes, ConnState: limit.TrackHTTP,
 		ErrorLog: log.New(io.Discard, "", 0), // a node logs its own failed handshakes
 	}
 	server.SetKeepAlivesEnabled(false)
@@ -51,7 +64,7 @@ func (k *Keeper) serve(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() {
 		defer cancel()
-		served <- server.Serve(tls.NewListener(netutil.LimitListener(l, maxConnections), &tls.Config{Certificates: []tls.Certificate{identity}, MinVersion: tls.VersionTLS13}))
+		served <- server.Serve(tls.NewListener(connections.Listener(l, k.Log), &tls.Config{Certificates: []tls.Certificate{identity}, MinVersion: tls.VersionTLS13}))
 	}()
 	for range backoff.Attempts(ctx) {
 		err := k.API.FillConfigMap(ctx, k.ConfigMap, map[string]string{certificateFile: text, addressesFile: strings.Join(addresses, " ")})

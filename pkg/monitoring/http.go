@@ -8,23 +8,25 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // Limits of the HTTP server.
 const (
-	readTimeout  = 10 * time.Second
 	writeTimeout = 30 * time.Second
 	idleTimeout  = time.Minute
 	maxHeader    = 16 << 10
-	// MaxConnections is how many connections may be open at once.
-	MaxConnections = 64
 )
+
+// Connections holds the limits for the listener of the HTTP server.
+var Connections = limit.Connections{Total: 256, PerAddress: 16}
 
 // Server returns an HTTP server that runs Handler(s). The server has timeouts and limits the
 // header size.
 func Server(s Sources) *http.Server {
 	return &http.Server{
-		Handler: Handler(s), ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
+		Handler: Handler(s), ReadHeaderTimeout: limit.HandshakeTimeout, ReadTimeout: limit.HandshakeTimeout, WriteTimeout: writeTimeout, ConnState: limit.TrackHTTP,
 		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader, ErrorLog: log.New(errorLogWriter{s.Log}, "", 0),
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"reflect"
 	"runtime"
@@ -24,6 +26,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/certs"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 var tank = directory.Key{Pool: "tank", Protocol: "nfs"}
@@ -302,5 +305,65 @@ func TestWrongCertificate(t *testing.T) {
 		}
 		s.expect(time.Minute, "")
 		s.expectLog(logrus.WarnLevel, "cannot complete a TLS handshake", 2)
+	})
+}
+
+func TestReplacedCAEndsOpenStreams(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		dir := t.TempDir()
+		open := func(name string) *certs.Source {
+			files, err := certs.Open(filepath.Join(dir, name), s.Log)
+			must(t, err)
+			t.Cleanup(func() { must(t, files.Close()) })
+			return files
+		}
+		must(t, errors.Join(certs.Create(dir+"/old", nil), certs.Create(dir+"/new", nil)))
+		s.serverTLS, s.TLS = open("old/host").Server(), open("old/node").Client
+		a := s.start("a").says(directory.Online)
+		s.follow()
+		s.expect(5*time.Minute, "located@a")
+
+		must(t, errors.Join(os.RemoveAll(dir+"/old/host"), os.Rename(dir+"/new/host", dir+"/old/host")))
+		s.expect(time.Minute, "unknown@a")
+		if got := a.Subscribers(); len(got) > 0 {
+			t.Errorf("the old certificate is still subscribed: %+v", got)
+		}
+		s.expectLog(logrus.WarnLevel, "no longer trusted", 1)
+
+		must(t, errors.Join(os.RemoveAll(dir+"/old/node"), os.Rename(dir+"/new/node", dir+"/old/node")))
+		s.expect(2*time.Second, "located@a")
+	})
+}
+
+func TestIdleConnectionsDoNotDisplaceANode(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		dir := t.TempDir()
+		must(t, certs.Create(dir, nil))
+		files, err := certs.Open(filepath.Join(dir, certs.HostDir), s.Log)
+		must(t, err)
+		t.Cleanup(func() { must(t, files.Close()) })
+		s.serverTLS, s.TLS = files.Server(), files.Client
+		a := s.start("a").says(directory.Online)
+		s.follow()
+		s.expect(0, "located@a")
+		var open atomic.Int32
+		for range 200 {
+			conn, err := a.listener.Dial()
+			must(t, err)
+			open.Add(1)
+			go func() {
+				_, _ = io.ReadAll(conn) // until the server closes it
+				open.Add(-1)
+			}()
+		}
+		if err := Query(t.Context(), s.Options)[0].Err; err != nil {
+			t.Error(err)
+		}
+		if s.expect(0, ""); open.Load() > 100 {
+			t.Errorf("%d connections are open", open.Load())
+		}
+		if s.expect(limit.HandshakeTimeout+2*time.Second, ""); open.Load() > 0 {
+			t.Errorf("%d connections are open after the timeout", open.Load())
+		}
 	})
 }

@@ -22,13 +22,19 @@ func serveDelta(ctx context.Context, s *session) error {
 // xDS they can still change the subscription.
 func (s deltaStream) Recv() (*cache.DeltaRequest, error) {
 	req := &cache.DeltaRequest{}
-	url, first, err := s.receive(req)
+	url, first, err := s.receive(req, func() error {
+		return checkRequest(req.GetResourceNamesSubscribe(), req.GetResourceNamesUnsubscribe(), req.GetInitialResourceVersions())
+	})
 	if err != nil {
 		return nil, err
 	}
 	req.TypeUrl = url
 	s.acknowledge(req, "")
-	req.Node, req.ErrorDetail = nil, nil // The cache retains the request.
+	// The cache retains the request, so the copy has only the necessary fields.
+	req = &cache.DeltaRequest{
+		TypeUrl: url, ResponseNonce: shorten(req.GetResponseNonce()), InitialResourceVersions: req.GetInitialResourceVersions(),
+		ResourceNamesSubscribe: req.GetResourceNamesSubscribe(), ResourceNamesUnsubscribe: req.GetResourceNamesUnsubscribe(),
+	}
 	if !first {
 		req.InitialResourceVersions = nil
 		return req, nil

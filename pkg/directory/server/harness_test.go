@@ -100,9 +100,10 @@ func (v variant) read(stream grpc.ClientStream) reply {
 type fixture struct {
 	*Server
 	variant
-	t    *testing.T
-	logs *logtest.Hook
-	conn *grpc.ClientConn
+	t        *testing.T
+	logs     *logtest.Hook
+	conn     *grpc.ClientConn
+	listener *bufconn.Listener
 }
 
 // each runs a test for each variant, with a server that has the pools a and b.
@@ -129,14 +130,18 @@ func start(t *testing.T, v variant) *fixture {
 	log, logs := logtest.NewNullLogger()
 	server, listener, done := New(log), bufconn.Listen(1<<16), make(chan error)
 	go func() { done <- server.Serve(t.Context(), listener, nil) }()
+	t.Cleanup(func() { must(t, <-done) })
+	f := &fixture{Server: server, variant: v, t: t, logs: logs, listener: listener}
+	f.conn = f.connect()
+	return f
+}
+
+func (f *fixture) connect() *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:///directory", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
-	must(t, err)
-	t.Cleanup(func() {
-		must(t, conn.Close())
-		must(t, <-done)
-	})
-	return &fixture{server, v, t, logs, conn}
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return f.listener.DialContext(ctx) }))
+	must(f.t, err)
+	f.t.Cleanup(func() { must(f.t, conn.Close()) })
+	return conn
 }
 
 func report(pool string) directory.Report {

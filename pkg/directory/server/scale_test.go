@@ -52,8 +52,10 @@ func measureChange(b *testing.B, v variant, resources, subscribers int) {
 	must(b, server.Publish(reports))
 
 	start := time.Now()
-	for range subscribers {
-		conn, err := grpc.NewClient(socket.Addr().String(), grpc.WithTransportCredentials(credentials.NewTLS(files.Client(""))))
+	for i := range subscribers {
+		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(i>>8), byte(i))}} // the server limits each address
+		dial := grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return from.DialContext(ctx, "tcp", to) })
+		conn, err := grpc.NewClient(socket.Addr().String(), dial, grpc.WithTransportCredentials(credentials.NewTLS(files.Client(""))))
 		must(b, err)
 		b.Cleanup(func() { must(b, conn.Close()) })
 		must(b, acknowledgeAll(ctx, v, conn))

@@ -21,21 +21,25 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // These limits keep clients from using too much memory or flooding the log.
 const (
 	maxStreams              = 10000
+	maxStreamsPerAddress    = 64
 	maxStreamsPerConnection = 16
 	maxHeaderBytes          = 16 << 10
-	maxRequestBytes         = 1 << 20
+	maxRequestBytes         = 256 << 10
 	maxNodeBytes            = 128 << 10
-	maxNames                = 20000
-	maxNameBytes            = 512
-	maxWarningsPerMinute    = 10
-	handshakeTimeout        = 10 * time.Second
-	sendTimeout             = 30 * time.Second
+	// windowBytes limits the unread requests of a stream. gRPC would let it grow to 16 MiB.
+	windowBytes          = 64 << 10
+	maxWarningsPerMinute = 10
+	sendTimeout          = 30 * time.Second
 )
+
+// connections leaves room for commands and for the answer to a stream beyond the limits.
+var connections = limit.Connections{Total: maxStreams + 256, PerAddress: maxStreamsPerAddress + 16}
 
 // Serve answers clients until ctx ends, and then closes the listener and returns
 // nil. With a nil config, Serve does not use TLS.
@@ -43,14 +47,16 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 	options := []grpc.ServerOption{
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: wire.PingInterval, Timeout: wire.SilenceLimit}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.ConnectionTimeout(handshakeTimeout),
+		grpc.ConnectionTimeout(limit.HandshakeTimeout),
+		grpc.StaticStreamWindowSize(windowBytes),
+		grpc.StaticConnWindowSize(windowBytes),
 		grpc.MaxConcurrentStreams(maxStreamsPerConnection),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxRecvMsgSize(maxRequestBytes),
 		grpc.WaitForHandlers(true),
 	}
 	if config != nil {
-		options = append(options, grpc.Creds(loggedTLS{credentials.NewTLS(config), &s.warnings}))
+		options = append(options, grpc.Creds(checkedTLS{credentials.NewTLS(config), config.VerifyConnection, &s.warnings}))
 	}
 	server := grpc.NewServer(options...)
 	for _, version := range []string{"v2", "v3"} {
@@ -69,7 +75,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 
 	defer server.Stop()
 	defer context.AfterFunc(ctx, server.Stop)()
-	if err := server.Serve(listener); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+	if err := server.Serve(connections.Listener(listener, s.warnings.log)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return fmt.Errorf("cannot serve the directory on %s: %w", listener.Addr(), err)
 	}
 	return nil
@@ -92,18 +98,10 @@ func (s *Server) handler(protocol string, serve func(context.Context, *session) 
 
 // run registers a session, serves it, and returns the reason why the session ended.
 func (s *Server) run(session *session, serve func(context.Context, *session) error) error {
-	s.mu.Lock()
-	s.sessions[session] = struct{}{}
-	count := len(s.sessions)
-	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.sessions, session)
-	}()
-	if count > maxStreams {
-		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams; close unused clients", maxStreams)
+	if err := s.register(session); err != nil {
+		return err
 	}
+	defer s.unregister(session)
 	ctx := session.Context()
 	select {
 	case <-s.ready:
@@ -114,6 +112,29 @@ func (s *Server) run(session *session, serve func(context.Context, *session) err
 	// that the handler can return while serve is blocked.
 	go func() { session.end(serve(context.WithoutCancel(ctx), session)) }()
 	return <-session.ended
+}
+
+func (s *Server) register(session *session) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.streams[session.client] >= maxStreamsPerAddress:
+		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams from this address; close unused clients, and do not use NAT", maxStreamsPerAddress)
+	case len(s.sessions) >= maxStreams:
+		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams; close unused clients", maxStreams)
+	}
+	s.sessions[session] = struct{}{}
+	s.streams[session.client]++
+	return nil
+}
+
+func (s *Server) unregister(session *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, session)
+	if s.streams[session.client]--; s.streams[session.client] == 0 {
+		delete(s.streams, session.client)
+	}
 }
 
 func (s *Server) statusHandler() grpc.MethodHandler {
@@ -129,42 +150,6 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 		data, err := json.Marshal(s.answer(allPools))
 		return wrapperspb.Bytes(data), err
 	}
-}
-
-// loggedTLS logs failed handshakes, which gRPC would hide.
-type loggedTLS struct {
-	credentials.TransportCredentials
-	warnings *warnings
-}
-
-func (l loggedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	lingering := &lingeringConn{Conn: raw}
-	conn, info, err := l.TransportCredentials.ServerHandshake(lingering)
-	lingering.established = err == nil
-	if err != nil && !errors.Is(err, io.EOF) { // A TCP health check ends with EOF.
-		l.warnings.print("the directory cannot complete a TLS handshake; if the error is about a certificate, give both sides certificates from the same CA",
-			logrus.Fields{"address": raw.RemoteAddr().String(), logrus.ErrorKey: err.Error()})
-	}
-	return conn, info, err
-}
-
-// lingeringConn stays open for a moment after a failed handshake. A TLS 1.3 client writes
-// before it reads the server's alert. If the connection were already closed, the client would
-// report a broken pipe instead of the alert.
-type lingeringConn struct {
-	net.Conn
-	established bool
-}
-
-func (c *lingeringConn) Close() error {
-	if c.established {
-		return c.Conn.Close()
-	}
-	err := c.SetReadDeadline(time.Now().Add(time.Second))
-	if err == nil {
-		_, err = io.Copy(io.Discard, c.Conn)
-	}
-	return errors.Join(err, c.Conn.Close())
 }
 
 // warnings logs errors that clients cause. Failing clients keep retrying, so messages beyond

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -37,6 +38,8 @@ type Server struct {
 	mu        sync.RWMutex
 	published map[string]entry // by resource name
 	sessions  map[*session]struct{}
+	// streams counts the sessions of each client address.
+	streams map[netip.Addr]int
 }
 
 // entry is a published report and the hash of its ClusterLoadAssignment.
@@ -53,6 +56,7 @@ func New(log logrus.FieldLogger) *Server {
 		caches:   map[string]*cache.LinearCache{},
 		ready:    make(chan struct{}),
 		sessions: map[*session]struct{}{},
+		streams:  map[netip.Addr]int{},
 	}
 	for _, url := range makeOrder {
 		s.caches[url] = cache.NewLinearCache(url, cache.WithVersionPrefix(s.epoch))

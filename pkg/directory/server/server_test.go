@@ -78,7 +78,7 @@ func TestBadRequestEndsOnlyItsStream(t *testing.T) {
 	garbage, node := &emptypb.Empty{}, &core.Node{Id: "bad"}
 	garbage.ProtoReflect().SetUnknown([]byte{0xff, 0xff, 0xff})
 	var many strings.Builder
-	for i := range maxNames + 1 {
+	for i := range maxStreamCost / entryBytes {
 		fmt.Fprintln(&many, i)
 	}
 	each(t, allVariants, func(t *testing.T, f *fixture, good *rawStream) {
@@ -90,7 +90,7 @@ func TestBadRequestEndsOnlyItsStream(t *testing.T) {
 			`Secret" is unknown`:  f.request(ask{kind: "tls.v3.Secret", node: node}),
 			"send less metadata":  f.request(ask{kind: clusters, node: &core.Node{Id: strings.Repeat("x", maxNodeBytes)}}),
 			"larger than max":     f.request(ask{kind: clusters, node: &core.Node{Id: strings.Repeat("x", maxRequestBytes)}}),
-			"has 20001 names":     f.request(ask{kind: clusters, node: node, names: many.String()}),
+			"subscribe to *":      f.request(ask{kind: clusters, node: node, names: many.String()}),
 			"name has 513 bytes":  f.request(ask{kind: clusters, node: node, names: strings.Repeat("x", maxNameBytes+1)}),
 		} {
 			s := f.open("bad")

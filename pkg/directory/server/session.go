@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // session is the state of one xDS stream. go-control-plane's server uses the session both as
@@ -27,6 +29,7 @@ import (
 type session struct {
 	grpc.ServerStream
 	server *Server
+	client netip.Addr
 	ended  chan error
 
 	mu     sync.Mutex
@@ -39,6 +42,7 @@ type topic struct {
 	url       string // as the client spells it
 	wildcard  bool
 	names     map[string]struct{}
+	cost      int      // of the subscription
 	last      *receipt // of the latest response
 	rejection string
 	// held maps the name of each ClusterLoadAssignment to its latest delivery to the client.
@@ -73,7 +77,7 @@ func newSession(server *Server, stream grpc.ServerStream, protocol string) *sess
 		info: directory.Subscriber{Protocol: protocol, Connected: time.Now()},
 	}
 	if p, ok := peer.FromContext(stream.Context()); ok {
-		s.info.Address = p.Addr.String()
+		s.client, s.info.Address = limit.AddressOf(p.Addr), p.Addr.String()
 	}
 	return s
 }
@@ -86,13 +90,16 @@ func (s *session) end(err error) {
 	}
 }
 
-// receive reads a request. It returns the v3 form of the request's type URL, and whether the
+// receive reads a request and then calls checkNames. It returns the v3 form of the request's type URL, and whether the
 // request is the first of that type. On an error, receive ends the session itself, because
 // go-control-plane would discard the error.
-func (s *session) receive(req request) (url string, first bool, err error) {
+func (s *session) receive(req request, checkNames func() error) (url string, first bool, err error) {
 	if err = s.RecvMsg(req); err == nil {
 		url = cmp.Or(v3Types[req.GetTypeUrl()], req.GetTypeUrl())
 		first, err = s.admit(req, url)
+	}
+	if err == nil {
+		err = checkNames()
 	}
 	if err != nil {
 		s.end(err)
@@ -164,17 +171,20 @@ func (t *topic) find(nonce string) *receipt {
 // has already been sent a response of this type.
 func (s *session) subscribe(url string, sub cache.Subscription) (answered bool, err error) {
 	names := sub.SubscribedResources()
-	if len(names) > maxNames {
-		return false, invalid("the subscription has %d names and the limit is %d; subscribe to * instead", len(names), maxNames)
-	}
-	for name := range names {
-		if len(name) > maxNameBytes {
-			return false, invalid("a resource name has %d bytes and the limit is %d; use names such as tank.nfs", len(name), maxNameBytes)
-		}
+	cost, err := costOf(maps.Keys(names), slices.Values(s.server.unpublished(sub.ReturnedResources())))
+	if err != nil {
+		return false, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics[url]
+	t.cost, cost = cost, 0
+	for _, other := range s.topics {
+		cost += other.cost
+	}
+	if err := checkCost(cost); err != nil {
+		return false, err
+	}
 	t.wildcard, t.names = sub.IsWildcard(), maps.Clone(names)
 	return t.last != nil, nil
 }

@@ -22,14 +22,14 @@ func serveWorld(ctx context.Context, s *session) error {
 func (s worldStream) Recv() (*cache.Request, error) {
 	for {
 		req := &cache.Request{}
-		url, _, err := s.receive(req)
+		url, _, err := s.receive(req, func() error { return checkRequest(req.GetResourceNames(), nil, nil) })
 		if err != nil {
 			return nil, err
 		}
 		req.TypeUrl = url
 		if stale := s.acknowledge(req, req.GetVersionInfo()); !stale {
 			// The cache retains the request, so the copy has only the necessary fields.
-			return &cache.Request{TypeUrl: url, ResourceNames: req.GetResourceNames(), ResponseNonce: req.GetResponseNonce()}, nil
+			return &cache.Request{TypeUrl: url, ResourceNames: req.GetResourceNames(), ResponseNonce: shorten(req.GetResponseNonce())}, nil
 		}
 	}
 }

@@ -16,12 +16,14 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/limit"
 	"github.com/tarn-csi/tarn/pkg/retry"
 )
 
 const (
-	// maxLogins limits the open connections of one pool. Further connections wait in the backlog.
-	maxLogins = 256
+	// maxLogins limits the open connections of one pool. All clients are on this node and can
+	// choose their loopback address, so a lower limit for each address would be useless.
+	maxLogins = 1024
 	// holdTime is how long a login waits while no host serves its pool. open-iscsi repeats a
 	// refused login immediately, so this wait also slows down the retries.
 	holdTime = 4 * time.Second
@@ -128,13 +130,13 @@ func (s *Server) listen(local netip.AddrPort, pool string) error {
 	if err != nil {
 		return fault.New(fault.Unavailable, "cannot redirect the logins of pool %s: %w; free the port, or change directory.redirectPort", pool, err)
 	}
+	l = limit.Connections{Total: maxLogins, PerAddress: maxLogins}.Listener(l, s.log)
 	s.listeners[local] = l
 	s.work.Go(func() { s.accept(l, pool) })
 	return nil
 }
 
 func (s *Server) accept(l net.Listener, pool string) {
-	slots := make(chan struct{}, maxLogins)
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -144,9 +146,7 @@ func (s *Server) accept(l net.Listener, pool string) {
 			s.log.WithError(err).WithField("pool", pool).Debug("cannot accept an iSCSI login")
 			continue
 		}
-		slots <- struct{}{}
 		s.work.Go(func() {
-			defer func() { <-slots }()
 			if err := s.answer(conn, pool); err != nil {
 				s.log.WithError(err).WithField("pool", pool).Debug("cannot redirect an iSCSI login")
 			}
@@ -159,11 +159,19 @@ func (s *Server) answer(conn net.Conn, pool string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, connectionTimeout)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if err := conn.SetReadDeadline(time.Now().Add(limit.HandshakeTimeout)); err != nil {
+		return err
+	}
 	r, err := readRequest(conn)
 	if err != nil {
 		return err
 	}
+	limit.SetBusy(conn, true)
 	if _, err := conn.Write(r.response(choose(ctx, s.await(ctx, pool)))); err != nil {
+		return err
+	}
+	limit.SetBusy(conn, false)
+	if err := conn.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
 	// Let the initiator close first, because iscsid can see a closed connection before it has

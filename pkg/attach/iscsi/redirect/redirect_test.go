@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 func must(t *testing.T, err error) {
@@ -65,7 +66,7 @@ func wantResponse(t *testing.T, conn net.Conn, status uint16, text string) {
 func TestLoginsWaitForThePool(t *testing.T) {
 	s, portal := start(t, time.Minute)
 	var waiting []net.Conn
-	for range maxLogins + 10 {
+	for range maxLogins {
 		waiting = append(waiting, send(t, portal, login([]byte("TargetName=a\x00"))))
 	}
 	s.Follow("other", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")})
@@ -84,6 +85,22 @@ func TestUnservedPoolAndGarbage(t *testing.T) {
 	}
 	send(t, portal, []byte{0x43}) // A stalled client delays neither other clients nor Close.
 	wantResponse(t, send(t, portal, login(nil)), 0x0301, "")
+}
+
+func TestIdleConnectionsDoNotBlockALogin(t *testing.T) {
+	s, portal := start(t, time.Minute)
+	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort("[::1]:3261")})
+	// A user of the node can connect and stay silent, or log in and stay connected.
+	for _, pdu := range [][]byte{nil, login(nil)} {
+		for range maxLogins + 10 {
+			conn := send(t, portal, pdu)
+			_, err := io.ReadFull(conn, make([]byte, len(pdu)))
+			must(t, err)
+		}
+		conn := send(t, portal, login(nil))
+		must(t, conn.SetDeadline(time.Now().Add(limit.HandshakeTimeout-time.Second)))
+		wantResponse(t, conn, 0x0101, "TargetAddress=[::1]:3261,1\x00")
+	}
 }
 
 func TestFirstOpenPortalIsChosen(t *testing.T) {
