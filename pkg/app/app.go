@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/limit"
 	"github.com/tarn-csi/tarn/pkg/run"
 )
 
@@ -64,7 +65,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		return err
 	}
 	// Listen first, so that an unusable address is reported before any service starts.
-	httpListener, err := listenHTTP(c.HTTPAddress)
+	httpListener, err := listenHTTP(c.HTTPAddress, log)
 	if err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		})
 		log.WithField("address", httpListener.Addr().String()).Info("listening for metrics, health and status page requests")
 	}
-	server := grpc.NewServer(tracer.Server(), grpc.ChainUnaryInterceptor(mon.metrics.Unary, tracer.Unary, csi.Interceptor(log, c.OperationTimeout)))
+	server := grpc.NewServer(append(limit.SocketOptions(), tracer.Server(), grpc.ChainUnaryInterceptor(mon.metrics.Unary, tracer.Unary, csi.Interceptor(log, c.OperationTimeout)))...)
 	csi.Register(server, identity, ctrl, node)
 	mon.metrics.InitCalls(server.GetServiceInfo())
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": Version}).Info("serving")

@@ -39,7 +39,7 @@ func tools() map[string]func(*reader, []string) error {
 		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
 			"rollback", "version"),
-		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "events", "get", "set"),
+		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set"),
 		"systemctl":   verbs("start", "stop", "restart", "enable", "reenable", "disable", "status", "daemon-reload", "edit", "cat", "is-active"),
 		"apt":         verbs("install", "update", "remove", "purge"),
 		"apt-get":     verbs("install", "update"),
@@ -118,7 +118,7 @@ func (r *reader) kubectl(args []string) error {
 	for len(args) > 1 && (args[0] == "-n" || args[0] == "--namespace") {
 		args = args[2:]
 	}
-	if err := verbs("apply", "create", "delete", "get", "describe", "logs", "exec", "patch", "annotate", "label", "rollout",
+	if err := verbs("apply", "create", "delete", "get", "describe", "logs", "exec", "patch", "annotate", "label", "replace", "rollout",
 		"scale", "taint", "cordon", "uncordon", "drain", "wait", "kustomize", "diff", "version", "run")(r, args); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ var layers = [][]string{
 	{"pkg/certs"},
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/chap"},
-	{"pkg/admin", "pkg/atomicfile", "pkg/input", "pkg/lock", "pkg/op", "pkg/run"},
+	{"pkg/admin", "pkg/atomicfile", "pkg/input", "pkg/limit", "pkg/lock", "pkg/op", "pkg/run"},
 	{"pkg/failpoint", "pkg/fault", "pkg/retry"},
 }
 

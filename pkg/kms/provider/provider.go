@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	api "k8s.io/kms/apis/v2"
+
+	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // maxPlaintext keeps a ciphertext, with its nonce and tag, below the API's limit of 1 KiB.
@@ -36,7 +38,7 @@ func NewServer(keyFile string, log logrus.FieldLogger) (*grpc.Server, error) {
 	if _, err := load(keyFile); err != nil {
 		return nil, err
 	}
-	server := grpc.NewServer()
+	server := grpc.NewServer(limit.SocketOptions()...)
 	api.RegisterKeyManagementServiceServer(server, &service{path: keyFile, log: log})
 	return server, nil
 }
