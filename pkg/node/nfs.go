@@ -12,9 +12,11 @@ import (
 // NFSForwarder lets NFS mounts follow their pool. It is implemented by *forward.Table.
 type NFSForwarder interface {
 	// Mount chooses the mount source for a target whose Pool is set, and calls mount with it.
-	Mount(target attach.Target, options []string, mount func(source string) error) error
+	Mount(ctx context.Context, target attach.Target, options []string, mount func(source string) error) error
 	// IsSource reports whether a source is the share at the pool's node-local address.
 	IsSource(pool, share, source string) bool
+	// Problem returns the reason why this node cannot forward a pool's traffic, or nil.
+	Problem(pool string) error
 }
 
 // mountNFS saves the mount source in the stage record and mounts the NFS volume. If the volume
@@ -33,7 +35,7 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 	if stage.Target.Pool == "" || s.NFSForwarder == nil {
 		return mountFrom(direct)
 	}
-	return s.NFSForwarder.Mount(stage.Target, slices.Concat(s.mountOptions(stage)), mountFrom)
+	return s.NFSForwarder.Mount(ctx, stage.Target, slices.Concat(s.mountOptions(stage)), mountFrom)
 }
 
 // recoverForwarded sets Source and Target.Pool in a record if the volume is mounted through its
@@ -50,6 +52,20 @@ func (s *Service) recoverForwarded(rec *stageRecord, mounts []mount.Info) error 
 		rec.Source, rec.Target.Pool = source, id.Pool
 	}
 	return err
+}
+
+// forwardingHealth adds a condition for each pool of the NFS volumes whose traffic cannot be forwarded.
+func (s *Service) forwardingHealth(list *conditions, staged []*stageRecord) {
+	seen := map[string]bool{}
+	for _, r := range staged {
+		if s.NFSForwarder == nil || r.Protocol != volume.NFS || seen[r.pool()] {
+			continue
+		}
+		seen[r.pool()] = true
+		if err := s.NFSForwarder.Problem(r.pool()); err != nil {
+			list.add(volume.Degraded, "ForwardingFailed", "the NFS volumes of pool %s cannot follow a move: %v", r.pool(), err)
+		}
+	}
 }
 
 // nfsServerName returns the text to put after "NFS server" in a message. For a volume that

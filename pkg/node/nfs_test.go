@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -22,9 +25,11 @@ func (oneAddress) Condition(string, string) (volume.Condition, bool) {
 	return volume.Condition{}, false
 }
 
-func (oneAddress) Mount(t attach.Target, _ []string, mount func(string) error) error {
+func (oneAddress) Mount(_ context.Context, t attach.Target, _ []string, mount func(string) error) error {
 	return mount("198.18.0.1:" + t.Share)
 }
+
+func (oneAddress) Problem(string) error { return nil }
 
 func (oneAddress) IsSource(_, share, source string) bool { return source == "198.18.0.1:"+share }
 
@@ -47,4 +52,25 @@ func TestForwardedMountSurvivesLostRecords(t *testing.T) {
 	must(t, e.unpublish(v, target))
 	must(t, e.unstage(v, v.staging))
 	e.wantClean()
+}
+
+// brokenForwarder is an NFSForwarder that mounts directly.
+type brokenForwarder struct{ oneAddress }
+
+func (brokenForwarder) Mount(_ context.Context, t attach.Target, _ []string, mount func(string) error) error {
+	return mount(t.Server + ":" + t.Share)
+}
+
+func (brokenForwarder) Problem(string) error { return errors.New("a notrack rule") }
+
+func TestFallbackToADirectMountIsReported(t *testing.T) {
+	e := newEnv(t)
+	v := e.nfs("a")
+	e.s.Directory, e.s.NFSForwarder = oneAddress{}, brokenForwarder{}
+	must(t, e.stage(v.stageRequest()))
+	list, err := e.s.VolumeHealth(t.Context(), HealthRequest{VolumeID: v.id})
+	if err != nil || len(list) != 1 || list[0].Reason != "ForwardingFailed" || !strings.Contains(list[0].Message, "notrack") {
+		t.Errorf("the conditions are %+v, %v", list, err)
+	}
+	wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
 }

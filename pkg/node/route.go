@@ -126,7 +126,7 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 	if len(direct) == 0 {
 		return nil
 	}
-	return fault.New(fault.Precondition, "these volumes connect directly to the storage host and cannot follow their pool: %s; stop their pods, so that the volumes are staged again",
+	return fault.New(fault.Precondition, "these volumes connect directly to the storage host and cannot follow their pool: %s; run `tarn check` on the node, and stop their pods, so that the volumes are staged again",
 		volume.ShortList(slices.Compact(direct)))
 }
 
@@ -141,6 +141,7 @@ func (s *Service) locationHealth(list *conditions, staged []*stageRecord) {
 	if s.Directory == nil {
 		return
 	}
+	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {
 		if c, abnormal := s.Directory.Condition(r.pool(), r.Protocol); abnormal && !seen[c] {

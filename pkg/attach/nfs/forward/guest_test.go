@@ -79,7 +79,7 @@ func TestGuestForward(t *testing.T) {
 			must(t, do("203.0.113.1:"+share))
 		} else {
 			must(t, table.Follow(pool[0], at(pool[1])))
-			must(t, table.Mount(attach.Target{Pool: pool[0], Server: pool[1], Share: share}, options, do))
+			must(t, table.Mount(t.Context(), attach.Target{Pool: pool[0], Server: pool[1], Share: share}, options, do))
 		}
 		t.Cleanup(func() { must(t, mounter.Unmount(context.Background(), dir)) })
 		dirs[pool[0]] = dir

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -16,13 +17,13 @@ import (
 // callback must start mount(8) without switching goroutines, because only its own thread has
 // the right host name (see nfs.WithOwnClient).
 //
-// The source normally contains the pool's local address. If the mount options or the kernel do
-// not allow forwarding, the source contains target.Server instead. Mount returns
-// fault.Unavailable while no host serves the pool.
-func (t *Table) Mount(target attach.Target, options []string, mount func(source string) error) (err error) {
+// The source normally contains the pool's local address. If the mount options, the kernel or the
+// node's routes and firewall do not allow forwarding, the source contains target.Server instead.
+// Mount returns fault.Unavailable while no host serves the pool.
+func (t *Table) Mount(ctx context.Context, target attach.Target, options []string, mount func(source string) error) (err error) {
 	var local netip.Addr
 	if nfs.CanForward(options) {
-		if local, err = t.localAddress(target.Pool); err != nil {
+		if local, err = t.workingAddress(ctx, target.Pool); err != nil {
 			return fault.New(fault.Unavailable, "%w", err)
 		}
 	}
@@ -51,41 +52,57 @@ func (t *Table) IsSource(pool, share, source string) bool {
 	})
 }
 
-// localAddress returns the local address of a pool, and adds the pool's rule if necessary. If
-// the rule cannot be added, it returns the zero address and no error. The caller then mounts
-// the server directly, which is better than failing.
-func (t *Table) localAddress(pool string) (netip.Addr, error) {
+// workingAddress returns the local address of a pool. If traffic cannot be forwarded, it returns
+// the zero address and no error. The caller then mounts the server directly, which is better
+// than failing.
+func (t *Table) workingAddress(ctx context.Context, pool string) (netip.Addr, error) {
+	r, err := t.ensureRule(pool)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	if r.Local.IsValid() {
+		if err = t.test(ctx, r); err == nil || errors.Is(err, errMoved) {
+			return r.Local, err
+		}
+	}
+	t.cfg.Log.WithError(t.Problem(pool)).WithField("pool", pool).Error("mounting an NFS volume directly, so it will not follow its pool")
+	return netip.Addr{}, nil
+}
+
+// ensureRule returns the rule of a pool, and adds it if necessary. If the kernel refuses a new
+// rule, ensureRule stores the problem and returns the zero rule.
+func (t *Table) ensureRule(pool string) (rule, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.hosts[pool]) == 0 {
-		return netip.Addr{}, fmt.Errorf("cannot mount the volume: no storage host serves pool %s; import the pool on one host", pool)
+		return rule{}, fmt.Errorf("cannot mount the volume: no storage host serves pool %s; import the pool on one host", pool)
 	}
 	if r := t.ruleOf(pool); r != nil {
 		_, err := t.chooseServer(*r)
-		return r.Local, errors.Join(err, t.sync())
+		return *r, errors.Join(err, t.sync())
 	}
 	before := t.rules
-	local, err := t.add(pool)
-	if err != nil {
-		t.rules, local = before, netip.Addr{}
-		t.cfg.Log.WithError(err).WithField("pool", pool).Error("mounting an NFS volume directly, so it will not follow its pool")
+	if err := t.add(pool); err != nil {
+		t.rules = before
+		t.setProblem(pool, err)
+		return rule{}, nil
 	}
-	return local, nil
+	return *t.ruleOf(pool), nil
 }
 
-// add creates the rule of a pool and returns its local address.
-func (t *Table) add(pool string) (netip.Addr, error) {
+// add creates the rule of a pool.
+func (t *Table) add(pool string) error {
 	server, err := t.chooseServer(rule{Pool: pool})
 	if err != nil {
-		return netip.Addr{}, err
+		return err
 	}
 	local, err := t.newLocal(pool, server)
 	if err != nil {
-		return netip.Addr{}, err
+		return err
 	}
 	t.rules = append(slices.Clone(t.rules), rule{Pool: pool, Local: local, Server: server})
 	slices.SortFunc(t.rules, byLocal)
-	return local, t.sync()
+	return t.sync()
 }
 
 // clientName returns the host name under which this node mounts a pool. The name has at most

@@ -20,7 +20,7 @@ type path struct {
 // pathTo returns the source address and MTU that a connection to the address would have.
 func pathTo(a netip.Addr) (path, error) {
 	// Connecting a UDP socket selects a route without sending a packet.
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 2049)))
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, nfsPort)))
 	if err != nil {
 		return path{}, err
 	}

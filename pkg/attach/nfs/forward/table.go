@@ -58,6 +58,8 @@ type Table struct {
 	cfg        Config
 	name, file string
 	logged     op.LogOnce
+	// problems maps a pool to the error that keeps its traffic from being forwarded.
+	problems sync.Map
 
 	mu sync.Mutex
 	// hosts maps each pool to the addresses of its current host.
@@ -67,10 +69,12 @@ type Table struct {
 	rules, applied, saved []rule
 }
 
+func tableName(driver string) string { return "tarn-nfs-" + driver }
+
 // Open returns the driver's table, with the rules of an earlier run. It reads the rules from
 // the kernel. If the kernel's ruleset has been flushed, it uses the copy in cfg.RunDir.
 func Open(cfg Config) *Table {
-	t := &Table{cfg: cfg, name: "tarn-nfs-" + cfg.Driver, hosts: map[string][]netip.AddrPort{}}
+	t := &Table{cfg: cfg, name: tableName(cfg.Driver), hosts: map[string][]netip.AddrPort{}}
 	t.file = filepath.Join(cfg.RunDir, t.name+atomicfile.RecordSuffix)
 	if _, err := atomicfile.ReadRecord(t.file, &t.saved); err != nil {
 		cfg.Log.WithError(err).Warn("cannot read the copy of the NFS forwarding rules")
@@ -112,8 +116,11 @@ func (t *Table) ruleOf(pool string) *rule {
 	return nil
 }
 
-// Run restores rules and routes that another program has removed, until ctx ends.
+// Run restores rules and routes that another program has removed, and tests the rules, until ctx ends.
 func (t *Table) Run(ctx context.Context) {
+	var tests sync.WaitGroup
+	defer tests.Wait()
+	tests.Go(func() { t.watch(ctx) })
 	for running := true; running; running = retry.Sleep(ctx, repairInterval) {
 		t.mu.Lock()
 		err := t.sync()
@@ -165,13 +172,10 @@ func (t *Table) sync() error {
 
 // reconnect makes existing connections obey the changed rules.
 func (t *Table) reconnect(changed []rule) error {
-	if len(changed) == 0 {
-		return nil
-	}
-	if err := deleteStaleFlows(changed); err != nil {
-		return fmt.Errorf("cannot delete conntrack entries: %w; %s", err, kernelAdvice)
-	}
 	for _, r := range changed {
+		if err := deleteStaleFlows(r); err != nil {
+			return fmt.Errorf("cannot delete conntrack entries: %w; %s", err, kernelAdvice)
+		}
 		log := t.cfg.Log.WithFields(logrus.Fields{"pool": r.Pool, "address": r.Local})
 		if !r.Server.IsValid() {
 			log.Info("holding NFS traffic")

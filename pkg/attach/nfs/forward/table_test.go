@@ -1,6 +1,8 @@
 package forward
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -45,6 +47,7 @@ func TestChooseServer(t *testing.T) {
 	for addresses, want := range map[string]string{
 		"::1 127.0.0.2":       "127.0.0.2",
 		"127.0.0.2 127.0.0.3": "127.0.0.3",
+		"":                    "invalid IP <nil>", // the rule holds the traffic
 		"::1":                 "between IPv4 and IPv6",
 	} {
 		table := &Table{hosts: map[string][]netip.AddrPort{"tank": at(strings.Fields(addresses)...)}}
@@ -56,7 +59,7 @@ func TestChooseServer(t *testing.T) {
 
 // sourceOf returns the source that a table chooses for a volume of the pool tank.
 func sourceOf(table *Table, options ...string) (source string, err error) {
-	err = table.Mount(attach.Target{Pool: "tank", Server: "127.0.0.1", Share: "/v"}, options, func(s string) error {
+	err = table.Mount(context.Background(), attach.Target{Pool: "tank", Server: "127.0.0.1", Share: "/v"}, options, func(s string) error {
 		source = s
 		return nil
 	})
@@ -70,4 +73,14 @@ func TestMountWithoutARule(t *testing.T) {
 	if got, err := sourceOf(&Table{}); got != "" || !errors.Is(err, fault.Unavailable) {
 		t.Errorf("a pool without a host: got %q and %v", got, err)
 	}
+}
+
+func FuzzAttribute(f *testing.F) {
+	f.Add([]byte{16, 0, 1, 0x80, 12, 0, 1, 0x80, 8, 0, 2, 0, 192, 0, 2, 1})
+	f.Add([]byte{0xff, 0xff, 1, 0})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if value := attribute(data, ctaTupleOrig, ctaTupleIP, ctaIPv4Dst); !bytes.Contains(data, value) {
+			t.Errorf("%x is not a part of %x", value, data)
+		}
+	})
 }
