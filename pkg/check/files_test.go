@@ -99,11 +99,16 @@ func TestModules(t *testing.T) {
 
 func TestIscsid(t *testing.T) {
 	socket := "Num       RefCount Protocol Flags    Type St Inode Path\n0000000000000000: 00000002 00000000 00010000 0001 01 12345 @ISCSIADM_ABSTRACT_NAMESPACE\n"
+	const name = "etc/iscsi/initiatorname.iscsi"
+	activated := files{"proc/net/unix": socket, name: "InitiatorName=iqn.2026-01.io.example:a"}
+	running := activated.with(files{"proc/9/stat": stat("iscsid", "S", "1")})
 	checkRows(t, []row{
-		{"runs", files{"proc/net/unix": socket, "proc/9/stat": stat("iscsid", "S", "1")}, nil, OK, []string{"runs"}},
-		{"by its socket", files{"proc/net/unix": socket}, nil, OK, []string{"is started by its socket"}},
-		{"deaf", files{"proc/net/unix": "Num\n", "proc/9/stat": stat("iscsid", "S", "1")}, nil, Fail, []string{"does not listen"}},
-		{"no sockets at all", files{}, nil, Fail, nil},
+		{"runs", running, nil, OK, []string{"runs"}},
+		{"by its socket", activated, nil, OK, []string{"is started by its socket"}},
+		{"deaf", running.with(files{"proc/net/unix": "Num\n"}), nil, Fail, []string{"does not listen"}},
+		{"no sockets at all", activated.without("proc/net/unix"), nil, Fail, nil},
+		{"no name", activated.without(name), nil, Fail, []string{name + " is missing", "iscsi-iname"}},
+		{"runs without a name", running.without(name), nil, Warn, []string{name + " is missing"}},
 	}, (*Checker).iscsid)
 }
 

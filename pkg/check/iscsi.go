@@ -1,8 +1,10 @@
 package check
 
 import (
+	"os"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
@@ -29,10 +31,16 @@ func (c *Checker) configfs() Finding {
 const iscsidSocket = "@ISCSIADM_ABSTRACT_NAMESPACE"
 
 func (c *Checker) iscsid() Finding {
-	if !c.host.hasSocket(iscsidSocket) {
+	cause, remedy := iscsi.StartProblem(os.DirFS(c.host.root))
+	running := len(c.host.processes("iscsid")) > 0
+	switch {
+	case cause != "" && !running:
+		return fail("iscsid", remedy, "cannot start, because %s", cause)
+	case !c.host.hasSocket(iscsidSocket):
 		return fail("iscsid", "systemctl enable --now iscsid.socket, or start iscsid", "does not listen, so this node cannot log in to targets")
-	}
-	if len(c.host.processes("iscsid")) == 0 {
+	case cause != "":
+		return warn("iscsid", remedy, "runs, but may not start again, because %s", cause)
+	case !running:
 		return ok("iscsid", "is started by its socket when it is needed")
 	}
 	return ok("iscsid", "runs")

@@ -197,6 +197,9 @@ func (a *Attacher) loginAt(ctx context.Context, iqn string, p portal, iface stri
 	if isContextError(err) {
 		return fmt.Errorf("%s: %w: %w", what, errLoginInterrupted, err)
 	}
+	if code := run.ExitCode(err); code == exitConnection || code == exitTimeout {
+		return a.explainNoConnection(classifyError(err, what), p.port)
+	}
 	return classifyError(err, what)
 }
 

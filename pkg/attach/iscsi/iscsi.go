@@ -6,6 +6,7 @@ package iscsi
 import (
 	"bytes"
 	"context"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -51,6 +52,8 @@ type Attacher struct {
 	isClaimed func(path string) bool
 	// sys, dev, udev and proc are /sys, /dev, /run/udev and /proc, except in tests.
 	sys, dev, udev, proc string
+	// root is the node's root directory, from which errors get their advice.
+	root fs.FS
 	// databases are the possible locations of open-iscsi's records. The actual location depends
 	// on how open-iscsi was built.
 	databases []string
@@ -83,6 +86,7 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		number:     blockdev.Number,
 		isClaimed:  blockdev.IsClaimed,
 		sys:        "/sys", dev: "/dev", udev: "/run/udev", proc: "/proc",
+		root:            os.DirFS("/"),
 		databases:       []string{"/etc/iscsi", "/var/lib/iscsi"},
 		lock:            &databaseLock{path: "/run/lock/iscsi/lock.write", orphanAge: 2 * time.Second, maxAge: 30 * time.Second},
 		deviceTimeout:   30 * time.Second,
@@ -106,7 +110,7 @@ func (a *Attacher) Ready(ctx context.Context) error {
 		return fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: %w", err)
 	}
 	if !bytes.Contains(sockets, []byte(iscsidSocket)) {
-		return fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: iscsid is not listening; start the service iscsid")
+		return a.explainNoDaemon(fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: iscsid is not listening; start the service iscsid"))
 	}
 	if _, err := os.Stat(filepath.Join(a.sys, "class/iscsi_transport/tcp")); err == nil {
 		return nil

@@ -21,6 +21,7 @@ const (
 	exitPDUTimeout      = 11
 	exitNoTransport     = 12
 	exitSessionExists   = 15
+	exitDaemonDied      = 18
 	exitFatalLogin      = 19
 	exitNoDaemon        = 20
 	exitNoObjects       = 21
@@ -40,6 +41,9 @@ func (a *Attacher) iscsiadm(ctx context.Context, secrets []string, args ...strin
 		// on this node. Remove such a stale lock now.
 		err = errors.Join(err, a.lock.await(context.WithoutCancel(ctx), a.proc))
 	}
+	if code := run.ExitCode(err); code == exitDaemonDied || code == exitNoDaemon {
+		return a.explainNoDaemon(err)
+	}
 	return err
 }
 
@@ -55,6 +59,8 @@ func classifyError(err error, what string) error {
 	switch run.ExitCode(err) {
 	case exitNoDaemon:
 		return fault.New(fault.Unavailable, "%s: iscsid is not running (start the service iscsid): %w", what, err)
+	case exitDaemonDied:
+		return fault.New(fault.Unavailable, "%s: iscsid has exited or failed to start (read `journalctl -u iscsid`): %w", what, err)
 	case exitAuthorization:
 		return fault.New(fault.Precondition,
 			"%s: the target refused this node because the volume is not published to this initiator name or the CHAP credentials differ: %w", what, err)
