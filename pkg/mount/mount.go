@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -31,7 +32,7 @@ type Mounter struct {
 func New(r *run.Runner) *Mounter { return &Mounter{run: r, table: tablePath} }
 
 // Mount mounts a filesystem on the target directory and verifies the result in the mount
-// table. The sensitiveOptions are masked in logs and errors.
+// table. The values of the sensitiveOptions are masked in logs and errors.
 //
 // Mount returns fault.Invalid for an argument that mount(8) would parse as a flag, and
 // fault.Precondition if the kernel rejects the mount. If ctx ends, Mount returns the
@@ -45,8 +46,8 @@ func (m *Mounter) Mount(ctx context.Context, source, target, fsType string, opti
 		return err
 	}
 	args, _ := mountutils.MakeMountArgsSensitive(source, target, fsType, options, sensitiveOptions)
-	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: args, Secrets: secretsOf(sensitiveOptions)}); err != nil {
-		return mountError(err, source, target)
+	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: args, SecretOptions: sensitiveOptions}); err != nil {
+		return explainOptions(mountError(err, source, target), fsType, slices.Concat(options, sensitiveOptions))
 	}
 	after, err := m.At(ctx, target)
 	if err != nil {
@@ -110,18 +111,6 @@ func mountError(err error, source, target string) error {
 
 func isContextError(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
-}
-
-// secretsOf returns the strings to mask in a tool's output. For an option NAME=VALUE, it
-// returns both the whole option and VALUE, because a tool might print only the value.
-func secretsOf(sensitive []string) []string {
-	secrets := append([]string(nil), sensitive...)
-	for _, o := range sensitive {
-		if _, value, ok := strings.Cut(o, "="); ok {
-			secrets = append(secrets, value)
-		}
-	}
-	return secrets
 }
 
 // DeviceNumber returns the major and minor numbers of a block device. It does not open the

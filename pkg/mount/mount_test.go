@@ -79,7 +79,7 @@ func TestC58SensitiveMountOptionsAreMasked(t *testing.T) {
 	var log bytes.Buffer
 	m := w.mounter(&log)
 	w.set("mount.mode", "echo")
-	err := m.Mount(ctx, "192.0.2.1:/v", "/g", "nfs", []string{"hard"}, []string{"password=sentinel-1", "sentinel-2"})
+	err := m.Mount(ctx, "192.0.2.1:/v", "/g", "nfs", []string{"hard"}, []string{"password=sentinel-1", "nconnect=2", "noatime", "nfsver=4.1", "key=a=sentinel-2"})
 	if err == nil {
 		t.Fatal("the fake did not fail")
 	}
@@ -91,7 +91,7 @@ func TestC58SensitiveMountOptionsAreMasked(t *testing.T) {
 			t.Errorf("%s did not reach mount", secret)
 		}
 	}
-	if !strings.Contains(err.Error(), "192.0.2.1:/v") || !strings.Contains(err.Error(), "hard") {
+	if !strings.Contains(err.Error(), "-o hard,password=[masked],nconnect=[masked],noatime,nfsver=[masked],key=[masked] 192.0.2.1:/v /g") {
 		t.Errorf("non-sensitive text was masked: %v", err)
 	}
 }

@@ -32,8 +32,8 @@ type Mounter interface {
 	Mounts(ctx context.Context) ([]mount.Info, error)
 	// At returns the mounts whose mount point is target, oldest first.
 	At(ctx context.Context, target string) ([]mount.Info, error)
-	// Mount mounts source at the directory target. It keeps sensitiveOptions out of logs and
-	// errors.
+	// Mount mounts source at the directory target. It keeps the values of sensitiveOptions out of
+	// logs and errors.
 	Mount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) error
 	// Bind bind-mounts source at target. Both must exist.
 	Bind(ctx context.Context, source, target string, readOnly bool) error

@@ -1,6 +1,22 @@
 package node
 
-import "github.com/tarn-csi/tarn/pkg/input"
+import (
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/input"
+)
+
+// withClassOptions returns the options for a capability with mount flags. These flags replace the
+// class's parameter mountOptions, unless they are only the SELinux label that the kubelet adds.
+func withClassOptions(flags []string, parameter string) []string {
+	isLabel := func(option string) bool { return strings.HasPrefix(option, "context=") }
+	given := input.MountOptions(flags...)
+	if len(given) == 0 || slices.ContainsFunc(given, func(option string) bool { return !isLabel(option) }) {
+		return flags
+	}
+	return append(slices.DeleteFunc(input.MountOptions(parameter), isLabel), given...)
+}
 
 // parseOptions splits and validates lists of mount options. It omits "ro" and "rw" from the
 // returned options, because the caller must combine them with other read-only settings. The

@@ -20,7 +20,7 @@ const fsTypeNFS = "nfs"
 type stageOp struct {
 	stageRecord
 	credentials *chap.Credentials
-	// These two lists contain the user's mount options, except for "ro" and "rw". The options in
+	// These two lists contain the user's mount options, except for "ro" and "rw". The values in
 	// the sensitive list must not be logged.
 	options, sensitive []string
 	// noWrites forbids all writes to the device, including mkfs, fsck and journal replay.
@@ -124,7 +124,7 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 	var readOnly bool
 	var err error
 	if len(c.MountFlags) > 0 {
-		stage.sensitive, readOnly, err = parseOptions(c.MountFlags)
+		stage.sensitive, readOnly, err = parseOptions(withClassOptions(c.MountFlags, attributes[volume.ContextMountOptions]))
 	} else {
 		stage.options, readOnly, err = parseOptions([]string{attributes[volume.ContextMountOptions]})
 	}

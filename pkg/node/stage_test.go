@@ -248,6 +248,10 @@ func TestMountOptions(t *testing.T) {
 		{"flags replace attributes", e.disk("e", ext4()), flags("discard"), nil, []string{"discard"}},
 		{"flags of nfs", e.nfs("f"), flags("vers=4.1"), nil, []string{"hard", "vers=4.1"}},
 		{"a quoted comma", e.disk("g", ext4()), flags(`context="system_u:object_r:x_t:s0:c1,c2",noatime`), nil, []string{`context="system_u:object_r:x_t:s0:c1,c2"`, "noatime"}},
+		{"the kubelet's label keeps attributes", e.disk("label", ext4()), func(r *StageRequest) {
+			r.Capability.MountFlags = []string{`context="u:r:t:s0:c1,c2"`}
+			r.VolumeContext = map[string]string{volume.ContextMountOptions: "ro,discard,context=u:r:t:s0"}
+		}, []string{"ro"}, []string{"discard", `context="u:r:t:s0:c1,c2"`}},
 		{"ro flag", e.disk("h", ext4()), flags("rw", "ro"), []string{"ro"}, nil},
 		{"rw wins as the last", e.disk("i", ext4()), flags("ro,rw"), nil, nil},
 		{"rw cannot undo a grant", e.disk("j", ext4()), granted(flags("rw")), []string{"ro"}, nil},

@@ -1,19 +1,43 @@
 package run
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
 
-// mask replaces each of the command's secrets in s with "[masked]". It replaces longer
-// secrets first, because one secret can contain another.
-func (c Cmd) mask(s string) string {
-	secrets := slices.Clone(c.Secrets)
-	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) })
-	for _, secret := range secrets {
-		if secret != "" {
-			s = strings.ReplaceAll(s, secret, "[masked]")
+const masked = "[masked]"
+
+// minBareValue is the length from which the value of an option is also masked without its name,
+// because a tool might print only the value. Masking a shorter one, such as "2", would garble
+// addresses and paths.
+const minBareValue = 4
+
+// replacements maps each secret text of the command to the text that hides it.
+func (c Cmd) replacements() map[string]string {
+	all := map[string]string{}
+	for _, option := range c.SecretOptions {
+		name, value, _ := strings.Cut(option, "=")
+		if value != "" {
+			all[option] = name + "=" + masked
 		}
+		if len(value) >= minBareValue {
+			all[value] = masked
+		}
+	}
+	for _, secret := range c.Secrets {
+		all[secret] = masked
+	}
+	delete(all, "")
+	return all
+}
+
+// mask hides the command's secrets in s. It replaces longer secrets first, because one secret can
+// contain another.
+func (c Cmd) mask(s string) string {
+	all := c.replacements()
+	for _, secret := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return len(b) - len(a) }) {
+		s = strings.ReplaceAll(s, secret, all[secret])
 	}
 	return s
 }
@@ -23,7 +47,7 @@ func (c Cmd) mask(s string) string {
 // complete secrets.
 func (c Cmd) trimPartialSecret(s string) string {
 	rest := 0
-	for _, secret := range c.Secrets {
+	for secret := range c.replacements() {
 		for i := 1; i < len(secret); i++ {
 			if strings.HasPrefix(s, secret[i:]) {
 				rest = max(rest, len(secret)-i)

@@ -37,6 +37,8 @@ type Cmd struct {
 	Stdin []byte
 	// Secrets are masked wherever they occur in Args or in the child's stderr.
 	Secrets []string
+	// SecretOptions have the form NAME=VALUE or NAME. Their values are masked, but not their names.
+	SecretOptions []string
 	// ExtraFiles become the child's descriptors 3 and up.
 	ExtraFiles []*os.File
 }
