@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -159,7 +160,7 @@ func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger
 		Mounter:       mount.New(runner),
 		Filesystems:   mount.NewFilesystems(runner),
 		Host:          node.NewTools(runner),
-		NFSOptions:    nfs.Options,
+		NFSOptions:    func(flags []string) []string { return nfs.HostOptions(os.DirFS("/"), flags) },
 		SweepInterval: c.ReconcileInterval,
 		Log:           log,
 	}

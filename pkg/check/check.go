@@ -229,14 +229,14 @@ func (c *Checker) nodeProbes() []probe {
 		list = append(list, c.tools("mount.nfs")...)
 		list = append(list, c.simpleProbe("nfs client modules", func() Finding { return c.module("nfs client modules", "nfs", "nfsv4") }))
 		if len(c.cfg.Directory.Servers) > 0 {
-			list = append(list, c.simpleProbe("nftables", c.nftables))
+			list = append(list, c.simpleProbe("nftables", c.nftables), probe{"nfs forwarding", c.forwarding})
 		}
 	}
 	if c.cfg.Serves("iscsi") {
 		list = append(list, c.tools("iscsiadm", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs", "blockdev", "tee")...)
 		list = append(list, c.simpleProbe("iscsi initiator module", func() Finding { return c.module("iscsi initiator module", "iscsi_tcp") }),
 			c.simpleProbe("filesystem modules", func() Finding { return c.module("filesystem modules", "ext4", "xfs") }),
-			c.simpleProbe("iscsid", c.iscsid), c.simpleProbe("multipath", c.multipath), c.simpleProbe("journal replay", c.journalReplay))
+			c.simpleProbe("iscsid", c.iscsid), c.simpleProbe("selinux", c.selinux), c.simpleProbe("multipath", c.multipath), c.simpleProbe("journal replay", c.journalReplay))
 	}
 	return list
 }
