@@ -6,16 +6,19 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/sirupsen/logrus"
+	logtest "github.com/sirupsen/logrus/hooks/test"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/retry"
 	"github.com/tarn-csi/tarn/pkg/run"
 )
@@ -64,5 +67,21 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 		}
 		stop()
 		check(work.Wait())
+	}
+}
+
+// Without a directory, a stage would wait forever for the first answer.
+func TestNodeWithoutServersKeepsOnlyItsOldLocations(t *testing.T) {
+	log, _ := logtest.NewNullLogger()
+	c, n := config.Default(), node.Config{Log: log}
+	c.StateDir = t.TempDir()
+	if newFollowing(c, &n) != nil {
+		t.Error("a node that never had a directory follows pools")
+	}
+	if err := os.WriteFile(c.StateDir+"/locations.json", []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if f := newFollowing(c, &n); f == nil || n.Directory != nil {
+		t.Errorf("got %v and the directory %v", f, n.Directory)
 	}
 }

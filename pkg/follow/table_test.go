@@ -123,6 +123,9 @@ func TestMoveWithRestarts(t *testing.T) {
 
 	n = start(t, n.path)
 	n.wantCalls("b")
+	if c, abnormal := n.Condition("tank", "iscsi"); !abnormal || c.Reason != "PoolNotReported" {
+		t.Errorf("before the first answer, the condition is %+v", c)
+	}
 	n.hear("<nil>", "down down")
 	n.wantLocation(hostA, hostB)
 	n.wantCalls("")

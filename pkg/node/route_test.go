@@ -125,3 +125,23 @@ func TestPoolIsReleasedOnceTheVolumeCountsAsStaged(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordFromBeforeARebootBlocksNoDrain(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		must(t, e.stage(v.stageRequest()))
+		e.Reboot()
+		e.start()
+		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
+	})
+}
+
+func TestDirectNFSMountUsesTheCurrentHost(t *testing.T) {
+	e := newEnv(t)
+	v := e.nfs("a")
+	e.Exports["192.0.2.11:/tank/csi/a"] = v.export
+	e.s.Directory = movedPool{}
+	must(t, e.stage(v.stageRequest()))
+	if top, _ := e.Top(v.staging); top.Source != "192.0.2.11:/tank/csi/a" {
+		t.Errorf("mounted %s", top.Source)
+	}
+}

@@ -1,7 +1,9 @@
 package iscsi
 
 import (
+	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"slices"
 	"testing"
@@ -40,4 +42,49 @@ func TestDetachOrphanOfARedirectedSession(t *testing.T) {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	w.nothingLeft(t, "redirected orphan")
+}
+
+func TestFollowingSessionUsesTheRedirectorAndWaitsForAMove(t *testing.T) {
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil || free.Close() != nil {
+		t.Fatal(err)
+	}
+	port, w := free.Addr().(*net.TCPAddr).AddrPort().Port(), newWorld(t)
+	start := func() (*Follower, *redirect.Server) {
+		redirects := redirect.New("test", port, logrus.New())
+		t.Cleanup(func() { _ = redirects.Close() })
+		f := NewFollower(w.attacher(io.Discard), redirects, time.Hour)
+		if err := f.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort(testPortal)}); err != nil {
+			t.Fatal(err)
+		}
+		return f, redirects
+	}
+	f, redirects := start()
+	local, err := redirects.Open("tank")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.serve(map[string]server{local.String(): open()})
+	target := testTarget()
+	target.Pool = "tank"
+	if _, err := f.Attach(ctx, target, nil); err != nil {
+		t.Fatal(err)
+	}
+	if record := w.get("records"); value(record, "node.session.timeo.replacement_timeout") != "3600" || value(record, "node.session.reopen_max") != "0" {
+		t.Errorf("the session has the record\n%s", record)
+	}
+
+	// multipathd lowers the timeout while the daemon is down.
+	const timeout = "sys/class/iscsi_session/session1/recovery_tmo"
+	w.set(timeout, "5\n")
+	w.set("sys/class/iscsi_connection/connection1:0/persistent_address", local.Addr().String()+"\n")
+	w.set("sys/class/iscsi_connection/connection1:0/persistent_port", fmt.Sprintln(port))
+	if err := redirects.Close(); err != nil {
+		t.Fatal(err)
+	}
+	start()
+	conn, err := net.Dial("tcp", local.String())
+	if err != nil || conn.Close() != nil || w.get(timeout) != "3600" {
+		t.Errorf("after a restart, the redirector gives %v and the timeout is %q", err, w.get(timeout))
+	}
 }

@@ -156,6 +156,18 @@ func TestPlannedMove(t *testing.T) {
 	})
 }
 
+func TestWithdrawnReportClaimsNothing(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		a, b := s.start("a").says(directory.Online), s.start("b").says(directory.Exported)
+		s.follow()
+		s.expect(0, "located@a")
+		must(t, a.Publish(nil))
+		s.expect(0, "unknown@a")
+		b.says(directory.Online)
+		s.expect(0, "located@b")
+	})
+}
+
 func TestDeadHostIsNoticedWithinTenSeconds(t *testing.T) {
 	inSite(t, func(_ *testing.T, s *site) {
 		a, b := s.start("a").says(directory.Online), s.start("b").says(directory.Exported)

@@ -76,6 +76,13 @@ func TestLoginsWaitForThePool(t *testing.T) {
 	}
 }
 
+func TestDrainedPoolGetsNoLogins(t *testing.T) {
+	s, portal := start(t, time.Millisecond)
+	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort("[::1]:3261")})
+	s.Follow("tank", nil)
+	wantResponse(t, send(t, portal, login(nil)), 0x0301, "")
+}
+
 func TestUnservedPoolAndGarbage(t *testing.T) {
 	_, portal := start(t, time.Millisecond)
 	for _, garbage := range [][]byte{bytes.Repeat([]byte("GET /"), 20), login(make([]byte, 8193))[:48]} {
