@@ -88,10 +88,9 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) add(c *conn) (surplus *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	own := append(l.open[c.address], c)
-	l.open[c.address], c.idle = own, l.idle.PushBack(c)
+	l.open[c.address], c.idle = append(l.open[c.address], c), l.idle.PushBack(c)
 	l.total++
-	switch {
+	switch own := l.open[c.address]; {
 	case len(own) > l.max.PerAddress:
 		surplus = own[slices.IndexFunc(own, func(c *conn) bool { return c.idle != nil })]
 	case l.total > l.max.Total:

@@ -95,7 +95,7 @@ func TestConnections(t *testing.T) {
 func TestSocketClosesASilentConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, server := bufconn.Listen(1<<10), grpc.NewServer(SocketOptions()...)
-		go server.Serve(l) //nolint:errcheck // Stop ends it
+		go server.Serve(l)
 		defer server.Stop()
 		began := time.Now()
 		c, dialErr := l.Dial()

@@ -32,7 +32,7 @@ func probe(ctx context.Context, r rule) error {
 	want, serverErr := pathTo(r.Server)
 	switch have, err := pathTo(r.Local); {
 	case serverErr != nil:
-		return nil
+		return nil //nolint:nilerr // sync logs that the server has no route
 	case err != nil || have.source != want.source:
 		// The connection might succeed, but the server exports nothing to that source address.
 		ip := map[bool]string{false: "ip", true: "ip -6"}[r.Local.Is6()]
@@ -43,7 +43,7 @@ func probe(ctx context.Context, r rule) error {
 		problem = fmt.Errorf("%s answers, but not through the address %s: exempt both addresses from notrack rules, which Cilium can install, and from the node's firewall; see `nft list ruleset` and `iptables -t raw -S`", r.Server, r.Local)
 	}
 	if ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // an interrupted test shows no problem
 	}
 	return fmt.Errorf("cannot forward the NFS traffic of pool %s: %w", r.Pool, problem)
 }
