@@ -57,6 +57,7 @@ type subject interface {
 	Copy(ctx context.Context, snapshot string, s zfs.Spec) error
 	DropCopy(ctx context.Context, dataset string) error
 	SetAll(ctx context.Context, name string, list []zfs.Setting) error
+	ZvolReservation(ctx context.Context, s zfs.Spec) (int64, error)
 	Available(ctx context.Context, dataset string) (int64, error)
 	MountedAt(ctx context.Context, dataset string) (string, bool, error)
 	Mount(ctx context.Context, dataset, dir string, atime bool) error

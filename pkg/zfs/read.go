@@ -99,6 +99,25 @@ func (c *Client) Freeing(ctx context.Context, dataset string) (int64, error) {
 	return strconv.ParseInt(value, 10, 64)
 }
 
+// ZvolReservation returns the space that Create would reserve for the thick zvol s. It runs a
+// dry run of `zfs create`, because the reservation depends on the layout of raidz devices.
+func (c *Client) ZvolReservation(ctx context.Context, s Spec) (int64, error) {
+	args := []string{"create", "-nP", "-V", strconv.FormatInt(s.VolumeBytes, 10)}
+	for _, p := range s.Properties {
+		args = append(args, "-o", p.Name+"="+p.Value)
+	}
+	out, err := c.zfs(ctx, append(args, s.Name), s.Name)
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(out) {
+		if value, ok := strings.CutPrefix(line, "property\trefreservation\t"); ok {
+			return strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+		}
+	}
+	return 0, fmt.Errorf("zfs create: the dry run shows no reservation: %.100q", out)
+}
+
 // parent returns name without its last component: "tank/a" for both "tank/a/b" and
 // "tank/a@snap". It returns "" for a pool name.
 func parent(name string) string {

@@ -33,6 +33,14 @@ var spaceRules = []rule{
 		w.fails(w.Set(w.Context(), w.at("z"), zfs.Setting{Name: "volsize", Value: strconv.FormatInt(w.poolBytes, 10)}), zfs.ErrNoSpace)
 		equal(w, "volsize", w.get(w.at("z")).Bytes("volsize"), 16<<20)
 	}},
+	{"the reservation of a zvol is known in advance", func(w *world) {
+		spec := zfs.Spec{Name: w.at("z"), VolumeBytes: 32 << 20, Properties: settings("volblocksize=4096")}
+		bytes, err := w.ZvolReservation(w.Context(), spec)
+		w.works(err)
+		w.gone(spec.Name)
+		w.must(w.Create(w.Context(), spec))
+		equal(w, "refreservation", w.get(spec.Name).Bytes("refreservation"), bytes)
+	}},
 	{"available space respects an ancestor's quota", func(w *world) { // C46
 		w.must(w.admin.Put(w.parent, "quota", strconv.Itoa(20<<20)))
 		before, err := w.Available(w.Context(), w.parent)

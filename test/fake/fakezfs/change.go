@@ -197,12 +197,26 @@ func (f *ZFS) destroySnapshot(n *node) error {
 // deferred destroy, the snapshot is removed too.
 func (f *ZFS) remove(n *node) {
 	delete(f.nodes, n.name)
+	if n.snapshot && !n.overwritten {
+		f.successor(n).unique += n.unique
+	}
 	if n.content != "" {
 		_ = os.RemoveAll(n.content)
 	}
 	if n.origin != nil {
 		f.finishDeferredDestroy(n.origin)
 	}
+}
+
+// successor returns the next snapshot of a snapshot's dataset, or else the dataset itself.
+func (f *ZFS) successor(snapshot *node) *node {
+	next := f.nodes[parent(snapshot.name)]
+	for _, s := range f.snapshots(next) {
+		if s.txg > snapshot.txg && (!next.snapshot || s.txg < next.txg) {
+			next = s
+		}
+	}
+	return next
 }
 
 // Set implements controller.ZFS.

@@ -360,3 +360,25 @@ func (f *ZFS) hold(name string, h *Hold) (func(), error) {
 func (n *node) drop(h *Hold) {
 	n.holds = slices.DeleteFunc(n.holds, func(other *Hold) bool { return other == h })
 }
+
+// Resize changes the size of the pool.
+func (f *ZFS) Resize(sizeBytes int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.size = sizeBytes
+}
+
+// Erase removes all data from a dataset. Its snapshots keep their data.
+func (f *ZFS) Erase(name string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n, err := f.find(name)
+	if err != nil {
+		return err
+	}
+	n.data, n.unique = emptyVolume, emptyVolume
+	for _, s := range f.snapshots(n) {
+		s.overwritten = true
+	}
+	return nil
+}

@@ -61,6 +61,8 @@ type node struct {
 	// data is the number of referenced bytes. unique is the part that is not shared with a
 	// snapshot or origin.
 	data, unique int64
+	// overwritten is true for a snapshot whose data its dataset no longer references.
+	overwritten bool
 	// volBytes and blockBytes are set for zvols only.
 	volBytes, blockBytes int64
 	blockSource          string

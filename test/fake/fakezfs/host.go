@@ -1,6 +1,7 @@
 package fakezfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -29,6 +31,21 @@ func (f *ZFS) Available(ctx context.Context, dataset string) (int64, error) {
 // Freeing implements controller.Host. The fake frees all space at once.
 func (f *ZFS) Freeing(ctx context.Context, dataset string) (int64, error) {
 	return do(ctx, f, "freeing", dataset, func() (int64, error) { return 0, nil })
+}
+
+// ZvolReservation implements controller.Host.
+func (f *ZFS) ZvolReservation(ctx context.Context, s zfs.Spec) (int64, error) {
+	return do(ctx, f, "reservation", s.Name, func() (int64, error) {
+		values, err := newValues(zfs.Volume, s.Name, s.Properties)
+		if err != nil {
+			return 0, err
+		}
+		block, err := strconv.ParseInt(cmp.Or(values["volblocksize"], "8192"), 10, 64)
+		if err != nil {
+			return 0, err
+		}
+		return volumeReservation(s.VolumeBytes, block), nil
+	})
 }
 
 type mounted struct {

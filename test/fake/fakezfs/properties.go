@@ -109,7 +109,10 @@ func (f *ZFS) properties(n *node) map[string]zfs.Property {
 	}
 	if n.snapshot {
 		all["type"] = stat("snapshot")
-		all["used"] = bytes(n.unique)
+		all["used"] = bytes(0)
+		if n.overwritten {
+			all["used"] = bytes(n.unique)
+		}
 		all["userrefs"] = bytes(int64(n.userRefs))
 		all["defer_destroy"] = stat(onOff(n.deferred))
 		var names []string
