@@ -164,7 +164,7 @@ func (c creation) runEmpty(ctx context.Context, p *pool) (Volume, error) {
 // spec returns the name and all properties of the new dataset, so that a single zfs command
 // can create the dataset.
 func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
-	c.attempt.neededBytes = max(c.attempt.neededBytes, c.params.reservation(c.bytes))
+	c.attempt.demand.params, c.attempt.demand.bytes = c.params, c.bytes
 	spec := sizeSpec(c.params, c.bytes)
 	spec.Name = p.dataset(c.id.Component)
 	marks, err := volumeSettings(c.request.Name, uuid, c.params, c.caps, c.bytes)

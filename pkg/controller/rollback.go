@@ -36,8 +36,9 @@ type attempt struct {
 	// copySource is the source volume of a full copy. It is set only while that volume has a
 	// temporary snapshot for the copy.
 	copySource *origin
-	// neededBytes is the space that the new volume takes from the pool at once.
-	neededBytes int64
+	demand     demand
+	// resumeEvictions is set while a copy that is too large has paused the evictions of its pool.
+	resumeEvictions func()
 }
 
 // newUUID generates and records the uuid of the new volume.

@@ -89,6 +89,8 @@ type Host interface {
 	Available(ctx context.Context, dataset string) (int64, error)
 	// Freeing returns the bytes of destroyed datasets that the dataset's zpool has yet to free.
 	Freeing(ctx context.Context, dataset string) (int64, error)
+	// ZvolReservation returns the space that a thick zvol would reserve. It creates nothing.
+	ZvolReservation(ctx context.Context, s zfs.Spec) (int64, error)
 	Mounter
 	// SetRoot sets the owner and mode of a mounted filesystem's root directory. It does nothing
 	// unless the directory is empty, belongs to root and has mode 0755.

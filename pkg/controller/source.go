@@ -79,6 +79,8 @@ type origin struct {
 	// The bytes field is the capacity of the source. The data field is the amount of data in the
 	// source (the ZFS property "referenced").
 	bytes, data int64
+	// snapshotBytes is the space that a snapshot of a source volume takes from the pool.
+	snapshotBytes int64
 	// claimed is the size that was requested for the source. It never exceeds the source's
 	// actual size.
 	claimed int64
@@ -112,7 +114,7 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 		return &origin{
 			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.dataset.Name, uuid: rec.uuid,
 			params: rec.params, caps: rec.request.Capabilities, bytes: rec.sizeBytes, claimed: rec.claimedBytes(), data: rec.dataset.Bytes("referenced"),
-			unused: isUnused(rec.dataset),
+			unused: isUnused(rec.dataset), snapshotBytes: snapshotBytes(rec.dataset),
 		}, nil
 	}
 	n, err := s.findSnapshot(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
