@@ -45,8 +45,8 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (Volume, error) {
 		}
 		defer done()
 	}
+	c.attempt.demand = demand{params: c.params, bytes: c.bytes, source: o}
 	if c.params.Full {
-		c.attempt.neededBytes = o.data
 		return c.createFullCopy(ctx, p, o)
 	}
 	return c.createLinkedClone(ctx, p, o)

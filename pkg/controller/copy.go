@@ -52,6 +52,9 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (Volum
 			return Volume{}, err
 		}
 	}
+	if err := c.spareTrashIfOversized(ctx, p); err != nil {
+		return Volume{}, err
+	}
 	if err := c.transfer(ctx, p, o); err != nil {
 		return Volume{}, err
 	}

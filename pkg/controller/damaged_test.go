@@ -26,6 +26,7 @@ func TestUnreadableVolumeKeepsItsExport(t *testing.T) {
 				must(t, e.Unpublish(t.Context(), "tank/v", nodeA))
 				e.wantOpened(both[1])
 				must(t, e.Delete(t.Context(), "tank/v"))
+				e.discardDamaged(property)
 				e.wantDatasets("w")
 			})
 		})

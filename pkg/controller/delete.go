@@ -22,7 +22,8 @@ const busyTimeout = 15 * time.Second
 //
 // A volume that has snapshots or clones cannot be destroyed yet, so it is renamed to a
 // hidden dataset, called a tombstone. The volume name can then be reused, and the snapshots
-// and clones remain usable. A volume with the parameter keepDeleted always becomes a tombstone.
+// and clones remain usable. A volume with the parameter keepDeleted always becomes a tombstone,
+// and so does a volume whose stored parameters are unreadable.
 //
 // Delete returns fault.Precondition while the volume is published or in use.
 func (s *Service) Delete(ctx context.Context, volumeID string) error {
@@ -87,10 +88,10 @@ func (s *Service) remove(ctx context.Context, p *pool, r *record) error {
 	if err := s.unexport(ctx, p, r); err != nil {
 		return err
 	}
-	if r.retention() > 0 {
+	if keep, known := r.retention(); keep > 0 || !known {
 		return s.removeDataset(ctx, p, r, s.trashOrDestroy)
 	}
-	return s.removeDataset(ctx, p, r, s.destroyOrHide)
+	return s.withRoom(ctx, func() error { return s.removeDataset(ctx, p, r, s.destroyOrHide) }, needsBytes(p, 0))
 }
 
 // removeDataset unmounts a volume that has no export, and passes the volume to dispose.

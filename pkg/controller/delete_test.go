@@ -146,6 +146,7 @@ func TestBrokenVolume(t *testing.T) {
 		t.Errorf("%d volumes are listed", len(list))
 	}
 	must(t, e.Delete(t.Context(), v.ID))
+	e.discardDamaged("tarn:request")
 	e.wantDatasets("w")
 }
 
@@ -211,6 +212,7 @@ func TestBrokenVolumeThatIsPublished(t *testing.T) {
 				must(t, e.Unpublish(t.Context(), v.ID, nodeA))
 				e.wantOpened()
 				must(t, e.Delete(t.Context(), v.ID))
+				e.discardDamaged(property)
 				e.wantDatasets()
 			})
 		})

@@ -52,16 +52,37 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 			}
 		}
 		protocol = rec.params.Protocol
-		size, err = s.expand(ctx, rec, parent, req.Size)
-		if fault.Kind(err) == fault.Range && !rec.params.Thin {
-			size, err = s.expandWithRoom(ctx, rec, req.Size, err)
-		}
+		size, err = s.expandWithRoom(ctx, rec, parent, req.Size)
 		return err
 	})
 	if err != nil {
 		return 0, false, err
 	}
 	return size, protocol == ISCSI, nil
+}
+
+// expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
+func (s *Service) expandWithRoom(ctx context.Context, r *record, parent zfs.Dataset, size Range) (bytes int64, err error) {
+	id, first := r.id, true
+	err = s.withRoom(ctx, func() (err error) {
+		if !first {
+			if r, parent, err = s.loadWithParent(ctx, id); err != nil {
+				return err
+			}
+		}
+		first = false
+		bytes, err = s.expand(ctx, r, parent, size)
+		return err
+	}, func(ctx context.Context) (spaceNeeds, error) {
+		wanted, err := r.expandedSize(size)
+		if err != nil {
+			return nil, err
+		}
+		p := s.pools[id.Pool]
+		reserved, err := reservedBytes(ctx, s.cfg.Host, p, r.params, wanted)
+		return spaceNeeds{p: max(0, additionalSpace(r.dataset, reserved))}, err
+	})
+	return bytes, err
 }
 
 // expand grows a volume to satisfy the range. It also repairs the reservation of a thick
@@ -82,8 +103,8 @@ func (s *Service) expand(ctx context.Context, r *record, parent zfs.Dataset, siz
 		return bytes, nil
 	}
 	if room, ok := availableSpace(r.dataset, parent); ok && !r.params.Thin && additionalSpace(r.dataset, bytes) > room {
-		return 0, fault.New(fault.Range, "cannot expand volume %s to %s: the reservation needs %s more, but dataset %s has only %s left; free up space or request a smaller size",
-			r.id, volume.Size(bytes), volume.Size(additionalSpace(r.dataset, bytes)), parent.Name, volume.Size(room))
+		return 0, fault.New(fault.Range, "cannot expand volume %s to %s: %w: the reservation needs %s more, but dataset %s has only %s left; free up space or request a smaller size",
+			r.id, volume.Size(bytes), zfs.ErrNoSpace, volume.Size(additionalSpace(r.dataset, bytes)), parent.Name, volume.Size(room))
 	}
 	if r.dataset.Type() == zfs.Volume {
 		// A zvol stores its size in its encrypted data, so resizing needs the key.

@@ -165,7 +165,9 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name string, records []*record) (*group, error) {
 	g := &group{id: id, record: groupRecord{Name: name, Members: map[string]groupMember{}}, claims: claims{}, created: time.Now().UTC()}
 	var names []string
+	var needed int64
 	for _, rec := range records {
+		needed += snapshotBytes(rec.dataset)
 		g.record.Members[rec.id.Component] = groupMember{UUID: rec.uuid, Bytes: rec.sizeBytes}
 		g.claims.addClaim(rec.id.Component, rec)
 		names = append(names, rec.dataset.Name+"@"+id.Member())
@@ -174,7 +176,8 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 	if err != nil {
 		return nil, err
 	}
-	err = s.snapshotOrFind(ctx, zfs.SnapshotSpec{Names: names, Properties: marks})
+	spec := zfs.SnapshotSpec{Names: names, Properties: marks}
+	err = s.withRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, needsBytes(p, needed))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingGroup(ctx, p, id, records)
 	}

@@ -92,7 +92,8 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 		return nil, err
 	}
 	full := rec.dataset.Name + "@" + id.Component
-	err = s.snapshotOrFind(ctx, zfs.SnapshotSpec{Names: []string{full}, Properties: marks})
+	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
+	err = s.withRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, needsBytes(p, snapshotBytes(rec.dataset)))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
@@ -102,6 +103,12 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 	snap, _ = readSnapshot(id, newSnapshotDataset(full, marks, rec.uuid))
 	p.index.addSnapshot(id, snap.location())
 	return snap, snap.err
+}
+
+// snapshotBytes returns the space that a new snapshot takes from the pool. A thick volume must
+// reserve the data that it starts to share a second time (dsl_dataset_snapshot_reserve_space).
+func snapshotBytes(d zfs.Dataset) int64 {
+	return d.Bytes("refreservation") - d.Bytes("usedbyrefreservation")
 }
 
 // newSnapshotDataset builds the zfs.Dataset value for a snapshot that was just created. This

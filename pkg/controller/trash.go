@@ -34,24 +34,29 @@ func parseKeepDeleted(value string, to *time.Duration) error {
 	return nil
 }
 
-// retention returns how long the volume must stay in the trash after its deletion. It reads
-// the stored request, because r.params can be empty if another property is damaged.
-func (r *record) retention() time.Duration {
+// retention returns how long the volume must stay in the trash after its deletion. The second
+// result is false if the stored request is too damaged to show that. retention reads the request
+// itself, because r.params can be empty if another property is damaged.
+func (r *record) retention() (time.Duration, bool) {
 	var stored request
 	if raw, _ := r.dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
-		return 0
+		return 0, false
 	}
 	if stored.Parameters[ParamEphemeral] == "true" {
-		return 0
+		return 0, true
 	}
-	d, _ := input.Duration(stored.Parameters["keepDeleted"])
-	return d
+	if d, _ := input.Duration(stored.Parameters["keepDeleted"]); d > 0 {
+		return d, true
+	}
+	p, err := fromCanonical(stored.Parameters)
+	return 0, err == nil && p.Protocol != ""
 }
 
 // trashMark is the value of volume.PropDeleted. The tombstones with this mark form the trash.
 // The mark has no effect on a live volume.
 type trashMark struct {
-	At    time.Time `json:"at"`
+	At time.Time `json:"at"`
+	// Until is zero if the volume never expires.
 	Until time.Time `json:"until"`
 }
 
@@ -68,14 +73,16 @@ func readTrashMark(d zfs.Dataset) *trashMark {
 	return &m
 }
 
-func (m *trashMark) isExpired() bool { return !m.Until.IsZero() && time.Now().After(m.Until) }
-
 // moveToTrash turns an unmounted volume into a tombstone with a trash mark, and releases its
 // reservation. The mark is set before the rename, because a reconcile destroys unmarked
 // tombstones.
 func (s *Service) moveToTrash(ctx context.Context, p *pool, r *record) error {
 	now := time.Now().UTC()
-	r.trash = &trashMark{At: now, Until: now.Add(r.retention())}
+	r.trash = &trashMark{At: now}
+	keep, known := r.retention()
+	if known {
+		r.trash.Until = now.Add(keep)
+	}
 	raw, err := json.Marshal(r.trash)
 	if err != nil {
 		return err
@@ -90,23 +97,20 @@ func (s *Service) moveToTrash(ctx context.Context, p *pool, r *record) error {
 	if err := s.moveToTombstones(ctx, p, r); err != nil {
 		return err
 	}
+	if !known {
+		s.log(r.id).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
+		return nil
+	}
 	s.log(r.id).WithField("until", r.trash.Until.Format(time.RFC3339)).Info("moved volume to the trash")
 	return nil
 }
 
-// trashOrDestroy moves a volume to the trash. If the move fails for lack of space, it destroys
-// older volumes in the trash and tries again. If that frees no space, it destroys the volume
-// itself, so that users can still free space in a full pool.
+// trashOrDestroy moves a volume to the trash. If the pool is too full for that, and evicting
+// older volumes would not help, it destroys the volume. Users can then still free space.
 func (s *Service) trashOrDestroy(ctx context.Context, p *pool, r *record) error {
-	err := s.moveToTrash(ctx, p, r)
+	err := s.withRoom(ctx, func() error { return s.moveToTrash(ctx, p, r) }, needsBytes(p, 0))
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
-	}
-	switch freed, err := s.makeRoom(ctx, p, 0); {
-	case err != nil:
-		return err
-	case freed:
-		return s.moveToTrash(ctx, p, r)
 	}
 	if err := s.destroyOrHide(ctx, p, r); err != nil {
 		return err
@@ -159,20 +163,40 @@ func (s *Service) readTrash(ctx context.Context, p *pool, tombstones []*record) 
 	if len(records) == 0 {
 		return nil, nil
 	}
-	var names []string
-	for _, r := range records {
-		names = append(names, r.dataset.Name)
-	}
-	all, err := s.cfg.ZFS.Inventory(ctx, p.commonAncestor(names))
+	found, err := s.readDescendants(ctx, p, p.commonAncestor(datasetNames(records)))
 	if err != nil {
-		return nil, wrapParentError(err, "list the trash of pool %q", p.cfg.Name)
+		return nil, err
 	}
-	found, hasChild := groupDescendants(all), map[string]bool{}
+	return s.trashEntries(records, found), nil
+}
+
+func datasetNames(records []*record) []string {
+	names := make([]string, len(records))
+	for i, r := range records {
+		names[i] = r.dataset.Name
+	}
+	return names
+}
+
+func (s *Service) readDescendants(ctx context.Context, p *pool, below string) (descendants, error) {
+	all, err := s.cfg.ZFS.Inventory(ctx, below)
+	return groupDescendants(all), wrapParentError(err, "list the trash of pool %q", p.cfg.Name)
+}
+
+// parents returns the names of the datasets that have children.
+func (found descendants) parents() map[string]bool {
+	names := map[string]bool{}
 	for name := range found.datasets {
-		hasChild[path.Dir(name)] = true
+		names[path.Dir(name)] = true
 	}
+	return names
+}
+
+// trashEntries describes the tombstones that have a trash mark in found, oldest first.
+func (s *Service) trashEntries(tombstones []*record, found descendants) []TrashEntry {
+	hasChild := found.parents()
 	var list []TrashEntry
-	for _, r := range records {
+	for _, r := range tombstones {
 		current, d := *r, found.datasets[r.dataset.Name]
 		if current.trash = readTrashMark(d); current.trash != nil {
 			e := s.trashEntry(&current, d, found.snapshots[d.Name])
@@ -181,7 +205,7 @@ func (s *Service) readTrash(ctx context.Context, p *pool, tombstones []*record) 
 		}
 	}
 	slices.SortFunc(list, func(a, b TrashEntry) int { return a.Deleted.Compare(b.Deleted) })
-	return list, nil
+	return list
 }
 
 // trashKey returns the name of the lock that must be held to remove a volume from the pool's

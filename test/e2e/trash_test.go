@@ -5,14 +5,21 @@ package e2e
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/retry"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -99,4 +106,116 @@ func TestTrashYieldsSpace(t *testing.T) {
 	createV1(t, kinds[0], "thick", size*3/2, nil, map[string]string{"thin": "false"}).remove()
 	wantTrash(1)
 	tarn(t, "trash", "empty", "third", "--yes")
+}
+
+// limitParent gives the parent dataset a quota for one test, and empties the trash afterwards.
+func limitParent(t *testing.T, quota string) {
+	t.Helper()
+	machine.Sh(t, "zfs", "set", "quota="+quota, host.Pool.Parent())
+	t.Cleanup(func() {
+		machine.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent())
+		if _, err := host.Daemon.Command(context.Background(), "trash", "empty", "--yes"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// filled creates an NFS volume that holds incompressible data.
+func filled(t *testing.T, name string, size, bytes int64, class map[string]string) *testVolume {
+	t.Helper()
+	l := createV1(t, kinds[0], name, size, nil, class)
+	data := make([]byte, bytes)
+	must[int](t, "random data")(rand.Read(data))
+	if err := os.WriteFile(l.zfsProperty("mountpoint")+"/data", data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	return l
+}
+
+// wantTrashed checks the names of the volumes in the trash.
+func wantTrashed(t *testing.T, want ...string) {
+	t.Helper()
+	var list []struct{ ID string }
+	if err := json.Unmarshal([]byte(tarn(t, "trash", "list", "--json")), &list); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, e := range list {
+		got = append(got, path.Base(e.ID))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the trash has %q, want %q", got, want)
+	}
+}
+
+func tryCreate(t *testing.T, k kind, bytes int64, source *csi.VolumeContentSource, class map[string]string) error {
+	parameters := maps.Clone(class)
+	parameters["protocol"] = k.protocol()
+	r, err := controllerV1().CreateVolume(deadline(t), &csi.CreateVolumeRequest{
+		Name: "claim", CapacityRange: &csi.CapacityRange{RequiredBytes: bytes}, Parameters: parameters,
+		VolumeCapabilities: []*csi.VolumeCapability{k.capabilityV1()}, VolumeContentSource: source,
+	})
+	if err == nil {
+		newTestVolume(t, k, "claim", r.GetVolume().GetVolumeId(), nil).remove()
+	}
+	return err
+}
+
+var (
+	keptClass  = map[string]string{"keepDeleted": "7d"}
+	thickClass = map[string]string{"thin": "false"}
+)
+
+// The pool is 92% reserved. Neither the headroom nor a claim needs the small volumes.
+func TestTrashIsKeptWithoutAGain(t *testing.T) {
+	limitParent(t, "100M")
+	filled(t, "small", 8<<20, 1<<20, keptClass).remove()
+	damaged := createV1(t, kinds[0], "damaged", 8<<20, nil, keptClass)
+	machine.Sh(t, "zfs", "set", "tarn:request={", damaged.datasetName())
+	damaged.remove()
+	defer createV1(t, kinds[0], "reserved", 92<<20, nil, thickClass).remove()
+	// The start of the daemon checks the headroom.
+	if err := errors.Join(host.Daemon.Stop(deadline(t)), host.Daemon.Start(deadline(t))); err != nil {
+		t.Fatal(err)
+	}
+	if err := tryCreate(t, kinds[0], 20<<20, nil, thickClass); status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("got %v", err)
+	}
+	wantTrashed(t, "small", "damaged")
+}
+
+func TestTrashYieldsAChainOfClones(t *testing.T) {
+	unit := int64(100 << 20)
+	if testing.Short() {
+		unit = 5 << 20
+	}
+	limitParent(t, fmt.Sprint(4*unit))
+	origin := filled(t, "origin", 3*unit, 2*unit, keptClass)
+	createV1(t, kinds[0], "clone", 3*unit, fromVolume(origin.id), keptClass).remove()
+	origin.remove()
+	if err := tryCreate(t, kinds[0], 4*unit, nil, thickClass); status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("got %v", err)
+	}
+	wantTrashed(t, "clone", "origin")
+	if err := tryCreate(t, kinds[0], 3*unit, nil, thickClass); err != nil {
+		t.Error(err)
+	}
+	wantTrashed(t)
+}
+
+// A snapshot of a thick volume reserves the volume's data a second time. A full copy takes one.
+func TestTrashYieldsToASnapshotButNotToAnOversizedCopy(t *testing.T) {
+	limitParent(t, "28M")
+	l := filled(t, "thick", 12<<20, 10<<20, thickClass)
+	defer l.remove()
+	filled(t, "deleted", 12<<20, 9<<20, keptClass).remove()
+	if err := tryCreate(t, kinds[0], 12<<20, fromVolume(l.id), map[string]string{"cloneMode": "full"}); status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("got %v", err)
+	}
+	wantTrashed(t, "deleted")
+	filled(t, "newer", 4<<20, 1<<20, keptClass).remove()
+	r := must[*csi.CreateSnapshotResponse](t, "CreateSnapshot")(controllerV1().CreateSnapshot(deadline(t), &csi.CreateSnapshotRequest{Name: "s", SourceVolumeId: l.id}))
+	must[*csi.DeleteSnapshotResponse](t, "DeleteSnapshot")(controllerV1().DeleteSnapshot(deadline(t), &csi.DeleteSnapshotRequest{SnapshotId: r.GetSnapshot().GetSnapshotId()}))
+	wantTrashed(t, "newer")
 }

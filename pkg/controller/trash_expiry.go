@@ -1,0 +1,69 @@
+package controller
+
+import "time"
+
+// maxOverdue is how long after its expiry a volume may first be seen without raising doubts about
+// the clock. It covers a restart of the daemon or the host.
+const maxOverdue = time.Hour
+
+// instant is a reading of two clocks. Nobody can set the second one.
+type instant struct {
+	wall   time.Time
+	uptime time.Duration
+}
+
+var processStart = time.Now()
+
+func currentInstant() instant { return instant{time.Now().Round(0), time.Since(processStart)} }
+
+// expiryClock decides when the volumes in a trash expire. The host's clock can jump or be wrong
+// from the start, so a volume expires only when this process has also run for its remaining time.
+type expiryClock struct {
+	// due holds the uptime before which a volume does not expire.
+	due map[expiryKey]time.Duration
+}
+
+type expiryKey struct {
+	dataset string
+	until   int64
+}
+
+// check returns the expired entries of a complete list. It also returns the entries that it sees
+// for the first time and keeps although their expiry has passed.
+func (c *expiryClock) check(list []TrashEntry, now instant) (expired, postponed []TrashEntry) {
+	due := map[expiryKey]time.Duration{}
+	for _, e := range list {
+		if e.Expires.IsZero() {
+			continue
+		}
+		key := expiryKey{e.Dataset, e.Expires.Unix()}
+		at, seen := c.due[key]
+		if !seen {
+			at = now.uptime + remainingTime(e, now.wall)
+		}
+		due[key] = at
+		switch {
+		case !now.wall.After(e.Expires):
+		case now.uptime >= at:
+			expired = append(expired, e)
+		case !seen:
+			postponed = append(postponed, e)
+		}
+	}
+	c.due = due
+	return expired, postponed
+}
+
+// remainingTime returns how long to keep a volume that is first seen at the given time. A long
+// downtime looks like a clock that is far ahead, so a long overdue volume gets its whole period again.
+func remainingTime(e TrashEntry, wall time.Time) time.Duration {
+	left := e.Expires.Sub(wall)
+	if e.Deleted.IsZero() { // an administrator wrote the mark
+		return min(left, maxKeepDeleted)
+	}
+	period := min(e.Expires.Sub(e.Deleted).Abs(), maxKeepDeleted)
+	if left < -maxOverdue {
+		return period
+	}
+	return min(left, period)
+}

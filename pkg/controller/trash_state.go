@@ -1,0 +1,107 @@
+package controller
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// evictionLifetime and maxEvictions limit the age and number of the entries in
+// TrashResult.Recent.
+const (
+	evictionLifetime = 10 * time.Minute
+	maxEvictions     = 20
+)
+
+// TrashResult is the state of a pool's trash.
+type TrashResult struct {
+	Volumes int
+	// FreeableBytes is the space that emptying the trash would free.
+	FreeableBytes int64
+	// Evicted counts the evictions since startup. Recent lists the latest ones.
+	Evicted uint64
+	Recent  []Eviction
+}
+
+// Eviction is a deleted volume that was destroyed early because its pool needed the space.
+type Eviction struct {
+	TrashEntry
+	At time.Time
+}
+
+// trashState contains the sizes of the volumes in a pool's trash, and the history of
+// evictions.
+type trashState struct {
+	// pauses counts the operations during which the trash does not yield to the headroom.
+	pauses atomic.Int32
+	// expiry is protected by the lock of the trash.
+	expiry expiryClock
+
+	mu       sync.Mutex
+	freeable map[string]int64 // by dataset
+	evicted  uint64
+	recent   []Eviction
+}
+
+// pause stops the evictions that restore the headroom, until the caller calls resume.
+func (t *trashState) pause() (resume func()) {
+	t.pauses.Add(1)
+	return func() { t.pauses.Add(-1) }
+}
+
+// setSizes stores the space that each of the given volumes can free.
+func (t *trashState) setSizes(trash []TrashEntry, freeable map[string]int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.freeable = map[string]int64{}
+	for _, e := range trash {
+		t.freeable[e.Dataset] = freeable[e.Dataset]
+	}
+}
+
+// size returns the space that the given volumes can free. The second result is false if one of
+// them has not been measured.
+func (t *trashState) size(trash []*record) (bytes int64, complete bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	complete = true
+	for _, r := range trash {
+		n, measured := t.freeable[r.dataset.Name]
+		bytes, complete = bytes+n, complete && measured
+	}
+	return bytes, complete
+}
+
+func (t *trashState) evictions() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.evicted
+}
+
+// trashResult returns the last known state of the trash. It runs no command.
+func (s *Service) trashResult(p *pool) TrashResult {
+	records := inTrash(p.index.listTombstones())
+	t := &p.trash
+	bytes, _ := t.size(records)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.recent = slices.DeleteFunc(t.recent, func(e Eviction) bool { return time.Since(e.At) > evictionLifetime+s.cfg.ReconcileInterval })
+	return TrashResult{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
+}
+
+func (s *Service) reportEviction(p *pool, e TrashEntry) {
+	s.log(e.record.id).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
+		Warn("destroyed a deleted volume early because the pool needs the space")
+	t := &p.trash
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.evicted++
+	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], Eviction{e, time.Now()})
+}
+
+func (p *pool) hasTrash() bool { return len(inTrash(p.index.listTombstones())) > 0 }
