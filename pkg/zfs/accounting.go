@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// finishAccounting makes ZFS count the space per user and project in a received encrypted
+// FinishAccounting makes ZFS count the space per user and project in a received encrypted
 // filesystem, and waits for the result. The key must be loaded.
 //
 // `zfs receive` skips this accounting for encrypted filesystems. The first writable mount would
@@ -16,7 +16,7 @@ import (
 // Setting the version property runs the same accounting before a workload reads the filesystem;
 // see userobj_accounting in zpool-features(7). The filesystem must be mounted read-only first.
 // Otherwise `zfs set` would open it in the same way as a writable mount.
-func (c *Client) finishAccounting(ctx context.Context, dataset string) error {
+func (c *Client) FinishAccounting(ctx context.Context, dataset string) error {
 	dir, mounted, err := c.MountedAt(ctx, dataset) // an interrupted call can leave its mount behind
 	if err == nil && !mounted {
 		dir, err = mountReadOnly(ctx, dataset)

@@ -53,6 +53,7 @@ type subject interface {
 	Inventory(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	FindByProperty(ctx context.Context, property string) (map[string]string, error)
 	Clone(ctx context.Context, snapshot string, s zfs.Spec) error
+	Promote(ctx context.Context, clone string) error
 	DestroyDeferred(ctx context.Context, snapshot string) error
 	Copy(ctx context.Context, snapshot string, s zfs.Spec) error
 	DropCopy(ctx context.Context, dataset string) error

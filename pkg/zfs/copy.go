@@ -190,7 +190,7 @@ func (c *Client) receive(ctx context.Context, send []string, snapshot, part stri
 }
 
 // finishCopy verifies that all data was received and sets the remaining properties. For an
-// encrypted filesystem, it also calls finishAccounting.
+// encrypted filesystem, it also calls FinishAccounting.
 func (c *Client) finishCopy(ctx context.Context, source Dataset, part string, s Spec) error {
 	whole, err := c.hasSnapshot(ctx, part, source)
 	if err != nil {
@@ -204,7 +204,7 @@ func (c *Client) finishCopy(ctx context.Context, source Dataset, part string, s 
 		return fmt.Errorf("%s is an incomplete copy of %s", part, source.Name)
 	}
 	if d.Type() != Volume && d.EncryptionRoot() != "" {
-		if err := c.finishAccounting(ctx, part); err != nil {
+		if err := c.FinishAccounting(ctx, part); err != nil {
 			return err
 		}
 	}

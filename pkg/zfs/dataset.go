@@ -95,6 +95,9 @@ func (d Dataset) Local(name string) (string, bool) {
 	return p.Value, true
 }
 
+// IsReceived reports whether a property's value comes from `zfs receive`.
+func (d Dataset) IsReceived(name string) bool { return d.properties[name].Source == "received" }
+
 // LocalPrefix returns the local properties whose names start with prefix. The map keys are
 // the property names with the prefix removed.
 func (d Dataset) LocalPrefix(prefix string) map[string]string {

@@ -38,6 +38,23 @@ var rawKeyRules = []rule{
 		w.works(w.LoadKey(ctx, other+"/v", next))
 		equal(w, "the key is missing", w.get(w.at("d")).KeyMissing(), false)
 	}},
+	{"a promoted clone takes the older snapshots, and the key if its origin is the root", func(w *world) {
+		ctx, key := w.Context(), zfs.NewKey()
+		w.must(w.Create(ctx, zfs.Spec{Name: w.at("v"), Key: key}), w.admin.TakeSnapshot(w.at("v@s")), w.Clone(ctx, w.at("v@s"), zfs.Spec{Name: w.at("c")}))
+		w.must(w.admin.TakeSnapshot(w.at("c@older")), w.admin.TakeSnapshot(w.at("c@t")), w.admin.TakeSnapshot(w.at("c@newer")))
+		moved := w.fs("other") + "/c"
+		w.must(w.Clone(ctx, w.at("c@t"), zfs.Spec{Name: moved}))
+		w.works(w.Promote(ctx, moved))
+		equal(w, "origin of the new clone", w.value(w.get(moved), "origin"), w.at("v@s"))
+		equal(w, "origin of the old clone", w.value(w.get(w.at("c")), "origin"), moved+"@t")
+		equal(w, "root", w.get(moved+"@older").EncryptionRoot(), w.at("v"))
+		equal(w, "written", w.value(w.get(w.at("c")), "written"), "0")
+		w.get(w.at("c@newer"))
+		w.works(w.Promote(ctx, moved))
+		equal(w, "root after a second promotion", w.get(w.at("v")).EncryptionRoot(), moved)
+		w.works(w.CheckKey(ctx, moved, key))
+		w.fails(w.Promote(ctx, moved), nil)
+	}},
 	{"a zvol with a raw key looks empty, and needs the key to grow", func(w *world) {
 		ctx, name := w.Context(), w.at("z")
 		w.works(w.Create(ctx, zfs.Spec{Name: name, VolumeBytes: 16 << 20, Thin: true, Key: zfs.NewKey()}))

@@ -130,6 +130,7 @@ func (f *ZFS) properties(n *node) map[string]zfs.Property {
 	all["available"] = bytes(f.available(n))
 	all["receive_resume_token"] = n.token()
 	all["usedbydataset"] = bytes(n.unique)
+	all["written"] = bytes(n.unique)
 	var bySnapshots int64
 	for _, s := range f.snapshots(n) {
 		bySnapshots += s.unique
