@@ -100,9 +100,10 @@ func (s *Service) readContent(ctx context.Context, r *record, node string) (cont
 	var c content
 	// An unpublished source could still have been written directly on the storage host.
 	inspect := r.source != (source{}) && isUnused(r.dataset)
-	if stored, _ := r.dataset.Own(volume.PropContent); json.Unmarshal([]byte(stored), &c) != nil {
+	if stored, _ := r.dataset.Own(volume.PropContent); json.Unmarshal([]byte(stored), &c) != nil || !c.Written && r.dataset.IsReceived(volume.PropContent) {
 		// Without a valid content property, it is unknown which nodes have used the zvol. Assume
-		// that this node did, so that it can resume an interrupted mkfs.
+		// that this node did, so that it can resume an interrupted mkfs. A received property can be
+		// older than the data.
 		c, inspect = content{Formatter: node}, true
 	}
 	if inspect && bytes <= maxBlankBytes {

@@ -45,6 +45,8 @@ type location struct {
 	// group is the Component field of the group snapshot's id. It is empty if the snapshot is
 	// not in a group.
 	group string
+	// replicated is true for the snapshot of a tombstone if a restored volume has it too.
+	replicated bool
 }
 
 // trackedMap is a map that remembers which keys have changed since the last call to begin.

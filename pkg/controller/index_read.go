@@ -108,6 +108,12 @@ func (l listing) classify(p *pool) (indexContents, []hiddenSnapshot) {
 		if n, ours := readSnapshot(id, d); ours {
 			at := n.location()
 			at.uuid = keys[dataset]
+			if other, twice := c.snapshots[id]; twice {
+				if dataset == p.dataset(id.Volume.Component) {
+					at = other
+				}
+				at.replicated = true
+			}
 			c.snapshots[id] = at
 			if at.group == "" {
 				c.names[id.Component] = id

@@ -52,6 +52,11 @@ func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string
 		}
 		return dir, nil
 	}
+	if r.dataset.IsReceived(volume.PropKey) { // a raw replica that was never adopted
+		if err := s.cfg.Host.FinishAccounting(ctx, r.dataset.Name); err != nil {
+			return "", wrapZFSError(err, "mount volume %s", r.id)
+		}
+	}
 	atime, _ := r.dataset.Own("atime")
 	if err := s.cfg.Host.Mount(ctx, r.dataset.Name, want, p.wantsAtime(atime)); err != nil {
 		return "", wrapZFSError(err, "mount volume %s", r.id)

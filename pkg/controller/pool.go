@@ -125,7 +125,7 @@ func (s *Service) claim(ctx context.Context, p *pool) error {
 	if err != nil {
 		return err
 	}
-	if !marked {
+	if !marked || d.IsReceived(volume.PropDriver) { // a received mark means a backup; see checkLocation
 		if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, zfs.Setting{Name: volume.PropDriver, Value: s.cfg.Driver}); err != nil {
 			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.cfg.Parent)
 		}

@@ -76,6 +76,8 @@ type Snapshots interface {
 	// tools created. Each entry reports the snapshot's clones and its number of ZFS holds.
 	SnapshotUses(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	Clone(ctx context.Context, snapshot string, s zfs.Spec) error
+	// Promote makes a clone the owner of its origin snapshot and of all older snapshots.
+	Promote(ctx context.Context, clone string) error
 	DestroyDeferred(ctx context.Context, snapshot string) error
 	// Copy copies a snapshot into a new dataset, or resumes an interrupted copy.
 	Copy(ctx context.Context, snapshot string, s zfs.Spec) error
@@ -114,6 +116,9 @@ type Mounter interface {
 	Mount(ctx context.Context, dataset, dir string, atime bool) error
 	// MountNew is like Mount, but faster. The filesystem must be new and never have been renamed.
 	MountNew(ctx context.Context, dataset, dir string, atime bool) error
+	// FinishAccounting prepares an unmounted, encrypted filesystem that was received for its first
+	// writable mount.
+	FinishAccounting(ctx context.Context, dataset string) error
 	// Remount changes the atime option of a mounted filesystem.
 	Remount(ctx context.Context, dir string, atime bool) error
 	// Unmount fails with zfs.ErrBusy while the filesystem is in use.
