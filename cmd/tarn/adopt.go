@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -9,39 +10,49 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
 func adoptCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "adopt DATASET --protocol PROTOCOL",
+		Use:   "adopt DATASET [--protocol PROTOCOL]",
 		Short: "Turn an existing ZFS dataset into a volume, keeping its data",
 		Long: `Turn a ZFS filesystem or zvol into a volume, and print the volume's ID and size.
 
 DATASET is moved under the parent dataset of a configured pool with "zfs rename",
 so both must be in the same ZFS pool. DATASET must not be in use: unmount it first.
-A running daemon can serve the volume immediately.`,
+A running daemon can serve the volume immediately.
+
+The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		Example: `  tarn adopt tank/photos --protocol nfs --size 100Gi --config /etc/tarn/tarn.yaml
-  tarn adopt tank/vm-disk --protocol iscsi --block --config /etc/tarn/tarn.yaml`,
+  tarn adopt tank/vm-disk --protocol iscsi --block --config /etc/tarn/tarn.yaml
+  tarn adopt tank/restored/pvc-1 --pv-yaml --storage-class tarn-nfs`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := config.Bind(c.Flags())
 	var req controller.AdoptRequest
-	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi for a zvol (required)")
+	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi for a zvol (required, except for the replica of a volume)")
 	c.Flags().StringVar(&req.Name, "name", "", "name of the volume (default: the last part of the dataset's name)")
 	c.Flags().StringVar(&req.Pool, "pool-name", "", "configured pool to adopt into, if several share the dataset's ZFS pool")
 	c.Flags().StringVar(&req.FSType, "fs-type", "", "filesystem type that the zvol must contain (default: detected)")
 	c.Flags().BoolVar(&req.Block, "block", false, "adopt the zvol as a raw block volume, whatever it contains")
 	c.Flags().Int64Var(&req.SizeBytes, "size", 0, "quota of a filesystem, in bytes or as in 10Gi (default: its refquota, or else the size it can currently grow to)")
+	asPV := c.Flags().Bool("pv-yaml", false, "print the volume's PersistentVolume as YAML instead")
+	classNames := c.Flags().StringSlice("storage-class", nil, "with --pv-yaml: storage class of the volume's claim")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := loadConfig(c, flags)
 		if err != nil {
 			return err
 		}
 		req.Protocol, req.FSType, req.Pool = input.Word(req.Protocol), input.Word(req.FSType), input.Word(req.Pool)
-		if req.Protocol == "" {
-			return fmt.Errorf("--protocol is missing: nfs for a filesystem, iscsi for a zvol")
+		classes, err := kube.ParseClasses(*classNames)
+		if err != nil {
+			return err
 		}
-		req.Dataset = args[0]
+		if len(classes) > 0 && !*asPV {
+			return errors.New("--storage-class requires --pv-yaml")
+		}
+		req.Dataset, req.Warn = args[0], func(line string) { printWarnings(c, line) }
 		volumes, err := app.OpenPassive(cfg, discardLogger())
 		if err != nil {
 			return err
@@ -49,6 +60,14 @@ A running daemon can serve the volume immediately.`,
 		v, err := volumes.Adopt(c.Context(), req)
 		if err != nil {
 			return err
+		}
+		if *asPV {
+			c.PrintErrln("adopted", v.ID)
+			recovered, err := volumes.Recoverable(c.Context(), v.ID)
+			if err != nil {
+				return fmt.Errorf("%w; `tarn volumes --pv-yaml` prints the PersistentVolume", err)
+			}
+			return printPersistentVolume(c, cfg.DriverName, recovered, classes)
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "volume: %s\nsize: %d\n", v.ID, v.CapacityBytes)
 		return err

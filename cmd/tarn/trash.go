@@ -83,17 +83,27 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 				return err
 			}
 			c.PrintErrln("restored", e.ID)
-			objects, warnings := kube.PersistentVolumes(cfg.DriverName, []controller.RecoverableVolume{restored.Volume}, classes)
-			if spec := objects[0].Spec; spec.ClaimRef != nil && spec.StorageClass == "" {
-				warnings = append(warnings, "the PersistentVolume has no storage class: set its storageClassName to that of the claim")
-			}
-			for _, line := range append(warnings, restored.Warnings...) {
-				c.PrintErrln("tarn: warning:", volume.EscapeLine(line))
-			}
-			return kube.WriteManifests(c.OutOrStdout(), objects)
+			printWarnings(c, restored.Warnings...)
+			return printPersistentVolume(c, cfg.DriverName, restored.Volume, classes)
 		})
 	}
 	return c
+}
+
+// printPersistentVolume prints the manifest of one volume to stdout, and its warnings to stderr.
+func printPersistentVolume(c *cobra.Command, driver string, v controller.RecoverableVolume, classes kube.Classes) error {
+	objects, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, classes)
+	if spec := objects[0].Spec; spec.ClaimRef != nil && spec.StorageClass == "" {
+		warnings = append(warnings, "the PersistentVolume has no storage class: set its storageClassName to that of the claim")
+	}
+	printWarnings(c, warnings...)
+	return kube.WriteManifests(c.OutOrStdout(), objects)
+}
+
+func printWarnings(c *cobra.Command, lines ...string) {
+	for _, line := range lines {
+		c.PrintErrln("tarn: warning:", volume.EscapeLine(line))
+	}
 }
 
 func trashEmptyCommand() *cobra.Command {

@@ -1,10 +1,12 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
@@ -14,9 +16,10 @@ import (
 
 // AdoptRequest describes an existing dataset to convert into a volume.
 type AdoptRequest struct {
-	Dataset  string
+	Dataset string
+	// Protocol is optional for the replica of a volume.
 	Protocol string
-	// Name is the volume name. It defaults to the last component of the dataset name.
+	// Name is the volume name; see defaultName.
 	Name string
 	// Pool is the configured pool that receives the volume. It is required if several configured
 	// pools are in the dataset's zpool. It can be omitted if the dataset is already a direct
@@ -30,6 +33,8 @@ type AdoptRequest struct {
 	// Without a refquota, the default is the sum of used and available space. The size of a zvol
 	// is never changed.
 	SizeBytes int64
+	// Warn receives the warnings of a successful adoption. It can be nil.
+	Warn func(string)
 }
 
 // Devices inspects the zvol devices of this host.
@@ -42,12 +47,14 @@ type Devices interface {
 	Filesystem(ctx context.Context, device string) (fsType, what string, err error)
 }
 
-// Adopt converts an existing filesystem or zvol into a volume without changing its data.
+// Adopt converts an existing filesystem or zvol into a volume without changing its data. The
+// replica of a volume keeps its parameters and its claim, and gets a new UUID.
 //
 // Adopt needs no lock, because the dataset only becomes a volume in the final step, which is
 // atomic. The final step moves the dataset below the pool's parent dataset. If the dataset
 // is already there, the final step sets the name property instead. An interrupted call has
-// only set harmless properties and can be retried.
+// only set harmless properties and can be retried. An encrypted clone becomes a volume through
+// the first step of a cloneMove.
 //
 // Adopt returns fault.NotFound if the dataset does not exist, fault.Exists if the name is
 // taken, and fault.Precondition if the dataset is in use or unsuitable.
@@ -57,8 +64,10 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (Volume, error) {
 		return Volume{}, err
 	}
 	a := adoption{Service: s, request: r}
-	if s.cfg.Exporters[r.Protocol] == nil {
-		return Volume{}, fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(r.Protocol), strings.Join(s.Protocols(), ", "))
+	if r.Protocol != "" {
+		if err := a.checkProtocol(); err != nil {
+			return Volume{}, err
+		}
 	}
 	if err := a.choosePool(); err != nil {
 		return Volume{}, err
@@ -71,6 +80,11 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (Volume, error) {
 	})
 	if err != nil {
 		return Volume{}, err
+	}
+	if r.Warn != nil {
+		for _, warning := range a.warnings {
+			r.Warn(warning)
+		}
 	}
 	return v, nil
 }
@@ -88,6 +102,23 @@ type adoption struct {
 	// encryption and keySettings are set if the dataset has a wrapped key.
 	encryption  encryption
 	keySettings []zfs.Setting
+	// former is nil unless the dataset was a volume, here or on another host.
+	former   *formerVolume
+	warnings []string
+}
+
+func (a *adoption) warn(format string, args ...any) {
+	a.warnings = append(a.warnings, fmt.Sprintf(format, args...))
+}
+
+func (a *adoption) checkProtocol() error {
+	switch protocol := a.request.Protocol; {
+	case protocol == "":
+		return fault.New(fault.Invalid, "--protocol is missing: nfs for a filesystem, iscsi for a zvol")
+	case a.cfg.Exporters[protocol] == nil:
+		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.Protocols(), ", "))
+	}
+	return nil
 }
 
 // choosePool selects the configured pool for the new volume. The pool must be in the same
@@ -124,13 +155,18 @@ func (a *adoption) choosePool() error {
 	default:
 		return fault.New(fault.Invalid, "%s could be adopted into pool %s: choose with --pool-name", whole, strings.Join(candidates, " or "))
 	}
-	a.name = a.request.Name
-	if a.name == "" {
-		a.name = whole[strings.LastIndexByte(whole, '/')+1:]
+	return nil
+}
+
+// completeRequest fills in the name and the protocol from the dataset.
+func (a *adoption) completeRequest() error {
+	if a.former = readFormerVolume(a.dataset); a.former != nil && a.request.Protocol == "" {
+		a.request.Protocol = a.former.params.Protocol
 	}
+	a.name = cmp.Or(a.request.Name, defaultName(a.dataset.Name, a.former))
 	a.id = volume.ID{Pool: a.p.cfg.Name, Component: volume.NameComponent(a.name)}
 	a.to = a.p.dataset(a.id.Component)
-	return nil
+	return a.checkProtocol()
 }
 
 // isInPlace reports whether the dataset already has its final name.
@@ -143,28 +179,90 @@ func (a *adoption) run(ctx context.Context) (Volume, error) {
 	if err := a.readDataset(ctx); err != nil {
 		return Volume{}, err
 	}
-	if err := a.checkDataset(ctx); err != nil {
+	if err := a.completeRequest(); err != nil {
 		return Volume{}, err
 	}
-	var err error
-	var marks, native []zfs.Setting
-	uuid := newUUID()
-	if a.dataset.Type() == zfs.Volume {
-		marks, native, err = a.planZvol(ctx, uuid)
-	} else {
-		marks, native, err = a.planFilesystem(ctx, uuid)
+	if err := a.checkLocation(ctx); err != nil {
+		return Volume{}, err
+	}
+	uuid, err := a.findInterruptedMove(ctx)
+	if err == nil && uuid == "" {
+		uuid = newUUID()
+		err = a.makeVolume(ctx, uuid)
 	}
 	if err != nil {
 		return Volume{}, err
 	}
-	if err := a.convert(ctx, marks, native); err != nil {
-		return Volume{}, err
+	if a.needsCloneMove() {
+		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.destroy(ctx, &record{id: a.id, dataset: old}) })
+		if errors.Is(err, errChangedDuringMove) {
+			a.warn("%s was kept, because %v", a.dataset.Name, err)
+		} else if err != nil {
+			return Volume{}, fmt.Errorf("volume %s is usable, but %s was not removed: %w; repeat the command", a.id, a.dataset.Name, err)
+		}
 	}
 	r, err := a.readBack(ctx, uuid)
 	if err != nil {
 		return Volume{}, err
 	}
+	if a.former != nil {
+		a.tidyReplica(ctx, r)
+	}
+	a.warnAboutOrigin(r)
 	return r.volume(), nil
+}
+
+// makeVolume checks the dataset and turns it into a volume with the given UUID.
+func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
+	if err := a.checkDataset(ctx); err != nil {
+		return err
+	}
+	plan := a.planFilesystem
+	if a.dataset.Type() == zfs.Volume {
+		plan = a.planZvol
+	}
+	marks, native, err := plan(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	if a.encryption.Encrypted && a.dataset.Type() == zfs.Filesystem {
+		if err := a.cfg.Host.FinishAccounting(ctx, a.dataset.Name); err != nil {
+			return wrapZFSError(err, "prepare %s for its first mount", a.dataset.Name)
+		}
+	}
+	if a.needsCloneMove() {
+		return wrapZFSError(a.cloneMove().begin(ctx, a.dataset, slices.Concat(native, marks)), "adopt %s as volume %s", a.dataset.Name, a.id)
+	}
+	return a.convert(ctx, marks, native)
+}
+
+// needsCloneMove reports whether the dataset is a clone that has the key of its origin and must
+// change its parent.
+func (a *adoption) needsCloneMove() bool {
+	d := a.dataset
+	return path.Dir(d.Name) != a.p.cfg.Parent && !a.p.canMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
+}
+
+func (a *adoption) cloneMove() cloneMove { return cloneMove{a.cfg.ZFS, a.dataset.Name, a.to} }
+
+// findInterruptedMove returns the UUID of the volume that an earlier call has created with a
+// cloneMove, or "". It removes a clone that lost its properties in a power loss.
+func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
+	if !a.needsCloneMove() {
+		return "", nil
+	}
+	d, err := a.cfg.ZFS.Get(ctx, a.to)
+	if errors.Is(err, zfs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil || !a.cloneMove().isUnfinished(a.dataset, d) {
+		return "", wrapZFSError(err, "read %s", a.to)
+	}
+	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
+		return "", wrapZFSError(a.destroy(ctx, &record{id: a.id, dataset: d}), "replace the unfinished clone %s", d.Name)
+	}
+	uuid, _ := d.Own(volume.PropUUID)
+	return uuid, nil
 }
 
 func (a *adoption) readDataset(ctx context.Context) error {
@@ -241,12 +339,6 @@ func (a *adoption) dropStale(ctx context.Context, marks []zfs.Setting) error {
 		}
 		stale = append(stale, "mountpoint")
 	}
-	// A child of the pool's parent dataset is treated as a volume as soon as it has a name
-	// property. Remove an old name property, so that the dataset is not treated as a volume
-	// before the adoption is complete.
-	if _, set := a.dataset.Own(volume.PropName); set && a.isInPlace() {
-		stale = append(stale, volume.PropName)
-	}
 	for _, name := range stale {
 		if err := a.cfg.ZFS.Inherit(ctx, a.request.Dataset, name); err != nil {
 			return wrapZFSError(err, "remove %s from %s", name, a.request.Dataset)
@@ -279,26 +371,41 @@ func (a *adoption) readBack(ctx context.Context, uuid string) (*record, error) {
 
 // volumeSettings returns the user properties of the new volume. The first element is the
 // name property.
-func (a *adoption) volumeSettings(p params, c volume.Capability, uuid string, bytes int64) ([]zfs.Setting, error) {
+func (a *adoption) volumeSettings(p params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
+	if p.Encrypted && !a.encryption.Encrypted {
+		a.warn("the original of volume %s had its own key, but this dataset has no wrapped key: send encrypted volumes with `zfs send --raw --props`", a.id)
+	}
 	p.encryption = a.encryption
-	list, err := volumeSettings(a.name, uuid, p, canonicalCaps(p, []volume.Capability{c}), bytes)
-	return append(list, a.keySettings...), err
+	list, err := volumeSettings(a.name, uuid, p, caps, bytes)
+	var kept []zfs.Setting
+	if err == nil && a.former != nil {
+		kept, err = a.former.settings(a.name)
+	}
+	return slices.Concat(list, kept, a.keySettings), err
 }
 
-// changedSettings returns only the settings that differ from the dataset's current values.
-// Unchanged settings must be skipped, because ZFS briefly removes the zvol's device whenever
-// volmode is set.
+// baseParams returns the parameters of the former volume, or else the defaults.
+func (a *adoption) baseParams() (params, error) {
+	var p params
+	var err error
+	if a.former != nil {
+		p = a.former.params
+	} else if p, err = a.parseParams(a.request.Protocol, nil); err != nil {
+		return p, err
+	}
+	p.Pool, p.Thin = a.p.cfg.Name, p.Thin && a.dataset.Bytes("refreservation") == 0
+	return p, nil
+}
+
+// changedSettings returns only the settings that differ from the dataset's own values. An
+// inherited value would change with the parent. Unchanged settings must be skipped, because ZFS
+// briefly removes the zvol's device whenever volmode is set.
 func (a *adoption) changedSettings(list []zfs.Setting) []zfs.Setting {
 	var rest []zfs.Setting
 	for _, set := range list {
-		if have, _ := a.dataset.Value(set.Name); have != set.Value {
+		if have, _ := a.dataset.Own(set.Name); have != set.Value {
 			rest = append(rest, set)
 		}
 	}
 	return rest
-}
-
-// thinParameter returns "true" if the dataset has no reservation, and otherwise "false".
-func (a *adoption) thinParameter() string {
-	return strconv.FormatBool(a.dataset.Bytes("refreservation") == 0)
 }

@@ -12,24 +12,17 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// checkDataset returns an error if the dataset's location, type or properties prevent
-// adoption.
+// checkDataset returns an error if the dataset's type or properties prevent adoption.
 func (a *adoption) checkDataset(ctx context.Context) error {
 	d := a.dataset
 	refuse := func(format string, args ...any) error {
 		return fault.New(fault.Precondition, d.Name+" cannot be adopted: "+format, args...)
 	}
-	above := d.Name[:strings.LastIndexByte(d.Name, '/')]
-	_, marked := d.Own(volume.PropName)
-	driver, inside := d.Value(volume.PropDriver)
-	switch {
-	case marked && above == a.p.cfg.Parent:
-		return fault.New(fault.Exists, "%s is a volume already: see `tarn volumes`", d.Name)
-	case inside && above != a.p.cfg.Parent:
-		return refuse("it is below a parent dataset that is managed by driver %q", driver)
-	}
 	if err := a.adoptKey(ctx); err != nil {
 		return err
+	}
+	if format, _ := d.Value("keyformat"); a.dataset.KeyMissing() && format == "raw" {
+		return refuse("its encryption key is not loaded: restore the property %s from the output of `tarn keys export`, or run `zfs load-key`", volume.PropKey)
 	}
 	if a.dataset.KeyMissing() {
 		return refuse("its encryption key is not loaded: run `zfs load-key`")
@@ -40,7 +33,7 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if v, _ := d.Value("readonly"); v == "on" {
 		return refuse("it is read-only, and nodes would not be able to write; run `zfs set readonly=off %s`", d.Name)
 	}
-	if want := map[string]zfs.Type{NFS: zfs.Filesystem, ISCSI: zfs.Volume}[a.request.Protocol]; d.Type() != want {
+	if want := datasetTypes[a.request.Protocol]; d.Type() != want {
 		return refuse("protocol %s needs a %s, but the dataset is a %s", a.request.Protocol, want, d.Type())
 	}
 	parent, err := a.cfg.ZFS.Get(ctx, a.p.cfg.Parent)
@@ -82,13 +75,17 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	if err := a.checkMountpoint(ctx); err != nil {
 		return nil, nil, err
 	}
-	p, err := a.parseParams(NFS, map[string]string{"pool": a.p.cfg.Name, "thin": a.thinParameter()})
+	p, err := a.baseParams()
 	if err != nil {
 		return nil, nil, err
 	}
 	bytes, used := a.request.SizeBytes, d.Bytes("referenced")
 	if bytes == 0 {
 		bytes = d.Bytes("refquota")
+	}
+	if a.former != nil && a.request.SizeBytes == 0 && bytes < used {
+		// ZFS lets the last write exceed the quota, but refuses to set that quota on a replica.
+		bytes = max(used+quotaSlack, a.former.createdBytes)
 	}
 	if bytes == 0 {
 		bytes = min(used+d.Bytes("available"), volume.MaxBytes)
@@ -99,7 +96,11 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	case bytes < volume.MinBytes || bytes > volume.MaxBytes:
 		return nil, nil, fault.New(fault.Range, "the volume size must be between %s and %s, not %s", volume.Size(volume.MinBytes), volume.Size(volume.MaxBytes), volume.Size(bytes))
 	}
-	if marks, err = a.volumeSettings(p, volume.Capability{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}, uuid, bytes); err != nil {
+	caps := canonicalCaps(p, []volume.Capability{{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}})
+	if a.former != nil {
+		caps = a.former.caps
+	}
+	if marks, err = a.volumeSettings(p, caps, uuid, bytes); err != nil {
 		return nil, nil, err
 	}
 	native = a.changedSettings([]zfs.Setting{
@@ -182,26 +183,41 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if len(users) > 0 {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: it is used by %s: release the device first", d.Name, joinNames(users))
 	}
-	given := map[string]string{"pool": a.p.cfg.Name, "thin": a.thinParameter(), "zfs.volblocksize": strconv.FormatInt(d.Bytes("volblocksize"), 10)}
-	c := volume.Capability{Type: volume.Block, Mode: volume.SingleNodeWriter}
-	if !a.request.Block {
-		fsType, err := a.fsTypeOn(ctx, device)
-		if err != nil {
-			return nil, nil, err
-		}
-		given["fsType"] = fsType
-		c = volume.Capability{Type: volume.Mount, Mode: volume.SingleNodeWriter}
-	} else if a.request.FSType != "" {
-		return nil, nil, fault.New(fault.Invalid, "a block volume has no filesystem type")
-	}
-	p, err := a.parseParams(ISCSI, given)
+	p, err := a.baseParams()
 	if err != nil {
 		return nil, nil, err
 	}
-	if marks, err = a.volumeSettings(p, c, uuid, bytes); err != nil {
+	p.ZFS = merge(p.ZFS, map[string]string{"volblocksize": strconv.FormatInt(d.Bytes("volblocksize"), 10)})
+	if err := p.normalizeBlocks(); err != nil {
+		return nil, nil, err
+	}
+	caps, err := a.zvolCapabilities(ctx, &p, device)
+	if err != nil {
+		return nil, nil, err
+	}
+	if marks, err = a.volumeSettings(p, caps, uuid, bytes); err != nil {
 		return nil, nil, err
 	}
 	return marks, a.changedSettings([]zfs.Setting{{Name: "volmode", Value: "dev"}}), nil
+}
+
+// zvolCapabilities returns the stored form of a zvol's capabilities, and sets the filesystem type
+// in p. A former volume keeps both, unless the request says how the zvol is used.
+func (a *adoption) zvolCapabilities(ctx context.Context, p *params, device string) (caps []string, err error) {
+	c := volume.Capability{Type: volume.Block, Mode: volume.SingleNodeWriter}
+	switch {
+	case a.request.Block && a.request.FSType != "":
+		return nil, fault.New(fault.Invalid, "a block volume has no filesystem type")
+	case a.request.Block:
+	case a.former != nil && a.request.FSType == "":
+		return a.former.caps, nil
+	default:
+		c.Type = volume.Mount
+		if p.FSType, err = a.fsTypeOn(ctx, device); err != nil {
+			return nil, err
+		}
+	}
+	return canonicalCaps(*p, []volume.Capability{c}), nil
 }
 
 // fsTypeOn returns the filesystem type on a zvol. It fails if the type is unsupported or

@@ -1,45 +1,50 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// adoptKey unlocks the dataset if its encryption root has a key record. A raw copy of an
-// encrypted volume has such a record, and the new volume reuses it. Without a record, adoptKey
-// does nothing.
+// adoptKey unlocks the dataset if it or a dataset with the same key has a key record. A raw copy
+// of an encrypted volume has such a record, and the new volume reuses it. Without a record,
+// adoptKey does nothing.
+//
+// The raw stream of any clone also changes the key of its origin, but updates only the clone's
+// record. The right record can therefore be on any dataset that shares the key.
 func (a *adoption) adoptKey(ctx context.Context) error {
-	if a.dataset.EncryptionRoot() == "" {
-		return nil
+	holders, err := a.keyHolders(ctx)
+	if err != nil || len(holders) == 0 {
+		return err
 	}
+	// The root can be a volume, whose key the daemon may be changing.
+	release, err := a.lockKey(ctx, sharedKeyID(holders))
+	if err != nil {
+		return err
+	}
+	defer release()
 	root, err := a.cfg.ZFS.Get(ctx, a.dataset.EncryptionRoot())
 	if err != nil {
 		return wrapZFSError(err, "read the encryption root of %s", a.dataset.Name)
 	}
-	holder := root
-	if _, isClone := a.dataset.Value("origin"); isClone && !hasKeyRecord(root) {
-		holder = a.dataset
-	}
-	if !hasKeyRecord(holder) {
-		return nil
-	}
-	try := a.cfg.ZFS.CheckKey
-	if root.KeyMissing() {
-		try = a.cfg.ZFS.LoadKey
-	}
-	k, err := readKeyRecord(holder)
-	if err == nil {
-		err = a.tryKeys(ctx, root.Name, k, try)
-	}
+	k, err := a.findKeyRecord(ctx, root, holders)
 	if err != nil {
 		return fmt.Errorf("%s cannot be adopted with the key in property %s: %w", a.dataset.Name, volume.PropKey, err)
 	}
+	if err := a.repairRootRecord(ctx, root, k); err != nil {
+		return err
+	}
 	a.encryption = encryption{Encrypted: true, KMS: k.Current.KMS}
-	if r, ours := readRecord(a.id, holder); ours {
-		a.encryption.Relock = r.params.Relock
+	if former := cmp.Or(readFormerVolume(root), a.former); former != nil {
+		a.encryption.Relock = former.params.Relock
 	}
 	var spec zfs.Spec
 	if err := k.addTo(&spec); err != nil {
@@ -50,6 +55,87 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 		a.waitForDevice(ctx)
 	}
 	return a.readDataset(ctx)
+}
+
+// keyHolders returns the datasets that have a record of the dataset's key, starting with the
+// dataset itself. It returns nil if the dataset inherits a key that has no record.
+func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
+	d, root := a.dataset, a.dataset.EncryptionRoot()
+	if root == "" {
+		return nil, nil
+	}
+	names := []string{root}
+	if !strings.HasPrefix(d.Name, root+"/") {
+		zpool, _, _ := strings.Cut(root, "/")
+		states, err := a.cfg.ZFS.KeyStates(ctx, zpool)
+		if err != nil {
+			return nil, wrapZFSError(err, "find the datasets that share the key of %s", d.Name)
+		}
+		maps.DeleteFunc(states, func(name string, state zfs.KeyState) bool { return state.Root != root || name == d.Name })
+		names = append([]string{d.Name}, slices.Sorted(maps.Keys(states))...)
+	}
+	var holders []zfs.Dataset
+	for _, name := range names {
+		other, err := a.cfg.ZFS.Lookup(ctx, name)
+		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+			return nil, wrapZFSError(err, "read %s", name)
+		}
+		if hasKeyRecord(other) {
+			holders = append(holders, other)
+		}
+	}
+	return holders, nil
+}
+
+// sharedKeyID returns the ID of the first readable key record, or "".
+func sharedKeyID(holders []zfs.Dataset) string {
+	for _, d := range holders {
+		if k, err := readKeyRecord(d); err == nil {
+			return k.ID
+		}
+	}
+	return ""
+}
+
+// findKeyRecord returns the first record that opens the encryption root, and loads the key.
+func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders []zfs.Dataset) (keyRecord, error) {
+	try := a.cfg.ZFS.CheckKey
+	if root.KeyMissing() {
+		try = a.cfg.ZFS.LoadKey
+	}
+	var first error
+	tried := map[string]bool{}
+	for _, d := range holders {
+		stored, _ := d.Own(volume.PropKey)
+		k, err := readKeyRecord(d)
+		if err == nil && !tried[stored] {
+			tried[stored] = true
+			if err = a.tryKeys(ctx, root.Name, k, try); err == nil {
+				return k, nil
+			}
+		}
+		if err != nil && fault.Kind(err) != fault.Precondition {
+			return keyRecord{}, err
+		}
+		first = cmp.Or(first, err)
+	}
+	return keyRecord{}, first
+}
+
+// repairRootRecord stores k on another dataset that is the encryption root, unless the root's own
+// record works. The root would otherwise lose its key when the new volume is deleted.
+func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k keyRecord) error {
+	if root.Name == a.dataset.Name {
+		return nil
+	}
+	own, err := readKeyRecord(root)
+	if err == nil {
+		err = a.tryKeys(ctx, root.Name, own, a.cfg.ZFS.CheckKey)
+	}
+	if fault.Kind(err) != fault.Precondition {
+		return err
+	}
+	return a.writeKeyRecord(ctx, root, k)
 }
 
 // waitForDevice waits until udev has created the device link of a zvol that was just unlocked.

@@ -43,26 +43,26 @@ func (s *Service) checkUniqueUUID(ctx context.Context, r *record) error {
 // the two volumes is the copy, because the driver cannot tell. The message omits the id of
 // the published volume, because that volume might belong to another tenant.
 func duplicateUUIDError(r *record) error {
-	return fault.New(fault.Precondition, "%w: %s and a published volume. One is a copy of the other, for example from `zfs send`. Find both with `zfs get tarn:uuid`. Move the copy out of the parent dataset, then run `tarn adopt` on the copy",
+	return fault.New(fault.Precondition, "%w: %s and a published volume. One is a copy of the other, for example from `zfs send`. Find both with `zfs get tarn:uuid`. Run `tarn adopt` on the copy. If that fails, first move the copy out of the parent dataset",
 		errDuplicateUUID, r.id)
 }
 
-// markDuplicateUUIDs sets err on each unpublished record that has the uuid of a published
-// volume.
+// markDuplicateUUIDs sets err on each record that has the uuid of another, published volume. Both
+// can be published if a backup tool has set the properties of a copy locally. The export then stays
+// as it is, because a reconcile would otherwise switch it between the two datasets.
 func (s *Service) markDuplicateUUIDs(ctx context.Context, list []*record) {
-	published := map[string]bool{}
+	published := map[string]int{}
 	for _, r := range list {
 		if len(r.publications) > 0 {
-			published[r.uuid] = true
+			published[r.uuid]++
 		}
 	}
 	for _, r := range list {
-		if r.err != nil || len(r.publications) > 0 {
-			continue
-		}
-		if published[r.uuid] {
+		switch others := published[r.uuid] - min(len(r.publications), 1); {
+		case r.err != nil:
+		case others > 0:
 			r.err = duplicateUUIDError(r)
-		} else {
+		default:
 			r.err = s.checkUniqueUUID(ctx, r)
 		}
 	}

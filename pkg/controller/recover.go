@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -43,6 +44,29 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]RecoverableVolume, []S
 	slices.SortFunc(all, func(a, b RecoverableVolume) int { return strings.Compare(a.ID, b.ID) })
 	slices.SortFunc(skipped, func(a, b Skipped) int { return strings.Compare(a.Dataset, b.Dataset) })
 	return all, skipped, errors.Join(errs...)
+}
+
+// Recoverable describes one volume. Like ListRecoverable, it needs no open pool.
+func (s *Service) Recoverable(ctx context.Context, volumeID string) (RecoverableVolume, error) {
+	id, err := s.parseVolumeID(volumeID)
+	if err != nil {
+		return RecoverableVolume{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+	defer cancel()
+	d, err := s.cfg.ZFS.Get(ctx, s.pools[id.Pool].dataset(id.Component))
+	if err != nil {
+		return RecoverableVolume{}, wrapZFSError(err, "read volume %s", id)
+	}
+	r, ours := readRecord(id, d)
+	if !ours {
+		return RecoverableVolume{}, foreignDatasetError(id, d)
+	}
+	v, why := r.recoverable()
+	if why != "" {
+		return v, fault.New(fault.Precondition, "cannot describe volume %s: %s", id, why)
+	}
+	return v, nil
 }
 
 func (s *Service) poolRecoverable(ctx context.Context, p *pool) ([]RecoverableVolume, []Skipped, error) {

@@ -125,22 +125,12 @@ func newSnapshotDataset(name string, marks []zfs.Setting, uuid string) zfs.Datas
 // no snapshot has that name, and fault.Exists if the snapshot belongs to a different volume.
 // A deleted volume is treated as different from a new volume that reuses its name.
 func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID) (*snapshot, error) {
-	for _, name := range s.order {
-		other, ok := s.pools[name].index.snapshotByName(id.Component)
-		if !ok || other == id {
-			continue
-		}
-		snap, err := s.readIndexed(ctx, s.pools[name], other, false)
-		if err != nil {
-			return nil, err
-		}
-		if snap != nil {
-			return nil, fault.New(fault.Exists, "a snapshot of that name exists for another volume: choose another name")
-		}
-	}
 	snap, err := s.readIndexed(ctx, p, id, true)
-	if snap == nil || err != nil {
+	if err != nil {
 		return nil, err
+	}
+	if snap == nil { // look at other volumes only now, because a replica has its original's snapshots
+		return nil, s.checkSnapshotNameFree(ctx, id)
 	}
 	if snap.err != nil {
 		return nil, snap.err
@@ -159,6 +149,24 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 		return nil, fault.New(fault.Exists, "snapshot %s exists for a deleted volume of the same name: choose another name for the new snapshot, or delete the old snapshot first", id)
 	}
 	return snap, nil
+}
+
+// checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the name of id.
+func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotID) error {
+	for _, name := range s.order {
+		other, ok := s.pools[name].index.snapshotByName(id.Component)
+		if !ok || other == id {
+			continue
+		}
+		snap, err := s.readIndexed(ctx, s.pools[name], other, false)
+		if err != nil {
+			return err
+		}
+		if snap != nil {
+			return fault.New(fault.Exists, "a snapshot of that name exists for another volume: choose another name")
+		}
+	}
+	return nil
 }
 
 // indexExistingSnapshot indexes and returns a snapshot that exists in ZFS but not in the

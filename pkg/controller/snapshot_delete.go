@@ -52,9 +52,27 @@ func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID
 	return p, snap, err
 }
 
-// removeSnapshot destroys a snapshot. If a clone or a `zfs hold` prevents that,
-// removeSnapshot calls hideSnapshot instead.
+// removeSnapshot destroys a snapshot and its replica, if any. A volume that was restored from a
+// backup has the same snapshots as the tombstone of its original, with the same IDs. The index
+// holds the snapshot of the tombstone.
 func (s *Service) removeSnapshot(ctx context.Context, p *pool, snap *snapshot) error {
+	live := p.dataset(snap.id.Volume.Component)
+	if at, _, err := p.index.snapshot(p.cfg.Name, snap.id); err == nil && at.replicated && snap.location().dataset != live {
+		replica, err := s.readAt(ctx, p, snap.id, live)
+		if replica != nil && replica.guid() == snap.guid() {
+			err = s.destroyOrHideSnapshot(ctx, p, replica)
+			p.index.addSnapshot(snap.id, at)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.destroyOrHideSnapshot(ctx, p, snap)
+}
+
+// destroyOrHideSnapshot destroys a snapshot. If a clone or a `zfs hold` prevents that, it calls
+// hideSnapshot instead.
+func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool, snap *snapshot) error {
 	err := zfs.ErrDependents
 	if len(snap.dataset.Clones()) == 0 && snap.dataset.Bytes("userrefs") == 0 {
 		err = s.cfg.ZFS.Destroy(ctx, snap.dataset.Name)

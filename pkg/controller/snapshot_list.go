@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -57,7 +58,9 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]Snap
 			}
 		}
 	}
-	return all, nil
+	// A restored volume and the tombstone of its original have the same snapshots.
+	slices.SortFunc(all, func(a, b Snapshot) int { return strings.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(all, func(a, b Snapshot) bool { return a.ID == b.ID }), nil
 }
 
 // listSnapshots returns the snapshots in a pool that were created through CSI. It runs one

@@ -94,6 +94,12 @@ func (n *snapshot) uuid() string {
 	return v
 }
 
+// guid returns the ZFS identifier that a snapshot shares with its replicas.
+func (n *snapshot) guid() string {
+	v, _ := n.dataset.Value("guid")
+	return v
+}
+
 // claimedBytes returns the size that was requested for the snapshot's volume.
 func (n *snapshot) claimedBytes() int64 {
 	key := sizeKey(n.bytes)

@@ -76,6 +76,9 @@ func (r *record) key() string {
 // has snapshots or clones. The volume's name can then be reused, and the ids of its
 // snapshots remain valid.
 func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record) error {
+	if err := s.renewTakenUUID(ctx, p, r); err != nil {
+		return err
+	}
 	from, to := r.dataset.Name, p.tombstone(r)
 	if canmount, _ := r.dataset.Value("canmount"); canmount == "on" && !p.canMove(r.dataset) {
 		// This tombstone still inherits a mount point, so `zfs mount -a` would mount it.
@@ -99,6 +102,20 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record) erro
 	moved := *r
 	moved.dataset.Name = to
 	p.index.addTombstone(from, &moved)
+	return nil
+}
+
+// renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
+// with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
+func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record) error {
+	if !volume.ValidUUID(r.uuid) || p.index.currentDataset(r.uuid, "") == "" {
+		return nil
+	}
+	uuid := newUUID()
+	if err := s.cfg.ZFS.Set(ctx, r.dataset.Name, zfs.Setting{Name: volume.PropUUID, Value: uuid}); err != nil {
+		return wrapZFSError(err, "delete volume %s", r.id)
+	}
+	r.uuid = uuid
 	return nil
 }
 

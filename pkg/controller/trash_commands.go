@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -185,13 +186,16 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, er
 		}
 		defer release()
 	}
-	for _, reserve := range r.missingReservation(sizeSettings(r.params, r.sizeBytes)) {
-		if err := s.resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
-			result.Warnings = append(result.Warnings, fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
-				r.id, reserve.Name, reserve.Value, to))
-		} else if err != nil {
-			return result, wrapZFSError(err, "reserve the space of volume %s", r.id)
-		}
+	if d := r.dataset; !p.canMove(d) && path.Dir(d.Name) != p.cfg.Parent {
+		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
+			r.id, d.EncryptionRoot(), d.Name)
+	}
+	warning, err := s.reserveAgain(ctx, r, to)
+	if err != nil {
+		return result, err
+	}
+	if warning != "" {
+		result.Warnings = append(result.Warnings, warning)
 	}
 	if err := s.cfg.ZFS.Rename(ctx, r.dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
 		return result, wrapZFSError(err, "restore volume %s", r.id)
@@ -202,4 +206,18 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, er
 		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.id, volume.PropDeleted, err))
 	}
 	return result, nil
+}
+
+// reserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
+// warning with the command for the dataset's final name.
+func (s *Service) reserveAgain(ctx context.Context, r *record, finalName string) (warning string, err error) {
+	for _, reserve := range r.missingReservation(sizeSettings(r.params, r.sizeBytes)) {
+		if err := s.resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
+			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
+				r.id, reserve.Name, reserve.Value, finalName), nil
+		} else if err != nil {
+			return "", wrapZFSError(err, "reserve the space of volume %s", r.id)
+		}
+	}
+	return "", nil
 }
