@@ -162,6 +162,9 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
 func (s *Service) destroy(ctx context.Context, r *record) error {
 	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
+	if err := s.passKeyToRoot(ctx, r.dataset); err != nil {
+		return err
+	}
 	released := false
 	var err error
 	for range zfs.BusyBackoff.Attempts(ctx) {
@@ -177,6 +180,32 @@ func (s *Service) destroy(ctx context.Context, r *record) error {
 		}
 	}
 	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.id, err, r.device())
+}
+
+// passKeyToRoot copies the key record of a dataset to its encryption root, if the root has none.
+// `zfs promote` makes an administrator's clone the root of a volume, and that clone would
+// become unreadable with the destruction of the last record.
+func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
+	if !hasKeyRecord(d) {
+		return nil
+	}
+	d, err := s.cfg.ZFS.Lookup(ctx, d.Name) // the index has outdated copies of tombstones
+	if err != nil {
+		return err
+	}
+	k, damage := readKeyRecord(d)
+	if damage != nil || d.EncryptionRoot() == "" || strings.HasPrefix(d.Name+"/", d.EncryptionRoot()+"/") {
+		return nil
+	}
+	root, err := s.cfg.ZFS.Lookup(ctx, d.EncryptionRoot())
+	if err == nil && !hasKeyRecord(root) {
+		err = s.writeKeyRecord(ctx, root, k)
+	}
+	if err != nil {
+		// The cause must not be ErrNotExist, which would mean that d is gone.
+		return fault.New(fault.Unavailable, "cannot keep the key of %s, which shares it with %s: %v", d.EncryptionRoot(), d.Name, err)
+	}
+	return nil
 }
 
 // releaseBusy drops the stale state that keeps a volume busy on the storage host. dir
