@@ -120,10 +120,11 @@ func limitParent(t *testing.T, quota string) {
 	})
 }
 
-// filled creates an NFS volume that holds incompressible data.
-func filled(t *testing.T, name string, size, bytes int64, class map[string]string) *testVolume {
+// filled creates a large NFS volume that holds incompressible data. Call it before limitParent,
+// because writes are slow near a quota.
+func filled(t *testing.T, name string, bytes int64, class map[string]string) *testVolume {
 	t.Helper()
-	l := createV1(t, kinds[0], name, size, nil, class)
+	l := createV1(t, kinds[0], name, 1<<30, nil, class)
 	data := make([]byte, bytes)
 	must[int](t, "random data")(rand.Read(data))
 	if err := os.WriteFile(l.zfsProperty("mountpoint")+"/data", data, 0o600); err != nil {
@@ -169,8 +170,8 @@ var (
 
 // The pool is 92% reserved. Neither the headroom nor a claim needs the small volumes.
 func TestTrashIsKeptWithoutAGain(t *testing.T) {
+	filled(t, "small", 1<<20, keptClass).remove()
 	limitParent(t, "100M")
-	filled(t, "small", 8<<20, 1<<20, keptClass).remove()
 	damaged := createV1(t, kinds[0], "damaged", 8<<20, nil, keptClass)
 	machine.Sh(t, "zfs", "set", "tarn:request={", damaged.datasetName())
 	damaged.remove()
@@ -190,10 +191,10 @@ func TestTrashYieldsAChainOfClones(t *testing.T) {
 	if testing.Short() {
 		unit = 5 << 20
 	}
-	limitParent(t, fmt.Sprint(4*unit))
-	origin := filled(t, "origin", 3*unit, 2*unit, keptClass)
-	createV1(t, kinds[0], "clone", 3*unit, fromVolume(origin.id), keptClass).remove()
+	origin := filled(t, "origin", 2*unit, keptClass)
+	createV1(t, kinds[0], "clone", 0, fromVolume(origin.id), keptClass).remove()
 	origin.remove()
+	limitParent(t, fmt.Sprint(4*unit))
 	if err := tryCreate(t, kinds[0], 4*unit, nil, thickClass); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("got %v", err)
 	}
@@ -206,15 +207,16 @@ func TestTrashYieldsAChainOfClones(t *testing.T) {
 
 // A snapshot of a thick volume reserves the volume's data a second time. A full copy takes one.
 func TestTrashYieldsToASnapshotButNotToAnOversizedCopy(t *testing.T) {
-	limitParent(t, "28M")
-	l := filled(t, "thick", 12<<20, 10<<20, thickClass)
+	l := filled(t, "thick", 5<<20, nil)
 	defer l.remove()
-	filled(t, "deleted", 12<<20, 9<<20, keptClass).remove()
-	if err := tryCreate(t, kinds[0], 12<<20, fromVolume(l.id), map[string]string{"cloneMode": "full"}); status.Code(err) != codes.ResourceExhausted {
+	machine.Sh(t, "zfs", "set", "refreservation=6M", l.datasetName())
+	filled(t, "deleted", 5<<20, keptClass).remove()
+	filled(t, "newer", 1<<10, keptClass).remove()
+	limitParent(t, "14M")
+	if err := tryCreate(t, kinds[0], 0, fromVolume(l.id), map[string]string{"cloneMode": "full"}); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("got %v", err)
 	}
-	wantTrashed(t, "deleted")
-	filled(t, "newer", 4<<20, 1<<20, keptClass).remove()
+	wantTrashed(t, "deleted", "newer")
 	r := must[*csi.CreateSnapshotResponse](t, "CreateSnapshot")(controllerV1().CreateSnapshot(deadline(t), &csi.CreateSnapshotRequest{Name: "s", SourceVolumeId: l.id}))
 	must[*csi.DeleteSnapshotResponse](t, "DeleteSnapshot")(controllerV1().DeleteSnapshot(deadline(t), &csi.DeleteSnapshotRequest{SnapshotId: r.GetSnapshot().GetSnapshotId()}))
 	wantTrashed(t, "newer")

@@ -1,0 +1,9 @@
+package controller
+
+import "context"
+
+// CheckHeadroom runs the check that Run repeats between reconciles.
+func (s *Service) CheckHeadroom(ctx context.Context, pool string) error {
+	p := s.pools[pool]
+	return s.lockTrash(ctx, p, func(ctx context.Context) error { return s.restoreHeadroom(ctx, p) })
+}
