@@ -1,9 +1,11 @@
 package controller
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -12,7 +14,7 @@ import (
 // Kubernetes object names.
 const maxOwner = 253
 
-// owner identifies the claim or pod for which a volume was created.
+// owner identifies the claim or pod that uses a volume.
 type owner struct {
 	Claim     string `json:"claim,omitempty"`
 	Pod       string `json:"pod,omitempty"`
@@ -69,4 +71,32 @@ func (o owner) String() string {
 		return o.Claim
 	}
 	return o.Volume
+}
+
+// Binding describes the claim to which a volume's PersistentVolume is bound.
+type Binding struct{ VolumeID, UUID, Namespace, Claim, PersistentVolume string }
+
+// RecordClaim replaces the recorded owner of a volume. It does nothing if the volume no longer
+// exists with the given UUID.
+func (s *Service) RecordClaim(ctx context.Context, b Binding) error {
+	id, err := s.parseVolumeID(b.VolumeID)
+	if err != nil {
+		return err
+	}
+	o := owner{Claim: truncateName(b.Claim), Namespace: truncateName(b.Namespace), Volume: truncateName(b.PersistentVolume)}
+	spec := op.Spec{
+		What: "record claim", Keys: []string{id.String()}, Group: "pool " + id.Pool,
+		Detached: true, Timeout: s.cfg.Operation, Wait: reconcileWait, Background: true,
+	}
+	return s.ops.Do(ctx, spec, func(ctx context.Context) error {
+		r, err := s.load(ctx, id, s.cfg.ZFS.Get)
+		if err != nil || r.uuid != b.UUID || readOwner(r.dataset) == o {
+			return ignoreNotFound(err)
+		}
+		if err := s.cfg.ZFS.SetAll(ctx, r.dataset.Name, o.settings()); err != nil {
+			return wrapZFSError(err, "record the claim of volume %s", id)
+		}
+		s.log(id).WithField("owner", o.String()).Info("recorded the volume's new claim")
+		return nil
+	})
 }

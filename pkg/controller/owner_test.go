@@ -77,3 +77,16 @@ func TestEphemeralVolumesAreMarked(t *testing.T) {
 		t.Errorf("%+v, %+v, %v", lasting, left, err)
 	}
 }
+
+func TestRecordedClaimFollowsItsVolumeIntoTheTrash(t *testing.T) {
+	e := newEnv(t)
+	v := e.create(keptFor7d(ownedBy("prime-0b6e1c52-7a3d-4f19-9c44-5d2e8a7f6b10", "populator", "pvc-1")))
+	uuid := e.own("v", "tarn:uuid")["tarn:uuid"]
+	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "data", PersistentVolume: "pvc-1"}))
+	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: "an earlier volume", Namespace: "shop", Claim: "old"}))
+	must(t, e.Delete(t.Context(), v.ID))
+	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "late"}))
+	if o := e.restore("shop/data").Volume.Owner; o.Volume != "pvc-1" {
+		t.Errorf("the owner is %+v", o)
+	}
+}

@@ -1,12 +1,12 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
@@ -70,41 +70,8 @@ func (t *Recorder) involvedObject(ctx context.Context, v controller.Entry) (Refe
 		ok := objectName.MatchString(v.Owner.Pod) && objectName.MatchString(v.Owner.Namespace)
 		return Reference{APIVersion: "v1", Kind: "Pod", Namespace: v.Owner.Namespace, Name: v.Owner.Pod}, ok, nil
 	}
-	name := v.Owner.Volume
-	if name == "" {
-		_, name, _ = strings.Cut(v.ID, "/") // the provisioner uses the PersistentVolume's name
-	}
-	if !objectName.MatchString(name) {
-		return Reference{}, false, nil
-	}
-	var pv struct {
-		Metadata objectMeta `json:"metadata"`
-		Spec     struct {
-			CSI struct {
-				Driver       string `json:"driver"`
-				VolumeHandle string `json:"volumeHandle"`
-			} `json:"csi"`
-			ClaimRef Reference `json:"claimRef"`
-		} `json:"spec"`
-		Status struct {
-			Phase string `json:"phase"`
-		} `json:"status"`
-	}
-	err := t.cfg.API.Get(ctx, volumesPath+name, &pv)
-	if StatusCode(err) == http.StatusNotFound {
-		return Reference{}, false, nil
-	}
-	if err != nil {
-		return Reference{}, false, err
-	}
-	if pv.Spec.CSI.Driver != t.cfg.Driver || pv.Spec.CSI.VolumeHandle != v.ID {
-		return Reference{}, false, nil
-	}
-	claim := pv.Spec.ClaimRef
-	if pv.Status.Phase == "Bound" && objectName.MatchString(claim.Name) && objectName.MatchString(claim.Namespace) {
-		return Reference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}, true, nil
-	}
-	return Reference{APIVersion: "v1", Kind: "PersistentVolume", Name: name, UID: pv.Metadata.UID}, true, nil
+	pv, found, err := readVolume(ctx, t.cfg.API, t.cfg.Driver, v)
+	return cmp.Or(pv.claim, pv.Reference), found, err
 }
 
 // classifyError decides whether the Recorder can continue after an API error. If the error

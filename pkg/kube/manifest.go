@@ -131,7 +131,7 @@ func (c Classes) lookup(protocol string, o PersistentVolume) string {
 // second result contains warnings for the operator.
 //
 // A volume can record the claim that it was created for. The PV gets a claimRef to that
-// claim, unless another volume records the same claim. A PV without a claimRef gets no
+// claim, unless it is temporary or another volume records it too. A PV without a claimRef gets no
 // storage class, so that unrelated claims of that class cannot bind to the existing data.
 //
 // Each PV gets its original name, unless that name is invalid or not unique.
@@ -152,6 +152,8 @@ func PersistentVolumes(driver string, list []controller.RecoverableVolume, class
 		case v.Owner.Claim == "":
 		case !volume.ValidSubdomain(v.Owner.Claim) || !dnsLabel.MatchString(v.Owner.Namespace):
 			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: the recorded claim name %q or namespace %q is not valid", v.ID, v.Owner.Claim, v.Owner.Namespace))
+		case isTemporaryClaim(v.Owner.Claim):
+			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: %s is the temporary claim of a volume populator; bind the real claim with volumeName", v.ID, v.Owner))
 		case len(same) > 1:
 			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: claim %s owns several volumes (%s); find out which volume the claim used", v.ID, v.Owner, strings.Join(same, " and ")))
 		default:

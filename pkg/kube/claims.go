@@ -1,0 +1,180 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/op"
+)
+
+const (
+	// claimPollInterval and claimsPerPass limit the requests of a ClaimTracker to five per second.
+	claimPollInterval = 5 * time.Second
+	claimsPerPass     = 25
+	// A volume's claim is read again after claimInterval. The shorter interval applies to a
+	// temporary claim, and after an error.
+	claimInterval      = time.Hour
+	shortClaimInterval = 30 * time.Second
+)
+
+// Getter reads objects from the API server.
+type Getter interface {
+	Get(ctx context.Context, path string, into any) error
+}
+
+// boundVolume is the state of a PersistentVolume in the cluster.
+type boundVolume struct {
+	Reference
+	// claim is the zero value unless the PersistentVolume is bound.
+	claim Reference
+}
+
+// readVolume returns the PersistentVolume of a volume. The second result is false if no
+// PersistentVolume has the recorded name, or if it belongs to another volume.
+func readVolume(ctx context.Context, api Getter, driver string, v controller.Entry) (boundVolume, bool, error) {
+	name := v.Owner.Volume
+	if name == "" {
+		_, name, _ = strings.Cut(v.ID, "/") // the provisioner uses the PersistentVolume's name
+	}
+	if !objectName.MatchString(name) {
+		return boundVolume{}, false, nil
+	}
+	var pv struct {
+		Metadata objectMeta `json:"metadata"`
+		Spec     struct {
+			CSI struct {
+				Driver       string `json:"driver"`
+				VolumeHandle string `json:"volumeHandle"`
+			} `json:"csi"`
+			ClaimRef Reference `json:"claimRef"`
+		} `json:"spec"`
+		Status struct {
+			Phase string `json:"phase"`
+		} `json:"status"`
+	}
+	err := api.Get(ctx, volumesPath+name, &pv)
+	if StatusCode(err) == http.StatusNotFound {
+		return boundVolume{}, false, nil
+	}
+	if err != nil || pv.Spec.CSI.Driver != driver || pv.Spec.CSI.VolumeHandle != v.ID {
+		return boundVolume{}, false, err
+	}
+	found := boundVolume{Reference: Reference{APIVersion: "v1", Kind: "PersistentVolume", Name: name, UID: pv.Metadata.UID}}
+	if claim := pv.Spec.ClaimRef; pv.Status.Phase == "Bound" && objectName.MatchString(claim.Name) && objectName.MatchString(claim.Namespace) {
+		found.claim = Reference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
+	}
+	return found, true, nil
+}
+
+// ClaimRecords is the part of controller.Service that a ClaimTracker uses.
+type ClaimRecords interface {
+	Last() controller.ReconcileResult
+	RecordClaim(ctx context.Context, b controller.Binding) error
+}
+
+// ClaimTracker keeps the claim that is recorded on each volume up to date. A volume populator or
+// a backup tool creates a volume for a temporary claim, and later binds its PersistentVolume to
+// the real claim. No CSI call shows that change.
+type ClaimTracker struct {
+	Driver  string
+	API     Getter
+	Volumes ClaimRecords
+	Log     logrus.FieldLogger
+
+	checks map[string]claimCheck // by UUID
+	// resumeAt ends the pause after an error.
+	resumeAt time.Time
+	logOnce  op.LogOnce
+}
+
+// claimCheck says when to read a volume's claim again.
+type claimCheck struct {
+	due time.Time
+	// nodes are the volume's publications at the last check. A change of the claim usually
+	// comes with a change of these.
+	nodes []string
+}
+
+// Run tracks the claims until ctx is done or the service account turns out to lack the permission.
+func (t *ClaimTracker) Run(ctx context.Context) {
+	op.Every(ctx, claimPollInterval, func() bool {
+		limited, cancel := context.WithTimeout(ctx, passTimeout)
+		defer cancel()
+		return t.handleResult(ctx, t.runPass(limited, time.Now()))
+	})
+}
+
+// handleResult logs the error of a pass, and returns false if the tracker should stop.
+func (t *ClaimTracker) handleResult(ctx context.Context, err error) bool {
+	if StatusCode(err) == http.StatusForbidden {
+		t.Log.WithError(err).Warn("recorded claims are not updated: permission denied")
+		return false
+	}
+	if ctx.Err() == nil && t.logOnce.IsNewError("claims", err) {
+		t.Log.WithError(err).Warn("cannot update a recorded claim, will retry")
+	}
+	return true
+}
+
+// runPass checks the volumes that have waited the longest. It stops at the first error.
+func (t *ClaimTracker) runPass(ctx context.Context, now time.Time) error {
+	for _, v := range t.dueVolumes(now) {
+		interval, err := t.check(ctx, v)
+		t.checks[v.UUID] = claimCheck{now.Add(interval), v.PublishedTo}
+		if err != nil {
+			t.resumeAt = now.Add(shortClaimInterval)
+			return err
+		}
+	}
+	return nil
+}
+
+// dueVolumes returns at most claimsPerPass volumes, and forgets the volumes that are gone.
+func (t *ClaimTracker) dueVolumes(now time.Time) []controller.Entry {
+	if now.Before(t.resumeAt) {
+		return nil
+	}
+	var due []controller.Entry
+	checks := map[string]claimCheck{}
+	for _, p := range t.Volumes.Last().Pools {
+		for _, v := range p.Volumes {
+			c := t.checks[v.UUID]
+			if !slices.Equal(c.nodes, v.PublishedTo) {
+				c.due = time.Time{}
+			}
+			if checks[v.UUID] = c; p.Err == nil && !v.Ephemeral && !now.Before(c.due) {
+				due = append(due, v.Entry)
+			}
+		}
+	}
+	t.checks = checks
+	slices.SortStableFunc(due, func(a, b controller.Entry) int { return checks[a.UUID].due.Compare(checks[b.UUID].due) })
+	return due[:min(len(due), claimsPerPass)]
+}
+
+// check records the current claim of a volume, and returns the time until the next check.
+func (t *ClaimTracker) check(ctx context.Context, v controller.Entry) (time.Duration, error) {
+	pv, _, err := readVolume(ctx, t.API, t.Driver, v)
+	claim := pv.claim
+	if err == nil && claim.Name != "" && (claim.Name != v.Owner.Claim || claim.Namespace != v.Owner.Namespace) {
+		err = t.Volumes.RecordClaim(ctx, controller.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: claim.Namespace, Claim: claim.Name, PersistentVolume: pv.Name})
+	}
+	if err != nil || isTemporaryClaim(cmp.Or(claim.Name, v.Owner.Claim)) {
+		return shortClaimInterval, err
+	}
+	return claimInterval, nil
+}
+
+// temporaryClaim matches the names that lib-volume-populator and CDI derive from the UID of the
+// real claim. CDI uses "tmp-pvc" for its clones.
+var temporaryClaim = regexp.MustCompile(`^(prime|tmp-pvc)-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
+func isTemporaryClaim(name string) bool { return temporaryClaim.MatchString(name) }
