@@ -105,6 +105,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		if k8s != nil {
 			mon.sources.CSIDriver = k8s.watcher.Fields
 			work.Go(func() error { k8s.run(background, c, volumes.Last, mon.metrics); return nil })
+			work.Go(func() error { k8s.trackClaims(background, c, volumes); return nil })
 		}
 		defer drainOperations(log, volumes.Drain, drainTimeout)
 	}

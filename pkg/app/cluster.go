@@ -76,6 +76,11 @@ func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() co
 	work.Wait()
 }
 
+// trackClaims keeps the recorded claims of the volumes up to date until ctx is canceled.
+func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes kube.ClaimRecords) {
+	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: volumes, Log: k.log}).Run(ctx)
+}
+
 func (k *cluster) recordEvents(ctx context.Context, c config.Config, lastResult func() controller.ReconcileResult, onSend func(error)) {
 	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
 	k.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
