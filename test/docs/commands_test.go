@@ -38,7 +38,7 @@ func tools() map[string]func(*reader, []string) error {
 		"docker":  verbs("build", "push", "create", "cp", "rm"),
 		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
-			"rollback", "version"),
+			"rollback", "version", "promote"),
 		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set"),
 		"systemctl":   verbs("start", "stop", "restart", "enable", "reenable", "disable", "status", "daemon-reload", "edit", "cat", "is-active"),
 		"apt":         verbs("install", "update", "remove", "purge"),
@@ -46,6 +46,7 @@ func tools() map[string]func(*reader, []string) error {
 		"exportfs":    flags("-v", "-ra", "-r", "-o", "-u"),
 		"iscsiadm":    flags("-m", "-P"),
 		"journalctl":  flags("-u", "-f", "-n", "-b", "--since", "-k"),
+		"syncoid":     nil, // a guest test runs these commands
 		"zgenhostid":  nil,
 		"modprobe":    nil,
 		"ssh":         (*reader).ssh,
