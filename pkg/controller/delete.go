@@ -195,7 +195,7 @@ func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
 	}
 	k, damage := readKeyRecord(d)
 	if damage != nil || d.EncryptionRoot() == "" || strings.HasPrefix(d.Name+"/", d.EncryptionRoot()+"/") {
-		return nil
+		return nil //nolint:nilerr // a damaged record is of no use to the root, and must not block the deletion
 	}
 	root, err := s.cfg.ZFS.Lookup(ctx, d.EncryptionRoot())
 	if err == nil && !hasKeyRecord(root) {

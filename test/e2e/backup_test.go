@@ -224,7 +224,7 @@ func TestBackupWithSyncoid(t *testing.T) {
 		b.adopt(name)
 	}
 	if !testing.Short() {
-		b.run(backUp) // the restored volumes continue their backups
+		b.run(backUp, "--recursive", "--recursive --skip-parent") // the restored volumes continue their backups
 		b.restoreAll(0)
 	}
 }
