@@ -38,6 +38,9 @@ func parseKeepDeleted(value string, to *time.Duration) error {
 // result is false if the stored request is too damaged to show that. retention reads the request
 // itself, because r.params can be empty if another property is damaged.
 func (r *record) retention() (time.Duration, bool) {
+	if readOwner(r.dataset).Pod != "" { // only an ephemeral volume belongs to a pod
+		return 0, true
+	}
 	var stored request
 	if raw, _ := r.dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
 		return 0, false
