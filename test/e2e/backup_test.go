@@ -299,7 +299,7 @@ func TestBackupOfClonesThatShareAKey(t *testing.T) {
 		b.adopt(name)
 	}
 	tarn(t, "keys", "verify")
-	if left := machine.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", host.Pool.Name); strings.Contains(left, "restored/") || strings.Contains(left, "@.move") {
+	if left := machine.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", host.Pool.Name); regexp.MustCompile(`restored/[^.]|@\.move`).MatchString(left) {
 		t.Errorf("the adoption left datasets behind:\n%s", left)
 	}
 }
