@@ -21,6 +21,9 @@ const (
 	askedKill = "the guest was killed"
 )
 
+// reportUp starts a supervisor's report of success. Its warnings follow.
+const reportUp = "up\n"
+
 // run boots a guest, runs the command and stops the guest. With --daemon, a supervisor
 // process keeps it running.
 func run(args []string) (int, error) {
@@ -34,13 +37,11 @@ func run(args []string) (int, error) {
 	if o.daemon {
 		return 0, startDaemon(args)
 	}
-	g, err := boot(o)
+	g, err := launch(o, defaultBootLimits, func(text string) { fmt.Fprintln(os.Stderr, "vm:", text) })
 	if err != nil {
 		return 0, err
 	}
 	defer g.end()
-	stopWatch := g.watch()
-	defer stopWatch()
 
 	status, err := g.runCommand()
 	if err != nil {
@@ -50,9 +51,6 @@ func run(args []string) (int, error) {
 }
 
 func (g *guest) runCommand() (int, error) {
-	if err := g.up(); err != nil {
-		return 0, err
-	}
 	if err := g.serve(); err != nil {
 		return 0, err
 	}
@@ -174,7 +172,8 @@ func startDaemon(args []string) error {
 	if err != nil {
 		return err
 	}
-	if string(answer) == "up" {
+	if warnings, ok := strings.CutPrefix(string(answer), reportUp); ok {
+		fmt.Fprint(os.Stderr, warnings)
 		return nil
 	}
 	state := cmd.Wait()
@@ -188,12 +187,13 @@ func startDaemon(args []string) error {
 // supervise runs a --daemon guest until it stops. It reports readiness on file descriptor 3.
 func supervise(args []string) (int, error) {
 	report := os.NewFile(3, "report")
-	g, err := superviseBoot(args)
+	warnings := ""
+	g, err := superviseBoot(args, func(text string) { warnings += "vm: " + text + "\n" })
 	if err != nil {
 		report.WriteString(err.Error())
 		return 0, err
 	}
-	if _, err := report.WriteString("up"); err != nil {
+	if _, err := report.WriteString(reportUp + warnings); err != nil {
 		g.end() // the caller has exited
 		return 0, err
 	}
@@ -203,19 +203,13 @@ func supervise(args []string) (int, error) {
 	return 0, nil
 }
 
-func superviseBoot(args []string) (*guest, error) {
+func superviseBoot(args []string, warn func(string)) (*guest, error) {
 	o, err := parseRun(args)
 	if err != nil {
 		return nil, err
 	}
-	g, err := boot(o)
+	g, err := launch(o, defaultBootLimits, warn)
 	if err != nil {
-		return nil, err
-	}
-	g.watch()
-	if err := g.up(); err != nil {
-		err = g.withConsole(err)
-		g.end()
 		return nil, err
 	}
 	if err := g.serve(); err != nil {

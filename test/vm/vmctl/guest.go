@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -17,30 +16,27 @@ import (
 	"github.com/tarn-csi/tarn/test/vm/internal/link"
 )
 
-const (
-	bootTime = 300 * time.Second // a boot takes 15 s; a loaded machine much longer
-	offTime  = 240 * time.Second // timeout of a clean shutdown, also with systemd
-)
+const offTime = 240 * time.Second // timeout of a clean shutdown, also with systemd
 
 // guest is a running qemu process and its directory.
 type guest struct {
 	setup
 	*options
-	dir    string
-	held   *os.File // the lock
-	qemu   *exec.Cmd
-	port   *os.File
-	link   *link.Link
-	listen net.Listener
-	leave  func()        // disconnects from the private network
-	gone   chan struct{} // closed when qemu has ended
+	dir     string
+	held    *os.File // the lock
+	qemu    *exec.Cmd
+	port    *os.File
+	link    *link.Link
+	listen  net.Listener
+	leave   func()        // disconnects from the private network
+	unwatch func()        // ends watch
+	gone    chan struct{} // closed when qemu has ended
 
 	mu     sync.Mutex
 	reason error // why qemu was stopped; nil if it exited by itself
 }
 
-// boot starts a guest and waits for its agent. On error it cleans up, but keeps a named
-// guest's directory with the console log.
+// boot starts a guest. On error it cleans up.
 func boot(o *options) (*guest, error) {
 	g := &guest{setup: newSetup(), options: o, gone: make(chan struct{})}
 	if err := g.prepare(); err != nil {
@@ -277,26 +273,6 @@ func (g *guest) start() error {
 	return nil
 }
 
-// up waits for the agent.
-func (g *guest) up() error {
-	g.port.SetReadDeadline(time.Now().Add(bootTime))
-	greeting := make([]byte, len(link.Greeting))
-	if _, err := io.ReadFull(g.port, greeting); err != nil {
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = &failure{exitDied, fmt.Sprintf("the guest was not up after %v", bootTime)}
-			g.kill(err)
-			return err
-		}
-		return g.death()
-	}
-	if string(greeting) != link.Greeting {
-		return fmt.Errorf("the guest said %q", greeting)
-	}
-	g.port.SetReadDeadline(time.Time{})
-	g.link = link.New(g.port)
-	return nil
-}
-
 // because records why the guest is stopping. The first reason wins.
 func (g *guest) because(reason error) {
 	g.mu.Lock()
@@ -387,6 +363,12 @@ func (g *guest) end() {
 }
 
 func (g *guest) clean() {
+	if g.unwatch != nil {
+		g.unwatch()
+	}
+	if g.port != nil {
+		g.port.Close()
+	}
 	if g.listen != nil {
 		g.listen.Close()
 	}
