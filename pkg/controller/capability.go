@@ -9,6 +9,9 @@ import (
 )
 
 func checkFSType(fsType string) error {
+	if volume.IsNFSFilesystem(fsType) {
+		return fault.New(fault.Invalid, "filesystem type %q needs protocol nfs: for iscsi, use ext4, ext3 or xfs", fsType)
+	}
 	if !volume.IsDiskFilesystem(fsType) {
 		return fault.New(fault.Invalid, "filesystem type %q is not supported: use ext4, ext3 or xfs", volume.Printable(fsType))
 	}

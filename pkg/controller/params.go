@@ -239,7 +239,7 @@ func (p *params) checkProtocol(given map[string]string) error {
 	}
 	var foreign []string
 	if p.Protocol == NFS {
-		if !volume.IsDiskFilesystem(p.FSType) { // a disk filesystem type such as ext4 is ignored for NFS
+		if !volume.IsNFSFilesystem(p.FSType) && !volume.IsDiskFilesystem(p.FSType) { // a disk filesystem type such as ext4 is ignored for NFS
 			foreign = []string{"fsType"}
 		}
 		p.FSType = ""

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -34,7 +35,7 @@ func (s *Service) variants(parameters, mutable map[string]string, caps []volume.
 			reasons = append(reasons, fmt.Sprintf("with %s, %v", protocol, err))
 		case v.params.Protocol != protocol:
 			return []variant{v}, nil // the request specifies a protocol explicitly
-		case v.params.asksForDisk(parameters, caps):
+		case v.params.asksForDisk(parameters, caps), v.params.asksForNFS(parameters):
 			list = slices.Insert(list, 0, v)
 		default:
 			list = append(list, v)
@@ -80,6 +81,12 @@ func (s *Service) parseVariant(protocol string, parameters, mutable map[string]s
 func (p params) asksForDisk(given map[string]string, caps []volume.Capability) bool {
 	chosen := func(c volume.Capability) bool { return p.fsTypeOf(c) != volume.DefaultFilesystem }
 	return p.Protocol == ISCSI && (given["fsType"] != "" || slices.ContainsFunc(caps, chosen))
+}
+
+// asksForNFS reports whether the fstype parameter of Kubernetes names NFS. A sidecar passes that
+// parameter as it is only to GetCapacity. In fsType or a capability, NFS rules out iSCSI anyway.
+func (p params) asksForNFS(given map[string]string) bool {
+	return p.Protocol == NFS && volume.IsNFSFilesystem(input.Word(given["csi.storage.k8s.io/fstype"]))
 }
 
 // withProtocol returns a copy of c that uses the given protocol. If the request does not

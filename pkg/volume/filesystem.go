@@ -35,6 +35,9 @@ func MinFilesystemBytes(fsType string) (int64, bool) {
 // IsDiskFilesystem reports whether a node can create this filesystem type.
 func IsDiskFilesystem(fsType string) bool { return slices.Contains(DiskFilesystems(), fsType) }
 
+// IsNFSFilesystem reports whether a filesystem type names NFS.
+func IsNFSFilesystem(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
+
 // ignoredByNFS lists the filesystem types that are ignored in a request for an NFS volume.
 // An orchestrator might send one of these types as its default.
 var ignoredByNFS = []string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "ntfs"}
@@ -43,5 +46,5 @@ var ignoredByNFS = []string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs
 // Disk filesystem types are accepted and ignored, because older Kubernetes
 // sidecars send ext4 for every volume that has no type.
 func NFSAccepts(fsType string) bool {
-	return fsType == "" || fsType == "nfs" || fsType == "nfs4" || slices.Contains(ignoredByNFS, fsType)
+	return fsType == "" || IsNFSFilesystem(fsType) || slices.Contains(ignoredByNFS, fsType)
 }
