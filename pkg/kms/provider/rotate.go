@@ -95,18 +95,27 @@ func appendKey(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	text, id, err := addKey(text, keys)
+	if err != nil {
+		return "", err
+	}
+	return id, atomicfile.Replace(path, []byte(text), 0o600)
+}
+
+// addKey returns the text of a key file with a new key, and the id of that key.
+func addKey(text string, keys []key) (longer, id string, err error) {
 	next := key{number: 1}
 	if len(keys) > 0 {
 		next.number = keys[0].number + 1
 	}
 	if _, err := rand.Read(next.secret[:]); err != nil {
-		return "", err
+		return "", "", err
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
 	if text += next.line(); len(text) > maxFileBytes {
-		return "", errors.New("the file is full; remove keys that are no longer in use")
+		return "", "", errors.New("the file is full; remove keys that are no longer in use")
 	}
-	return next.id(), atomicfile.Replace(path, []byte(text), 0o600)
+	return text, next.id(), nil
 }
