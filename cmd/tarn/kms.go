@@ -24,7 +24,7 @@ kube-apiserver can use it.`,
 		Example: `  tarn kms rotate --key-file /etc/tarn/kms.keys
   tarn kms serve --key-file /etc/tarn/kms.keys`,
 	}
-	c.AddCommand(kmsServeCommand(), kmsRotateCommand())
+	c.AddCommand(kmsServeCommand(), kmsRotateCommand(), kmsCreateSecretCommand(), kmsRotateSecretCommand())
 	return c
 }
 
