@@ -5,6 +5,7 @@
 #   want      the end of the message "it must be ..."
 #   match     a pattern for the whole text; `never` is a pattern that must not occur in the text
 #   unclear   a pattern for ambiguous spellings of a duration; `zero` is a pattern for words that mean 0
+#   both      the items of a list that the word "both" stands for; `meansOn` is another word for a switch's "on"
 #   quoted    refuses a number or boolean from a values file, because YAML may have changed its spelling
 #   protocol  the only protocol that takes a parameter; `mutable` allows it in a VolumeAttributesClass
 common:
@@ -20,7 +21,7 @@ common:
 - &size {form: size, min: 1048576, max: 1125899906842624, want: 'a size from 1Mi to 1Pi, such as 10Gi'}
 - &id {form: int, min: 0, max: 4294967294, want: a numeric id such as 1000}
 - &protocol {form: word, words: [nfs, iscsi], want: nfs or iscsi}
-- &protocols {form: list, split: true, required: true, item: *protocol, want: 'nfs, iscsi or both'}
+- &protocols {form: list, split: true, required: true, item: *protocol, both: [nfs, iscsi], want: 'nfs, iscsi or both'}
 - &addresses {form: list, split: true, item: {form: address, want: 'a unicast address such as 192.0.2.10 or 2001:db8::10, without a port'}}
 - &networks {form: list, split: true, item: {form: network, want: a network such as 192.0.2.0/24}}
 - &driverName
@@ -30,6 +31,7 @@ common:
   length: 63
   want: a reversed domain of at most 63 characters in lower case, such as io.github.tarn-csi
 - &poolName {form: text, quoted: true, match: '[a-z0-9]([a-z0-9_-]*[a-z0-9])?', length: 30, want: 'at most 30 lower-case letters, digits, "-" and "_", such as tank'}
+- &poolNames {form: list, split: true, item: *poolName}
 - &pools
   form: list
   item:
@@ -68,6 +70,19 @@ common:
 - &annotations {form: map, others: {form: verbatim, want: a single value}}
 - &arguments {form: list, item: {form: text, match: '-.+', want: a flag such as --v=4}}
 - &any {form: any}
+- &env
+  form: list
+  item:
+    form: env
+    needs: [name]
+    keys:
+      name:
+        form: text
+        match: '[A-Za-z_][\w.-]*'
+        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS|HTTP_ADDRESS|NODE_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        want: the name of a variable that the chart does not set from its other values
+      value: {form: verbatim, want: a single value}
+      valueFrom: {form: map, others: *any}
 
 config: &config
   form: map
@@ -87,6 +102,7 @@ config: &config
       others: {form: text, match: '[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_" and ".", such as zone-a'}
     ephemeral: *ephemeral
     pools: *pools
+    retiredPools: *poolNames
     kms: *kms
     iqnPrefix: {form: text, optional: true, match: '(?i)iqn\.\d{4}-\d\d\.[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[\w.-]+)*', want: a prefix such as iqn.2026-01.com.example}
     instance: {form: text, optional: true, match: '(?i)[a-z0-9]([a-z0-9.-]*[a-z0-9])?', want: 'a name of letters, digits, "-" and "."'}
@@ -123,11 +139,11 @@ config: &config
 parameters: &parameters
   pool: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a pool}
   protocol: *protocol
-  fsType: {form: word, words: [ext4, ext3, xfs], want: 'ext4, ext3 or xfs'}
+  fsType: {form: word, words: [ext4, ext3, xfs, nfs, nfs4], want: 'ext4, ext3, xfs or nfs'}
   thin: *bool
   keepDeleted: {form: duration, zero: '(?i)^(false|no|off|f|n)$', unclear: '^[\d.]*[1-9][\d.]*$|M$', min: 0, max: 315360000, want: '0, or a duration with a unit such as 30m, 12h or 7d, of at most 3650d'}
   cloneMode: {form: word, words: [linked, full], want: linked or full}
-  encryption: {form: switch, match: 'on|off', want: on or off}
+  encryption: {form: switch, meansOn: aes-256-gcm, match: 'on|off', want: on or off}
   kms: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a KMS}
   relock: {form: text, match: '(?i)never|on[_-]?unpublish|true|yes|on|false|no|off|[tyfn01]', want: never or onUnpublish}
   mountOptions:
@@ -163,10 +179,19 @@ values:
   form: map
   others: *any
   keys:
+    global:
+      form: map
+      others: *any
+      keys:
+        imageRegistry: {form: directory, optional: true, match: '([\w.-]+|\[[\da-fA-F:]+\])(:\d+)?(/[\w.-]+)*', want: 'a registry such as registry.example.com or registry.example.com/mirror, without https://'}
+    commonLabels: *selector
+    extraEnv: *env
+    seLinuxOptions: {form: map, keys: {user: *text, role: *text, type: *text, level: *text}}
     protocols: *protocols
     nameSuffix: {form: text, match: '(-[a-z0-9-]*[a-z])?', length: 20, want: 'a suffix such as -nfs that has at most 20 characters and ends in a letter'}
     driverName: {<<: *driverName, optional: true}
     pools: *pools
+    retiredPools: *poolNames
     nodeNetworks: *networks
     portalHints: *addresses
     directory: {form: map, keys: {servers: *addresses, hostSecret: *name, nodeSecret: *name}}
@@ -175,7 +200,7 @@ values:
     image:
       form: map
       keys:
-        repository: {form: text, match: '\S+', want: an image such as registry.example.com/tarn}
+        repository: {form: text, match: '\S+', never: ':[^/@]*$', want: 'an image without a tag, such as registry.example.com/tarn: put the tag into image.tag'}
         tag: {form: text, quoted: true, match: '\S*', want: a tag such as v1.0.0}
         pullPolicy: {form: word, optional: true, words: [Always, IfNotPresent, Never], want: 'Always, IfNotPresent or Never'}
     imagePullSecrets: {form: list, item: {form: map, keys: {name: *optionalName}}}
@@ -196,7 +221,7 @@ values:
       form: map
       others: *any
       keys: {enabled: *bool, nodeName: *optionalName, legacyStorageHostLabel: *bool, nodeSelector: *selector, priorityClassName: *optionalName,
-        podLabels: *selector, podAnnotations: *annotations}
+        podLabels: *selector, podAnnotations: *annotations, extraEnv: *env, podDisruptionBudget: {form: map, keys: {enabled: *bool}}}
     node:
       form: map
       others: *any
@@ -205,6 +230,7 @@ values:
         priorityClassName: *optionalName
         podLabels: *selector
         podAnnotations: *annotations
+        extraEnv: *env
         kubeletDir: {form: directory, match: '/.*[^/\s]', want: an absolute path such as /var/lib/kubelet}
     ports: {form: map, others: *port}
     chap: {form: map, keys: {masterKeySecret: *name, nodeKeysSecret: *name, nodeKeyOnHost: *bool, secretsNamespace: {<<: *optionalName, never: '\.'}}}
@@ -217,6 +243,8 @@ values:
       keys:
         fsGroupPolicy: {form: word, words: [None, File, ReadWriteOnceWithFSType], want: 'None, File or ReadWriteOnceWithFSType'}
         nodeAllocatableUpdatePeriodSeconds: {form: int, min: 0, never: '^[1-9]$', want: '0, or at least 10'}
+    defaultStorageClass: {form: text, want: the name of a class}
+    commonParameters: &classParameters {form: parameters, keys: *parameters}
     storageClasses: &storageClasses
       form: list
       item:
@@ -224,7 +252,11 @@ values:
         keys:
           name: *name
           default: *bool
-          parameters: {form: parameters, keys: *parameters}
+          defaultClass: *bool
+          allowVolumeExpansion: *bool
+          parameters: *classParameters
+          fallbackParameters: *classParameters
+          secrets: {form: map, others: {form: noSecret}}
           mountOptions: {form: mountFlags, item: *text, want: *mountAdvice}
           labels: *selector
           annotations: *annotations

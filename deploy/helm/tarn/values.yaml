@@ -2,6 +2,9 @@
 # Helm converts unquoted values before the chart reads them: 0100 becomes 64, 1.10 becomes 1.1, and no becomes false. Put such
 # text in quotes. An unquoted mode works if it gives the owner all permissions, as 0777 and 750 do.
 
+# false renders nothing. A parent chart can use this value as the condition of its dependency.
+enabled: true
+
 # The enabled protocols.
 protocols: [nfs, iscsi]
 
@@ -17,6 +20,8 @@ driverName: ""
 #     parent: tank/csi
 #     addresses: [192.0.2.10]
 pools: []
+# The names of pools that are gone permanently. Their PersistentVolumes can be deleted only if the pool is listed here.
+retiredPools: []
 # The networks that node addresses must belong to.
 nodeNetworks: []
 # Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses.
@@ -24,6 +29,19 @@ portalHints: []
 # Additional settings for the configuration files.
 controllerConfig: {}
 nodeConfig: {}
+
+# Labels for all objects and pods. They do not become part of a selector.
+commonLabels: {}
+# Additional variables for the container tarn in all pods. controller.extraEnv and node.extraEnv take precedence.
+#   extraEnv:
+#   - {name: GOMAXPROCS, value: "2"}
+extraEnv: []
+# For the unprivileged containers. Set {type: spc_t} if SELinux denies them Tarn's socket.
+seLinuxOptions: {}
+
+global:
+  # Replaces the registry of all images. With registry.example.com, Tarn's image is registry.example.com/tarn-csi/tarn.
+  imageRegistry: ""
 
 # The image that you imported or pushed (docs/install.md), with a tag for each version.
 image:
@@ -64,8 +82,11 @@ controller:
   affinity: {}
   podLabels: {}
   podAnnotations: {}
+  extraEnv: []
   # Empty: RollingUpdate.
   updateStrategy: {}
+  # Blocks a drain of the storage host, whose reboot pauses I/O on every node. Disable it for automatic reboots.
+  podDisruptionBudget: {enabled: true}
   priorityClassName: system-cluster-critical
   # There is no memory limit, because it would also apply to zfs and fsck.
   resources:
@@ -82,6 +103,7 @@ node:
   affinity: {}
   podLabels: {}
   podAnnotations: {}
+  extraEnv: []
   # Empty: a RollingUpdate of 60% of the pods at a time. Do not set maxSurge, because a node can run only one pod.
   updateStrategy: {}
   priorityClassName: system-node-critical
@@ -140,14 +162,16 @@ kms: []
 # Tarn's own plugin, for clusters without a KMS. It runs in the controller's pod under the name "local".
 kmsProvider:
   enabled: false
-  # A Secret with the file kms.keys from `tarn kms rotate`.
+  # The Secret from `tarn kms create-secret`. The chart never creates, changes or deletes it.
   secret: tarn-kms-keys
   # These classes are added to storageClasses if the provider is enabled.
   storageClasses:
   - name: tarn-nfs-encrypted
-    parameters: {protocol: nfs, mode: "0777", encryption: "on", kms: local, zfs.compression: lz4}
+    parameters: {protocol: nfs, encryption: "on", kms: local}
+    fallbackParameters: {mode: "0777", zfs.compression: lz4}
   - name: tarn-ext4-encrypted
-    parameters: {protocol: iscsi, mode: "0777", csi.storage.k8s.io/fstype: ext4, encryption: "on", kms: local, zfs.compression: lz4}
+    parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4, encryption: "on", kms: local}
+    fallbackParameters: {mode: "0777", zfs.compression: lz4}
 
 # Report problems as events on claims and on the controller's pod.
 events: true
@@ -175,20 +199,31 @@ csiDriver:
   # Requires Kubernetes 1.33 and is useful with maxVolumesPerNode. At least 10, or 0 to omit the field.
   nodeAllocatableUpdatePeriodSeconds: 0
 
+# The name of the class for claims that name no class. Empty: only a class with `default: true`.
+defaultStorageClass: ""
+# Parameters for all storage classes, such as keepDeleted: 7d. A class gets those that apply to its protocol and encryption.
+# Kubernetes cannot change the parameters of a class, so delete the existing classes before you change this value.
+commonParameters: {}
 # The classes to create. Classes of a disabled protocol are skipped. Besides name and parameters, a class can have
-# default, labels, annotations, mountOptions, reclaimPolicy and volumeBindingMode.
+# default (or defaultClass), labels, annotations, mountOptions, reclaimPolicy, volumeBindingMode and allowVolumeExpansion.
+# parameters override commonParameters, which override fallbackParameters.
 # Mode 0777 lets a pod write to a new volume as any user. docs/security.md explains what limits access.
 storageClasses:
 - name: tarn-nfs
-  parameters: {protocol: nfs, mode: "0777", zfs.compression: lz4}
+  parameters: {protocol: nfs}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
 - name: tarn-ext4
-  parameters: {protocol: iscsi, mode: "0777", csi.storage.k8s.io/fstype: ext4, zfs.compression: lz4}
+  parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
 - name: tarn-xfs
-  parameters: {protocol: iscsi, mode: "0777", csi.storage.k8s.io/fstype: xfs, zfs.compression: lz4}
+  parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: xfs}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
 - name: tarn-nfs-copy
-  parameters: {protocol: nfs, mode: "0777", cloneMode: full, zfs.compression: lz4}
+  parameters: {protocol: nfs, cloneMode: full}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
 - name: tarn-ext4-copy
-  parameters: {protocol: iscsi, mode: "0777", csi.storage.k8s.io/fstype: ext4, cloneMode: full, zfs.compression: lz4}
+  parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4, cloneMode: full}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
 snapshotClasses:
 - name: tarn
 # Requires Kubernetes 1.34.

@@ -19,7 +19,7 @@ import (
 )
 
 func storageClass(parameters string) string {
-	return "storageClasses: [{name: a, parameters: {" + parameters + "}}]"
+	return "kms: {name: vault, endpoint: /a}\nstorageClasses: [{name: a, parameters: {" + parameters + "}}]"
 }
 
 // checkParameters returns the program's error for a class. The service never
@@ -60,7 +60,7 @@ var ids = forms{`0|"1000"|1000660000|4294967294`, `-1|4294967295|nobody|1.5`}
 var parameterForms = map[string]forms{
 	"pool":               {`tank|" Tank"`, `fast`},
 	"protocol":           {`NFS|" iscsi "`, `smb`},
-	"fsType":             {`XFS|xfs, fstype: XFS`, `btrfs|xfs, fstype: ext4`},
+	"fsType":             {`XFS|xfs, fstype: XFS|nfs|NFS4|nfs, protocol: nfs|nfs, squash: root`, `btrfs|xfs, fstype: ext4|nfs, protocol: iscsi`},
 	"fs_type":            {`ext4|ext4, protocol: nfs`, `ntfs|ntfs, protocol: nfs`},
 	"thin":               booleans,
 	"keepDeleted":        {`7d|"2 Days"|1h30m|0|"Off"|3650d`, `7|1M|-1h|3651d|forever`},
@@ -77,7 +77,7 @@ var parameterForms = map[string]forms{
 	"mode":               {`0777|777|0o755|"0o755"|"0644"|2775|0770, protocol: iscsi`, `"0778"|"17777"|rwx|true`},
 	"zfs.compression":    {`LZ4|on|no|zstd-19|zstd-fast-500`, `best|1|zstd-20|gzip-0`},
 	"zfs.recordsize":     {`128KiB|1m|1048576|512`, `100K|2M|256|1M, protocol: iscsi`},
-	"zfs.volblocksize":   {`16k|128 KB`, `256K|16K, protocol: nfs`},
+	"zfs.volblocksize":   {`16k|128 KB`, `256K|16K, protocol: nfs|16K, fsType: nfs`},
 	"zfs.sync":           {`Always`, `on`},
 	"zfs.logbias":        {`throughput`, `fast`},
 	"zfs.atime":          {`off|"True"`, `sometimes`},

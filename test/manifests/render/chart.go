@@ -11,6 +11,7 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
+	v2 "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/lint"
 	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
@@ -44,6 +45,10 @@ func renderFiles(release string, values map[string]any, kubernetes string, clust
 	if err != nil {
 		return nil, err
 	}
+	return renderChart(chart, release, values, kubernetes, cluster)
+}
+
+func renderChart(chart *v2.Chart, release string, values map[string]any, kubernetes string, cluster engine.ClientProvider) (map[string]string, error) {
 	version, err := common.ParseKubeVersion(kubernetes)
 	if err != nil {
 		return nil, err
@@ -72,6 +77,24 @@ func Template(release string, values map[string]any, kubernetes string) ([]Objec
 	if err != nil {
 		return nil, err
 	}
+	return objectsIn(files)
+}
+
+// Packaged renders the chart as `helm package --version VERSION --app-version APP` packs it.
+func Packaged(version, app string, values map[string]any) ([]Object, error) {
+	chart, err := loader.Load(Chart())
+	if err != nil {
+		return nil, err
+	}
+	chart.Metadata.Version, chart.Metadata.AppVersion = version, app
+	files, err := renderChart(chart, "tarn", values, Newest, nil)
+	if err != nil {
+		return nil, err
+	}
+	return objectsIn(files)
+}
+
+func objectsIn(files map[string]string) ([]Object, error) {
 	var list []Object
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if !strings.HasSuffix(name, ".yaml") {

@@ -7,29 +7,25 @@
 {{- include "tarn.checkConfig" $controller }}
 {{- $pools := list }}
 {{- if .Values.controller.enabled }}{{ range $controller.pools }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
-{{- $rules := (.Files.Get "rules.yaml" | fromYaml).parameters }}
+{{- range get $controller "retiredPools" | default list }}
+  {{- if has . $pools }}{{ fail (printf "retiredPools has %q, which is also in pools: remove one of the entries" .) }}{{ end }}
+{{- end }}
+{{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
+{{- range get $controller "kms" | default list }}{{ $kms = append $kms (lower .name) }}{{ end }}
 {{- range $i, $class := .Values.storageClasses }}
-  {{- $protocols := include "tarn.parameter" (list $class "protocol") | list | compact | default $.Values.protocols }}
-  {{- $pool := include "tarn.parameter" (list $class "pool") }}
-  {{- if and $pool $pools (not (has $pool $pools)) (has (first $protocols) $.Values.protocols) }}
-    {{- fail (printf "storageClasses[%d].parameters.pool is %q; it must be one of %s" $i $pool (join ", " $pools)) }}
-  {{- end }}
-  {{- range $name := keys $class.parameters | sortAlpha }}
-    {{- with dig (include "tarn.knownKey" (list $name $rules)) "protocol" "" $rules }}
-      {{- if not (has . $protocols) }}{{ fail (printf "storageClasses[%d].parameters.%s is only for protocol %s: leave it out" $i $name .) }}{{ end }}
-      {{- $protocols = list . }}
+  {{- if and $class.enabled $.Values.controller.enabled }}
+    {{- $pool := include "tarn.parameter" (list $class "pool") }}
+    {{- if and $pool $pools (not (has $pool $pools)) }}
+      {{- fail (printf "storageClasses[%d].parameters.pool is %q; it must be one of %s" $i $pool (join ", " $pools)) }}
+    {{- end }}
+    {{- $named := include "tarn.parameter" (list $class "kms") }}
+    {{- if and (include "tarn.classes.encrypted" $class) (not $kms) }}
+      {{- fail (printf "the class %s has encryption on, but there is no KMS: set kmsProvider.enabled=true, or add a plugin to kms" $class.name) }}
+    {{- else if and $named (not (has $named $kms)) }}
+      {{- fail (printf "the class %s has kms %q, but the configured names are %s: correct the name, or add the plugin to kms" $class.name $named (toJson $kms)) }}
     {{- end }}
   {{- end }}
 {{- end }}
-{{- end }}
-
-{{/* tarn.parameter takes a class and a parameter's name, and prints its value in lower case. */}}
-{{- define "tarn.parameter" -}}
-{{- $found := "" }}
-{{- range $name, $value := (first .).parameters }}
-  {{- if include "tarn.knownKey" (list $name (dict (last $) true)) }}{{ $found = $value }}{{ end }}
-{{- end }}
-{{- $found | trim | lower }}
 {{- end }}
 
 {{/* tarn.checkConfig compares the settings of one configuration file, with the program's defaults. */}}

@@ -40,7 +40,7 @@
   {{- $word = regexReplaceAll `^(true|t|yes|y|1)$` $word "on" }}
   {{- $word = regexReplaceAll `^(false|f|no|n|0)$` $word "off" }}
 {{- end }}
-{{- $_ := set . "value" $word }}
+{{- $_ := set . "value" (ternary "on" $word (eq $word (get .rule "meansOn" | default "on"))) }}
 {{- end }}
 
 {{- define "tarn.form.bool" -}}
@@ -81,11 +81,11 @@
 {{- if and (hasKey .rule "unclear") (regexMatch .rule.unclear .value) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- $number := `(\d{1,30}(\.\d*)?|\.\d+)` }}
 {{- $text := regexReplaceAll (printf "^%s$" $number) (lower .value) "${0}s" }}
-{{- if not (regexMatch (printf `^\+?(%s *([nuµm]s|[smhd]|(sec|second|min|minute|hr|hour|day)s?) *)+$` $number) $text) }}{{ include "tarn.refuse" . }}{{ end }}
-{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 }}
+{{- if not (regexMatch (printf `^\+?(%s *([nuµm]s|[smhdw]|(sec|second|min|minute|hr|hour|day|week)s?) *)+$` $number) $text) }}{{ include "tarn.refuse" . }}{{ end }}
+{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
 {{- $seconds := 0.0 }}
 {{- range regexFindAll `[\d.]+[^\d.]+` $text -1 }}
-  {{- $seconds = addf $seconds (mulf (regexFind $number . | float64) (get $units (regexFind `[nuµm]s|[smhd]` .))) }}
+  {{- $seconds = addf $seconds (mulf (regexFind $number . | float64) (get $units (regexFind `[nuµm]s|[smhdw]` .))) }}
 {{- end }}
 {{- include "tarn.checkRange" (list . $seconds) }}
 {{- if and (get .rule "whole") (ne $seconds (ceil $seconds)) }}{{ include "tarn.refuse" . }}{{ end }}
@@ -134,10 +134,23 @@ gives the owner rwx, and that reading wins. Other numbers need quotes, and so do
 {{- if regexMatch $unusable (include "tarn.addressBits" .value) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- end }}
 
+{{/* tarn.addressText is the inverse of tarn.addressBits. It shortens only the zeros at the end of an IPv6 address. */}}
+{{- define "tarn.addressText" -}}
+{{- $short := eq (len .) 32 }}
+{{- $groups := list }}
+{{- range regexFindAll (ternary `.{8}` `.{16}` $short) . -1 }}{{ $groups = append $groups (print "0b" . | int64 | printf (ternary "%d" "%x" $short)) }}{{ end }}
+{{- ternary (join "." $groups) (regexReplaceAll `(^|:)0(:0)+$` (join ":" $groups) "::") $short }}
+{{- end }}
+
 {{- define "tarn.form.network" -}}
 {{- $parts := splitList "/" .value }}
 {{- $bits := include "tarn.addressBits" (first $parts) }}
-{{- if not (and $bits (regexMatch `^[^/]+/(0|[1-9]\d{0,2})$` .value) (regexMatch (printf "^.{%s}0*$" (last $parts)) $bits)) }}{{ include "tarn.refuse" . }}{{ end }}
+{{- $length := last $parts | atoi }}
+{{- if not (and $bits (regexMatch `^[^/]+/(0|[1-9]\d{0,2})$` .value) (le $length (len $bits))) }}{{ include "tarn.refuse" . }}{{ end }}
+{{- $network := print (trunc $length $bits) (repeat (sub (len $bits) $length | int) "0") }}
+{{- if ne $network $bits }}
+  {{- fail (printf "%s is %q, which is an address in a network: write %s/%d" .key .value (include "tarn.addressText" $network) $length) }}
+{{- end }}
 {{- end }}
 
 {{- define "tarn.form.listener" -}}

@@ -8,15 +8,39 @@ app.kubernetes.io/name: tarn
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{- define "tarn.labels" -}}
-{{ include "tarn.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+{{/* tarn.labelValue makes a version fit into a label. Flux, for example, appends "+" and a digest to the chart's version. */}}
+{{- define "tarn.labelValue" -}}
+{{ regexReplaceAll `[^\w.-]` . "_" | trunc 63 | trimAll "-_." }}
 {{- end }}
 
+{{- define "tarn.ownLabels" -}}
+{{ include "tarn.selector" . }}
+app.kubernetes.io/version: {{ include "tarn.labelValue" .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ include "tarn.labelValue" (print .Chart.Name "-" .Chart.Version) | quote }}
+{{- end }}
+
+{{- define "tarn.labels" -}}
+{{ include "tarn.mergedLabels" (list . dict) }}
+{{- end }}
+
+{{/* tarn.inRegistry takes .Values and an image. It replaces or adds the registry if global.imageRegistry is set. */}}
+{{- define "tarn.inRegistry" -}}
+{{- $image := last . }}
+{{- with dig "imageRegistry" "" (get (first .) "global" | default dict) }}
+  {{- $image = print . "/" (regexReplaceAll `^([^/]*[.:][^/]*|localhost)/` (trimPrefix (print . "/") $image) "") }}
+{{- end }}
+{{- $image }}
+{{- end }}
+
+{{/* tarn.image prints Tarn's image. A tag cannot contain "+", which `helm push` also replaces with "_". */}}
 {{- define "tarn.image" -}}
-{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
+{{ include "tarn.inRegistry" (list .Values .Values.image.repository) }}:{{ default (replace "+" "_" .Chart.AppVersion) .Values.image.tag }}
+{{- end }}
+
+{{/* tarn.sidecarImage takes .Values and a key of `sidecars`. */}}
+{{- define "tarn.sidecarImage" -}}
+{{ include "tarn.inRegistry" (list (first .) (get (first .).sidecars (last .))) | quote }}
 {{- end }}
 
 {{/* tarn.apart prints the settings that separate two instances on one host. Commands run in the container need driverName. */}}
@@ -44,6 +68,7 @@ runDir: /run/tarn{{ . }}
 {{- $config := dict "protocols" .Values.protocols "pools" .Values.pools }}
 {{- if not .Values.events }}{{ $_ := set $config "events" false }}{{ end }}
 {{- with get .Values "kms" }}{{ $_ := set $config "kms" . }}{{ end }}
+{{- with get .Values "retiredPools" }}{{ $_ := set $config "retiredPools" . }}{{ end }}
 {{- with .Values.nodeNetworks }}{{ $_ := set $config "nodeNetworks" . }}{{ end }}
 {{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) .Values.controllerConfig) }}
 {{- end }}
@@ -55,23 +80,26 @@ runDir: /run/tarn{{ . }}
 {{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) .Values.nodeConfig) }}
 {{- end }}
 
-{{/* tarn.unprivileged prints a securityContext without privileges. The user is root because root owns the sockets. */}}
+{{/* tarn.unprivileged takes .Values and prints a securityContext without privileges. The user is root because root owns the sockets. */}}
 {{- define "tarn.unprivileged" -}}
 runAsUser: 0
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 seccompProfile: {type: RuntimeDefault}
+{{- with get . "seLinuxOptions" }}
+seLinuxOptions: {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{/* tarn.sidecar renders a controller sidecar. It takes a list of .Values, name, key in `sidecars` and flags. */}}
 {{- define "tarn.sidecar" -}}
 - name: {{ index . 1 }}
-  image: {{ get (first .).sidecars (index . 2) | quote }}
+  image: {{ include "tarn.sidecarImage" (list (first .) (index . 2)) }}
   args:
   - --csi-address=/csi/csi.sock
   {{- concat (index . 3) (get (first .).sidecarArgs (index . 2) | default list) | toYaml | nindent 2 }}
-  securityContext: {{- include "tarn.unprivileged" . | nindent 4 }}
+  securityContext: {{- include "tarn.unprivileged" (first .) | nindent 4 }}
   resources: {{- toYaml (index . 0).controller.sidecarResources | nindent 4 }}
   volumeMounts:
   - {name: socket, mountPath: /csi}

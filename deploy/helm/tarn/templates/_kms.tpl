@@ -12,7 +12,7 @@
 - name: kms
   {{- include "tarn.imageFields" . | nindent 2 }}
   args: [kms, serve, "--endpoint=unix:///csi/kms.sock", --key-file=/etc/tarn/kms/kms.keys]
-  securityContext: {{- include "tarn.unprivileged" . | nindent 4 }}
+  securityContext: {{- include "tarn.unprivileged" .Values | nindent 4 }}
   resources: {{- toYaml .Values.controller.sidecarResources | nindent 4 }}
   volumeMounts:
   - {name: socket, mountPath: /csi}

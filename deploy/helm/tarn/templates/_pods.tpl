@@ -12,13 +12,32 @@
 {{- $values := get (first .).Values (index . 1) }}
 {{- $labels := set (include "tarn.selector" (first .) | fromYaml) "app.kubernetes.io/component" (index . 1) }}
 {{- $annotations := dict "kubectl.kubernetes.io/default-container" "tarn" "checksum/config" (last . | sha256sum) -}}
-labels: {{- merge $labels (get $values "podLabels" | default dict) | toYaml | nindent 2 }}
+labels: {{- include "tarn.overlaidLabels" (list (first .) (get $values "podLabels") $labels) | nindent 2 }}
 annotations: {{- merge $annotations (get $values "podAnnotations" | default dict) | toYaml | nindent 2 }}
 {{- end }}
 
 {{/* tarn.mergedLabels takes the root and a value that can have the key `labels`. */}}
 {{- define "tarn.mergedLabels" -}}
-{{ merge (include "tarn.labels" (first .) | fromYaml) (get (last .) "labels" | default dict) | toYaml }}
+{{ include "tarn.overlaidLabels" (list (first .) (get (last .) "labels") (include "tarn.ownLabels" (first .) | fromYaml)) }}
+{{- end }}
+
+{{/* tarn.overlaidLabels takes the root and maps of labels. Each map overrides commonLabels and the maps before it. */}}
+{{- define "tarn.overlaidLabels" -}}
+{{- $labels := dict }}
+{{- range prepend (rest .) (get (first .).Values "commonLabels") }}
+  {{- range $name, $value := . | default dict }}{{ $_ := set $labels $name $value }}{{ end }}
+{{- end }}
+{{- toYaml $labels }}
+{{- end }}
+
+{{/* tarn.extraEnv takes .Values and a component's name. The component's variables replace common variables of the same name. */}}
+{{- define "tarn.extraEnv" -}}
+{{- $list := list }}
+{{- range $new := concat (get (first .) "extraEnv" | default list) (get (get (first .) (last .)) "extraEnv" | default list) }}
+  {{- range $list }}{{ if eq .name $new.name }}{{ $list = without $list . }}{{ end }}{{ end }}
+  {{- $list = append $list $new }}
+{{- end }}
+{{- with $list }}{{ toYaml . }}{{ end }}
 {{- end }}
 
 {{/* tarn.classMetadata takes the root, a class and the annotation that marks a default class. */}}

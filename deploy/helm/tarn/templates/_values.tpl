@@ -1,10 +1,18 @@
-{{/* tarn.readValues checks .Values by rules.yaml and rewrites them to their canonical form. Every manifest includes it first. */}}
+{{/* tarn.enabled encloses every manifest. It reads the values and prints "true", unless the value `enabled` is false. */}}
+{{- define "tarn.enabled" -}}
+{{- $switch := dict "key" "enabled" "value" (ternary (get .Values "enabled") true (hasKey .Values "enabled")) "rule" (dict "form" "bool" "want" "true or false") }}
+{{- include "tarn.read" $switch }}
+{{- if $switch.value }}{{ include "tarn.readValues" . }}true{{ end }}
+{{- end }}
+
+{{/* tarn.readValues checks .Values by rules.yaml and rewrites them to their canonical form. */}}
 {{- define "tarn.readValues" -}}
 {{- if not (hasKey .Values "checked") }}
   {{- $rules := .Files.Get "rules.yaml" | fromYaml }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
   {{- include "tarn.kms.complete" . }}
+  {{- include "tarn.classes.complete" (list . $rules.parameters) }}
   {{- include "tarn.checkTogether" . }}
   {{- $_ := set .Values "checked" true }}
 {{- end }}
@@ -14,7 +22,7 @@
 {{- define "tarn.read" -}}
 {{- $_ := set . "given" .value }}
 {{- $form := print "tarn.form." .rule.form }}
-{{- if has .rule.form (list "any" "map" "list" "mountFlags" "topology" "parameters") }}
+{{- if has .rule.form (list "any" "map" "list" "mountFlags" "topology" "parameters" "env" "noSecret") }}
   {{- include $form . }}
 {{- else }}
   {{- if has (kindOf .value) (list "map" "slice") }}{{ include "tarn.refuse" . }}{{ end }}
@@ -43,9 +51,11 @@
 {{- if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}
 
+{{- define "tarn.foldKey" }}{{ trim . | lower | replace "-" "" | replace "_" "" }}{{ end }}
+
 {{/* tarn.knownKey takes a key and a dict. It prints the dict's key that differs only in case, "-" and "_". */}}
 {{- define "tarn.knownKey" -}}
-{{- $folded := first . | trim | lower | replace "-" "" | replace "_" "" }}
+{{- $folded := include "tarn.foldKey" (first .) }}
 {{- range keys (last .) }}{{ if eq (lower .) $folded }}{{ . }}{{ end }}{{ end }}
 {{- end }}
 
@@ -80,6 +90,11 @@
   {{- if not (kindIs "invalid" $item) }}{{ $items = append $items $item }}{{ end }}
 {{- end }}
 {{- if $split }}{{ $items = regexFindAll `[^,\s]+` (join "," $items) -1 | default $items }}{{ end }}
+{{- with get .rule "both" }}
+  {{- $words := list }}
+  {{- range $item := $items }}{{ $words = concat $words (ternary $.rule.both (list $item) (eq (toString $item | lower) "both")) }}{{ end }}
+  {{- $items = $words }}
+{{- end }}
 {{- if and (get .rule "required") (not $items) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- $list := list }}
 {{- range $i, $item := $items }}
@@ -93,6 +108,17 @@
 {{- define "tarn.form.mountFlags" -}}
 {{- include "tarn.form.list" . }}
 {{- include "tarn.form.mountOptions" (set (omit . "value") "value" (join "," .value)) }}
+{{- end }}
+
+{{/* tarn.form.env reads a container's variable. */}}
+{{- define "tarn.form.env" -}}
+{{- include "tarn.form.map" . }}
+{{- if and (hasKey .value "value") (hasKey .value "valueFrom") }}{{ fail (printf "%s has both value and valueFrom: remove one" .key) }}{{ end }}
+{{- end }}
+
+{{/* tarn.form.noSecret accepts the empty entries of democratic-csi's examples. Its refusal does not quote the passwords. */}}
+{{- define "tarn.form.noSecret" -}}
+{{- if .value }}{{ fail (printf "%s is set, but this chart stores no passwords: remove it, because Tarn derives the CHAP credentials" .key) }}{{ end }}
 {{- end }}
 
 {{- define "tarn.form.topology" -}}

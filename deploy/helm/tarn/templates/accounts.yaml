@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -27,4 +27,5 @@ metadata:
   annotations:
     kubernetes.io/service-account.name: tarn-controller{{ .Values.nameSuffix }}
 type: kubernetes.io/service-account-token
+{{- end }}
 {{- end }}

@@ -1,10 +1,9 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- $driver := include "tarn.driver" . }}
 {{- $root := . }}
 {{- $rendered := list }}
 {{- range .Values.storageClasses }}
-{{- /* Skip classes of disabled protocols, because their claims would stay Pending. */}}
-{{- if has (default (first $root.Values.protocols) (include "tarn.parameter" (list . "protocol"))) $root.Values.protocols }}
+{{- if .enabled }}
 {{- $rendered = append $rendered . }}
 ---
 apiVersion: storage.k8s.io/v1
@@ -15,7 +14,7 @@ parameters: {{- toYaml .parameters | nindent 2 }}
 {{- with get . "mountOptions" }}
 mountOptions: {{- toYaml . | nindent 0 }}
 {{- end }}
-allowVolumeExpansion: true
+allowVolumeExpansion: {{ dig "allowVolumeExpansion" true . }}
 reclaimPolicy: {{ default "Delete" (get . "reclaimPolicy") }}
 volumeBindingMode: {{ default "Immediate" (get . "volumeBindingMode") }}
 {{- end }}
@@ -41,5 +40,6 @@ metadata:
   labels: {{- include "tarn.labels" $root | nindent 4 }}
 driverName: {{ $driver }}
 parameters: {{- toYaml .parameters | nindent 2 }}
+{{- end }}
 {{- end }}
 {{- end }}

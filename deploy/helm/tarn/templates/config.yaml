@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- if .Values.controller.enabled }}
 apiVersion: v1
 kind: ConfigMap
@@ -20,3 +20,4 @@ metadata:
 data:
   node.yaml: |
     {{- include "tarn.nodeConfig" . | nindent 4 }}
+{{- end }}

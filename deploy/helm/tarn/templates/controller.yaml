@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- if .Values.controller.enabled }}
 {{- if not .Values.pools }}
 {{- fail "pools is empty: add at least one pool, such as {name: tank, parent: tank/csi, addresses: [192.0.2.10]}" }}
@@ -93,6 +93,7 @@ spec:
         - name: TARN_HTTP_ADDRESS
           value: ":{{ .Values.ports.controllerMetrics }}"
         {{- end }}
+        {{- include "tarn.extraEnv" (list .Values "controller") | nindent 8 }}
         {{- if or .Values.metrics.enabled .Values.directory.servers }}
         ports:
         {{- end }}
@@ -166,6 +167,7 @@ spec:
       # The controller creates this Secret at its first start. The mount lets later starts work without the API server.
       - name: key
         secret: {secretName: {{ .Values.chap.masterKeySecret | quote }}, optional: true, defaultMode: 0400}
+{{- if dig "podDisruptionBudget" "enabled" true .Values.controller }}
 ---
 # Blocks a drain of the storage host, because the reboot that usually follows stops I/O on every node. Delete this
 # object before a planned drain.
@@ -183,4 +185,6 @@ spec:
     matchLabels:
       {{- include "tarn.selector" . | nindent 6 }}
       app.kubernetes.io/component: controller
+{{- end }}
+{{- end }}
 {{- end }}

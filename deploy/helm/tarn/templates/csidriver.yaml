@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- if and .Values.csiDriver.storageCapacity (not .Values.controller.enabled) }}
 {{- fail "csiDriver.storageCapacity: the storage host is outside the cluster, and capacity reporting needs the controller's pod" }}
 {{- end }}
@@ -22,3 +22,4 @@ spec:
   {{- if and .Values.csiDriver.preventPodSchedulingIfMissing (semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version) }}
   preventPodSchedulingIfMissing: true
   {{- end }}
+{{- end }}

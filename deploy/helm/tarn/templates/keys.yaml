@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 # The controller fills this object with the addresses and certificate of its key service (docs/security.md).
 apiVersion: v1
 kind: ConfigMap
@@ -65,4 +65,5 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tarn-token-review{{ .Values.nameSuffix }} }
 subjects:
 - {kind: ServiceAccount, name: tarn-controller{{ .Values.nameSuffix }}, namespace: {{ .Release.Namespace | quote }} }
+{{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- $metrics := .Values.metrics }}
 {{- if dig "podMonitor" "enabled" false $metrics }}
 {{- if not $metrics.enabled }}{{ fail "metrics.podMonitor has no port to scrape: set metrics.enabled=true" }}{{ end }}
@@ -38,4 +38,5 @@ metadata:
   labels: {{- include "tarn.mergedLabels" (list . $metrics.dashboard) | nindent 4 }}
 data:
   tarn.json: {{ .Files.Get "files/dashboard.json" | toJson }}
+{{- end }}
 {{- end }}

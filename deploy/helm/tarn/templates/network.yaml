@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 # Tarn's pods accept connections only on these ports. Most network plugins do not filter host-network pods, so the
 # storage host also needs a firewall (docs/security.md).
 apiVersion: networking.k8s.io/v1
@@ -21,3 +21,4 @@ spec:
     - {protocol: TCP, port: {{ .Values.ports.controllerMetrics }} }
     - {protocol: TCP, port: {{ .Values.ports.nodeMetrics }} }
     {{- end }}
+{{- end }}

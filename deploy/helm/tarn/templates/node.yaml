@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 {{- $driver := include "tarn.driver" . }}
 {{- include "tarn.checkEphemeral" . }}
 {{- $socket := printf "%s/plugins/%s" .Values.node.kubeletDir $driver }}
@@ -93,6 +93,9 @@ spec:
         {{- if .Values.metrics.enabled }}
         - name: TARN_HTTP_ADDRESS
           value: ":{{ .Values.ports.nodeMetrics }}"
+        {{- end }}
+        {{- include "tarn.extraEnv" (list .Values "node") | nindent 8 }}
+        {{- if .Values.metrics.enabled }}
         ports:
         - {name: metrics, containerPort: {{ .Values.ports.nodeMetrics }}, protocol: TCP}
         {{- end }}
@@ -122,7 +125,7 @@ spec:
         - {name: key, mountPath: /etc/tarn/key, readOnly: true}
         {{- end }}
       - name: node-driver-registrar
-        image: {{ .Values.sidecars.registrar | quote }}
+        image: {{ include "tarn.sidecarImage" (list .Values "registrar") }}
         args:
         - --csi-address=/csi/csi.sock
         - {{ printf "--kubelet-registration-path=%s/plugins/$(DRIVER_NAME)/csi.sock" .Values.node.kubeletDir | quote }}
@@ -133,7 +136,7 @@ spec:
         env:
         - name: DRIVER_NAME
           value: {{ $driver }}
-        securityContext: {{- include "tarn.unprivileged" . | nindent 10 }}
+        securityContext: {{- include "tarn.unprivileged" .Values | nindent 10 }}
         # Checks that the registration socket for the kubelet still exists.
         livenessProbe:
           httpGet: {host: 127.0.0.1, port: {{ .Values.ports.registrar }}, path: /healthz, scheme: HTTP}
@@ -146,7 +149,7 @@ spec:
         - {name: socket, mountPath: /csi}
         - {name: registration, mountPath: /registration}
       - name: liveness-probe
-        image: {{ .Values.sidecars.livenessProbe | quote }}
+        image: {{ include "tarn.sidecarImage" (list .Values "livenessProbe") }}
         args:
         - --csi-address=/csi/csi.sock
         - --http-endpoint=127.0.0.1:{{ .Values.ports.node }}
@@ -154,7 +157,7 @@ spec:
         {{- range get .Values.sidecarArgs "livenessProbe" | default list }}
         - {{ quote . }}
         {{- end }}
-        securityContext: {{- include "tarn.unprivileged" . | nindent 10 }}
+        securityContext: {{- include "tarn.unprivileged" .Values | nindent 10 }}
         resources: {{- toYaml .Values.node.sidecarResources | nindent 10 }}
         volumeMounts:
         - {name: socket, mountPath: /csi}
@@ -183,3 +186,4 @@ spec:
       - name: key
         secret: {secretName: {{ .Values.chap.nodeKeysSecret | quote }}, optional: true, defaultMode: 0400}
       {{- end }}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- include "tarn.readValues" . -}}
+{{- if include "tarn.enabled" . -}}
 # The minimal permissions of the controller and its sidecars. A single controller needs no leases, and online expansion
 # needs no access to pods. Only chap.secretsNamespace and keys.yaml grant access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -165,4 +165,5 @@ subjects:
 - kind: ServiceAccount
   name: tarn-controller{{ .Values.nameSuffix }}
   namespace: {{ .Release.Namespace | quote }}
+{{- end }}
 {{- end }}
