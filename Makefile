@@ -162,5 +162,7 @@ fuzz: ## Run each fuzz target with 200,000 inputs; FUZZ=5000x sets another numbe
 	hack/fuzz $(FUZZ)
 
 .PHONY: clean
-clean: ## Remove bin/ and build/
+clean: ## Remove bin/ and build/, unless build/release holds a key
+	@if [ -d build/release ] && find build/release -name '*.key' -o -name '*.keys' -o -name master-key.yaml | grep .; then \
+		echo "these files may be the only copies of keys: move them out of the checkout first" >&2; exit 1; fi
 	rm -rf bin build

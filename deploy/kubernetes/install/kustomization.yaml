@@ -27,6 +27,7 @@ configMapGenerator:
         parent: tank/csi
         addresses: [192.0.2.10]
     nodeNetworks: [192.0.2.0/24]
+    iscsiOutage: 30m
 
 # The rest needs no change. The nodes read the same configuration as the controller.
 replacements:
@@ -34,6 +35,6 @@ replacements:
   targets:
   - select: {kind: ConfigMap, name: tarn-node}
     fieldPaths: ['data.[node.yaml]']
-# The namespace holds the master key, so `kubectl delete -k` must not remove it.
+# The namespace holds the master key and the KMS keys, so `kubectl delete -k` must not remove it.
 patches:
 - patch: '{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "tarn"}, "$patch": "delete"}'
