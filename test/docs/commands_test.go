@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -36,7 +37,7 @@ func tools() map[string]func(*reader, []string) error {
 		"make":    (*reader).make,
 		"kubectl": (*reader).kubectl,
 		"docker":  verbs("build", "push", "create", "cp", "rm"),
-		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint"),
+		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint", "get", "push"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
 			"rollback", "version", "promote"),
 		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set"),
@@ -46,6 +47,9 @@ func tools() map[string]func(*reader, []string) error {
 		"exportfs":    flags("-v", "-ra", "-r", "-o", "-u"),
 		"iscsiadm":    flags("-m", "-P"),
 		"journalctl":  flags("-u", "-f", "-n", "-b", "--since", "-k"),
+		"skopeo":      verbs("copy"),
+		"umask":       nil,
+		"tail":        flags("-n"),
 		"syncoid":     nil, // a guest test runs these commands
 		"zgenhostid":  nil,
 		"modprobe":    nil,
@@ -134,8 +138,8 @@ func (r *reader) kubectl(args []string) error {
 			if err := r.exists(args[i+1]); err != nil {
 				return err
 			}
-		case strings.HasPrefix(a, "--from-file="):
-			if err := r.exists(strings.TrimPrefix(a, "--from-file=")); err != nil {
+		case strings.HasPrefix(a, "--from-file=") && !strings.HasSuffix(a, "=/dev/stdin"):
+			if err := r.exists(strings.Replace(strings.TrimPrefix(a, "--from-file="), "$HOME/", "~/", 1)); err != nil {
 				return err
 			}
 		case args[0] == "kustomize" && i == 1:
@@ -152,7 +156,14 @@ func (r *reader) ssh(args []string) error {
 	if len(args) < 2 {
 		return nil
 	}
-	return r.check(args[1:])
+	if len(args) > 2 {
+		return r.check(args[1:])
+	}
+	list, err := markdown.Split(args[1])
+	for _, argv := range list {
+		err = errors.Join(err, r.check(argv))
+	}
+	return err
 }
 
 // exists checks that a file is in the repository or was written by an earlier command.
@@ -256,7 +267,7 @@ func TestUnknownCommandsAreRefused(t *testing.T) {
 	for _, line := range []string{
 		"frobnicate", "zfs remove tank/a", "zpool", "make everything", "kubectl aply -k deploy", "kubectl apply -k deploy/nowhere",
 		"kubectl apply -f nowhere.yaml", "kubectl -n tarn exec a -- frobnicate", "kubectl exec a -- zfs nothing", "cat deploy/nothing.yaml",
-		"exportfs -x", "kubectl create secret generic a --from-file=nowhere.key", "kubectl frob", "helm frob", "install deploy/systemd/nothing-*.env a", "systemctl frob tarn", "ssh host zfs nothing", "sudo frobnicate", "ls | frobnicate",
+		"exportfs -x", "kubectl create secret generic a --from-file=nowhere.key", "kubectl frob", "helm frob", "install deploy/systemd/nothing-*.env a", "systemctl frob tarn", "ssh host zfs nothing", "ssh host 'ls && frobnicate'", "sudo frobnicate", "ls | frobnicate",
 	} {
 		list, err := markdown.Split(line)
 		if err != nil {

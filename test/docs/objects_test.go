@@ -209,6 +209,10 @@ func object(text string) error {
 		"v1 PersistentVolumeClaim":                         as((*claim).wrong),
 		"v1 PersistentVolume":                              as(wrongVolume),
 		"v1 Pod":                                           as((*pod).wrong),
+		"v1 Namespace":                                     as(func(*head) error { return nil }),
+		"source.toolkit.fluxcd.io/v1 OCIRepository":        as((*ociRepository).wrong),
+		"helm.toolkit.fluxcd.io/v2 HelmRelease":            as((*helmRelease).wrong),
+		"argoproj.io/v1alpha1 Application":                 as((*application).wrong),
 		"v1 Secret":                                        as(func(o *secret) error { return notEmpty("stringData", len(o.StringData)) }),
 		"kustomize.config.k8s.io/v1beta1 Kustomization":    as(func(o *kustomization) error { return notEmpty("resources", len(o.Resources)) }),
 	}[h.APIVersion+" "+h.Kind]

@@ -2,6 +2,7 @@ package markdown
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +13,8 @@ type Command struct {
 	Argv []string
 	// Writes is the file that its output goes to, or "".
 	Writes string
+	// Appends is true if the output is added to the end of that file.
+	Appends bool
 }
 
 // Commands parses a shell block. It skips comments and joins continued lines.
@@ -37,6 +40,7 @@ func (b Block) Commands() ([]Command, error) {
 			if c.Argv, c.Writes, err = redirect(words); err != nil {
 				return nil, fmt.Errorf("line %d: %w", first, err)
 			}
+			c.Appends = slices.Contains(words, word{">>", true})
 			all = append(all, c)
 		}
 		begun = ""
@@ -70,7 +74,7 @@ func split(line string) ([][]word, error) {
 	var all [][]word
 	var current []word
 	for _, w := range words {
-		if w.operator && w.text != ">" && w.text != "<" {
+		if w.operator && !strings.ContainsAny(w.text, "<>") {
 			if len(current) == 0 {
 				return nil, fmt.Errorf("nothing is before %q", w.text)
 			}
@@ -116,8 +120,8 @@ func lex(line string) ([]word, error) {
 			return nil, fmt.Errorf("zsh looks for files where %q is not quoted: %s", r, line)
 		case strings.ContainsRune("|&;<>", r):
 			end()
-			if n := len(words); r == '&' && n > 0 && words[n-1] == (word{"&", true}) {
-				words[n-1].text = "&&"
+			if n := len(words); (r == '&' || r == '>') && n > 0 && words[n-1] == (word{string(r), true}) {
+				words[n-1].text += string(r)
 				break
 			}
 			words = append(words, word{string(r), true})
@@ -143,7 +147,7 @@ func redirect(words []word) (argv []string, writes string, err error) {
 		if i+1 == len(words) || words[i+1].operator {
 			return nil, "", fmt.Errorf("nothing is after %q", words[i].text)
 		}
-		if words[i].text == ">" {
+		if words[i].text != "<" {
 			writes = words[i+1].text
 		}
 		i++
