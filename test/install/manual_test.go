@@ -18,6 +18,7 @@ const (
 	guide      = "docs/install.md"
 	outside    = "deploy/systemd/README.md"
 	encryption = "docs/encryption.md"
+	kmsPage    = "docs/kms.md"
 
 	// buildSection is the section of the guide that runs outside the guests.
 	buildSection = "get-tarn"
@@ -36,7 +37,7 @@ var story = []step{
 	{guide, "without-kubernetes"},
 	{"", "repeat-init"},
 	{guide, "add-nodes"},
-	{"docs/kms.md", "with-systemd"},
+	{kmsPage, "with-systemd"},
 	{"", "write-volumes"},
 	{encryption, "rotate-the-key-of-the-kms"},
 	{encryption, "replace-the-key-of-a-volume"},

@@ -27,21 +27,39 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 		c.section("Create a first volume"),
 		act{"claims of " + small + " are bound", c.claim},
 		act{"pods write a file", c.write},
+		c.sectionOf(kmsPage, "In a cluster"),
+		c.sectionOf(kmsPage, "Back up the Secret"),
+		act{"the examples are at hand", c.copyExamples},
+		c.sectionOf(encryptionPage, "Create an encrypted claim"),
+		c.sectionOf(kmsPage, "Rotate the key"),
+		c.sectionOf(kmsPage, "Back up the Secret"),
+		act{"the volume's key is wrapped by the new key", c.rewrap},
 		c.release(nextVersion),
 		c.section("Upgrade a cluster"),
 		act{"the pods still write to their volumes", c.survivedUpgrade},
 		act{"pods are deleted, volumes detached", c.deletePods},
 		act{"a second node joins", c.joinLate},
 		act{"pods on that node find the file", c.readOnLateNode},
+		act{"pods are deleted, volumes detached", c.deletePods},
+		c.movePool(nodeName, lateNode),
+		act{"the encrypted volume is unlocked there", c.unlockedOn(lateNode)},
+		act{"pods find the file on the moved pool", c.read},
+		act{"pods are deleted, volumes detached", c.deletePods},
+		c.movePool(lateNode, nodeName),
+		act{"the encrypted volume is unlocked again", c.unlockedOn(nodeName)},
 		act{"the second node leaves", c.removeLateNode},
 		act{"nothing was forbidden", c.checkPods},
 		c.section("Uninstall from a cluster"),
-		act{"the master key has survived", c.hasFirstKey},
-		act{"the master key is lost", c.loseKey},
+		act{"the keys have survived", c.hasSavedKeys},
+		act{"the namespace is deleted, the volume locked", c.loseKeys},
+		act{"a failed backup keeps the saved keys", c.repeatBackup},
 		act{"one file is edited", c.editKustomization},
 		c.section("With kustomize"),
 		act{"the controller refuses to create another key", c.refusesNewKey},
-		act{"the master key is restored", c.restoreKey},
+		c.section("Restore the keys"),
+		c.sectionOf(kmsPage, "Restore the Secret"),
+		act{"the restored key unlocks the volume", c.unlockedOn(nodeName)},
+		act{"the encrypted claim is deleted", c.deleteEncryptedClaim},
 	)
 	if err != nil {
 		return err
@@ -52,12 +70,18 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 	err = c.acts(ctx,
 		act{"nothing was forbidden", c.checkPods},
 		act{"kubectl delete -k " + installed, c.uninstall},
-		act{"the master key has survived", c.hasFirstKey},
+		act{"the keys have survived", c.hasSavedKeys},
 	)
 	if err != nil {
 		return err
 	}
 	return c.servesFromOutside(ctx)
+}
+
+// movePool returns a step that follows the manual from one host to the other. sed takes the place of the user's editor.
+func (c *cluster) movePool(from, to string) act {
+	edit := fmt.Sprintf("sed -i -e s/%s/%s/ -e s/%s/%s/ tarn-values.yaml\n", from, to, addresses[from], addresses[to])
+	return c.sectionOf(operationsPage, "Move with Helm", "helm upgrade", edit+"helm upgrade", nodeName, from, lateNode, to)
 }
 
 func (c *cluster) undefineSnapshots(ctx context.Context) (string, error) {
@@ -82,7 +106,7 @@ func (c *cluster) survivedUpgrade(ctx context.Context) (string, error) {
 	return images, err
 }
 
-// editKustomization sets the tag and enables snapshots in a copy of the manifests.
+// editKustomization sets the tag and enables snapshots and encryption in a copy of the manifests.
 func (c *cluster) editKustomization(context.Context) (string, error) {
 	if err := os.CopyFS(c.userFile(deploy), os.DirFS(deploy)); err != nil {
 		return "", err
@@ -92,7 +116,8 @@ func (c *cluster) editKustomization(context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	edited := strings.NewReplacer("newTag: dev", "newTag: "+nextVersion, "- ../components/without-snapshots\n", "").Replace(string(text))
+	edited := strings.NewReplacer("newTag: dev", "newTag: "+nextVersion, "- ../components/without-snapshots\n", "",
+		"[../overlays/combined]", "[../overlays/encrypted]").Replace(string(text))
 	return file, os.WriteFile(c.userFile(file), []byte(edited), 0o644)
 }
 

@@ -1,15 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 )
 
-// keyBackup is the file in which the manual saves the master key.
-const keyBackup = "master-key.yaml"
+// savedKeys maps the Secrets with keys to their entry, which is also the name of the manual's backup.
+var savedKeys = map[string]string{"tarn-master-key": "master.key", "tarn-kms-keys": "kms.keys"}
 
 // joinLate adds a node. The administrator gives it the image, but no key.
 func (c *cluster) joinLate(ctx context.Context) (string, error) {
@@ -40,30 +42,63 @@ func (c *cluster) readOnLateNode(ctx context.Context) (string, error) {
 }
 
 func (c *cluster) removeLateNode(ctx context.Context) (string, error) {
-	if _, err := c.deletePods(ctx); err != nil {
-		return "", err
-	}
 	c.daemons[len(c.daemons)-1].stop()
 	_, err := c.kubectl(ctx, "delete", "node", lateNode)
 	return "", err
 }
 
-// hasFirstKey compares the Secret with the backup from the first installation.
-func (c *cluster) hasFirstKey(ctx context.Context) (string, error) {
-	backup, err := os.ReadFile(c.userFile(keyBackup))
+func (c *cluster) readBackup(name string) (string, error) {
+	text, err := os.ReadFile(c.path("home/tarn-keys/" + name))
+	return string(text), err
+}
+
+// hasSavedKeys checks that each backup ends with its Secret's keys, and that no key is in the user's working directory.
+func (c *cluster) hasSavedKeys(ctx context.Context) (string, error) {
+	files, err := readTree(c.userFile(""))
 	if err != nil {
 		return "", err
 	}
-	key, err := c.kubectl(ctx, "-n", "tarn", "get", "secret", "tarn-master-key", "-o", `jsonpath={.data.master\.key}`)
-	if err == nil && !strings.Contains(string(backup), "master.key: "+key+"\n") {
-		err = errors.New("the Secret has another key")
+	for secret, entry := range savedKeys {
+		backup, err := c.readBackup(entry)
+		if err != nil {
+			return "", err
+		}
+		keys, err := c.kubectl(ctx, "-n", "tarn", "get", "secret", secret, "-o", fmt.Sprintf("go-template={{index .data %q | base64decode}}", entry))
+		switch {
+		case err != nil:
+			return "", err
+		case keys == "" || !strings.HasSuffix(backup, keys):
+			return "", fmt.Errorf("the Secret %s differs from its backup", secret)
+		case bytes.Contains(files, []byte(keys)), bytes.Contains(files, base64.StdEncoding.AppendEncode(nil, []byte(keys))):
+			return "", fmt.Errorf("the Secret %s is in the working directory", secret)
+		}
 	}
-	return "", err
+	return "", nil
 }
 
-func (c *cluster) loseKey(ctx context.Context) (string, error) {
-	_, err := c.kubectl(ctx, "delete", "namespace", "tarn")
-	return "", err
+// loseKeys deletes the Secrets, and unloads the key of the encrypted volume as a reboot would.
+func (c *cluster) loseKeys(ctx context.Context) (string, error) {
+	if _, err := c.kubectl(ctx, "delete", "namespace", "tarn"); err != nil {
+		return "", err
+	}
+	dataset, err := c.encryptedDataset(ctx)
+	if err != nil {
+		return "", err
+	}
+	return c.onNode(ctx, "zfs", "unmount", "-u", dataset)
+}
+
+// repeatBackup runs the manual's backup while the Secret is missing.
+func (c *cluster) repeatBackup(ctx context.Context) (string, error) {
+	before, beforeErr := c.readBackup("kms.keys")
+	if _, err := c.sectionOf(kmsPage, "Back up the Secret").do(ctx); err == nil {
+		return "", errors.New("the backup of a missing Secret has succeeded")
+	}
+	after, err := c.readBackup("kms.keys")
+	if after != before {
+		return "", errors.New("the backup has changed")
+	}
+	return "", errors.Join(beforeErr, err)
 }
 
 func (c *cluster) refusesNewKey(ctx context.Context) (message string, err error) {
@@ -75,10 +110,4 @@ func (c *cluster) refusesNewKey(ctx context.Context) (message string, err error)
 		return err
 	})
 	return message, err
-}
-
-// restoreKey fails if the controller has created a Secret.
-func (c *cluster) restoreKey(ctx context.Context) (string, error) {
-	_, err := c.kubectl(ctx, "create", "-f", c.userFile(keyBackup))
-	return "", err
 }

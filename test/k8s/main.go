@@ -69,6 +69,9 @@ func show(ctx context.Context, programs, built, only string) (err error) {
 		if err := c.encryptsSecrets(ctx); err != nil {
 			return err
 		}
+		if err := c.step(ctx, "no manifest replaces the KMS keys", c.keepsKMSKeys); err != nil {
+			return err
+		}
 		if err := c.takesManifests(ctx); err != nil {
 			return err
 		}

@@ -11,7 +11,13 @@ import (
 	"time"
 )
 
-const manual = "docs/install.md"
+// The pages whose commands the test runs.
+const (
+	manual         = "docs/install.md"
+	kmsPage        = "docs/kms.md"
+	encryptionPage = "docs/encryption.md"
+	operationsPage = "docs/operations.md"
+)
 
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^ *```(console|yaml)\n(.*?)^ *```")
@@ -19,9 +25,9 @@ var (
 	remoteRoles = regexp.MustCompile(`-k "https://\S+/snapshot-controller\?\S+`)
 )
 
-// shellFunctions takes the path of hack/vm/exec. Commands in pods get five attempts, because
+// shellFunctions takes the real home directory and the path of hack/vm/exec. Commands in pods get five attempts, because
 // `tarn check` can time out while an emulated node starts its containers.
-const shellFunctions = `ssh() { %q "k8s-$1" -- "${@:2}"; }
+const shellFunctions = `ssh() { HOME=%q %q "k8s-$1" -- "${@:2}"; }
 kubectl() {
   for _ in 1 2 3 4 5; do
     command kubectl "$@" && return
@@ -35,9 +41,10 @@ kubectl() {
 func (c *cluster) userFile(name string) string { return filepath.Join(c.dir, "user", name) }
 
 // section returns a step that runs the commands below a heading of the manual. Sections must
-// run in the order of the page. A YAML block becomes the standard input.
+// run in the order of the page.
 func (c *cluster) section(title string) act {
-	return act{manual + ": " + title, func(ctx context.Context) (string, error) {
+	step := c.sectionOf(manual, title)
+	return act{step.title, func(ctx context.Context) (string, error) {
 		page, err := os.ReadFile(manual)
 		if err != nil {
 			return "", err
@@ -47,6 +54,22 @@ func (c *cluster) section(title string) act {
 			return "", fmt.Errorf("the section %q is missing or out of order", title)
 		}
 		c.manualOffset = offset
+		return step.do(ctx)
+	}}
+}
+
+// sectionOf returns a step that runs the commands below a heading of a page. A YAML block becomes
+// the standard input. edits are pairs of old and new text for the commands.
+func (c *cluster) sectionOf(path, title string, edits ...string) act {
+	return act{path + ": " + title, func(ctx context.Context) (string, error) {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		offset := strings.Index(string(page), "# "+title+"\n")
+		if offset < 0 {
+			return "", fmt.Errorf("the section %q is missing", title)
+		}
 		text, _, _ := strings.Cut(string(page[offset:]), "\n##")
 		blocks := map[string]string{}
 		for _, b := range fencedBlock.FindAllStringSubmatch(text, -1) {
@@ -60,7 +83,7 @@ func (c *cluster) section(title string) act {
 		script = remoteCRDs.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("crd")))
 		script = remoteRoles.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("rbac-snapshot-controller.yaml")))
 		input := strings.Replace(blocks["yaml"], "  containers:", "  hostNetwork: true\n  containers:", 1)
-		out, err := c.asUser(ctx, script, input)
+		out, err := c.asUser(ctx, strings.NewReplacer(edits...).Replace(script), input)
 		if err != nil {
 			return "", err
 		}
@@ -74,12 +97,12 @@ func (c *cluster) asUser(ctx context.Context, script, input string) (string, err
 	if err != nil {
 		return "", err
 	}
-	script = fmt.Sprintf(shellFunctions, vmExec) + script
+	script = fmt.Sprintf(shellFunctions, os.Getenv("HOME"), vmExec) + script
 	if err := os.WriteFile(c.path("commands.sh"), []byte(script), 0o644); err != nil {
 		return "", err
 	}
 	cmd := exec.CommandContext(ctx, "bash", "-ex", "-o", "pipefail", c.path("commands.sh"))
 	cmd.Dir, cmd.Stdin, cmd.WaitDelay = c.userFile(""), strings.NewReader(input), time.Minute
-	cmd.Env = append(c.environment(), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH"))
+	cmd.Env = append(c.environment(), "HOME="+c.path("home"), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH"))
 	return printed(cmd)
 }

@@ -54,16 +54,16 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	if err := c.writeKubeconfig(name, guestsServer, c.tokens[name]); err != nil {
 		return "", err
 	}
-	id, address := "1", "192.0.2.10"
+	id, address := "1", addresses[name]
 	if name == lateNode {
-		id, address = "2", "192.0.2.21"
+		id = "2"
 	}
 	// For `kubectl exec`, the API server reaches the kubelet through a port that QEMU forwards.
 	if _, err := c.output(ctx, "ip", "route", "add", "local", address, "dev", "lo", "src", "127.0.0.1"); err != nil {
 		return "", err
 	}
 	err := c.daemon(name, "hack/vm/run", "--name", "k8s-"+name, "--net", c.dir+":"+id, "--forward", address+":10250", "--memory", "3072", "--cpus", "1",
-		"--cached", "--timeout", fmt.Sprint(limit.Seconds()), "--disk", "6G", "--disk", c.path(name+".img"), "--share", c.programs, "--share", c.dir, "--",
+		"--cached", "--timeout", fmt.Sprint(limit.Seconds()), "--shared-disk", c.path("pool.img")+":6G", "--disk", c.path(name+".img"), "--share", c.programs, "--share", c.dir, "--",
 		"hack/k8s/node", name, address, "/mnt/"+base(c.programs), "/mnt/"+base(c.dir))
 	if err != nil {
 		return "", err

@@ -19,8 +19,10 @@ const (
 	guestsServer = "https://10.99.0.1:443"
 )
 
-// nodeName is the storage host, and lateNode joins after the installation.
-const nodeName, lateNode = "storage-1", "worker-1"
+// nodeName is the storage host. lateNode joins after the installation, and has the pool for a while.
+const nodeName, lateNode = "storage-1", "storage-2"
+
+var addresses = map[string]string{nodeName: "192.0.2.10", lateNode: "192.0.2.11"}
 
 // users lists the names and groups of the users that get a static token.
 var users = map[string]string{

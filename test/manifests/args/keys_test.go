@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/test/manifests/render"
@@ -32,7 +33,7 @@ func TestNodesFindTheKeyServiceOfTheirController(t *testing.T) {
 
 func TestOneFileConfiguresAllPodsAndKeepsTheMasterKey(t *testing.T) {
 	for _, p := range pods(t, oneFile) {
-		if c := load(t, p); len(c.Pools) != 1 || c.Mode == config.All {
+		if c := load(t, p); len(c.Pools) != 1 || c.Mode == config.All || c.ISCSIOutage != 30*time.Minute {
 			t.Errorf("the %s has %+v", p.kind, c)
 		}
 	}
@@ -40,5 +41,28 @@ func TestOneFileConfiguresAllPodsAndKeepsTheMasterKey(t *testing.T) {
 		return slices.Contains([]string{"Namespace", "Secret", "VolumeSnapshotClass"}, o.Text("kind"))
 	}) {
 		t.Error("an installation needs the snapshot CRDs, or its removal deletes the master key")
+	}
+}
+
+func TestNoToolPrunesTheNamespaceOfAnOverlay(t *testing.T) {
+	for _, overlay := range render.Overlays {
+		namespace := firstOfKind(t, objectsOf(t, overlay), "Namespace")
+		if namespace.Text("metadata", "annotations", "kustomize.toolkit.fluxcd.io/prune") != "disabled" ||
+			namespace.Text("metadata", "annotations", "argocd.argoproj.io/sync-options") != "Prune=false,Delete=false" {
+			t.Errorf("%s: Flux or Argo CD can delete the keys with %v", overlay, namespace["metadata"])
+		}
+	}
+}
+
+// Argo CD renders the chart again for each sync and cannot look up a Secret. Helm deletes what it has rendered.
+func TestChartOwnsNoKey(t *testing.T) {
+	objects, err := chart(t, "kmsProvider: {enabled: true}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range objects {
+		if slices.Contains([]string{"Namespace", "Secret", "Job"}, o.Text("kind")) {
+			t.Errorf("the chart has the %s", o)
+		}
 	}
 }

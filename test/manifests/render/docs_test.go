@@ -1,6 +1,7 @@
 package render
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -45,12 +46,18 @@ func commands(t *testing.T, tool string, use func(where string, argv []string)) 
 	}
 }
 
+// savedValues is the file that `helm get values` writes in the manual.
+const savedValues = "tarn-values.yaml"
+
 // The chart renders with every documented set of values.
 func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 	found := 0
 	commands(t, "helm", func(where string, argv []string) {
 		values := map[string]any{}
-		if argv[0] == "uninstall" || slices.Contains(argv, "--reset-then-reuse-values") {
+		if argv[0] == "push" || argv[0] == "get" {
+			return
+		}
+		if argv[0] == "uninstall" || slices.Contains(argv, "--reset-then-reuse-values") || slices.Contains(argv, savedValues) {
 			values = read(t, "combined") // the values of the installed release
 		}
 		for i, a := range argv[:len(argv)-1] {
@@ -59,6 +66,9 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 			case "--set":
 				err = strvals.ParseInto(argv[i+1], values)
 			case "--values":
+				if argv[i+1] == savedValues {
+					continue
+				}
 				var raw []byte
 				if raw, err = os.ReadFile(filepath.Join(Root(), argv[i+1])); err == nil {
 					err = yaml.Unmarshal(raw, &values)
@@ -69,8 +79,13 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 			}
 		}
 		found++
-		if _, err := Template("tarn", values, Newest); err != nil {
+		objects, err := Template("tarn", values, Newest)
+		if err != nil {
 			t.Errorf("%s: %q: %v", where, argv, err)
+		}
+		// The quick start in README.md stays as short as possible.
+		if argv[0] == "install" && slices.Contains(argv, "--namespace") && where != "README.md" && !strings.Contains(fmt.Sprintf("%#v", objects), "iscsiOutage: 30m") {
+			t.Errorf("%s: %q keeps the short default of iscsiOutage", where, argv)
 		}
 	})
 	if found < 2 {

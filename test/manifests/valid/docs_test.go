@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,8 +54,8 @@ func TestKubernetesTakesTheDocumentation(t *testing.T) {
 				t.Errorf("%s:%d: %v", d.Path, b.Line, err)
 			}
 			for _, o := range objects {
-				if o.Text("kind") == "Kustomization" {
-					continue
+				if slices.Contains([]string{"Kustomization", "OCIRepository", "HelmRelease", "Application"}, o.Text("kind")) {
+					continue // test/docs checks the fields
 				}
 				found++
 				if err := validateUse(o); err != nil {
