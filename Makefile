@@ -126,8 +126,13 @@ alerts: ## Test the Prometheus rules (needs promtool)
 	promtool check rules deploy/monitoring/alerts.yaml
 	promtool test rules test/alerts/cases.yaml
 
+.PHONY: test-release
+test-release: ## Check a release's licenses and manual, and run lintian on its package
+	{ command -v lintian && command -v skopeo; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends lintian skopeo; }
+	cd hack/release && CGO_ENABLED=0 ../go test -count 1 -timeout 30m .
+
 .PHONY: test-install
-test-install: ## Install, upgrade and remove the last commit's packages in Debian 12 and 13 VMs with systemd
+test-install: test-release ## Install, upgrade and remove the last commit's packages in Debian 12 and 13 VMs with systemd
 	{ command -v skopeo && command -v rpm2archive; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends skopeo rpm; }
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 4h ./test/install
 

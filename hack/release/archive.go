@@ -25,8 +25,11 @@ func (r *release) archive(content files, mode int64) ([]byte, error) {
 
 func compress(content []byte) ([]byte, error) {
 	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	_, err := w.Write(content)
+	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression) // as the Debian policy requires for documentation
+	if err != nil {
+		return nil, err
+	}
+	_, err = w.Write(content)
 	err = errors.Join(err, w.Close())
 	return b.Bytes(), err
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
@@ -13,7 +14,7 @@ const repository = "ghcr.io/tarn-csi/tarn"
 
 var schema = specs.Versioned{SchemaVersion: 2}
 
-// addImage packs the image of the Dockerfile for all architectures into an OCI archive.
+// addImage packs the image of the Dockerfile, with the licenses, for all architectures into an OCI archive.
 func (r *release) addImage() error {
 	layout := files{oci.ImageLayoutFile: []byte(`{"imageLayoutVersion":"1.0.0"}`)}
 	index := oci.Index{Versioned: schema, MediaType: oci.MediaTypeImageIndex}
@@ -37,21 +38,36 @@ func (r *release) addImage() error {
 	return err
 }
 
-// addPlatform adds the layer, configuration and manifest of one architecture to the layout.
+// addPlatform adds the layers, configuration and manifest of one architecture to the layout.
 func (r *release) addPlatform(layout files, arch string) (oci.Descriptor, error) {
-	layer, err := r.archive(files{"tarn": r.out[r.binaryName(arch)]}, 0o755)
+	text, err := os.ReadFile("LICENSE")
 	if err != nil {
 		return oci.Descriptor{}, err
 	}
-	compressed, err := compress(layer)
-	if err != nil {
-		return oci.Descriptor{}, err
+	var layers []oci.Descriptor
+	var diffIDs []digest.Digest
+	for _, l := range []struct {
+		content files
+		mode    int64
+	}{
+		{files{"tarn": r.out[r.binaryName(arch)]}, 0o755},
+		{files{"LICENSE": text, noticesName: r.notices()}, 0o644},
+	} {
+		layer, err := r.archive(l.content, l.mode)
+		if err != nil {
+			return oci.Descriptor{}, err
+		}
+		compressed, err := compress(layer)
+		if err != nil {
+			return oci.Descriptor{}, err
+		}
+		layers, diffIDs = append(layers, addBlob(layout, oci.MediaTypeImageLayerGzip, compressed)), append(diffIDs, digest.FromBytes(layer))
 	}
 	platform := oci.Platform{OS: "linux", Architecture: arch}
 	config, err := addJSON(layout, oci.MediaTypeImageConfig, oci.Image{
 		Created:  &r.time,
 		Platform: platform,
-		RootFS:   oci.RootFS{Type: "layers", DiffIDs: []digest.Digest{digest.FromBytes(layer)}},
+		RootFS:   oci.RootFS{Type: "layers", DiffIDs: diffIDs},
 		Config: oci.ImageConfig{Entrypoint: []string{"/tarn"}, Cmd: []string{"serve"}, Labels: map[string]string{
 			oci.AnnotationTitle: "Tarn", oci.AnnotationDescription: summary, oci.AnnotationSource: homepage,
 			oci.AnnotationLicenses: license, oci.AnnotationVersion: r.version, oci.AnnotationRevision: r.commit,
@@ -61,8 +77,7 @@ func (r *release) addPlatform(layout files, arch string) (oci.Descriptor, error)
 		return oci.Descriptor{}, err
 	}
 	manifest, err := addJSON(layout, oci.MediaTypeImageManifest, oci.Manifest{
-		Versioned: schema, MediaType: oci.MediaTypeImageManifest, Config: config,
-		Layers: []oci.Descriptor{addBlob(layout, oci.MediaTypeImageLayerGzip, compressed)},
+		Versioned: schema, MediaType: oci.MediaTypeImageManifest, Config: config, Layers: layers,
 	})
 	manifest.Platform = &platform
 	return manifest, err

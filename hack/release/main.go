@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	module   = "github.com/tarn-csi/tarn"
-	homepage = "https://" + module
-	summary  = "CSI plugin: ZFS pools as container storage, over NFS and iSCSI"
-	license  = "Apache-2.0"
+	module     = "github.com/tarn-csi/tarn"
+	homepage   = "https://" + module
+	summary    = "CSI plugin: ZFS pools as container storage, over NFS and iSCSI"
+	license    = "Apache-2.0"
+	maintainer = "The Tarn authors <tarn-csi@users.noreply.github.com>"
 )
 
 // files maps file names to their content.
@@ -30,12 +31,13 @@ func (f files) names() []string { return slices.Sorted(maps.Keys(f)) }
 
 // release holds the inputs and the results of one build.
 type release struct {
-	version string // a semantic version without "v"
-	commit  string
-	time    time.Time // the commit's time, which all timestamps use
-	arches  []string
-	work    string // a temporary directory
-	out     files
+	version   string // a semantic version without "v"
+	commit    string
+	time      time.Time // the commit's time, which all timestamps use
+	arches    []string
+	libraries []library
+	work      string // a temporary directory
+	out       files
 }
 
 var parts = map[string]func(*release) error{
@@ -76,6 +78,10 @@ func (r *release) build(version string, only []string, dir string) (err error) {
 			return err
 		}
 	}
+	if err := r.findLibraries(); err != nil {
+		return err
+	}
+	r.out["tarn-"+r.version+"-notices.txt"] = r.notices()
 	for _, name := range only {
 		add, known := parts[name]
 		if !known {
@@ -90,17 +96,21 @@ func (r *release) build(version string, only []string, dir string) (err error) {
 
 func (r *release) binaryName(arch string) string { return "tarn-" + r.version + "-linux-" + arch }
 
-// compile builds the static binary once and returns its path. The function overrides the
-// user's Go settings that would change the result.
+// compile builds the static binary once and returns its path.
 func (r *release) compile(system, arch string) (string, error) {
 	path := filepath.Join(r.work, system+"-"+arch)
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
-	_, err := output("env", "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFLAGS=-trimpath", "GOWORK=off",
-		"hack/go", "build", "-buildvcs=false", "-o", path,
+	_, err := goFor(system, arch, "build", "-buildvcs=false", "-o", path,
 		"-ldflags", fmt.Sprintf("-s -w -X %[1]s/pkg/app.Version=v%[2]s -X %[1]s/pkg/app.Commit=%[3]s", module, r.version, r.commit), "./cmd/tarn")
 	return path, err
+}
+
+// goFor runs go for a platform. It overrides the user's Go settings that would change the result.
+func goFor(system, arch string, args ...string) (string, error) {
+	env := []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFLAGS=-trimpath", "GOWORK=off"}
+	return output("env", slices.Concat(env, []string{"hack/go"}, args)...)
 }
 
 // write stores the results and their checksums in dir, in place of an earlier release.

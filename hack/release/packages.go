@@ -3,9 +3,11 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -21,18 +23,33 @@ type format struct {
 	packager nfpm.Packager
 	fileName string // a format string for the version and the architecture
 	zshDir   string
+	legal    files // the license and other files that the distributions require
 	// recommends are not required, because a host may be only a node, or serve only one protocol.
 	recommends []string
 }
 
 func (r *release) addDebs() error {
-	return r.addPackages(format{deb.Default, "tarn_%s_%s.deb", "vendor-completions",
+	legal, err := r.debianFiles()
+	if err != nil {
+		return err
+	}
+	return r.addPackages(format{deb.Default, "tarn_%s_%s.deb", "vendor-completions", legal,
 		[]string{"zfsutils-linux", "nfs-kernel-server", "nfs-common", "open-iscsi", "e2fsprogs", "xfsprogs", "dmsetup", "kmod", "udev"}})
 }
 
 func (r *release) addRPMs() error {
-	return r.addPackages(format{rpm.DefaultRPM, "tarn-%s.%s.rpm", "site-functions",
+	text, err := os.ReadFile("LICENSE")
+	if err != nil {
+		return err
+	}
+	return r.addPackages(format{rpm.DefaultRPM, "tarn-%s.%s.rpm", "site-functions", files{docDir + "/copyright": text},
 		[]string{"zfs", "nfs-utils", "iscsi-initiator-utils", "e2fsprogs", "xfsprogs", "device-mapper", "kmod", "systemd-udev"}})
+}
+
+// packageVersion splits the version. Package managers do not allow "-" in its second part.
+func (r *release) packageVersion() (version, prerelease string) {
+	version, prerelease, _ = strings.Cut(r.version, "-")
+	return version, strings.ReplaceAll(prerelease, "-", ".")
 }
 
 func (r *release) addPackages(f format) error {
@@ -40,12 +57,12 @@ func (r *release) addPackages(f format) error {
 	if err != nil {
 		return err
 	}
-	version, prerelease, _ := strings.Cut(r.version, "-")
+	version, prerelease := r.packageVersion()
 	for _, arch := range r.arches {
 		content[program] = r.out[r.binaryName(arch)]
 		info := nfpm.WithDefaults(&nfpm.Info{
-			Name: "tarn", Arch: arch, Version: version, Prerelease: strings.ReplaceAll(prerelease, "-", "."), MTime: r.time,
-			Section: "admin", Maintainer: "The Tarn authors <tarn-csi@users.noreply.github.com>", Homepage: homepage, License: license,
+			Name: "tarn", Arch: arch, Version: version, Prerelease: prerelease, MTime: r.time,
+			Section: "admin", Maintainer: maintainer, Homepage: homepage, License: license,
 			Description: summary + "\nTarn creates volumes in ZFS pools and serves them to Kubernetes and other\ncontainer orchestrators.",
 		})
 		info.Recommends = f.recommends
@@ -72,7 +89,8 @@ func (r *release) packageFiles(f format) (files, error) {
 	if _, err := output("env", "TZ=UTC", fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix()), tarn, "man", r.work); err != nil {
 		return nil, err
 	}
-	content := files{}
+	content := maps.Clone(f.legal)
+	content[docDir+"/"+noticesName] = r.notices()
 	for shell, path := range map[string]string{
 		"bash": "bash-completion/completions/tarn", "fish": "fish/vendor_completions.d/tarn.fish", "zsh": "zsh/" + f.zshDir + "/_tarn",
 	} {
@@ -86,18 +104,13 @@ func (r *release) packageFiles(f format) (files, error) {
 		"deploy/package/tarn.yaml": "/etc/tarn",
 		"deploy/systemd/csi-*.env": "/etc/tarn",
 		"deploy/*/*.service":       "/usr/lib/systemd/system",
-		"deploy/samples/*.yaml":    "/usr/share/doc/tarn/examples",
-		"deploy/firewall/tarn.nft": "/usr/share/doc/tarn/examples",
-		"docs/*.md":                "/usr/share/doc/tarn",
-		"CHANGELOG.md":             "/usr/share/doc/tarn",
 		r.work + "/*.8":            "/usr/share/man/man8",
 	} {
 		if err := install(content, pattern, dir); err != nil {
 			return nil, err
 		}
 	}
-	content["/usr/share/doc/tarn/copyright"], err = os.ReadFile("LICENSE")
-	return content, err
+	return content, addManual(content)
 }
 
 // install adds the files that match a pattern to a directory of the package.
@@ -128,7 +141,12 @@ func install(content files, pattern, dir string) error {
 // stage writes the files to disk, where nfpm reads them, and returns their entries.
 func (r *release) stage(content files) (nfpmfiles.Contents, error) {
 	var list nfpmfiles.Contents
-	for _, dir := range []string{"/etc/tarn", "/usr/share/doc/tarn", "/usr/share/doc/tarn/examples"} {
+	dirs := []string{"/etc/tarn"}
+	for _, dir := range manualDirs {
+		dirs = append(dirs, filepath.Join(docDir, dir))
+	}
+	slices.Sort(dirs)
+	for _, dir := range slices.Compact(dirs) {
 		list = append(list, &nfpmfiles.Content{Destination: dir, Type: nfpmfiles.TypeDir})
 	}
 	for i, path := range content.names() {

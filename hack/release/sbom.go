@@ -2,35 +2,19 @@ package main
 
 import (
 	"bytes"
-	"debug/buildinfo"
-	"maps"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// addSBOM lists the modules that are linked into the binaries, in the CycloneDX format.
+// addSBOM lists the modules that are linked into the binaries and their licenses, in the CycloneDX format.
 func (r *release) addSBOM() error {
-	versions := map[string]string{}
-	for _, arch := range r.arches {
-		info, err := buildinfo.Read(bytes.NewReader(r.out[r.binaryName(arch)]))
-		if err != nil {
-			return err
-		}
-		versions["stdlib"] = strings.TrimPrefix(info.GoVersion, "go")
-		for _, dependency := range info.Deps {
-			versions[dependency.Path] = dependency.Version
-		}
-	}
 	var libraries []cdx.Component
-	for _, path := range slices.Sorted(maps.Keys(versions)) {
-		libraries = append(libraries, component(cdx.ComponentTypeLibrary, path, versions[path]))
+	for _, l := range r.libraries {
+		libraries = append(libraries, component(cdx.ComponentTypeLibrary, l.path, l.version, l.licenses...))
 	}
-	tarn := component(cdx.ComponentTypeApplication, module, "v"+r.version)
-	tarn.Licenses = &cdx.Licenses{{License: &cdx.License{ID: license}}}
+	tarn := component(cdx.ComponentTypeApplication, module, "v"+r.version, license)
 	bom := cdx.NewBOM()
 	bom.Metadata = &cdx.Metadata{Timestamp: r.time.Format(time.RFC3339), Component: &tarn}
 	bom.Components = &libraries
@@ -40,7 +24,11 @@ func (r *release) addSBOM() error {
 	return err
 }
 
-func component(kind cdx.ComponentType, path, version string) cdx.Component {
+func component(kind cdx.ComponentType, path, version string, ids ...string) cdx.Component {
+	var licenses cdx.Licenses
+	for _, id := range ids {
+		licenses = append(licenses, cdx.LicenseChoice{License: &cdx.License{ID: id}})
+	}
 	purl := "pkg:golang/" + path + "@" + url.QueryEscape(version)
-	return cdx.Component{BOMRef: purl, Type: kind, Name: path, Version: version, PackageURL: purl}
+	return cdx.Component{BOMRef: purl, Type: kind, Name: path, Version: version, PackageURL: purl, Licenses: &licenses}
 }
