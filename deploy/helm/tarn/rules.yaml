@@ -31,7 +31,7 @@ common:
   length: 63
   want: a reversed domain of at most 63 characters in lower case, such as io.github.tarn-csi
 - &poolName {form: text, quoted: true, match: '[a-z0-9]([a-z0-9_-]*[a-z0-9])?', length: 30, want: 'at most 30 lower-case letters, digits, "-" and "_", such as tank'}
-- &poolNames {form: list, split: true, item: *poolName}
+- &poolNames {form: list, split: true, item: {<<: *poolName, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?'}}
 - &pools
   form: list
   item:

@@ -91,9 +91,10 @@ var (
 )
 
 var settings = map[string]forms{
-	"protocols: %s":  {`nfs|NFS|" nfs "|"iSCSI, nfs"|[nfs, NFS]|[nfs iscsi]`, `smb|[]|""|{nfs: true}`},
-	"driverName: %s": {`a.b|" csi.example.com "`, `tarn|A.b|a..b|a-.b|a.b1|a.` + strings.Repeat("b", 62)},
-	"events: %s":     booleans,
+	"protocols: %s":    {`nfs|NFS|" nfs "|"iSCSI, nfs"|[nfs, NFS]|[nfs iscsi]`, `smb|[]|""|{nfs: true}`},
+	"driverName: %s":   {`a.b|" csi.example.com "`, `tarn|A.b|a..b|a-.b|a.b1|a.` + strings.Repeat("b", 62)},
+	"retiredPools: %s": {`old|"Old, older"|[]|["007"]`, `tank|Tank|tank/csi|a-`},
+	"events: %s":       booleans,
 	"nodeNetworks: %s": {`192.0.2.0/24|"10.0.0.0/8, 2001:DB8::/32"|[]|0.0.0.0/0|192.0.2.128/25|"::/0"`,
 		`192.0.2.1/24|192.0.2.64/25|192.0.2.0|10.0.0.0/33|10.0.0.0/08|2001:db8::1/64|[""]|lan/0`},
 	"pools: %s": {`{name: a, parent: a/b, addresses: 192.0.2.1}`, `tank|[{name: a}]|{name: a}`},
@@ -150,7 +151,7 @@ func TestChartAndProgramReadSettingsAlike(t *testing.T) {
 	for format, f := range settings {
 		f.each(t, format, func(t *testing.T, text string, valid bool) {
 			values := "controllerConfig:\n  " + text
-			if key, _, _ := strings.Cut(text, ":"); slices.Contains([]string{"protocols", "driverName", "events", "nodeNetworks", "kms", "pools"}, key) {
+			if key, _, _ := strings.Cut(text, ":"); slices.Contains([]string{"protocols", "driverName", "events", "nodeNetworks", "kms", "pools", "retiredPools"}, key) {
 				values = text
 			}
 			want, programErr := readConfig(t, withPool(text))

@@ -8,7 +8,7 @@
 {{- $pools := list }}
 {{- if .Values.controller.enabled }}{{ range $controller.pools }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
 {{- range get $controller "retiredPools" | default list }}
-  {{- if has . $pools }}{{ fail (printf "retiredPools has %q, which is also in pools: remove one of the entries" .) }}{{ end }}
+  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in pools: remove one of the entries" .) }}{{ end }}
 {{- end }}
 {{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
 {{- range get $controller "kms" | default list }}{{ $kms = append $kms (lower .name) }}{{ end }}

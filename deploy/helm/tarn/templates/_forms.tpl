@@ -81,7 +81,7 @@
 {{- if and (hasKey .rule "unclear") (regexMatch .rule.unclear .value) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- $number := `(\d{1,30}(\.\d*)?|\.\d+)` }}
 {{- $text := regexReplaceAll (printf "^%s$" $number) (lower .value) "${0}s" }}
-{{- if not (regexMatch (printf `^\+?(%s *([nuµm]s|[smhdw]|(sec|second|min|minute|hr|hour|day|week)s?) *)+$` $number) $text) }}{{ include "tarn.refuse" . }}{{ end }}
+{{- if not (regexMatch (printf `^\+?(%s *([nuµm]s|[smhdw]|(sec|second|min|minute|hr|hour|day|wk|week)s?) *)+$` $number) $text) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
 {{- $seconds := 0.0 }}
 {{- range regexFindAll `[\d.]+[^\d.]+` $text -1 }}
