@@ -91,7 +91,7 @@ var (
 )
 
 var settings = map[string]forms{
-	"protocols: %s":    {`nfs|NFS|" nfs "|"iSCSI, nfs"|[nfs, NFS]|[nfs iscsi]`, `smb|[]|""|{nfs: true}`},
+	"protocols: %s":    {`nfs|NFS|" nfs "|"iSCSI, nfs"|[nfs, NFS]|[nfs iscsi]|Both|[iscsi, both]`, `smb|[]|""|{nfs: true}`},
 	"driverName: %s":   {`a.b|" csi.example.com "`, `tarn|A.b|a..b|a-.b|a.b1|a.` + strings.Repeat("b", 62)},
 	"retiredPools: %s": {`old|"Old, older"|[]|["007"]`, `tank|Tank|tank/csi|a-`},
 	"events: %s":       booleans,
@@ -137,7 +137,7 @@ var settings = map[string]forms{
 	"httpAddress: %s":            {`9805|0|""|":9805"|localhost:9805|"[::1]:9805"|0.0.0.0:9805`, `99999|nas:9805|192.0.2.1|"::1:80"|true`},
 	"otlpEndpoint: %s":           {`http://collector:4317/|""`, `collector:4317|http://collector|http://a:1/v1|http://u@a:1`},
 	"operationTimeout: %s":       {`30|"30"|1.5|2 Minutes|1m30s|1h|1500ms`, `0|3601|1h1s|999ms|soon|-5s|1 month`},
-	"reconcileInterval: %s":      {`1d|2 hrs 5 mins`, `25h`},
+	"reconcileInterval: %s":      {`1d|2 hrs 5 mins|0.125w`, `25h|1w`},
 	"iscsiOutage: %s":            {`1.5m`, `1.5`},
 	"logLevel: %s":               {`DEBUG|warn`, `fatal`},
 	"logFormat: %s":              {`JSON`, `xml`},
