@@ -59,7 +59,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 		commands, err := block.Commands()
 		check(err)
 		for _, c := range commands {
-			args := strings.Fields(strings.ReplaceAll(strings.Join(c.Argv[1:], " "), "/var/lib/tarn/certs", "installed"))
+			args := strings.Fields(strings.NewReplacer("/var/lib/tarn/certs", "installed", "~/tarn-keys/", "", "$HOME/tarn-keys/", "").Replace(strings.Join(c.Argv[1:], " ")))
 			switch c.Argv[0] {
 			case "tarn":
 				root := rootCommand()
