@@ -85,7 +85,8 @@ func (c *cluster) loseKeys(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return c.onNode(ctx, "zfs", "unmount", "-u", dataset)
+	// No node has used the volume since the pool was imported, so the volume is not mounted.
+	return c.onNode(ctx, "zfs", "unload-key", dataset)
 }
 
 // repeatBackup runs the manual's backup while the Secret is missing.
