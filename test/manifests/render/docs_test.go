@@ -83,8 +83,7 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %q: %v", where, argv, err)
 		}
-		// The quick start in README.md stays as short as possible.
-		if argv[0] == "install" && slices.Contains(argv, "--namespace") && where != "README.md" && !strings.Contains(fmt.Sprintf("%#v", objects), "iscsiOutage: 30m") {
+		if argv[0] == "install" && slices.Contains(argv, "--namespace") && !strings.Contains(fmt.Sprintf("%#v", objects), "iscsiOutage: 30m") {
 			t.Errorf("%s: %q keeps the short default of iscsiOutage", where, argv)
 		}
 	})
