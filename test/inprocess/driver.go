@@ -6,6 +6,7 @@
 package inprocess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -48,6 +49,8 @@ type Parts struct {
 	// CHAP is the pool's mode.
 	CHAP chap.Mode
 	KMS  kms.Clients
+	// Operation is the timeout of the controller's calls. The default is ten seconds.
+	Operation time.Duration
 
 	Attachers   map[string]attach.Attacher
 	Mounter     node.Mounter
@@ -163,7 +166,7 @@ func (d *Driver) start() {
 		}},
 		Naming: d.Storage.Naming, MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
-		Operation: 10 * time.Second, ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
+		Operation: cmp.Or(p.Operation, 10*time.Second), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
 	})
 	if err != nil {
 		d.t.Fatal(err)
