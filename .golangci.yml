@@ -35,7 +35,7 @@ linters:
         - pattern: ^time\.Sleep$
           msg: wait for an event, or poll with a growing interval under a deadline
         - pattern: ^exec\.Command(Context)?$
-          msg: use pkg/run to start child processes
+          msg: use pkg/base/run to start child processes
         - pattern: ^fmt\.Print(f|ln)?$
           msg: write to the command's output, or log
     nolintlint:
@@ -52,8 +52,8 @@ linters:
   exclusions:
     generated: strict
     rules:
-      # Only pkg/run starts child processes.
-      - path: ^pkg/run/
+      # Only pkg/base/run starts child processes.
+      - path: ^pkg/base/run/
         linters: [forbidigo]
       # Developer tools and tests may print, start processes and sleep.
       - path: ^hack/|^test/|_test\.go$
@@ -64,8 +64,8 @@ linters:
       # Unchecked Close calls and constant helper arguments are harmless in tests.
       - path: _test\.go$
         linters: [errcheck, unparam]
-      # The names in pkg/fault are error kinds, so they have no Err prefix.
-      - path: ^pkg/fault/
+      # The names in pkg/base/fault are error kinds, so they have no Err prefix.
+      - path: ^pkg/base/fault/
         text: error-naming
       # The CSI specification dictates the RPC names.
       - path: ^pkg/csi/v0/

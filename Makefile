@@ -54,7 +54,7 @@ unit-mutants:
 
 .PHONY: unit-steps
 unit-steps:
-	CGO_ENABLED=0 $(GO) test -tags faults -timeout 30m ./pkg/failpoint ./test/faults/steps
+	CGO_ENABLED=0 $(GO) test -tags faults -timeout 30m ./pkg/base/failpoint ./test/faults/steps
 
 .PHONY: guest
 guest: build ## Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/run"
-	"github.com/tarn-csi/tarn/pkg/setup"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/command/setup"
 )
 
 func initCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 )
 
 func TestSlipBetweenKeyAndKeysRevealsNoKey(t *testing.T) {

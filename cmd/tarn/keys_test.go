@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/admin"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 )
 
 func TestKeysExplainsItsUsage(t *testing.T) {

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/tarn-csi/tarn/pkg/admin"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/limit"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
-	"github.com/tarn-csi/tarn/pkg/limit"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // drainTimeout is how long shutdown waits for running calls.

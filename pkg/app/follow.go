@@ -14,12 +14,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi/redirect"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs/forward"
-	"github.com/tarn-csi/tarn/pkg/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/client"
-	"github.com/tarn-csi/tarn/pkg/follow"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/follow"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -14,13 +14,13 @@ import (
 	logtest "github.com/sirupsen/logrus/hooks/test"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/pkg/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/node"
-	"github.com/tarn-csi/tarn/pkg/retry"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // The node needs only the directory's address and the files of `tarn cert`.

@@ -3,9 +3,9 @@ package app
 import (
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // OpenPassive chroots into the host's root directory and returns a passive controller. A

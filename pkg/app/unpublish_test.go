@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // fakePublisher is a publisher that records its calls.

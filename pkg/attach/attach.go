@@ -5,7 +5,7 @@ package attach
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 )
 
 // Target describes where a node finds a published volume. The values come from the CSI

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/certs"
-	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

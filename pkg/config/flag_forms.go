@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 )
 
 // AcceptForms makes flags accept the same spellings as the configuration file, such as "yes"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
-	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 )
 
 // normalize converts settings to their canonical spelling, for example "NFS" to "nfs". It

@@ -1,6 +1,6 @@
 package config
 
-import "github.com/tarn-csi/tarn/pkg/lock"
+import "github.com/tarn-csi/tarn/pkg/base/lock"
 
 // InstanceLock returns the lock for the configured Tarn instance. It does not acquire the
 // lock.

@@ -3,8 +3,8 @@ package controller_test
 import (
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // A volume with an unreadable property keeps its export across a restart until it is unpublished.

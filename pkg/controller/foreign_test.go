@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // Foreign snapshots are neither listed nor deleted. They keep a tombstone until they are

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/admin"
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/op"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 )
 
 // KeyAction is a subcommand of `tarn keys` that calls the KMS for each selected key.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/admin"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 func (e *env) wantRewrap(r controller.KeyRequest, want string) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // An administrator's clone gets the key of a volume through `zfs promote`, but not the key record.

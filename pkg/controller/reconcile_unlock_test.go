@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/op"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 )
 

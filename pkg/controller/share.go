@@ -3,8 +3,8 @@ package controller
 import (
 	"context"
 
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

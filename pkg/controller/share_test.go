@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func TestPublishRefusesAVersionThatTheServerHasDisabled(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/input"
-	"github.com/tarn-csi/tarn/pkg/op"
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )

@@ -3,8 +3,8 @@ package csi
 import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -3,8 +3,8 @@ package csi
 import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // contentSource converts and validates the optional content source of CreateVolume.

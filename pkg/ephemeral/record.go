@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tarn-csi/tarn/pkg/atomicfile"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // recordVersion is the version of the record format. Increase it whenever a format change

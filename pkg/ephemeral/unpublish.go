@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // Unpublish unmounts an ephemeral volume from the target path and destroys the volume. The

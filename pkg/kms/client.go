@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	api "k8s.io/kms/apis/v2"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // DefaultTimeout is the default time limit for one call to a plugin.

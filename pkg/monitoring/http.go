@@ -9,7 +9,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/limit"
+	"github.com/tarn-csi/tarn/pkg/base/limit"
 )
 
 // Limits of the HTTP server.

@@ -14,10 +14,10 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/net/html"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/node"
-	"github.com/tarn-csi/tarn/pkg/op"
-	"github.com/tarn-csi/tarn/pkg/run"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	mountutils "k8s.io/mount-utils"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // rollbackTimeout limits the rollback of a failed bind mount. It is independent of the

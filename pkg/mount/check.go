@@ -6,8 +6,8 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // Check runs "e2fsck -p" on an unmounted ext filesystem. Like "fsck -a", this command makes

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func TestErrorCount(t *testing.T) {

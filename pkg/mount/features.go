@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // These are the features of a new ext filesystem. A volume can move to any node, so the

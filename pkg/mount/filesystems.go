@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount/diskio"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // Filesystems creates, checks and grows filesystems on block devices. It is safe for

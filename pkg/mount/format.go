@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // Format creates an ext4, ext3 or xfs filesystem on the whole device.

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount/diskio"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // Grow expands the filesystem at mountPath until it fills its device. The result is true if

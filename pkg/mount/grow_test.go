@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func (w fakeTools) mounted(t *testing.T, line string) (*Filesystems, string) {

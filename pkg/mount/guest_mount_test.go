@@ -14,7 +14,7 @@ import (
 
 	mountutils "k8s.io/mount-utils"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func TestGuestMountTableWithAnEmptySource(t *testing.T) {

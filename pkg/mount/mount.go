@@ -1,5 +1,5 @@
 // Package mount probes and formats block devices. It also checks, grows, mounts and unmounts
-// filesystems. External tools run through pkg/run, which kills them at the caller's
+// filesystems. External tools run through pkg/base/run, which kills them at the caller's
 // deadline. Every mount and unmount is verified in the mount table.
 //
 // The package builds mount arguments with k8s.io/mount-utils. It never removes mount points.
@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 	mountutils "k8s.io/mount-utils"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // Mounter mounts and unmounts. It is safe for concurrent use.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 var ctx = context.Background()

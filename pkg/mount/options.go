@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // toolOptions lists the options that mount(8) and mount.nfs(8) do not pass to the filesystem. Each

@@ -3,9 +3,9 @@ package mount
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount/diskio"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // read samples regions of the device, in order, using one child process.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // gracefulTimeout is how long to wait for a normal NFS unmount before forcing it. This limit

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func TestUnmountOfNothingIsASuccess(t *testing.T) {

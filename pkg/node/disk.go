@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/atomicfile"
-	"github.com/tarn-csi/tarn/pkg/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 )
 
 // disk is the interface through which this package creates and removes files on the host.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

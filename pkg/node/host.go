@@ -5,9 +5,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // Host provides the host operations that Mounter and Filesystems do not cover.

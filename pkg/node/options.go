@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/input"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 )
 
 // withClassOptions returns the options for a capability with mount flags. These flags replace the

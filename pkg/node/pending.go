@@ -1,6 +1,6 @@
 package node
 
-import "github.com/tarn-csi/tarn/pkg/fault"
+import "github.com/tarn-csi/tarn/pkg/base/fault"
 
 // pendingIfRecorded wraps an internal error with fault.Pending if the volume has a record
 // for the path. Such a record means that something may be mounted, for example by an earlier

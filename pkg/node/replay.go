@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // mountSource mounts an export, a disk or an overlay at the staging path.

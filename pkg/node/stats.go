@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/op"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 )
 
 // statsTimeout limits a query that has no deadline.

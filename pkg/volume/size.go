@@ -3,7 +3,7 @@ package volume
 import (
 	"fmt"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // The default and the limits of a volume's size in bytes.

@@ -3,7 +3,7 @@ package volume
 import (
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // SnapshotID identifies a snapshot in CSI requests. It remains valid after the volume is

@@ -9,7 +9,7 @@ import (
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // Spec describes a dataset to create.

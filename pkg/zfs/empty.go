@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // LooksEmpty reports whether d contains no data. A filesystem is empty if its root directory

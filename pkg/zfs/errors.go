@@ -8,7 +8,7 @@ import (
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // These errors are the causes of failure that callers can test with errors.Is. zfs(8) exits

@@ -8,7 +8,7 @@ import (
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // The messages are verbatim from OpenZFS 2.1 to 2.4.

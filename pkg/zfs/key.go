@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // KeyBytes is the length of a raw encryption key, regardless of the cipher.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 )
 
 // kinds is a set of dataset kinds. It selects the datasets for which `zfs get all` prints a

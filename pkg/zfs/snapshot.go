@@ -7,7 +7,7 @@ import (
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // SnapshotSpec describes snapshots to create atomically.

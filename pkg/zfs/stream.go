@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // classifyStream attaches a cause to the error of `zfs send | zfs receive`. It examines the

@@ -2,7 +2,7 @@
 // conditions such as ErrNotExist and ErrBusy, which pkg/controller handles.
 //
 // The package uses the go-zfs library only to destroy datasets and to set single properties.
-// All other commands go through pkg/run, because go-zfs is unsuitable for them. The library
+// All other commands go through pkg/base/run, because go-zfs is unsuitable for them. The library
 // runs an extra `zfs list`, splits values at tabs and newlines, and omits property sources.
 // It also reports success when asked to create a dataset that already exists.
 //
@@ -16,8 +16,8 @@ import (
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // killGrace is how long go-zfs waits after SIGTERM before it kills a child process.

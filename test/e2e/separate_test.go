@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/test/harness"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 )

@@ -22,17 +22,17 @@ const (
 // import only packages of later rows.
 var layers = [][]string{
 	{"cmd/tarn"},
-	{"pkg/demo", "pkg/setup"},
-	{"pkg/app", "pkg/check"},
+	{"pkg/command/demo", "pkg/command/setup"},
+	{"pkg/app", "pkg/command/check"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/join", "pkg/keyexport", "pkg/keyservice", "pkg/monitoring"},
-	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/trace"},
+	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/monitoring"},
+	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "proto/csi/v0"},
 
 	// Services, which hold the policy.
 	{"pkg/ephemeral"},
-	{"pkg/controller", "pkg/follow", "pkg/node"},
+	{"pkg/controller", "pkg/node/follow", "pkg/node"},
 
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},
@@ -42,11 +42,11 @@ var layers = [][]string{
 	{"pkg/mount/diskio"},
 
 	// Shared types and helpers.
-	{"pkg/certs"},
+	{"pkg/auth/certs"},
 	{"pkg/directory", "pkg/volume"},
-	{"pkg/chap"},
-	{"pkg/admin", "pkg/atomicfile", "pkg/input", "pkg/limit", "pkg/lock", "pkg/op", "pkg/run"},
-	{"pkg/failpoint", "pkg/fault", "pkg/retry"},
+	{"pkg/auth/chap"},
+	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
+	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/retry"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.

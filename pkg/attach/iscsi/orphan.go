@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // nodeRecord describes a file in open-iscsi's database. The file contains the login settings

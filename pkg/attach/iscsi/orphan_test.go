@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // The polling interval starts short, because most waits end almost immediately.

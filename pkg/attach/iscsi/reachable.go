@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // running is the state of a SCSI disk that accepts commands (drivers/scsi/scsi_sysfs.c). A

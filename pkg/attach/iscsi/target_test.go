@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 func TestPortalForms(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 func (a *Attacher) blockDevices() blockdev.Host {

@@ -5,7 +5,7 @@ import (
 
 	csi "github.com/container-storage-interface/spec/lib/go/csi"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 )
 

@@ -23,10 +23,10 @@ import (
 	logtest "github.com/sirupsen/logrus/hooks/test"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/tarn-csi/tarn/pkg/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
-	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 var tank = directory.Key{Pool: "tank", Protocol: "nfs"}

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
-	"github.com/tarn-csi/tarn/pkg/retry"
 )
 
 // reminderInterval is the time between warnings about a server that stays down.

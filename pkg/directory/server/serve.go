@@ -20,8 +20,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
-	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // These limits keep clients from using too much memory or flooding the log.

@@ -20,9 +20,9 @@ import (
 	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
-	"github.com/tarn-csi/tarn/pkg/retry"
 )
 
 // Server is the directory of one storage host.

@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/limit"
 )
 
 // session is the state of one xDS stream. go-control-plane's server uses the session both as

@@ -11,8 +11,8 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/tarn-csi/tarn/pkg/limit"
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/limit"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // recheckInterval is the time between two checks of a connected client's certificate.

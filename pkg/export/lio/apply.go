@@ -7,8 +7,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // apply changes the target to match the spec. It removes outdated ACLs before it adds new

@@ -5,7 +5,7 @@ import (
 	"path"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // testForeignDevice covers a new volume whose target name is used by a retained volume.

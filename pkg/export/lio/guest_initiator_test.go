@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 )
 
 // Exit statuses of iscsiadm, include/iscsi_err.h of open-iscsi.

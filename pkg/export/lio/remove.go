@@ -5,8 +5,8 @@ import (
 	"path"
 	"syscall"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // remove deletes the volume's target and backstore, even if they are incomplete. The kernel

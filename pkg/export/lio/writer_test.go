@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
-	"github.com/tarn-csi/tarn/pkg/fault"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 

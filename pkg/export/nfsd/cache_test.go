@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // The kernel will drop the cache entry without any action by the user, so the error is

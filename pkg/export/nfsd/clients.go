@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 )
 
 var addressLine = regexp.MustCompile(`(?m)^address: "(.*)"$`)

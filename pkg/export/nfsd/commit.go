@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/run"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // commitTimeout limits one batch of jobs. A batch can wait for exportfs, which may block on

@@ -24,10 +24,10 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/op"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // Paths locates the NFS server's files. Tests use temporary directories.

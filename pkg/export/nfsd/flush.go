@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // The kernel records the time of the last export cache flush in whole seconds. If a cache is

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // Releaser makes the NFS server release filesystems that are no longer exported.

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd/nfsconf"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // Settings holds the settings of the host's NFS server that Tarn depends on. They come from

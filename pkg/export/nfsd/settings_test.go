@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 // put writes files below the fake host's root. The content "-> TARGET" creates a symbolic link to

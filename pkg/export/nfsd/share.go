@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd/nfsconf"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 var _ export.Sharer = (*Exporter)(nil)

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	api "k8s.io/kms/apis/v2"
 
-	"github.com/tarn-csi/tarn/pkg/limit"
+	"github.com/tarn-csi/tarn/pkg/base/limit"
 )
 
 // maxPlaintext keeps a ciphertext, with its nonce and tag, below the API's limit of 1 KiB.

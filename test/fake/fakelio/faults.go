@@ -7,8 +7,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
-	"github.com/tarn-csi/tarn/pkg/failpoint"
 )
 
 // Op describes a configfs operation, which may be a read.

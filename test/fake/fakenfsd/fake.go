@@ -14,9 +14,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/pkg/failpoint"
-	"github.com/tarn-csi/tarn/pkg/run"
 )
 
 // Host is a storage host whose files lie below a directory. It is safe for

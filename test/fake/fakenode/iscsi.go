@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/chap"
-	"github.com/tarn-csi/tarn/pkg/failpoint"
-	"github.com/tarn-csi/tarn/pkg/fault"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
 // Initiator is the node's iSCSI attacher.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 

@@ -1,5 +1,5 @@
 // Package steps injects faults at each step of each RPC. A step is a side effect as defined
-// by pkg/failpoint. The daemon is killed before and after the step, and the step is made to
+// by pkg/base/failpoint. The daemon is killed before and after the step, and the step is made to
 // fail and to hang. The RPC is then retried. Its response and the host's state must match
 // those of a run without faults.
 //
@@ -29,7 +29,7 @@ type World interface {
 	NodeID() string
 	// Dir is a folder in which volumes are staged and published.
 	Dir() string
-	// Plan starts counting steps and injects the fault what (see pkg/failpoint) at step number
+	// Plan starts counting steps and injects the fault what (see pkg/base/failpoint) at step number
 	// at.
 	Plan(what string, at int) error
 	// End ends the plan. It returns the steps so far, and starts the daemon again
@@ -56,7 +56,7 @@ type Outcome struct {
 	Hit bool
 }
 
-// The faults that a tour can inject, as named in pkg/failpoint.
+// The faults that a tour can inject, as named in pkg/base/failpoint.
 const (
 	Count      = "count"
 	KillBefore = "kill-before"

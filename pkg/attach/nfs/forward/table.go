@@ -17,9 +17,9 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/atomicfile"
-	"github.com/tarn-csi/tarn/pkg/op"
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

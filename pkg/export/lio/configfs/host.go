@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 )
 
 // Host is the configfs of this machine.

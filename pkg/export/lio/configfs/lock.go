@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/fault"
-	"github.com/tarn-csi/tarn/pkg/lock"
-	"github.com/tarn-csi/tarn/pkg/retry"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // LockName is the name of the lock file in lock.Dir. Every Tarn process locks this file

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
-	"github.com/tarn-csi/tarn/pkg/fault"
 )
 
 func TestLockLetsOneWriterAtATime(t *testing.T) {

@@ -1,0 +1,155 @@
+package keyservice
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/kube"
+)
+
+// The reasons of the events about keys.
+const (
+	ReasonMasterKeyMissing      = "MasterKeyMissing"
+	ReasonMasterKeyRefused      = "MasterKeyRefused"
+	ReasonKeyServiceUnavailable = "KeyServiceUnavailable"
+)
+
+// secretField is the entry of the Secret that holds the master key.
+const secretField = "master.key"
+
+// backoff paces all loops of this package.
+var backoff = retry.Backoff{First: 200 * time.Millisecond, Max: 15 * time.Second}
+
+// Pools is the part of the controller service that uses the master key.
+type Pools interface {
+	EarlierKeyUser(ctx context.Context) (string, error)
+	SetMasterKey(chap.Key)
+	MasterKeyError() error
+}
+
+// Keeper obtains the master key and serves the keys of the nodes.
+type Keeper struct {
+	API   *kube.Client
+	Pools Pools
+	// Master is the key from the key file. If Master is nil, Run reads or creates the Kubernetes
+	// Secret named by Secret, and passes its key to Pools.
+	Master chap.Key
+	Secret string
+	// Listen opens the service's port. If Listen is nil, no node keys are served.
+	Listen func() (net.Listener, error)
+	// Hosts are the IP addresses at which nodes reach that port.
+	Hosts                  []string
+	ConfigMap, NodeAccount string
+	Log                    logrus.FieldLogger
+
+	mu       sync.Mutex
+	problems map[string]string
+}
+
+// Run obtains the master key if necessary, and then serves node keys until ctx ends. It
+// retries after each failure.
+func (k *Keeper) Run(ctx context.Context) {
+	for range backoff.Attempts(ctx) {
+		if k.Master == nil {
+			master, err := k.obtainMaster(ctx)
+			k.report(ctx, ReasonMasterKeyMissing, err)
+			if err != nil {
+				continue
+			}
+			k.Master = master
+			k.Pools.SetMasterKey(master)
+		}
+		if k.Listen == nil {
+			return
+		}
+		k.report(ctx, ReasonKeyServiceUnavailable, k.serve(ctx))
+	}
+}
+
+// Problems returns a message for each event reason. An empty message means that the problem
+// is absent.
+func (k *Keeper) Problems() map[string]string {
+	all := map[string]string{ReasonMasterKeyRefused: message(k.Pools.MasterKeyError())}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	maps.Copy(all, k.problems)
+	return all
+}
+
+func message(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// report records the result of a step, and logs an error once.
+func (k *Keeper) report(ctx context.Context, reason string, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.problems == nil {
+		k.problems = map[string]string{}
+	}
+	if err != nil && ctx.Err() == nil && k.problems[reason] != err.Error() {
+		k.Log.WithError(err).WithField("reason", reason).Error("CHAP keys are not available")
+	}
+	k.problems[reason] = message(err)
+}
+
+func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
+	data, err := k.API.ReadSecret(ctx, k.Secret)
+	if kube.StatusCode(err) == http.StatusNotFound {
+		return k.createMaster(ctx)
+	}
+	if err != nil {
+		return nil, apiError("read the Secret "+k.Secret, err)
+	}
+	key, err := chap.ParseKey(string(data[secretField]))
+	if err != nil {
+		return nil, fmt.Errorf("the Secret %s has no valid entry %s: restore the Secret from your backup", k.Secret, secretField)
+	}
+	return key, nil
+}
+
+// createMaster generates a master key and creates the Secret for it. The request can fail
+// although the Secret exists, if the response is lost or another controller was faster. The
+// next attempt of Run then reads that Secret.
+func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
+	pool, err := k.Pools.EarlierKeyUser(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot create the master key until every pool is readable: %w", err)
+	}
+	if pool != "" {
+		return nil, fmt.Errorf("the Secret %s is missing, and a new key would cut the iSCSI sessions of pool %q: restore the Secret from your backup, or follow \"Rotate CHAP keys\" in the manual", k.Secret, pool)
+	}
+	key := make(chap.Key, chap.KeySize)
+	if _, err := rand.Read(key); err != nil {
+		return nil, err
+	}
+	if err := k.API.CreateSecret(ctx, k.Secret, map[string][]byte{secretField: []byte(key.Hex() + "\n")}); err != nil {
+		return nil, apiError("create the Secret "+k.Secret, err)
+	}
+	k.Log.WithField("secret", k.Secret).Info("created the CHAP master key; back it up")
+	return key, nil
+}
+
+// apiError adds the remedy to a failed request. It returns nil if err is nil.
+func apiError(action string, err error) error {
+	switch code := kube.StatusCode(err); {
+	case err == nil:
+		return nil
+	case code == http.StatusForbidden || code == http.StatusNotFound:
+		return fmt.Errorf("cannot %s: %w; apply Tarn's chart or manifests again", action, err)
+	}
+	return fmt.Errorf("cannot %s: %w", action, err)
+}

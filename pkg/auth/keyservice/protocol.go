@@ -1,0 +1,63 @@
+// Package keyservice distributes CHAP keys in a Kubernetes cluster.
+//
+// The controller's [Keeper] reads or creates the master key's Secret and serves node keys over
+// TLS. It publishes its addresses and certificate in a ConfigMap. A node's [Fetcher] presents
+// its pod's token, receives the key of that pod's node, and caches the key on the host.
+package keyservice
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+)
+
+const (
+	// audience is the audience of a node pod's token. Other services reject such a token.
+	audience   = "tarn-key-service"
+	serverName = "tarn-key-service"
+	keyPath    = "/v1/node-key"
+
+	// These files are in a node pod's projected volume. The first two are keys of the ConfigMap.
+	certificateFile = "ca.crt"
+	addressesFile   = "addresses"
+	tokenFile       = "token"
+
+	// requestTimeout is long enough for the controller to make two requests to the API server.
+	requestTimeout = 30 * time.Second
+	// maxMessageBytes limits the headers of a request and the body of a response.
+	maxMessageBytes = 16 << 10
+)
+
+// grant is the response of the service.
+type grant struct {
+	Node string `json:"node"`
+	Key  string `json:"key"`
+}
+
+// certificate returns the service's self-signed certificate and its PEM form. The result
+// depends only on the master key, so it never needs to be stored or renewed. A changed
+// certificate therefore shows a node that the master key was rotated.
+func certificate(master chap.Key) (tls.Certificate, string, error) {
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: serverName},
+		DNSNames:     []string{serverName},
+		NotBefore:    time.Unix(0, 0),
+		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // no expiry: RFC 5280, section 4.1.2.5
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	key := master.SigningKey()
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return tls.Certificate{}, "", fmt.Errorf("cannot create the certificate of the key service: %w", err)
+	}
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), nil
+}

@@ -1,0 +1,71 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/run"
+)
+
+// packages maps each tool to the Debian package that provides it.
+var packages = map[string]string{
+	"zfs": "zfsutils-linux", "zpool": "zfsutils-linux", "modprobe": "kmod",
+	"exportfs": "nfs-kernel-server", "mount.nfs": "nfs-common",
+	"iscsiadm": "open-iscsi", "dmsetup": "dmsetup",
+	"mkfs.ext4": "e2fsprogs", "fsck.ext4": "e2fsprogs", "resize2fs": "e2fsprogs",
+	"mkfs.xfs": "xfsprogs", "xfs_growfs": "xfsprogs",
+	"mount": "mount", "umount": "mount", "blkid": "util-linux", "blockdev": "util-linux",
+	"stat": "coreutils", "tee": "coreutils",
+}
+
+// versions maps a tool to the arguments that print its version. One tool per package is
+// enough. resize2fs needs no arguments. zfs is not listed, because its version is checked
+// separately.
+var versions = map[string][]string{
+	"modprobe": {"-V"}, "mount": {"-V"}, "mount.nfs": {"-V"}, "iscsiadm": {"--version"}, "mkfs.xfs": {"-V"}, "resize2fs": {},
+}
+
+// tools returns a probe for each required tool.
+func (c *Checker) tools(names ...string) []probe {
+	var list []probe
+	for _, name := range names {
+		list = append(list, probe{"tool " + name, func(ctx context.Context, add func(...Finding)) { add(c.tool(ctx, name)) }})
+	}
+	return list
+}
+
+func (c *Checker) tool(ctx context.Context, name string) Finding {
+	what := "tool " + name
+	path, err := c.lookPath(name)
+	if err != nil {
+		return fail(what, c.installAdvice(name, "apt install"), "missing")
+	}
+	args, hasVersion := versions[name]
+	if !hasVersion {
+		return ok(what, "%s", path)
+	}
+	out, err := c.runTool(ctx, name, args...)
+	if err != nil && run.ExitCode(err) < 0 {
+		return fail(what, c.installAdvice(name, "apt install --reinstall"), "%s does not run: %v", path, err)
+	}
+	for line := range strings.Lines(out + "\n" + run.Stderr(err)) {
+		if strings.ContainsAny(line, "0123456789") {
+			return ok(what, "%s, %s", path, strings.TrimSpace(line))
+		}
+	}
+	return ok(what, "%s", path)
+}
+
+// runTool runs a tool with commandTimeout and returns its output.
+func (c *Checker) runTool(ctx context.Context, tool string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	out, err := c.run.Run(ctx, run.Cmd{Tool: tool, Args: args})
+	return string(out), err
+}
+
+// isTimeout reports whether err comes from an expired or canceled context.
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
