@@ -33,7 +33,7 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if v, _ := d.Value("readonly"); v == "on" {
 		return refuse("it is read-only, and nodes would not be able to write; run `zfs set readonly=off %s`", d.Name)
 	}
-	if want := datasetTypes[a.request.Protocol]; d.Type() != want {
+	if want := datasetTypes[volume.KindOf(a.request.Protocol)]; d.Type() != want {
 		return refuse("protocol %s needs a %s, but the dataset is a %s", a.request.Protocol, want, d.Type())
 	}
 	parent, err := a.cfg.ZFS.Get(ctx, a.p.cfg.Parent)

@@ -32,7 +32,7 @@ func readFormerVolume(d zfs.Dataset) *formerVolume {
 		return nil
 	}
 	p, err := fromCanonical(stored.Parameters)
-	if err != nil || datasetTypes[p.Protocol] != d.Type() {
+	if err != nil || datasetTypes[volume.KindOf(p.Protocol)] != d.Type() {
 		return nil
 	}
 	size, _ := d.Own(volume.PropSize)
@@ -47,7 +47,7 @@ func readFormerVolume(d zfs.Dataset) *formerVolume {
 }
 
 // datasetTypes holds the type of dataset that each protocol serves.
-var datasetTypes = map[string]zfs.Type{NFS: zfs.Filesystem, ISCSI: zfs.Volume}
+var datasetTypes = map[volume.Kind]zfs.Type{volume.Filesystem: zfs.Filesystem, volume.Disk: zfs.Volume}
 
 // defaultName returns the name of the volume that a dataset becomes. A replica that is still
 // named after its volume or tombstone gets the volume's name back, and with it the volume's ID.

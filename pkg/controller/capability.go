@@ -23,12 +23,12 @@ func checkCapability(protocol string, c volume.Capability) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
-	if protocol == NFS {
+	if volume.KindOf(protocol) == volume.Filesystem {
 		if c.Type == volume.Block {
-			return fault.New(fault.Invalid, "protocol nfs cannot serve a block volume: use protocol iscsi")
+			return fault.New(fault.Invalid, "protocol %s cannot serve a block volume: use protocol %s", protocol, orList(volume.Disk))
 		}
 		if !volume.NFSAccepts(c.FSType) {
-			return fault.New(fault.Invalid, "protocol nfs cannot serve filesystem type %q: leave the type empty", volume.Printable(c.FSType))
+			return fault.New(fault.Invalid, "protocol %s cannot serve filesystem type %q: leave the type empty", protocol, volume.Printable(c.FSType))
 		}
 		return nil
 	}
@@ -39,12 +39,13 @@ func checkCapability(protocol string, c volume.Capability) error {
 			}
 		}
 		if c.Mode == volume.MultiNodeMultiWriter || c.Mode == volume.MultiNodeSingleWriter {
-			return fault.New(fault.Invalid, "protocol iscsi cannot serve a filesystem with access mode %s: concurrent mounts would corrupt the filesystem; use protocol nfs or a block volume", c.Mode)
+			return fault.New(fault.Invalid, "protocol %s cannot serve a filesystem with access mode %s: concurrent mounts would corrupt the filesystem; use protocol %s or a block volume",
+				protocol, c.Mode, orList(volume.Filesystem))
 		}
 		return nil
 	}
 	if c.Mode == volume.MultiNodeSingleWriter {
-		return fault.New(fault.Invalid, "protocol iscsi does not support access mode %s: use MULTI_NODE_MULTI_WRITER or MULTI_NODE_READER_ONLY", c.Mode)
+		return fault.New(fault.Invalid, "protocol %s does not support access mode %s: use MULTI_NODE_MULTI_WRITER or MULTI_NODE_READER_ONLY", protocol, c.Mode)
 	}
 	return nil
 }
@@ -66,7 +67,7 @@ func checkCapabilities(protocol string, caps []volume.Capability) error {
 func canonicalCaps(p params, caps []volume.Capability) []string {
 	var list []string
 	for _, c := range caps {
-		if p.Protocol == NFS {
+		if p.kind() == volume.Filesystem {
 			c.FSType = ""
 		} else if c.Type == volume.Mount {
 			c.FSType = p.fsTypeOf(c)

@@ -51,7 +51,7 @@ type content struct {
 // to it. It also returns the properties that the caller must store together with the
 // publication.
 func (s *Service) formatRule(ctx context.Context, rec *record, node string, pub publication) (volume.Format, []zfs.Setting, error) {
-	if rec.params.Protocol != ISCSI || rec.hasUsedSource() {
+	if rec.params.kind() != volume.Disk || rec.hasUsedSource() {
 		return volume.FormatNever, nil, nil
 	}
 	c, err := s.readContent(ctx, rec, node)

@@ -179,7 +179,7 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 	for name, value := range c.zfs {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}
-	if c.params.Protocol == ISCSI {
+	if c.params.kind() == volume.Disk {
 		// Set volmode=dev, so that the storage host does not expose the partitions that a node
 		// creates on the zvol.
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: "volmode", Value: "dev"})
@@ -299,7 +299,7 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, 
 		}
 		defer done()
 	}
-	if c.params.Protocol == ISCSI {
+	if c.params.kind() == volume.Disk {
 		return v, nil
 	}
 	dir, err := p.mountpoint(c.id.Component)
@@ -333,7 +333,7 @@ func (c creation) complete(ctx context.Context, p *pool, r *record) error {
 	if err := c.grow(ctx, r); err != nil {
 		return err
 	}
-	if r.params.Protocol == ISCSI {
+	if r.params.kind() == volume.Disk {
 		return nil
 	}
 	dir, err := c.ensureMounted(ctx, p, r)

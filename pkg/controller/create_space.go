@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -35,7 +36,7 @@ func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
 
 // reservedBytes returns the reservation of a volume with the given size in pool p.
 func reservedBytes(ctx context.Context, host Host, p *pool, params params, bytes int64) (int64, error) {
-	if params.Thin || params.Protocol != ISCSI {
+	if params.Thin || params.kind() != volume.Disk {
 		return params.reservation(bytes), nil
 	}
 	spec := zfs.Spec{

@@ -58,7 +58,7 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	if err != nil {
 		return 0, false, err
 	}
-	return size, protocol == ISCSI, nil
+	return size, volume.KindOf(protocol) == volume.Disk, nil
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.

@@ -257,7 +257,7 @@ func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Co
 			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
 	}
 	published := len(rec.publications) > 0
-	if rec.params.Protocol == NFS {
+	if rec.params.kind() == volume.Filesystem {
 		want := rec.mountpoint(p)
 		switch dir, ok := obs.mounts[rec.dataset.Name]; {
 		case !ok && published:
@@ -292,7 +292,7 @@ func (r *record) errorText() string {
 
 // exportConditions compares the kernel's export of a volume with its publications.
 func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []volume.Condition {
-	if _, err := s.masterKey(p); err != nil && rec.params.Protocol == ISCSI && len(rec.publications) > 0 {
+	if _, err := s.masterKey(p); err != nil && rec.params.hasCredentials() && len(rec.publications) > 0 {
 		severity := volume.Inaccessible
 		if st.Complete {
 			// The existing target still has its passwords, so nodes can log in.
@@ -307,7 +307,7 @@ func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []vol
 			closed = append(closed, name)
 			continue
 		}
-		if rec.params.Protocol == ISCSI {
+		if rec.params.hasCredentials() {
 			if ok, err := s.addCredentials(p, rec, &g); err != nil || !ok {
 				unpaired = append(unpaired, name)
 				continue

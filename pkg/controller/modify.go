@@ -17,7 +17,7 @@ import (
 func MutableParameters(protocol string) []string {
 	var list []string
 	for name, rule := range zfsProperties {
-		if rule.mutable && (protocol == "" || rule.protocol == "" || rule.protocol == protocol) {
+		if rule.mutable && (protocol == "" || rule.kind == 0 || rule.kind == volume.KindOf(protocol)) {
 			list = append(list, "zfs."+name)
 		}
 	}

@@ -42,6 +42,14 @@ type params struct {
 	encryption
 }
 
+func (p params) kind() volume.Kind { return volume.KindOf(p.Protocol) }
+
+// hasCredentials reports whether each node needs a password for the volume.
+func (p params) hasCredentials() bool { return volume.ProtocolNamed(p.Protocol).Credentials }
+
+// orList names the protocols of a kind in a message.
+func orList(k volume.Kind) string { return strings.Join(k.Protocols(), " or ") }
+
 // These defaults must not change. They are stored with each volume, so after a change a
 // repeated CreateVolume request would no longer match the existing volume.
 const (
@@ -63,18 +71,18 @@ const (
 // properties only affect how data is stored. Properties that control mount points, sharing
 // or quotas are not allowed.
 var zfsProperties = map[string]struct {
-	values   string
-	protocol string // empty if the property applies to NFS and iSCSI
-	mutable  bool   // may change during a volume's life
+	values  string
+	kind    volume.Kind // zero if the property applies to all volumes
+	mutable bool        // may change during a volume's life
 }{
 	"compression":    {values: `on|off|lz4|lzjb|zle|gzip(-[1-9])?|zstd(-([1-9]|1[0-9]))?|zstd-fast(-([1-9]|10|[2-9]0|100|500|1000))?`, mutable: true},
-	"recordsize":     {values: `[1-9][0-9]*[KkMm]?`, protocol: NFS, mutable: true},
-	"volblocksize":   {values: `[1-9][0-9]*[Kk]?`, protocol: ISCSI},
+	"recordsize":     {values: `[1-9][0-9]*[KkMm]?`, kind: volume.Filesystem, mutable: true},
+	"volblocksize":   {values: `[1-9][0-9]*[Kk]?`, kind: volume.Disk},
 	"sync":           {values: `standard|always|disabled`, mutable: true},
 	"logbias":        {values: `latency|throughput`, mutable: true},
-	"atime":          {values: `on|off`, protocol: NFS, mutable: true},
-	"xattr":          {values: `on|off|sa|dir`, protocol: NFS},
-	"acltype":        {values: `off|noacl|posix|posixacl`, protocol: NFS},
+	"atime":          {values: `on|off`, kind: volume.Filesystem, mutable: true},
+	"xattr":          {values: `on|off|sa|dir`, kind: volume.Filesystem},
+	"acltype":        {values: `off|noacl|posix|posixacl`, kind: volume.Filesystem},
 	"copies":         {values: `[123]`, mutable: true},
 	"dedup":          {values: `on|off|verify|sha256(,verify)?|sha512(,verify)?|skein(,verify)?|edonr,verify`, mutable: true},
 	"primarycache":   {values: `all|none|metadata`, mutable: true},
@@ -233,12 +241,12 @@ func (p *params) setZFS(key, value string) error {
 // StorageClass.
 func (p *params) checkProtocol(given map[string]string) error {
 	for name := range p.ZFS {
-		if only := zfsProperties[name].protocol; only != "" && only != p.Protocol {
-			return fault.New(fault.Invalid, "parameter zfs.%s is for protocol %s, but this volume uses %s", name, only, p.Protocol)
+		if only := zfsProperties[name].kind; only != 0 && only != p.kind() {
+			return fault.New(fault.Invalid, "parameter zfs.%s is for protocol %s, but this volume uses %s", name, orList(only), p.Protocol)
 		}
 	}
 	var foreign []string
-	if p.Protocol == NFS {
+	if p.kind() == volume.Filesystem {
 		if !volume.IsNFSFilesystem(p.FSType) && !volume.IsDiskFilesystem(p.FSType) { // a disk filesystem type such as ext4 is ignored for NFS
 			foreign = []string{"fsType"}
 		}
@@ -335,12 +343,12 @@ func (p params) canonical() map[string]string {
 	}
 	// For iSCSI, store uid, gid and mode only if they differ from the defaults. Older iSCSI
 	// volumes were stored without these keys, and they must still match a repeated request.
-	if p.Protocol != ISCSI || p.Root != defaultRoot {
+	if p.kind() != volume.Disk || p.Root != defaultRoot {
 		m["uid"] = strconv.FormatUint(uint64(p.Root.UID), 10)
 		m["gid"] = strconv.FormatUint(uint64(p.Root.GID), 10)
 		m["mode"] = strconv.FormatUint(uint64(p.Root.Mode), 8)
 	}
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		m["fsType"] = p.FSType
 		return m
 	}
@@ -364,7 +372,7 @@ func fromCanonical(m map[string]string) (params, error) {
 // context returns the CSI volume context, which the orchestrator passes to later calls.
 func (p params) context() map[string]string {
 	m := map[string]string{volume.ContextProtocol: p.Protocol}
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		m[volume.ContextFSType] = p.FSType
 	}
 	if p.MountOptions != "" {

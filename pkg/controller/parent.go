@@ -6,6 +6,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -50,7 +51,7 @@ func (c creation) checkParent(ctx context.Context, p *pool) error {
 		return fault.New(fault.Unavailable, "%w", err)
 	case in.ReadOnly:
 		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has readonly=on; run `zfs set readonly=off %s`", c.id, p.cfg.Parent)
-	case in.Zoned && c.params.Protocol == NFS:
+	case in.Zoned && c.params.kind() == volume.Filesystem:
 		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has zoned=on; run `zfs set zoned=off %s`", c.id, p.cfg.Parent)
 	}
 	return nil

@@ -80,13 +80,13 @@ func (s *Service) parseVariant(protocol string, parameters, mutable map[string]s
 // the type ext4 in a capability, because old provisioners send ext4 for every volume.
 func (p params) asksForDisk(given map[string]string, caps []volume.Capability) bool {
 	chosen := func(c volume.Capability) bool { return p.fsTypeOf(c) != volume.DefaultFilesystem }
-	return p.Protocol == ISCSI && (given["fsType"] != "" || slices.ContainsFunc(caps, chosen))
+	return p.kind() == volume.Disk && (given["fsType"] != "" || slices.ContainsFunc(caps, chosen))
 }
 
 // asksForNFS reports whether the fstype parameter of Kubernetes names NFS. A sidecar passes that
 // parameter as it is only to GetCapacity. In fsType or a capability, NFS rules out iSCSI anyway.
 func (p params) asksForNFS(given map[string]string) bool {
-	return p.Protocol == NFS && volume.IsNFSFilesystem(input.Word(given["csi.storage.k8s.io/fstype"]))
+	return p.kind() == volume.Filesystem && volume.IsNFSFilesystem(input.Word(given["csi.storage.k8s.io/fstype"]))
 }
 
 // withProtocol returns a copy of c that uses the given protocol. If the request does not

@@ -23,9 +23,9 @@ type publicationCache struct {
 
 // publishedVolume is an entry of the publicationCache.
 type publishedVolume struct {
-	volume    volume.ID
-	nfs       bool
-	addresses []netip.Addr
+	volume     volume.ID
+	filesystem bool
+	addresses  []netip.Addr
 }
 
 // beginListing must be called before the pools are listed. The listing can miss a volume
@@ -84,7 +84,7 @@ func (p *publicationCache) nfsClients() []netip.Addr {
 	seen := map[netip.Addr]bool{}
 	var list []netip.Addr
 	for _, u := range p.byUUID {
-		if !u.nfs {
+		if !u.filesystem {
 			continue
 		}
 		for _, a := range u.addresses {

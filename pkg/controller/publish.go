@@ -87,7 +87,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 		return nil, err
 	}
 	var share string
-	if protocol == NFS {
+	if volume.KindOf(protocol) == volume.Filesystem {
 		var err error
 		if share, err = rec.shareFor(ctx, p, exporter, node, req.Capability); err != nil {
 			return nil, err
@@ -100,10 +100,10 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	defer done()
 	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
 	// iSCSI publication as proof that the pool has already used a master key.
-	if _, err := s.masterKey(p); err != nil && protocol == ISCSI {
+	if _, err := s.masterKey(p); err != nil && rec.params.hasCredentials() {
 		return nil, err
 	}
-	if protocol == ISCSI && p.cfg.CHAP == chap.Secrets {
+	if rec.params.hasCredentials() && p.cfg.CHAP == chap.Secrets {
 		c, err := chap.FromSecrets(req.Secrets)
 		if err != nil {
 			return nil, err
@@ -172,8 +172,8 @@ func (r *record) checkPublication(node string, wanted publication) error {
 			return fault.New(fault.Precondition, "volume %s is published to node %s for writing (%s): publish it read-only, or unpublish it there first", r.id, other, have.Mode)
 		}
 		// A disk filesystem cannot be shared while any node writes to it.
-		if r.params.Protocol == ISCSI && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.isReadOnly() && have.isReadOnly()) {
-			return fault.New(fault.Precondition, "volume %s is published to node %s: nodes can share a filesystem over iscsi only if all of them use it read-only", r.id, other)
+		if r.params.kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.isReadOnly() && have.isReadOnly()) {
+			return fault.New(fault.Precondition, "volume %s is published to node %s: nodes can share a filesystem over %s only if all of them use it read-only", r.id, other, r.params.Protocol)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func (r *record) checkPublication(node string, wanted publication) error {
 
 // mountAndExport mounts the volume if it uses NFS, and then calls ensureExport.
 func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record, e export.Exporter) error {
-	if r.params.Protocol == NFS {
+	if r.params.kind() == volume.Filesystem {
 		if _, err := s.ensureMounted(ctx, p, r); err != nil {
 			return err
 		}
@@ -210,7 +210,7 @@ func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
 		if err != nil {
 			return nil, err
 		}
-		if r.params.Protocol == ISCSI {
+		if r.params.hasCredentials() {
 			ok, err := s.addCredentials(p, r, &g)
 			if err != nil {
 				return nil, err
@@ -251,7 +251,7 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 
 // cachePublications updates the volume's entry in the publication cache.
 func (s *Service) cachePublications(r *record) {
-	u := publishedVolume{volume: r.id, nfs: r.params.Protocol == NFS}
+	u := publishedVolume{volume: r.id, filesystem: r.params.kind() == volume.Filesystem}
 	for _, pub := range r.publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
 			u.addresses = append(u.addresses, node.Addresses...)
@@ -264,7 +264,7 @@ func (s *Service) cachePublications(r *record) {
 // server addresses come from the current configuration.
 func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
 	c := volume.PublishContext{Protocol: r.params.Protocol, ReadOnly: pub.isReadOnly(), Mode: pub.Mode}
-	if c.Protocol == NFS {
+	if r.params.kind() == volume.Filesystem {
 		c.Server = p.cfg.Addresses[0].String()
 		c.Share = share
 		return c.Map()
@@ -381,7 +381,7 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
 	}
-	if r.params.Protocol == ISCSI && r.dataset.KeyMissing() {
+	if r.params.kind() == volume.Disk && r.dataset.KeyMissing() {
 		// The zvol cannot be opened without its encryption key, so remove the export for all nodes.
 		// After the key is loaded, a reconcile restores access for the nodes that still have a
 		// publication.

@@ -299,7 +299,7 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record, state
 		holder, _ := s.published.holder(rec.uuid)
 		switch _, mounted := mounts[rec.dataset.Name]; {
 		case len(rec.publications) == 0 && holder != rec.id:
-		case rec.params.Protocol == NFS && mounted && !state.before[NFS].byUUID[rec.uuid].Complete:
+		case rec.params.kind() == volume.Filesystem && mounted && !state.before[rec.params.Protocol].byUUID[rec.uuid].Complete:
 			shared = append(shared, rec)
 		default:
 			alone = append(alone, rec)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -126,7 +127,7 @@ func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) 
 		return r.unlockError(err)
 	}
 	u.state.setLocked(r, false)
-	if r.params.Protocol == NFS && len(r.publications) > 0 {
+	if r.params.kind() == volume.Filesystem && len(r.publications) > 0 {
 		_, err = u.ensureMounted(ctx, u.p, r)
 	}
 	return err

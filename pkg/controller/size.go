@@ -52,7 +52,7 @@ func sizeFor(p params, caps []volume.Capability, r Range) (int64, error) {
 // "xfs".
 func (p params) minSize(caps []volume.Capability) (int64, string) {
 	least, why := volume.MinBytes, "a volume"
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		for _, c := range caps {
 			if c.Type != volume.Mount {
 				continue
@@ -71,7 +71,7 @@ func (p params) maxSize(available int64) int64 {
 	switch {
 	case p.Thin:
 		return volume.MaxBytes
-	case p.Protocol == NFS:
+	case p.kind() == volume.Filesystem:
 		return min(available, volume.MaxBytes)
 	}
 	block := p.blockBytes()
@@ -87,7 +87,7 @@ func (p params) reservation(bytes int64) int64 {
 	switch {
 	case p.Thin:
 		return 0
-	case p.Protocol == NFS:
+	case p.kind() == volume.Filesystem:
 		return bytes
 	}
 	return zvolReservation(bytes, max(p.blockBytes(), 1), max(parseBytes(p.ZFS["copies"]), 1))
@@ -122,7 +122,7 @@ func (p params) fsTypeOf(c volume.Capability) string {
 // blockBytes returns the granularity of the volume size. A volsize must be a multiple of
 // volblocksize, but a quota can have any value.
 func (p params) blockBytes() int64 {
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		return parseBlockSize(p.ZFS["volblocksize"])
 	}
 	return 1
@@ -132,7 +132,7 @@ func roundUp(n, block int64) int64 { return (n + block - 1) / block * block }
 
 // sizeSpec returns the size and reservation for a new dataset.
 func sizeSpec(p params, bytes int64) zfs.Spec {
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		return zfs.Spec{VolumeBytes: bytes, Thin: p.Thin}
 	}
 	return zfs.Spec{Properties: sizeSettings(p, bytes)}
@@ -147,7 +147,7 @@ func sizeSpec(p params, bytes int64) zfs.Spec {
 // if it already had the automatic value.
 func sizeSettings(p params, bytes int64) []zfs.Setting {
 	n := strconv.FormatInt(bytes, 10)
-	if p.Protocol == ISCSI {
+	if p.kind() == volume.Disk {
 		list := []zfs.Setting{{Name: "volsize", Value: n}}
 		if !p.Thin {
 			list = append(list, zfs.Setting{Name: "refreservation", Value: "auto"})

@@ -142,7 +142,7 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 // that the request sets explicitly.
 func (p params) inherit(from params, given map[string]string) params {
 	p.inheritEncryption(from.encryption, given)
-	if p.Protocol != ISCSI || from.Protocol != ISCSI {
+	if p.kind() != volume.Disk || from.kind() != volume.Disk {
 		return p
 	}
 	if given["zfs.volblocksize"] == "" {
@@ -179,7 +179,7 @@ func (o *origin) checkCompatible(p params, caps []volume.Capability, size Range)
 
 // checkFilesystems returns an error if the requested filesystem differs from the source's.
 func (o *origin) checkFilesystems(p params, caps []volume.Capability) error {
-	if p.Protocol != ISCSI {
+	if p.kind() != volume.Disk {
 		return nil
 	}
 	has := filesystems(o.caps)
@@ -205,7 +205,7 @@ func (o *origin) size(p params, caps []volume.Capability, r Range) (int64, error
 		return 0, fault.New(fault.Range, "the requested size of %s is too small: %s needs %s", volume.Size(r.RequiredBytes), o.label, volume.Size(o.claimed))
 	}
 	block, needs := p.blockBytes(), o.bytes
-	if p.Protocol == NFS && o.data > o.bytes {
+	if p.kind() == volume.Filesystem && o.data > o.bytes {
 		needs = o.data + quotaSlack
 	}
 	bytes := roundUp(max(r.RequiredBytes, needs, volume.MinBytes), block)

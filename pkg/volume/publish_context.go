@@ -9,12 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// The protocols.
-const (
-	NFS   = "nfs"
-	ISCSI = "iscsi"
-)
-
 // The keys of a publish context.
 const (
 	KeyProtocol  = "protocol"
