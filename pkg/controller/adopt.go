@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -72,12 +73,7 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (Volume, error) {
 	if err := a.choosePool(); err != nil {
 		return Volume{}, err
 	}
-	var v Volume
-	err = s.read(ctx, "adopt", a.p.cfg.Name, func(ctx context.Context) error {
-		var err error // do not share the outer err: this closure can still run after Adopt returns
-		v, err = a.run(ctx)
-		return err
-	})
+	v, err := op.Get(ctx, s.read("adopt", a.p.cfg.Name), a.run)
 	if err != nil {
 		return Volume{}, err
 	}

@@ -48,7 +48,7 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (Volum
 		// this case, because a draining pool refuses all calls.
 		source.outgoingCopies.Add(1)
 		defer source.outgoingCopies.Add(-1)
-		if err := c.read(ctx, "CreateVolume", o.pool, func(context.Context) error { return nil }); err != nil {
+		if err := c.read("CreateVolume", o.pool).Do(ctx, func(context.Context) error { return nil }); err != nil {
 			return Volume{}, err
 		}
 	}
@@ -127,10 +127,10 @@ func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (Volume, boo
 // and is replaced.
 func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error {
 	spec := op.Spec{
-		What: "CreateVolume", Shared: []string{c.from.volume.String()}, Group: "pool " + o.pool,
+		What: "CreateVolume", Shared: []string{c.from.volume.String()},
 		Detached: true, Timeout: c.cfg.Operation, Wait: reconcileWait,
 	}
-	return c.ops.Do(ctx, spec, func(ctx context.Context) error {
+	return c.operation(o.pool, spec).Do(ctx, func(ctx context.Context) error {
 		_, rec, err := c.loadUsable(ctx, c.from.volume) // reload, in case the source was deleted before it was locked
 		if err != nil {
 			return err

@@ -66,30 +66,24 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Volume, error)
 	if err := c.checkMountOptions(ctx); err != nil {
 		return Volume{}, err
 	}
-	spec := op.Spec{What: "CreateVolume", Timeout: s.cfg.Operation}
+	spec := op.Spec{What: "CreateVolume"}
 	switch {
 	case c.isFullCopy():
 		spec.Timeout = copyTimeout // do not lock the source here: snapshotForCopy locks it briefly
 	case from != nil:
 		spec.Shared = []string{from.volume.String()}
 	}
-	var v Volume
-	err = s.lockFor(ctx, spec, []volume.ID{c.id}, func(detached context.Context) error {
-		err := s.failures.take(c.id, req) // do not share the outer err: this closure can still run after Create returns
-		if err != nil {
-			return err
+	return op.Get(ctx, s.change(spec, c.id), func(detached context.Context) (Volume, error) {
+		if err := s.failures.take(c.id, req); err != nil {
+			return Volume{}, err
 		}
-		v, err = c.runWithRoom(detached)
+		v, err := c.runWithRoom(detached)
 		if c.isFullCopy() && isFinal(err) && ctx.Err() != nil {
 			s.log(c.id).WithError(err).Warn("copy failed after its request had ended")
 			s.failures.keep(c.id, req, err)
 		}
-		return err
+		return v, err
 	})
-	if err != nil {
-		return Volume{}, err
-	}
-	return v, nil
 }
 
 // creation contains the validated request and the state of one call to Create.

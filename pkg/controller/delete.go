@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -33,7 +34,7 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 	}
 	// Cancel a copy that is still running for this volume.
 	s.pools[id.Pool].index.cancelCopy(id)
-	return s.lock(ctx, "DeleteVolume", id, func(ctx context.Context) error {
+	return s.change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, r, err := s.loadForDelete(ctx, id)
 		if fault.Kind(err) == fault.NotFound {
 			return s.deleteCopy(ctx, id)

@@ -17,7 +17,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -133,7 +132,7 @@ func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Co
 	if len(pools) == 0 {
 		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.order, ", "))
 	}
-	return found, s.ops.Do(ctx, op.Spec{What: "drain", Keys: []string{"drain " + found.Zpool}}, func(ctx context.Context) error { return fn(ctx, found, pools) })
+	return found, s.exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
 
 // checkKeysCanMove returns an error if `zpool export` would discard the last usable copy of a key.
@@ -206,7 +205,7 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 	if err := p.lastError(); err != nil && !p.currentImportState().drained {
 		return nil, err
 	}
-	s.ops.Refuse("pool "+p.cfg.Name, drainedError(p.cfg.Name))
+	s.ops.Refuse(groupOf(p.cfg.Name), drainedError(p.cfg.Name))
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := s.awaitCalls(wait, p); err != nil {
@@ -219,7 +218,7 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 
 // awaitCalls waits for the running calls of a pool, and for the full copies that read the pool.
 func (s *Service) awaitCalls(ctx context.Context, p *pool) error {
-	if err := s.ops.DrainGroup(ctx, "pool "+p.cfg.Name); err != nil {
+	if err := s.ops.DrainGroup(ctx, groupOf(p.cfg.Name)); err != nil {
 		return err
 	}
 	for range zfs.BusyBackoff.Attempts(ctx) {
@@ -240,7 +239,7 @@ func (s *Service) resume(pools []*pool) error {
 		}
 		p.changeImportState(func(st *importState) {
 			st.drained, st.epoch = false, st.epoch+1
-			s.ops.Refuse("pool "+p.cfg.Name, st.awayError(p.cfg.Name))
+			s.ops.Refuse(groupOf(p.cfg.Name), st.awayError(p.cfg.Name))
 		})
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -39,26 +40,24 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	if req.Size == (Range{}) {
 		return 0, false, fault.New(fault.Invalid, "the capacity range is empty: set required_bytes or limit_bytes")
 	}
-	var size int64 // the closure must not write the named results: it can still run after Expand returns
-	var protocol string
-	err = s.lock(ctx, "ControllerExpandVolume", id, func(ctx context.Context) error {
+	r, err := op.Get(ctx, s.change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
 		rec, parent, err := s.loadWithParent(ctx, id)
+		if err == nil && req.Capability != nil {
+			err = checkCapability(rec.params.Protocol, *req.Capability)
+		}
 		if err != nil {
-			return err
+			return expansion{}, err
 		}
-		if req.Capability != nil {
-			if err := checkCapability(rec.params.Protocol, *req.Capability); err != nil {
-				return err
-			}
-		}
-		protocol = rec.params.Protocol
-		size, err = s.expandWithRoom(ctx, rec, parent, req.Size)
-		return err
+		size, err := s.expandWithRoom(ctx, rec, parent, req.Size)
+		return expansion{size, rec.params.kind() == volume.Disk}, err
 	})
-	if err != nil {
-		return 0, false, err
-	}
-	return size, volume.KindOf(protocol) == volume.Disk, nil
+	return r.bytes, r.onNode, err
+}
+
+// expansion holds the results of Expand.
+type expansion struct {
+	bytes  int64
+	onNode bool
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -22,11 +23,7 @@ func (s *Service) FindVolume(ctx context.Context, argument string) (string, erro
 	matches := map[string]bool{}
 	var unreadable error
 	for _, name := range pools {
-		var records []*record
-		err := s.read(ctx, "list", name, func(ctx context.Context) (err error) {
-			records, err = s.listRecords(ctx, s.pools[name])
-			return err
-		})
+		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, s.pools[name]) })
 		if err != nil {
 			if strings.HasPrefix(argument, name+"/") {
 				return "", err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -61,18 +62,13 @@ func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []stri
 		return Group{}, err
 	}
 	id := volume.GroupID{Pool: ids[0].Pool, Component: volume.NameComponent(name)}
-	var made Group
-	err = s.lockGroup(ctx, "CreateVolumeGroupSnapshot", id, ids, func(ctx context.Context) error {
+	return op.Get(ctx, s.lockGroup("CreateVolumeGroupSnapshot", id, ids), func(ctx context.Context) (Group, error) {
 		g, err := s.takeGroup(ctx, id, name, ids)
-		if err == nil {
-			made = g.group()
+		if err != nil {
+			return Group{}, s.pendingIfTaken(ctx, groupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
 		}
-		return s.pendingIfTaken(ctx, groupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
+		return g.group(), nil
 	})
-	if err != nil {
-		return Group{}, err // do not read the result: after a timeout, the closure can still be writing it
-	}
-	return made, nil
 }
 
 // parseGroupVolumes parses volume ids, which must be unique and in the same pool.
@@ -98,10 +94,10 @@ func (s *Service) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 	return ids, nil
 }
 
-// lockGroup runs fn while the given volumes and the group's name are locked. The lock on the
+// lockGroup returns a Runner that locks the given volumes and the group's name. The lock on the
 // name applies across all pools, because group names must be unique across pools.
-func (s *Service) lockGroup(ctx context.Context, what string, id volume.GroupID, volumes []volume.ID, fn func(context.Context) error) error {
-	return s.lockAll(ctx, what, volumes, []string{"snapshot " + id.Member()}, fn)
+func (s *Service) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
+	return s.change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, volumes...)
 }
 
 // group is the stored state of a group snapshot.
@@ -325,29 +321,23 @@ func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []st
 	if err != nil {
 		return Group{}, err
 	}
-	var found Group
-	err = s.read(ctx, "GetVolumeGroupSnapshot", id.Pool, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (Group, error) {
 		p, err := s.pool(id.Pool)
 		if err != nil {
-			return err
+			return Group{}, err
 		}
 		g, err := s.readIndexedGroup(ctx, p, id, nil)
 		if err != nil {
-			return err
+			return Group{}, err
 		}
 		if g == nil {
-			return fault.New(fault.NotFound, "group snapshot %s does not exist", id)
+			return Group{}, fault.New(fault.NotFound, "group snapshot %s does not exist", id)
 		}
 		if err := g.checkMembers(snapshotIDs); err != nil {
-			return err
+			return Group{}, err
 		}
-		found = g.group()
-		return nil
+		return g.group(), nil
 	})
-	if err != nil {
-		return Group{}, err // do not read the result: after a timeout, the closure can still be writing it
-	}
-	return found, nil
 }
 
 // parseGroup parses a group id and checks that its pool is configured.

@@ -23,7 +23,7 @@ func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs [
 	if err != nil || len(volumes) == 0 {
 		return err
 	}
-	return s.lockGroup(ctx, "DeleteVolumeGroupSnapshot", id, volumes, func(ctx context.Context) error {
+	return s.lockGroup("DeleteVolumeGroupSnapshot", id, volumes).Do(ctx, func(ctx context.Context) error {
 		p, err := s.pool(id.Pool)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -71,34 +72,28 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 		}
 		return []volume.Condition{*outage}, nil
 	}
-	var list []volume.Condition
-	err = s.read(ctx, "ControllerGetVolumeHealth", id.Pool, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("ControllerGetVolumeHealth", id.Pool), func(ctx context.Context) ([]volume.Condition, error) {
 		d, err := s.cfg.ZFS.Get(ctx, p.dataset(id.Component))
 		if err != nil {
-			return wrapZFSError(err, "read volume %s", id)
+			return nil, wrapZFSError(err, "read volume %s", id)
 		}
 		rec, ours := readRecord(id, d)
 		if !ours {
-			return foreignDatasetError(id, d)
+			return nil, foreignDatasetError(id, d)
 		}
 		if rec.err == nil {
 			rec.err = s.checkUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
 		}
 		obs.keyMissing = func(string) bool { return d.KeyMissing() }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
-			return err
+			return nil, err
 		}
 		obs.export = func(protocol string) (export.Status, bool, error) {
 			return s.cfg.Exporters[protocol].Status(ctx, rec.uuid)
 		}
 		obs.ready = func(protocol string) error { return s.cfg.Exporters[protocol].Ready(ctx) }
-		list, err = s.conditions(p, rec, obs)
-		return err
+		return s.conditions(p, rec, obs)
 	})
-	if err != nil {
-		return nil, err // do not read the list: after a timeout, the closure can still be writing it
-	}
-	return list, nil
 }
 
 // ListHealth returns the unhealthy volumes, paginated like List. It runs two commands per
@@ -128,46 +123,43 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 	if err != nil {
 		return nil, err
 	}
-	var all []Health
 	if outage != nil {
 		known := p.knownVolumes()
 		if known == nil {
 			return nil, fault.New(fault.Unavailable, "%s", outage.Message)
 		}
+		var all []Health
 		for _, id := range known {
 			all = append(all, Health{VolumeID: id.String(), Conditions: []volume.Condition{*outage}})
 		}
 		return all, nil
 	}
-	err = s.read(ctx, "ControllerListVolumeHealth", p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.cfg.Name), func(ctx context.Context) ([]Health, error) {
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		keys, err := s.cfg.Host.KeysMissing(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "read the key states of pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "read the key states of pool %q", p.cfg.Name)
 		}
 		obs.keyMissing = func(dataset string) bool { return keys[dataset] }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
-			return err
+			return nil, err
 		}
 		after := s.readExportTables(ctx)
+		var all []Health
 		for _, rec := range records {
 			list, err := s.confirmedConditions(p, rec, obs, before, after)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if len(list) > 0 {
 				all = append(all, Health{VolumeID: rec.id.String(), Conditions: list})
 			}
 		}
-		return nil
+		return all, nil
 	})
-	if err != nil {
-		return nil, err // do not read the result: after a timeout, the closure can still be appending to it
-	}
-	return all, nil
 }
 
 // confirmedConditions checks a volume against two readings of the kernel's exports, one from

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -19,26 +20,22 @@ type listing struct {
 
 // readIndex loads a pool's snapshots and tombstones into the pool's index. It returns the
 // hidden snapshots, which the driver creates for clones and copies. The caller must call
-// index.begin before it lists the children in l, or concurrent changes are lost.
-func (s *Service) readIndex(ctx context.Context, p *pool, l listing) ([]hiddenSnapshot, error) {
-	err := s.read(ctx, "read index", p.cfg.Name, func(ctx context.Context) error {
+// index.begin before it lists the children, or concurrent changes are lost.
+func (s *Service) readIndex(ctx context.Context, p *pool, children listing) ([]hiddenSnapshot, error) {
+	l, err := op.Get(ctx, s.read("read index", p.cfg.Name), func(ctx context.Context) (listing, error) {
 		snapshots, err := s.cfg.ZFS.Snapshots(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "list the snapshots of pool %q", p.cfg.Name)
+			return listing{}, wrapParentError(err, "list the snapshots of pool %q", p.cfg.Name)
 		}
 		tombstones, err := s.hiddenChildren(ctx, p, tombstoneDir)
 		if err != nil {
-			return err
+			return listing{}, err
 		}
 		incoming, err := s.hiddenChildren(ctx, p, incomingDir)
-		if err != nil {
-			return err
-		}
-		l.snapshots, l.tombstones, l.incoming = snapshots, append(tombstones, l.tombstones...), incoming
-		return nil
+		return listing{children.volumes, snapshots, append(tombstones, children.tombstones...), incoming}, err
 	})
 	if err != nil {
-		return nil, err // do not read l: after a timeout, the closure can still be writing it
+		return nil, err
 	}
 	c, hidden := l.classify(p)
 	p.index.load(c)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -84,18 +85,17 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 	if err != nil {
 		return nil, err
 	}
-	var all []Entry
-	err = s.read(ctx, "list volumes", p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("list volumes", p.cfg.Name), func(ctx context.Context) ([]Entry, error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
-			return err
+			return nil, err
 		}
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		below, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
 		}
 		found := groupDescendants(below)
 		if slices.ContainsFunc(records, (*record).isEncrypted) {
@@ -104,25 +104,22 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 		}
 		v.keyMissing = func(dataset string) bool { return found.datasets[dataset].KeyMissing() }
 		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
-			return err
+			return nil, err
 		}
 		after := s.readExportTables(ctx)
+		var all []Entry
 		for _, r := range records {
 			conditions, err := s.confirmedConditions(p, r, v, before, after)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			e := s.entry(p, r, found, after)
 			e.Locked = r.isEncrypted() && v.keyMissing(r.dataset.Name)
 			e.Conditions = append(e.Conditions, conditions...)
 			all = append(all, e)
 		}
-		return nil
+		return all, nil
 	})
-	if err != nil {
-		return nil, err // do not read the result: after a timeout, the closure can still be appending to it
-	}
-	return all, nil
 }
 
 // observeAvailablePool is like observePool, but returns an outage as fault.Unavailable.

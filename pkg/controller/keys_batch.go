@@ -268,11 +268,8 @@ func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sh
 			return errors.New(plugin.Error)
 		}
 	}
-	spec := op.Spec{
-		What: "tarn keys " + string(r.Action), Group: "pool " + e.pool.cfg.Name, Detached: true,
-		Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer,
-	}
-	return s.ops.Do(ctx, spec, func(ctx context.Context) error {
+	spec := op.Spec{What: "tarn keys " + string(r.Action), Detached: true, Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer}
+	return s.operation(e.pool.cfg.Name, spec).Do(ctx, func(ctx context.Context) error {
 		release, err := s.lockKey(ctx, e.key.ID)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -147,32 +148,28 @@ func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 
 // poolKeys lists the volumes and tombstones of a pool that have or need a wrapped key.
 func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
-	var list []KeyEntry
-	err := s.read(ctx, "list keys", p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("list keys", p.cfg.Name), func(ctx context.Context) ([]KeyEntry, error) {
 		if _, _, err := s.readParent(ctx, p); err != nil {
-			return err
+			return nil, err
 		}
 		volumes, err := s.cfg.ZFS.Children(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "list pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "list pool %q", p.cfg.Name)
 		}
 		tombstones, err := s.hiddenChildren(ctx, p, tombstoneDir)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		states, err := s.keyStates(ctx, p)
+		var list []KeyEntry
 		for _, d := range slices.Concat(volumes, tombstones) {
 			if e, ok := s.keyEntry(p, d, states[d.Name]); ok {
 				list = append(list, e)
 			}
 		}
-		return err
+		slices.SortStableFunc(list, func(a, b KeyEntry) int { return strings.Compare(a.Volume, b.Volume) })
+		return list, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	slices.SortStableFunc(list, func(a, b KeyEntry) int { return strings.Compare(a.Volume, b.Volume) })
-	return list, nil
 }
 
 // keyEntry describes the key of a dataset. It returns false if Tarn does not manage that key.

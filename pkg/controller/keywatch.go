@@ -3,8 +3,10 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -50,18 +52,12 @@ func (s *Service) hasNewPoolKey(ctx context.Context, p *pool) (bool, error) {
 	if !parentLocked && len(locked) == 0 {
 		return false, nil
 	}
-	loaded := false
-	err := s.inBackground(ctx, "read key status", "keys of "+p.cfg.Name, "pool "+p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.background("read key status", p.cfg.Name, "keys of "+p.cfg.Name), func(ctx context.Context) (bool, error) {
 		if parentLocked {
 			d, err := s.cfg.ZFS.Get(ctx, p.cfg.Parent)
-			loaded = !d.KeyMissing()
-			return err
+			return !d.KeyMissing(), err
 		}
 		missing, err := s.cfg.Host.KeysMissing(ctx, p.cfg.Parent)
-		for _, name := range locked {
-			loaded = loaded || !missing[name]
-		}
-		return err
+		return slices.ContainsFunc(locked, func(name string) bool { return !missing[name] }), err
 	})
-	return err == nil && loaded, err
 }

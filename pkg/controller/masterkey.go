@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -126,16 +127,12 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 		if !s.derivesPasswords(p) {
 			continue
 		}
-		var used bool
-		err := s.read(ctx, "read fingerprint", name, func(ctx context.Context) error {
+		used, err := op.Get(ctx, s.read("read fingerprint", name), func(ctx context.Context) (bool, error) {
 			parent, _, err := s.readParent(ctx, p)
-			if err != nil {
-				return err
+			if _, recorded := parent.Own(volume.PropMasterKey); recorded || err != nil {
+				return recorded, err
 			}
-			if _, used = parent.Own(volume.PropMasterKey); !used {
-				used, err = s.publishesISCSI(ctx, p) // older versions recorded no fingerprint
-			}
-			return err
+			return s.publishesISCSI(ctx, p) // older versions recorded no fingerprint
 		})
 		if err != nil {
 			unreadable = err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -64,7 +65,7 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 	if len(mutable) == 0 {
 		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(MutableParameters(""), ", "))
 	}
-	return s.lock(ctx, "ControllerModifyVolume", id, func(ctx context.Context) error {
+	return s.change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		_, rec, err := s.loadUsableWith(ctx, id, s.cfg.ZFS.Get) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ func (s *Service) locate(p *pool) importState {
 		return old
 	}
 	p.presence.importState = now
-	s.ops.Refuse("pool "+p.cfg.Name, now.awayError(p.cfg.Name))
+	s.ops.Refuse(groupOf(p.cfg.Name), now.awayError(p.cfg.Name))
 	if old.epoch > 0 {
 		s.forgetPool(p)
 	}
@@ -164,7 +164,7 @@ func (s *Service) isAway(ctx context.Context, p *pool) (away, stale bool) {
 // nodes accept a new GUID only while the pool stays imported.
 func (s *Service) readGUID(ctx context.Context, p *pool) {
 	importID := p.currentImportState().importID
-	err := s.inBackground(ctx, "read GUID", "GUID of "+p.cfg.Name, "pool "+p.cfg.Name, func(ctx context.Context) error {
+	err := s.background("read GUID", p.cfg.Name, "GUID of "+p.cfg.Name).Do(ctx, func(ctx context.Context) error {
 		guid, err := s.cfg.Movable.PoolProperty(ctx, p.cfg.Parent, "guid")
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -16,19 +17,15 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	var list []zfs.Dataset
-	err := s.read(ctx, "list orphans", p.cfg.Name, func(ctx context.Context) error {
+	list, err := op.Get(ctx, s.read("list orphans", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
-			return err
+			return nil, err
 		}
-		found, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
-		if err == nil {
-			list = found
-		}
-		return wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+		list, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
+		return list, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
 	})
 	if err != nil {
-		return nil, err // do not read the list: after a timeout, the closure can still be writing it
+		return nil, err
 	}
 	found := groupDescendants(list)
 	var all []Orphan

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -88,12 +89,12 @@ func (s *Service) ephemeralVolumes(ctx context.Context, p *pool) ([]Orphan, erro
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	var all []Orphan
-	err := s.read(ctx, "list volumes of pods", p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("list volumes of pods", p.cfg.Name), func(ctx context.Context) ([]Orphan, error) {
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
-			return err
+			return nil, err
 		}
+		var all []Orphan
 		for _, r := range records {
 			if r.params.Ephemeral {
 				all = append(all, Orphan{Kind: OrphanPod, Name: r.dataset.Name, Removal: RemovalKept, volume: r.id,
@@ -101,10 +102,6 @@ func (s *Service) ephemeralVolumes(ctx context.Context, p *pool) ([]Orphan, erro
 						readOwner(r.dataset), r.id, r.dataset.Name)})
 			}
 		}
-		return nil
+		return all, nil
 	})
-	if err != nil {
-		return nil, err // do not read the result: after a timeout, the closure can still be appending to it
-	}
-	return all, nil
 }

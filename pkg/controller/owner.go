@@ -84,11 +84,8 @@ func (s *Service) RecordClaim(ctx context.Context, b Binding) error {
 		return err
 	}
 	o := owner{Claim: truncateName(b.Claim), Namespace: truncateName(b.Namespace), Volume: truncateName(b.PersistentVolume)}
-	spec := op.Spec{
-		What: "record claim", Keys: []string{id.String()}, Group: "pool " + id.Pool,
-		Detached: true, Timeout: s.cfg.Operation, Wait: reconcileWait, Background: true,
-	}
-	return s.ops.Do(ctx, spec, func(ctx context.Context) error {
+	spec := op.Spec{What: "record claim", Keys: []string{id.String()}, Detached: true, Wait: reconcileWait, Background: true}
+	return s.operation(id.Pool, spec).Do(ctx, func(ctx context.Context) error {
 		r, err := s.load(ctx, id, s.cfg.ZFS.Get)
 		if err != nil || r.uuid != b.UUID || readOwner(r.dataset) == o {
 			return ignoreNotFound(err)

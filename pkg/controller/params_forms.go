@@ -134,7 +134,7 @@ func (c creation) checkMountOptions(ctx context.Context) error {
 	if refusal == nil {
 		return nil
 	}
-	return c.read(ctx, "CreateVolume", c.id.Pool, func(ctx context.Context) error {
+	return c.read("CreateVolume", c.id.Pool).Do(ctx, func(ctx context.Context) error {
 		_, _, err := c.loadUsable(ctx, c.id)
 		if fault.Kind(err) == fault.NotFound {
 			return refusal

@@ -157,8 +157,8 @@ func (s *Service) Open(ctx context.Context, volumeID string) error {
 
 // openPool calls open with the pool's operation lock and a timeout.
 func (s *Service) openPool(ctx context.Context, p *pool) error {
-	return s.ops.Do(ctx, op.Spec{What: "open pool", Keys: []string{"pool " + p.cfg.Name}, Group: "pool " + p.cfg.Name, Timeout: s.cfg.Operation, Detached: true},
-		func(ctx context.Context) error { return s.open(ctx, p) })
+	return s.operation(p.cfg.Name, op.Spec{What: "open pool", Keys: []string{groupOf(p.cfg.Name)}, Detached: true}).
+		Do(ctx, func(ctx context.Context) error { return s.open(ctx, p) })
 }
 
 // readParent reads and validates the pool's parent dataset. It returns marked=true

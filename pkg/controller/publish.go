@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -37,19 +38,13 @@ func (s *Service) Publish(ctx context.Context, r PublishRequest) (map[string]str
 	if err != nil {
 		return nil, err
 	}
-	var info map[string]string
-	err = s.lock(ctx, "ControllerPublishVolume", id, func(ctx context.Context) error {
+	return op.Get(ctx, s.change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
 		p, rec, err := s.loadUsable(ctx, id)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		info, err = s.publish(ctx, p, rec, node, r)
-		return err
+		return s.publish(ctx, p, rec, node, r)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return info, nil
 }
 
 // parseNode parses a node id and checks its addresses against NodeNetworks.
@@ -297,7 +292,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 			return err
 		}
 	}
-	return s.lock(ctx, "ControllerUnpublishVolume", id, func(ctx context.Context) error {
+	return s.change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, rec, err := s.loadForUnpublish(ctx, id)
 		if errors.Is(err, errDuplicateUUID) {
 			return nil // another volume has the same uuid and owns the export, so there is nothing to revoke

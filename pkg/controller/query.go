@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -37,19 +38,13 @@ func (s *Service) Get(ctx context.Context, volumeID string) (Volume, error) {
 	if err != nil {
 		return Volume{}, err
 	}
-	var v Volume
-	err = s.read(ctx, "ControllerGetVolume", id.Pool, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("ControllerGetVolume", id.Pool), func(ctx context.Context) (Volume, error) {
 		r, err := s.load(ctx, id, s.cfg.ZFS.Get)
 		if err != nil {
-			return err
+			return Volume{}, err
 		}
-		v = r.volume()
-		return nil
+		return r.volume(), nil
 	})
-	if err != nil {
-		return Volume{}, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return v, nil
 }
 
 // load reads a volume without checking that it is usable.
@@ -84,16 +79,9 @@ func (s *Service) children(ctx context.Context, name string, read childrenReader
 	if err != nil {
 		return listing{}, err
 	}
-	var l listing
-	err = s.read(ctx, "list", name, func(ctx context.Context) error {
-		var err error
-		l, err = s.listChildren(ctx, p, read)
-		return err
+	return op.Get(ctx, s.read("list", name), func(ctx context.Context) (listing, error) {
+		return s.listChildren(ctx, p, read)
 	})
-	if err != nil {
-		return listing{}, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return l, nil
 }
 
 // listRecords reads all volumes of a pool. Unlike the records method, it must be called from
@@ -146,25 +134,20 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 	if len(caps) == 0 {
 		return "", fault.New(fault.Invalid, "no volume capability is given")
 	}
-	var reason string
-	err = s.read(ctx, "ValidateVolumeCapabilities", id.Pool, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("ValidateVolumeCapabilities", id.Pool), func(ctx context.Context) (string, error) {
 		_, rec, err := s.loadUsable(ctx, id)
 		if err != nil {
-			return err
+			return "", err
 		}
 		err = checkCapabilities(rec.params.Protocol, caps)
 		if err == nil {
 			_, err = parseMutable(rec.params.Protocol, mutable)
 		}
 		if err != nil {
-			reason = err.Error()
+			return err.Error(), nil //nolint:nilerr // the explanation is the result
 		}
-		return nil
+		return "", nil
 	})
-	if err != nil {
-		return "", err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return reason, nil
 }
 
 // Capacity returns the available space, the minimum volume size and the maximum volume size,
@@ -184,11 +167,9 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	var bytes int64 // the callback can still run after Capacity returns, so it must not write to a named result
-	err = s.read(ctx, "GetCapacity", params.Pool, func(ctx context.Context) error {
+	bytes, err := op.Get(ctx, s.read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
 		n, err := s.cfg.Host.Available(ctx, p.cfg.Parent)
-		bytes = n + s.trashResult(p).FreeableBytes
-		return wrapParentError(err, "read the available space of dataset %s", p.cfg.Parent)
+		return n + s.trashResult(p).FreeableBytes, wrapParentError(err, "read the available space of dataset %s", p.cfg.Parent)
 	})
 	if err != nil {
 		s.cfg.Log.WithError(err).WithField("pool", params.Pool).Error("cannot read the pool's capacity")

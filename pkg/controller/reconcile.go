@@ -336,7 +336,7 @@ func (s *Service) recordExport(state *reconcileState, r *record, err error) {
 // arguments r and mounts were read when the pool was listed. If an RPC has changed the
 // volume since then, reconcileVolume reads the current state instead.
 func (s *Service) reconcileVolume(ctx context.Context, r *record, mounts map[string]string, exporters map[string]export.Exporter) error {
-	return s.inBackground(ctx, "reconcile", r.id.String(), "pool "+r.id.Pool, func(ctx context.Context) error {
+	return s.background("reconcile", r.id.Pool, r.id.String()).Do(ctx, func(ctx context.Context) error {
 		p, err := s.pool(r.id.Pool)
 		if err != nil {
 			return err
@@ -360,20 +360,19 @@ func (s *Service) reconcileVolume(ctx context.Context, r *record, mounts map[str
 	})
 }
 
-// inBackground locks the given key and runs fn as a background operation. An RPC that needs
-// the same lock waits briefly instead of failing at once.
+// background returns a Runner that locks the given key for a short step of background work. An RPC
+// that needs the same lock waits briefly instead of failing at once.
 //
-// If fn hangs, inBackground returns after a timeout, but the key stays locked until fn
-// returns.
-func (s *Service) inBackground(ctx context.Context, what, key, group string, fn func(context.Context) error) error {
+// If the step hangs, the Runner returns after a timeout, but the key stays locked.
+func (s *Service) background(what, pool, key string) op.Runner {
 	timeout := min(reconcileTimeout, s.cfg.Operation)
-	ctx, cancel := context.WithTimeout(ctx, reconcileWait+timeout+reconcileGrace)
-	defer cancel()
-	defer s.heartbeat.Beat()
-	return s.ops.Do(ctx, op.Spec{
-		What: what, Keys: []string{key}, Group: group,
-		Detached: true, Timeout: timeout, Wait: reconcileWait, Background: true,
-	}, fn)
+	run := s.operation(pool, op.Spec{What: what, Keys: []string{key}, Detached: true, Timeout: timeout, Wait: reconcileWait, Background: true})
+	return func(ctx context.Context, fn func(context.Context) error) error {
+		ctx, cancel := context.WithTimeout(ctx, reconcileWait+timeout+reconcileGrace)
+		defer cancel()
+		defer s.heartbeat.Beat()
+		return run.Do(ctx, fn)
+	}
 }
 
 // removeStray removes each export of this driver instance whose volume is unpublished or no
@@ -430,7 +429,7 @@ func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export
 	if r := known[uuid]; r != nil {
 		key = r.id.String()
 	}
-	return s.inBackground(ctx, "remove stray export", key, "", func(ctx context.Context) error {
+	return s.background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
 		if s.published.has(uuid) {
 			return nil
 		}

@@ -291,7 +291,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
-	if s.modified.has(rec.id) || s.ops.IsLocked(rec.id.String()) {
+	if s.modified.has(rec.id) || s.isLocked(rec.id) {
 		e.Export = ExportNone
 		if e.Published() {
 			e.Export = ExportOpen

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -56,15 +57,9 @@ func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record)
 	defer s.heartbeat.Beat()
 	ctx, cancel := context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
 	defer cancel()
-	var keys map[string]zfs.KeyState
-	err := s.read(ctx, "read key status", p.cfg.Name, func(ctx context.Context) (err error) {
-		keys, err = s.keyStates(ctx, p)
-		return err
+	return op.Get(ctx, s.read("read key status", p.cfg.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
+		return s.keyStates(ctx, p)
 	})
-	if err != nil {
-		return nil, err // do not read the map: after a timeout, the closure can still be writing it
-	}
-	return keys, nil
 }
 
 // unlockPass unlocks the volumes of one pool and KMS during one reconcile.
@@ -103,7 +98,7 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record) {
 	group.SetLimit(unlockWorkers)
 	for _, r := range list {
 		group.Go(func() error {
-			err := u.inBackground(ctx, "unlock", r.id.String(), "pool "+r.id.Pool, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
+			err := u.background("unlock", r.id.Pool, r.id.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
 			u.state.recordExportError(r.uuid, err)
 			if u.logOnce.IsNewError("unlock "+r.uuid, err) {
 				u.log(r.id).WithError(err).Error("cannot unlock volume, will retry")
@@ -199,7 +194,7 @@ func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record, ke
 		if slices.ContainsFunc(sharers, (*record).wantsKey) {
 			continue
 		}
-		s.logRelockError(sharers[0], s.inBackground(ctx, "relock", "relock "+root, "pool "+p.cfg.Name, func(ctx context.Context) error {
+		s.logRelockError(sharers[0], s.background("relock", p.cfg.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
 			locked, err := s.relock(ctx, sharers[0])
 			for _, r := range sharers {
 				state.setLocked(r, locked)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -38,8 +39,8 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]RecoverableVolume, []S
 	var skipped []Skipped
 	var errs []error
 	for _, name := range s.order {
-		list, without, err := s.poolRecoverable(ctx, s.pools[name])
-		all, skipped, errs = append(all, list...), append(skipped, without...), append(errs, err)
+		found, err := s.poolRecoverable(ctx, s.pools[name])
+		all, skipped, errs = append(all, found.volumes...), append(skipped, found.skipped...), append(errs, err)
 	}
 	slices.SortFunc(all, func(a, b RecoverableVolume) int { return strings.Compare(a.ID, b.ID) })
 	slices.SortFunc(skipped, func(a, b Skipped) int { return strings.Compare(a.Dataset, b.Dataset) })
@@ -69,39 +70,38 @@ func (s *Service) Recoverable(ctx context.Context, volumeID string) (Recoverable
 	return v, nil
 }
 
-func (s *Service) poolRecoverable(ctx context.Context, p *pool) ([]RecoverableVolume, []Skipped, error) {
+// recovery holds the results of ListRecoverable for one pool.
+type recovery struct {
+	volumes []RecoverableVolume
+	skipped []Skipped
+}
+
+func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error) {
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
-		return nil, nil, err
+		return recovery{}, err
 	}
-	var all []RecoverableVolume
-	var skipped []Skipped
-	err := s.read(ctx, "list volumes", p.cfg.Name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("list volumes", p.cfg.Name), func(ctx context.Context) (found recovery, err error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
-			return err
+			return found, err
 		}
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
-			return err
+			return found, err
 		}
 		list, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+			return found, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
 		}
 		for _, rec := range records {
-			v, why := rec.recoverable()
-			if why != "" {
-				skipped = append(skipped, Skipped{rec.dataset.Name, why})
-				continue
+			if v, why := rec.recoverable(); why != "" {
+				found.skipped = append(found.skipped, Skipped{rec.dataset.Name, why})
+			} else {
+				found.volumes = append(found.volumes, v)
 			}
-			all = append(all, v)
 		}
-		skipped = append(skipped, p.skippedDatasets(groupDescendants(list))...)
-		return nil
+		found.skipped = append(found.skipped, p.skippedDatasets(groupDescendants(list))...)
+		return found, nil
 	})
-	if err != nil {
-		return nil, nil, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return all, skipped, nil
 }
 
 // skippedDatasets returns the datasets that have a volume's ZFS properties but cannot be

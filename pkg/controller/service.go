@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -280,40 +281,55 @@ func (s *Service) Protocols() []string {
 	return list
 }
 
-// lock runs fn with the volume locked. fn keeps running if the caller cancels.
-func (s *Service) lock(ctx context.Context, what string, id volume.ID, fn func(context.Context) error) error {
-	return s.lockAll(ctx, what, []volume.ID{id}, nil, fn)
-}
-
-// lockAll is like the lock method, but it locks several volumes and any additional keys.
-func (s *Service) lockAll(ctx context.Context, what string, ids []volume.ID, others []string, fn func(context.Context) error) error {
-	return s.lockFor(ctx, op.Spec{What: what, Keys: others, Timeout: s.cfg.Operation}, ids, fn)
-}
-
-// lockFor is like lockAll, but takes the name, timeout and additional keys from spec.
-func (s *Service) lockFor(ctx context.Context, spec op.Spec, ids []volume.ID, fn func(context.Context) error) error {
+// change returns a Runner that locks the given volumes, in addition to the keys of spec. The
+// operation continues if its caller cancels. Its default timeout is the operation timeout.
+func (s *Service) change(spec op.Spec, ids ...volume.ID) op.Runner {
 	keys := slices.Clone(spec.Keys)
 	for _, id := range ids {
 		keys = append(keys, id.String())
 	}
 	slices.Sort(keys)
-	spec.Keys, spec.Group = slices.Compact(keys), "pool "+ids[0].Pool
-	spec.Detached, spec.Wait = true, reconcileWait
-	return s.ops.Do(ctx, spec, func(ctx context.Context) error {
-		defer func() {
-			for _, id := range ids {
-				s.modified.add(id)
-			}
-		}()
-		return fn(ctx)
-	})
+	spec.Keys, spec.Detached, spec.Wait = slices.Compact(keys), true, reconcileWait
+	return func(ctx context.Context, fn func(context.Context) error) error {
+		return s.operation(ids[0].Pool, spec).Do(ctx, func(ctx context.Context) error {
+			defer func() {
+				for _, id := range ids {
+					s.modified.add(id)
+				}
+			}()
+			return fn(ctx)
+		})
+	}
 }
 
-// read runs fn without locking a volume. It returns when the deadline of ctx expires, even
-// if fn is blocked on a suspended pool.
-func (s *Service) read(ctx context.Context, what, pool string, fn func(context.Context) error) error {
-	return s.ops.Do(ctx, op.Spec{What: what, Group: "pool " + pool, Timeout: s.listTimeout(pool)}, fn)
+// read returns a Runner that locks nothing. It returns at the deadline of its context, even if
+// the operation is blocked on a suspended pool.
+func (s *Service) read(what, pool string) op.Runner {
+	return s.operation(pool, op.Spec{What: what, Timeout: s.listTimeout(pool)})
 }
+
+// operation returns a Runner for an operation that counts as a call of the named pool. A drain
+// waits for such calls, and refuses new ones. The pool's name is empty for an operation outside
+// the pools. The default timeout is the operation timeout.
+func (s *Service) operation(pool string, spec op.Spec) op.Runner {
+	spec.Group, spec.Timeout = groupOf(pool), cmp.Or(spec.Timeout, s.cfg.Operation)
+	return s.ops.Runner(spec)
+}
+
+// exclusive returns a Runner that only holds a lock. It has no timeout and belongs to no pool.
+func (s *Service) exclusive(what, key string) op.Runner {
+	return s.ops.Runner(op.Spec{What: what, Keys: []string{key}})
+}
+
+func groupOf(pool string) string {
+	if pool == "" {
+		return ""
+	}
+	return "pool " + pool
+}
+
+// isLocked reports whether an operation holds the lock of a volume.
+func (s *Service) isLocked(id volume.ID) bool { return s.ops.IsLocked(id.String()) }
 
 // Drain waits for running operations. It interrupts copies, which resume when the request is
 // retried.

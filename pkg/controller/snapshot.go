@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -31,18 +32,13 @@ func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, par
 		return Snapshot{}, err
 	}
 	id := volume.SnapshotID{Volume: vid, Component: volume.NameComponent(name)}
-	var made Snapshot
-	err = s.lockSnapshot(ctx, "CreateSnapshot", id, func(ctx context.Context) error {
+	return op.Get(ctx, s.lockSnapshot("CreateSnapshot", id), func(ctx context.Context) (Snapshot, error) {
 		snap, err := s.takeSnapshot(ctx, id, name)
-		if err == nil {
-			made = snap.snapshot()
+		if err != nil {
+			return Snapshot{}, s.pendingIfTaken(ctx, id, err)
 		}
-		return s.pendingIfTaken(ctx, id, err)
+		return snap.snapshot(), nil
 	})
-	if err != nil {
-		return Snapshot{}, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return made, nil
 }
 
 // pendingIfTaken marks an internal error as pending if the snapshot might have been created
@@ -68,10 +64,10 @@ func checkSnapshotParameters(m map[string]string) error {
 	return nil
 }
 
-// lockSnapshot locks the volume and the snapshot name, and runs fn. Locking the name
+// lockSnapshot returns a Runner that locks the volume and the snapshot name. Locking the name
 // prevents two concurrent calls from using one snapshot name for different volumes.
-func (s *Service) lockSnapshot(ctx context.Context, what string, id volume.SnapshotID, fn func(context.Context) error) error {
-	return s.lockAll(ctx, what, []volume.ID{id.Volume}, []string{"snapshot " + id.Component}, fn)
+func (s *Service) lockSnapshot(what string, id volume.SnapshotID) op.Runner {
+	return s.change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume)
 }
 
 func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string) (*snapshot, error) {
@@ -190,18 +186,13 @@ func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (Snapshot,
 	if err != nil {
 		return Snapshot{}, err
 	}
-	var found Snapshot
-	err = s.read(ctx, "GetSnapshot", id.Volume.Pool, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (Snapshot, error) {
 		snap, err := s.findSnapshot(ctx, id, false)
-		if err == nil {
-			found = snap.snapshot()
+		if err != nil {
+			return Snapshot{}, err
 		}
-		return err
+		return snap.snapshot(), nil
 	})
-	if err != nil {
-		return Snapshot{}, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return found, nil
 }
 
 // parseSnapshot parses a snapshot id and checks that its pool is configured.
@@ -259,7 +250,7 @@ func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID
 			p.index.dropSnapshot(id)
 			return nil, nil
 		}
-		if s.ops.IsLocked(id.Volume.String()) {
+		if s.isLocked(id.Volume) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
 		if now, _, err := p.index.snapshot(p.cfg.Name, id); err != nil || now == at {

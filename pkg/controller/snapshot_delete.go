@@ -22,7 +22,7 @@ func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
 	if err != nil {
 		return ignoreNotFound(err)
 	}
-	return s.lockSnapshot(ctx, "DeleteSnapshot", id, func(ctx context.Context) error {
+	return s.lockSnapshot("DeleteSnapshot", id).Do(ctx, func(ctx context.Context) error {
 		p, snap, err := s.findSnapshotToDelete(ctx, id)
 		if snap == nil || err != nil {
 			return ignoreNotFound(err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -70,12 +71,12 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, 
 	if err != nil {
 		return nil, err
 	}
-	var list []*snapshot
-	err = s.read(ctx, "ListSnapshots", name, func(ctx context.Context) error {
+	return op.Get(ctx, s.read("ListSnapshots", name), func(ctx context.Context) ([]*snapshot, error) {
 		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.cfg.Parent)
 		if err != nil {
-			return wrapParentError(err, "list the snapshots of pool %q", name)
+			return nil, wrapParentError(err, "list the snapshots of pool %q", name)
 		}
+		var list []*snapshot
 		for _, d := range datasets {
 			id, ok := p.snapshotID(d.Name)
 			if !ok {
@@ -88,12 +89,8 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, 
 				list = append(list, n)
 			}
 		}
-		return nil
+		return list, nil
 	})
-	if err != nil {
-		return nil, err // do not read the result: after a timeout, the callback might still be writing it
-	}
-	return list, nil
 }
 
 // snapshotID converts the full ZFS name of a snapshot to its CSI id. This also works for

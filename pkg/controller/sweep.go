@@ -70,7 +70,7 @@ func (s *Service) sweep(ctx context.Context, p *pool, own []hiddenSnapshot) {
 // destroyHidden marks an internal snapshot for deferred destruction. It locks the volume, so
 // that no CreateVolume call can clone the snapshot at the same time.
 func (s *Service) destroyHidden(ctx context.Context, p *pool, h hiddenSnapshot) error {
-	return s.inBackground(ctx, "destroy hidden snapshot", h.volume.String(), "pool "+p.cfg.Name, func(ctx context.Context) error {
+	return s.background("destroy hidden snapshot", p.cfg.Name, h.volume.String()).Do(ctx, func(ctx context.Context) error {
 		if s.isSnapshotNeeded(p, h) {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -27,7 +28,7 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 		return err
 	}
 	for key, dataset := range free {
-		err := s.inBackground(ctx, "destroy tombstone", "tombstone "+key, "pool "+p.cfg.Name, func(ctx context.Context) error {
+		err := s.background("destroy tombstone", p.cfg.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
 			if err := s.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
 				return err
 			}
@@ -43,15 +44,10 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 
 // tombstoneSnapshots lists the snapshots of tombstones, by dataset.
 func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool, below string) (map[string][]zfs.Dataset, error) {
-	var list []zfs.Dataset
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	err := s.read(ctx, "list tombstones", p.cfg.Name, func(ctx context.Context) error {
-		found, err := s.cfg.ZFS.SnapshotUses(ctx, below)
-		if err == nil {
-			list = found
-		}
-		return err
+	list, err := op.Get(ctx, s.read("list tombstones", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return s.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
 		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.cfg.Name)
@@ -76,13 +72,8 @@ func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool, below stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	var marked []zfs.Dataset
-	err := s.read(ctx, "list tombstones", p.cfg.Name, func(ctx context.Context) error {
-		found, err := s.cfg.ZFS.Snapshots(ctx, below)
-		if err == nil {
-			marked = found
-		}
-		return err
+	marked, err := op.Get(ctx, s.read("list tombstones", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return s.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
 		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.cfg.Name)

@@ -215,12 +215,9 @@ func (s *Service) trashEntries(tombstones []*record, found descendants) []TrashE
 // trash.
 func (p *pool) trashKey() string { return "trash " + p.cfg.Name }
 
-// lockTrash runs fn with the lock of the pool's trash.
-func (s *Service) lockTrash(ctx context.Context, p *pool, fn func(context.Context) error) error {
-	return s.ops.Do(ctx, op.Spec{
-		What: "free deleted volumes", Keys: []string{p.trashKey()}, Group: "pool " + p.cfg.Name,
-		Detached: true, Timeout: s.cfg.Operation, Wait: reconcileWait, Background: true,
-	}, fn)
+// lockTrash returns a Runner that holds the lock of the pool's trash.
+func (s *Service) lockTrash(p *pool) op.Runner {
+	return s.operation(p.cfg.Name, op.Spec{What: "free deleted volumes", Keys: []string{p.trashKey()}, Detached: true, Wait: reconcileWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an

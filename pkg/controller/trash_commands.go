@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -60,11 +62,7 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 func (s *Service) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []TrashEntry{}}
 	for _, name := range s.order {
-		var list []TrashEntry
-		err := s.read(ctx, "list trash", name, func(ctx context.Context) (err error) {
-			list, err = s.poolTrash(ctx, s.pools[name])
-			return err
-		})
+		list, err := op.Get(ctx, s.read("list trash", name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, s.pools[name]) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -98,38 +96,43 @@ func (s *Service) poolTrash(ctx context.Context, p *pool) ([]TrashEntry, error) 
 	return s.readTrash(ctx, p, records)
 }
 
-// withTrashed calls fn while the pool, the volume and the trash are locked. fn receives the
-// current record of e, or nil if e is no longer in the trash.
-func (s *Service) withTrashed(ctx context.Context, what string, e TrashEntry, fn func(context.Context, *pool, *record) error) error {
+// lockTrashed returns the pool of e, and a Runner that locks the volume and the trash. It also
+// locks the pool for this process.
+func (s *Service) lockTrashed(what string, e TrashEntry) (*pool, op.Runner, error) {
 	id, err := s.parseVolumeID(e.ID)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	p := s.pools[id.Pool]
 	if of, _ := p.volumeOf(e.Dataset); of != id || e.Dataset == p.dataset(id.Component) {
-		return fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
+		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	if err := s.acquirePool(p); err != nil {
-		return err
+	return p, s.change(op.Spec{What: what, Keys: []string{p.trashKey()}}, id), s.acquirePool(p)
+}
+
+// readTrashed returns the current record of e, or nil if e is no longer in the trash.
+func (s *Service) readTrashed(ctx context.Context, p *pool, e TrashEntry) (*record, error) {
+	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
+	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		return nil, wrapZFSError(err, "read %s", e.Dataset)
 	}
-	return s.lockAll(ctx, what, []volume.ID{id}, []string{p.trashKey()}, func(ctx context.Context) error {
-		d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
-		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
-			return wrapZFSError(err, "read %s", e.Dataset)
-		}
-		r, ours := readRecord(id, d)
-		if !ours || r.trash == nil {
-			r = nil
-		}
-		return fn(ctx, p, r)
-	})
+	id, _ := p.volumeOf(e.Dataset)
+	if r, ours := readRecord(id, d); ours && r.trash != nil {
+		return r, nil
+	}
+	return nil, nil
 }
 
 // Discard removes a volume from the trash for good. It succeeds if the volume has left the trash.
 func (s *Service) Discard(ctx context.Context, e TrashEntry) error {
-	return s.withTrashed(ctx, "empty trash", e, func(ctx context.Context, p *pool, r *record) error {
+	p, locked, err := s.lockTrashed("empty trash", e)
+	if err != nil {
+		return err
+	}
+	return locked.Do(ctx, func(ctx context.Context) error {
+		r, err := s.readTrashed(ctx, p, e)
 		if r == nil {
-			return nil
+			return err
 		}
 		list, err := s.readTrash(ctx, p, []*record{r})
 		if err != nil || len(list) == 0 {
@@ -152,18 +155,17 @@ type Restored struct {
 // Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
 // fault.Exists if another dataset has taken the name.
 func (s *Service) Restore(ctx context.Context, e TrashEntry) (Restored, error) {
-	var result Restored
-	err := s.withTrashed(ctx, "restore", e, func(ctx context.Context, p *pool, r *record) (err error) {
-		if r == nil {
-			return fault.New(fault.NotFound, "volume %s is no longer in the trash: check `tarn volumes`", e.ID)
-		}
-		result, err = s.restore(ctx, p, r)
-		return err
-	})
+	p, locked, err := s.lockTrashed("restore", e)
 	if err != nil {
-		return Restored{}, err // do not read the result: after a timeout, the callback might still be writing it
+		return Restored{}, err
 	}
-	return result, nil
+	return op.Get(ctx, locked, func(ctx context.Context) (Restored, error) {
+		r, err := s.readTrashed(ctx, p, e)
+		if r == nil {
+			return Restored{}, cmp.Or(err, fault.New(fault.NotFound, "volume %s is no longer in the trash: check `tarn volumes`", e.ID))
+		}
+		return s.restore(ctx, p, r)
+	})
 }
 
 // restore gives the tombstone r its original name. After an interruption, the volume is either

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -83,17 +84,17 @@ func (s *Service) makeRoom(ctx context.Context, compute needsFunc) (bool, error)
 		}
 	}
 	for p, bytes := range needs {
-		var fits bool
-		err := s.lockTrash(ctx, p, func(ctx context.Context) error {
+		fits, err := op.Get(ctx, s.lockTrash(p), func(ctx context.Context) (bool, error) {
 			g, shortfall, err := s.readShortfall(ctx, p, bytes)
 			if err != nil {
-				return err
+				return false, err
 			}
-			if fits, err = s.evict(ctx, p, g, shortfall); !fits {
-				return err
+			fits, err := s.evict(ctx, p, g, shortfall)
+			if !fits {
+				return false, err
 			}
 			s.logTrashError(p, err)
-			return nil
+			return true, nil
 		})
 		if err != nil || !fits {
 			return false, err

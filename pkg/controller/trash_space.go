@@ -171,7 +171,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 	if !p.hasTrash() {
 		return
 	}
-	s.logTrashError(p, s.inBackground(ctx, "clean trash", p.trashKey(), "pool "+p.cfg.Name, func(ctx context.Context) error {
+	s.logTrashError(p, s.background("clean trash", p.cfg.Name, p.trashKey()).Do(ctx, func(ctx context.Context) error {
 		_, list, failures := s.measureTrash(ctx, p)
 		if failures != nil {
 			return failures
@@ -196,7 +196,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 func (s *Service) watchSpace(ctx context.Context, p *pool) {
 	op.Every(ctx, trashInterval, func() bool {
 		if p.lastError() == nil && p.hasTrash() {
-			s.logTrashError(p, s.lockTrash(ctx, p, func(ctx context.Context) error { return s.restoreHeadroom(ctx, p) }))
+			s.logTrashError(p, s.lockTrash(p).Do(ctx, func(ctx context.Context) error { return s.restoreHeadroom(ctx, p) }))
 		}
 		return true
 	})
