@@ -386,7 +386,7 @@ func (a *adoption) baseParams() (params, error) {
 	var err error
 	if a.former != nil {
 		p = a.former.params
-	} else if p, err = a.parseParams(a.request.Protocol, nil); err != nil {
+	} else if p, err = a.rules.parseParams(a.request.Protocol, nil); err != nil {
 		return p, err
 	}
 	p.Pool, p.Thin = a.p.cfg.Name, p.Thin && a.dataset.Bytes("refreservation") == 0

@@ -37,7 +37,7 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Volume, error)
 	if req.Parameters, err = NormalizeParameters(req.Parameters, KnownParameters()); err != nil {
 		return Volume{}, err
 	}
-	allowed, err := s.variants(req.Parameters, req.Mutable, req.Capabilities)
+	allowed, err := s.rules.variants(req.Parameters, req.Mutable, req.Capabilities)
 	if err != nil {
 		return Volume{}, err
 	}

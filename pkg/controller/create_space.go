@@ -73,7 +73,7 @@ func (c creation) spareTrashIfOversized(ctx context.Context, p *pool) error {
 	}
 	fits, err := c.couldFit(ctx, needs)
 	if err == nil && !fits {
-		c.attempt.resumeEvictions = p.trash.pause()
+		c.attempt.resumeEvictions = c.pauseEvictions(p)
 	}
 	return err
 }

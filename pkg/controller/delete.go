@@ -215,7 +215,7 @@ func (s *Service) releaseBusy(ctx context.Context, r *record, dir string) error 
 	if r.dataset.Type() == zfs.Volume {
 		return s.cfg.Host.ReleaseDevice(ctx, r.device())
 	}
-	alive, err := s.nfsClients(ctx)
+	alive, err := s.liveClients(ctx)
 	if err != nil {
 		return err
 	}

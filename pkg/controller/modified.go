@@ -45,3 +45,9 @@ func (t *modifiedIDs) has(id volume.ID) bool {
 	defer t.mu.Unlock()
 	return t.ids[id]
 }
+
+// setAllRead records whether a reconcile could read every pool and server.
+func (s *Service) setAllRead(all bool) { s.allRead.Store(all) }
+
+// wereAllRead returns the last argument of setAllRead, or false before the first reconcile.
+func (s *Service) wereAllRead() bool { return s.allRead.Load() }

@@ -142,9 +142,9 @@ func isIgnoredKey(key string) bool {
 // parseParams parses and validates the normalized parameters in m. If m specifies no pool,
 // the first configured pool is used. If m specifies no protocol, the protocol argument is
 // used.
-func (s *Service) parseParams(protocol string, m map[string]string) (params, error) {
+func (r rules) parseParams(protocol string, m map[string]string) (params, error) {
 	p := params{
-		Pool:     s.order[0],
+		Pool:     r.pools[0],
 		Protocol: protocol,
 		FSType:   volume.DefaultFilesystem,
 		Thin:     true,
@@ -160,11 +160,11 @@ func (s *Service) parseParams(protocol string, m map[string]string) (params, err
 			return params{}, err
 		}
 	}
-	if s.pools[p.Pool] == nil {
-		return params{}, fault.New(fault.Invalid, "parameter pool: no pool %q is configured; the pools are %s", volume.Printable(p.Pool), strings.Join(s.order, ", "))
+	if !slices.Contains(r.pools, p.Pool) {
+		return params{}, fault.New(fault.Invalid, "parameter pool: no pool %q is configured; the pools are %s", volume.Printable(p.Pool), strings.Join(r.pools, ", "))
 	}
-	if s.cfg.Exporters[p.Protocol] == nil {
-		return params{}, fault.New(fault.Invalid, "parameter protocol is %q; the enabled protocols are %s", volume.Printable(p.Protocol), strings.Join(s.Protocols(), ", "))
+	if !slices.Contains(r.protocols, p.Protocol) {
+		return params{}, fault.New(fault.Invalid, "parameter protocol is %q; the enabled protocols are %s", volume.Printable(p.Protocol), strings.Join(slices.Sorted(slices.Values(r.protocols)), ", "))
 	}
 	if err := p.checkEncryption(); err != nil {
 		return params{}, err

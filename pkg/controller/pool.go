@@ -26,7 +26,6 @@ import (
 type pool struct {
 	cfg   PoolConfig
 	index index
-	trash trashState
 
 	presence presence
 	// outgoingCopies counts the running full copies from this pool to other pools.
@@ -138,7 +137,7 @@ func (s *Service) claim(ctx context.Context, p *pool) error {
 			}
 		}
 	}
-	s.admitMasterKey(ctx, p, d)
+	s.onOpen(ctx, p, d)
 	p.recordUsage(d)
 	s.cacheInherited(p, d.Inherited())
 	return s.mountParent(ctx, p, d, d.Inherited().Mountpoint)

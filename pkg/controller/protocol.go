@@ -11,6 +11,22 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
+// rules holds the settings of a controller that decide which parameters are valid.
+type rules struct {
+	// pools and protocols list the configured names. The first name of each list is its default.
+	pools, protocols []string
+}
+
+// newRules returns the rules for the given names. The default protocol is used if a request does
+// not determine the protocol, and can be empty.
+func newRules(pools, protocols []string, defaultProtocol string) rules {
+	protocols = slices.Clone(protocols)
+	if i := slices.Index(protocols, cmp.Or(defaultProtocol, volume.Protocols()[0])); i > 0 {
+		protocols[0], protocols[i] = protocols[i], protocols[0]
+	}
+	return rules{pools, protocols}
+}
+
 // variant holds the parameters of a request, resolved for one protocol.
 type variant struct {
 	params params
@@ -21,13 +37,13 @@ type variant struct {
 
 // variants parses a request once for each enabled protocol, and returns the valid results in
 // order of preference. If the request specifies a protocol, there is only one result.
-func (s *Service) variants(parameters, mutable map[string]string, caps []volume.Capability) ([]variant, error) {
+func (r rules) variants(parameters, mutable map[string]string, caps []volume.Capability) ([]variant, error) {
 	var list []variant
 	var refusal error
 	var reasons []string
 	sameReason := true
-	for _, protocol := range s.protocolsByPreference() {
-		v, err := s.parseVariant(protocol, parameters, mutable, caps)
+	for _, protocol := range r.protocols {
+		v, err := r.parseVariant(protocol, parameters, mutable, caps)
 		switch {
 		case err != nil:
 			sameReason = sameReason && (refusal == nil || refusal.Error() == err.Error())
@@ -50,20 +66,10 @@ func (s *Service) variants(parameters, mutable map[string]string, caps []volume.
 	return nil, fault.New(fault.Invalid, "parameter protocol is not set, and no protocol can serve the request: %s", strings.Join(reasons, "; "))
 }
 
-// protocolsByPreference returns the enabled protocols. The list starts with the default
-// protocol.
-func (s *Service) protocolsByPreference() []string {
-	list := s.Protocols()
-	if i := slices.Index(list, cmp.Or(s.cfg.DefaultProtocol, NFS)); i > 0 {
-		list[0], list[i] = list[i], list[0]
-	}
-	return list
-}
-
 // parseVariant parses and validates a request. The protocol argument is used only if the
 // parameters do not specify a protocol.
-func (s *Service) parseVariant(protocol string, parameters, mutable map[string]string, caps []volume.Capability) (variant, error) {
-	p, err := s.parseParams(protocol, parameters)
+func (r rules) parseVariant(protocol string, parameters, mutable map[string]string, caps []volume.Capability) (variant, error) {
+	p, err := r.parseParams(protocol, parameters)
 	if err != nil {
 		return variant{}, err
 	}

@@ -344,7 +344,7 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 	if node != "" && slices.ContainsFunc(nodes, func(n string) bool { return n != node }) {
 		return why
 	}
-	if _, known := s.published.uuid(id); !known && !volume.ValidUUID(r.uuid) && (s.Last().Rounds == 0 || s.Last().Err != nil) {
+	if _, known := s.published.uuid(id); !known && !volume.ValidUUID(r.uuid) && !s.wereAllRead() {
 		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
 		// an export, but only after it has read every pool. Return an error until that has happened.
 		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)

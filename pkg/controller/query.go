@@ -158,7 +158,7 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 	if parameters, err = NormalizeParameters(parameters, KnownParameters()); err != nil {
 		return 0, 0, 0, err
 	}
-	allowed, err := s.variants(parameters, nil, caps)
+	allowed, err := s.rules.variants(parameters, nil, caps)
 	if err != nil {
 		return 0, 0, 0, err
 	}

@@ -233,6 +233,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
 	err := errors.Join(errs...)
 	s.storeResult(ctx, state, err)
+	s.setAllRead(err == nil)
 	return err
 }
 

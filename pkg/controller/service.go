@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -209,6 +210,16 @@ type Service struct {
 	ops   *op.Table
 	pools map[string]*pool
 	order []string
+	rules rules
+
+	// onOpen is called with the parent dataset whenever a pool is opened.
+	onOpen func(ctx context.Context, p *pool, parent zfs.Dataset)
+	// liveClients returns the clients whose state must survive when a busy filesystem is released.
+	liveClients func(context.Context) ([]netip.Addr, error)
+	// allRead is true if the last reconcile could read every pool.
+	allRead atomic.Bool
+	// trashes holds the state of each pool's trash. The map never changes.
+	trashes map[*pool]*trashState
 
 	published publicationCache
 	modified  modifiedIDs
@@ -237,7 +248,8 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Instance == nil {
 		cfg.Instance = soleProcess{}
 	}
-	s := &Service{cfg: cfg, ops: op.NewTable(), pools: map[string]*pool{}}
+	s := &Service{cfg: cfg, ops: op.NewTable(), pools: map[string]*pool{}, trashes: map[*pool]*trashState{}}
+	s.onOpen, s.liveClients = s.admitMasterKey, s.nfsClients
 	s.heartbeat = op.NewHeartbeat("the reconcile", (maxListFactor+1)*cfg.Operation+heartbeatGrace)
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	for _, p := range cfg.Pools {
@@ -248,8 +260,9 @@ func New(cfg Config) (*Service, error) {
 			return nil, fault.New(fault.Invalid, "pool %q uses derived CHAP passwords, but no master key is configured", p.Name)
 		}
 		s.pools[p.Name] = &pool{cfg: p, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", p.Name)}
-		s.order = append(s.order, p.Name)
+		s.order, s.trashes[s.pools[p.Name]] = append(s.order, p.Name), &trashState{}
 	}
+	s.rules = newRules(s.order, s.Protocols(), cfg.DefaultProtocol)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.SetMasterKey(cfg.MasterKey)
 	}

@@ -58,7 +58,7 @@ func (s *Service) withRoom(ctx context.Context, call func() error, needs needsFu
 
 func (s *Service) countEvictions() (n uint64) {
 	for _, p := range s.pools {
-		n += p.trash.evictions()
+		n += s.trashes[p].evictions()
 	}
 	return n
 }

@@ -83,7 +83,7 @@ func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []Tras
 	}
 	list := s.trashEntries(tombstones, found)
 	g := newTrashGraph(tombstones, list, found, s.cfg.DeleteForeignSnapshots)
-	p.trash.setSizes(list, g.freeable())
+	s.trashes[p].setSizes(list, g.freeable())
 	return g, list, nil
 }
 
@@ -143,7 +143,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
 func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
-	if p.trash.pauses.Load() > 0 || !p.hasTrash() {
+	if s.trashes[p].pauses.Load() > 0 || !p.hasTrash() {
 		return nil
 	}
 	room, err := s.readSpace(ctx, p)
@@ -151,7 +151,7 @@ func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
 		return err
 	}
 	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	freeable, complete := p.trash.size(inTrash(p.index.listTombstones()))
+	freeable, complete := s.trashes[p].size(inTrash(p.index.listTombstones()))
 	if !complete {
 		freeable = room.total
 	}
@@ -176,7 +176,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 		if failures != nil {
 			return failures
 		}
-		expired, postponed := p.trash.expiry.check(list, currentInstant())
+		expired, postponed := s.trashes[p].expiry.check(list, currentInstant())
 		for _, e := range postponed {
 			s.log(e.record.id).WithField("expired", e.Expires.Format(time.RFC3339)).
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")

@@ -48,8 +48,9 @@ type trashState struct {
 	recent   []Eviction
 }
 
-// pause stops the evictions that restore the headroom, until the caller calls resume.
-func (t *trashState) pause() (resume func()) {
+// pauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
+func (s *Service) pauseEvictions(p *pool) (resume func()) {
+	t := s.trashes[p]
 	t.pauses.Add(1)
 	return func() { t.pauses.Add(-1) }
 }
@@ -86,7 +87,7 @@ func (t *trashState) evictions() uint64 {
 // trashResult returns the last known state of the trash. It runs no command.
 func (s *Service) trashResult(p *pool) TrashResult {
 	records := inTrash(p.index.listTombstones())
-	t := &p.trash
+	t := s.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +98,7 @@ func (s *Service) trashResult(p *pool) TrashResult {
 func (s *Service) reportEviction(p *pool, e TrashEntry) {
 	s.log(e.record.id).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
-	t := &p.trash
+	t := s.trashes[p]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
