@@ -86,7 +86,7 @@ func newVolumes(c config.Config, instance controller.Instance, master chap.Key, 
 	}
 	var pools []controller.PoolConfig
 	for _, p := range c.Pools {
-		v := controller.PoolConfig{Name: p.Name, Parent: p.Parent, ISCSIPort: p.ISCSIPort, CHAP: p.CHAP}
+		v := controller.PoolConfig{Name: p.Name, Parent: p.Parent, Ports: map[string]uint16{volume.ISCSI: p.ISCSIPort}, CHAP: p.CHAP}
 		for _, a := range p.Addresses {
 			addr, err := volume.ParseAddress(a)
 			if err != nil {

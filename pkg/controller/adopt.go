@@ -125,27 +125,26 @@ func (a *adoption) choosePool() error {
 	if !below || strings.Contains(whole, "@") {
 		return fault.New(fault.Invalid, "%q cannot become a volume: specify a filesystem or zvol, such as tank/data", volume.Printable(whole))
 	}
-	if a.request.Pool != "" && a.pools[a.request.Pool] == nil {
-		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.order, ", "))
+	if a.request.Pool != "" && a.find(a.request.Pool) == nil {
+		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.names(), ", "))
 	}
 	var candidates []string
-	for _, name := range a.order {
-		p := a.pools[name]
+	for _, p := range a.all() {
 		if strings.HasPrefix(p.cfg.Parent+"/", whole+"/") {
-			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, name)
+			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.cfg.Name)
 		}
-		if at, _, _ := strings.Cut(p.cfg.Parent, "/"); at != zpool || a.request.Pool != "" && a.request.Pool != name {
+		if at, _, _ := strings.Cut(p.cfg.Parent, "/"); at != zpool || a.request.Pool != "" && a.request.Pool != p.cfg.Name {
 			continue
 		}
 		if whole[:strings.LastIndexByte(whole, '/')] == p.cfg.Parent {
 			a.p = p
 		}
-		candidates = append(candidates, name)
+		candidates = append(candidates, p.cfg.Name)
 	}
 	switch {
 	case a.p != nil:
 	case len(candidates) == 1:
-		a.p = a.pools[candidates[0]]
+		a.p = a.find(candidates[0])
 	case len(candidates) == 0:
 		return fault.New(fault.Precondition, "%s cannot be adopted: this driver has no parent dataset in zpool %s; check the dataset name, or copy the dataset to a configured pool with `zfs send` and `zfs receive` first", whole, zpool)
 	default:

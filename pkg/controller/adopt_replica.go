@@ -92,7 +92,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	if !isIdleReplica(d) {
 		return refusal
 	}
-	for _, p := range a.pools {
+	for _, p := range a.all() {
 		if slices.Contains([]string{p.cfg.Parent, p.dataset(tombstoneDir), p.dataset(incomingDir)}, above) {
 			return refusal
 		}

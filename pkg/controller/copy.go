@@ -42,12 +42,11 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (Volum
 	if found || err != nil {
 		return v, err
 	}
-	if source := c.pools[o.pool]; source != p && c.cfg.Movable != nil {
+	if source := c.find(o.pool); source != p && c.cfg.Movable != nil {
 		// `zfs send` keeps the source pool busy, so a drain must wait for this copy. A drain that
 		// started before the counter was raised can miss the copy. The empty read below detects
 		// this case, because a draining pool refuses all calls.
-		source.outgoingCopies.Add(1)
-		defer source.outgoingCopies.Add(-1)
+		defer source.beginOutgoingCopy()()
 		if err := c.read("CreateVolume", o.pool).Do(ctx, func(context.Context) error { return nil }); err != nil {
 			return Volume{}, err
 		}
@@ -131,7 +130,7 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 		Detached: true, Timeout: c.cfg.Operation, Wait: reconcileWait,
 	}
 	return c.operation(o.pool, spec).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := c.loadUsable(ctx, c.from.volume) // reload, in case the source was deleted before it was locked
+		_, rec, err := c.load(ctx, c.from.volume, usable) // reload, in case the source was deleted before it was locked
 		if err != nil {
 			return err
 		}
@@ -220,7 +219,7 @@ func (c creation) hasMatchingCopy(ctx context.Context, p *pool, o *origin) (bool
 		return false, wrapZFSError(err, "read the copy %s", p.incoming(c.id))
 	}
 	r, ours := readRecord(c.id, d)
-	same := ours && r.err == nil && r.difference(c) == "" && r.source.GUID == o.guid
+	same := ours && r.err == nil && c.difference(r) == "" && r.source.GUID == o.guid
 	if same {
 		c.attempt.uuid = r.uuid // this call takes over the existing copy, including its uuid
 	}
@@ -254,7 +253,7 @@ func (c creation) destroyCopySnapshot(ctx context.Context) {
 		return
 	}
 	c.attempt.copySource = nil
-	source := c.pools[o.pool]
+	source := c.find(o.pool)
 	full := source.index.currentDataset(o.uuid, o.dataset) + "@" + copyName(c.id)
 	if err := c.cfg.ZFS.DestroyDeferred(ctx, full); err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		c.log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")

@@ -228,11 +228,11 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (Volume
 	if c.params.KMS == "" {
 		c.params.KMS = r.params.KMS
 	}
-	if diff := r.difference(c); diff != "" {
+	if diff := c.difference(r); diff != "" {
 		return Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
 	}
 	if r.needsAdminKey() {
-		return Volume{}, fault.New(fault.Precondition, "volume %s: %w", c.id, keyMissingError(r.dataset.Name))
+		return Volume{}, r.adminKeyError()
 	}
 	if err := c.complete(ctx, p, r); err != nil {
 		// Convert a final error into a retryable error. After a final error, the orchestrator would

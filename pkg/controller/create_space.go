@@ -18,7 +18,7 @@ type demand struct {
 
 // needs returns the most space that the creation takes from each pool at any moment.
 func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
-	d, p := c.attempt.demand, c.pools[c.id.Pool]
+	d, p := c.attempt.demand, c.find(c.id.Pool)
 	reserved, err := reservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
 	needs := spaceNeeds{p: reserved}
 	if d.source == nil {
@@ -29,7 +29,7 @@ func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
 		needs[p] += d.source.data * max(parseBytes(d.params.ZFS["copies"]), 1)
 	}
 	if d.source.snapshotBytes > 0 {
-		needs[c.pools[d.source.pool]] += d.source.snapshotBytes
+		needs[c.find(d.source.pool)] += d.source.snapshotBytes
 	}
 	return needs, err
 }
@@ -64,7 +64,7 @@ func (c creation) runWithRoom(ctx context.Context) (v Volume, err error) {
 // trash. Such a copy would use up the headroom and empty the trash before it fails. The copy still
 // runs, because compression can make it smaller than its source.
 func (c creation) spareTrashIfOversized(ctx context.Context, p *pool) error {
-	if !p.hasTrash() {
+	if !hasTrash(p) {
 		return nil
 	}
 	needs, err := c.needs(ctx)

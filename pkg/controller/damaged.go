@@ -12,7 +12,7 @@ import (
 // property is damaged. If the uuid is not cached, exportedAs searches the exports for the
 // volume's device or mount point.
 func (s *Service) exportedAs(ctx context.Context, r *record) ([]string, error) {
-	if uuid, known := s.published.uuid(r.id); known {
+	if uuid, known := s.publications().uuid(r.id); known {
 		return []string{uuid}, nil
 	}
 	e, source := s.cfg.Exporters[ISCSI], r.device()
@@ -29,7 +29,7 @@ func (s *Service) exportedAs(ctx context.Context, r *record) ([]string, error) {
 	list, err := e.List(ctx)
 	var uuids []string
 	for _, st := range list {
-		if st.Source == source && !s.published.has(st.UUID) {
+		if st.Source == source && !s.publications().has(st.UUID) {
 			uuids = append(uuids, st.UUID)
 		}
 	}

@@ -33,7 +33,7 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 		return ignoreNotFound(err)
 	}
 	// Cancel a copy that is still running for this volume.
-	s.pools[id.Pool].index.cancelCopy(id)
+	s.find(id.Pool).index.cancelCopy(id)
 	return s.change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, r, err := s.loadForDelete(ctx, id)
 		if fault.Kind(err) == fault.NotFound {
@@ -68,17 +68,13 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// loadForDelete is like loadUsable, but accepts invalid properties and a duplicate uuid.
+// loadForDelete is like load, but accepts invalid properties and a duplicate uuid. It reads all
+// properties only of such a volume.
 func (s *Service) loadForDelete(ctx context.Context, id volume.ID) (*pool, *record, error) {
-	p, r, err := s.loadUsable(ctx, id)
-	var broken *record
-	if err != nil && p == nil {
-		if p, err2 := s.pool(id.Pool); err2 == nil && fault.Kind(err) == fault.Precondition {
-			if d, err2 := s.cfg.ZFS.Get(ctx, p.dataset(id.Component)); err2 == nil {
-				if broken, _ = readRecord(id, d); broken != nil && !broken.needsAdminKey() {
-					return p, broken, nil
-				}
-			}
+	p, r, err := s.load(ctx, id, usable)
+	if fault.Kind(err) == fault.Precondition {
+		if p, damaged, again := s.load(ctx, id, allProperties|allowDamaged); again == nil {
+			return p, damaged, nil
 		}
 	}
 	return p, r, err
@@ -149,11 +145,11 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
 			if err := e.Remove(ctx, uuid); err != nil {
 				return err
 			}
-			s.published.set(uuid, publishedVolume{volume: rec.id})
+			s.publications().drop(uuid, rec.id)
 		}
 		return nil
 	}
-	v := rec.export(p)
+	v := exportOf(p, rec)
 	v.Grants = nil
 	return e.Ensure(ctx, v)
 }
@@ -226,7 +222,7 @@ func (s *Service) releaseBusy(ctx context.Context, r *record, dir string) error 
 // consults the kernel's exports in addition to the cached publications, because the cache is
 // incomplete right after startup.
 func (s *Service) nfsClients(ctx context.Context) ([]netip.Addr, error) {
-	list := s.published.nfsClients()
+	list := s.publications().nfsClients()
 	e := s.cfg.Exporters[NFS]
 	if e == nil {
 		return list, nil

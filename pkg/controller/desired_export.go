@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"net/netip"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -38,7 +37,7 @@ func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datase
 		if !ours {
 			continue
 		}
-		w, err := r.wanted(p, naming)
+		w, err := desiredExport(p, r, naming)
 		if err != nil {
 			broken = append(broken, err)
 		} else if len(w.Export.Grants) > 0 {
@@ -48,13 +47,13 @@ func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datase
 	return list, broken
 }
 
-func (r *record) wanted(p *pool, naming volume.IQNScheme) (DesiredExport, error) {
+func desiredExport(p *pool, r *record, naming volume.IQNScheme) (DesiredExport, error) {
 	if r.err != nil {
 		return DesiredExport{}, r.err
 	}
-	w := DesiredExport{Dataset: r.dataset.Name, Protocol: r.params.Protocol, Export: r.export(p)}
+	w := DesiredExport{Dataset: r.dataset.Name, Protocol: r.params.Protocol, Export: exportOf(p, r)}
 	for _, name := range r.nodes() {
-		g, err := r.grant(name, naming)
+		g, err := grantOf(r, name, naming)
 		if err != nil {
 			return DesiredExport{}, err
 		}
@@ -63,25 +62,23 @@ func (r *record) wanted(p *pool, naming volume.IQNScheme) (DesiredExport, error)
 	return w, nil
 }
 
-// export returns the desired export of the volume. The Grants field, which lists the nodes
+// exportOf returns the desired export of the volume. The Grants field, which lists the nodes
 // that have access, is left empty.
-func (r *record) export(p *pool) export.Volume {
+func exportOf(p *pool, r *record) export.Volume {
 	v := export.Volume{ID: r.id.String(), UUID: r.uuid, SizeBytes: r.sizeBytes}
 	if r.dataset.Type() == zfs.Volume {
 		v.Source = r.device()
-		for _, a := range p.cfg.Addresses {
-			v.Portals = append(v.Portals, netip.AddrPortFrom(a, p.cfg.ISCSIPort))
-		}
+		v.Portals = p.endpoints(r.params.Protocol)
 		return v
 	}
-	v.Source = r.mountpoint(p)
+	v.Source = p.mountpointOf(r)
 	v.Squash = export.Squash{Mode: r.params.Squash, AnonUID: r.params.AnonUID, AnonGID: r.params.AnonGID}
 	return v
 }
 
-// grant describes the access that the given node should have to the volume. The result
+// grantOf describes the access that the given node should have to the volume. The result
 // contains no CHAP credentials.
-func (r *record) grant(name string, naming volume.IQNScheme) (export.Grant, error) {
+func grantOf(r *record, name string, naming volume.IQNScheme) (export.Grant, error) {
 	pub := r.publications[name]
 	node, err := volume.ParseNodeID(pub.NodeID)
 	if err != nil {

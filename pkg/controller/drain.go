@@ -88,7 +88,7 @@ func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers
 			if len(fresh) == len(pools) {
 				err = fmt.Errorf("%w; the pool was not drained", err)
 			}
-			return errors.Join(err, s.resume(fresh))
+			return errors.Join(err, s.admitCalls(fresh))
 		}
 		progress("removing the exports")
 		if err := s.release(ctx, pools, records); err != nil {
@@ -101,36 +101,35 @@ func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
 func (s *Service) UndoDrain(ctx context.Context, name string) (DrainResult, error) {
-	return s.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool) error { return s.resume(pools) })
+	return s.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool) error { return s.admitCalls(pools) })
 }
 
 // withZpool calls fn with all configured pools that are in the same ZFS pool as the named pool,
 // because they can only move together. No other drain of that ZFS pool runs meanwhile.
 func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool) error) (DrainResult, error) {
 	found := DrainResult{Zpool: name}
-	if p := s.pools[name]; p != nil {
+	if p := s.find(name); p != nil {
 		found.Zpool = zfs.PoolOf(p.cfg.Parent)
 	}
 	if s.cfg.Movable == nil {
 		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
 	}
 	var pools []*pool
-	for _, n := range s.order {
-		p := s.pools[n]
+	for _, p := range s.all() {
 		if zfs.PoolOf(p.cfg.Parent) != found.Zpool {
 			continue
 		}
 		switch st := s.locate(p); {
 		case st.isAbsent():
-			return found, st.awayError(n)
+			return found, st.awayError(p.cfg.Name)
 		case st.importID == "":
-			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", n)
+			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.cfg.Name)
 		}
-		pools, found.Pools = append(pools, p), append(found.Pools, n)
+		pools, found.Pools = append(pools, p), append(found.Pools, p.cfg.Name)
 		found.HasSecrets = found.HasSecrets || p.cfg.CHAP == chap.Secrets && s.cfg.Exporters[ISCSI] != nil
 	}
 	if len(pools) == 0 {
-		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.order, ", "))
+		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.names(), ", "))
 	}
 	return found, s.exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
@@ -162,7 +161,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 	progress("waiting for running calls")
 	var records []*record
 	for _, name := range found.Pools {
-		list, err := s.closePool(ctx, s.pools[name], r.Timeout)
+		list, err := s.closePool(ctx, s.find(name), r.Timeout)
 		if err != nil {
 			return nil, err
 		}
@@ -182,11 +181,9 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 		users = slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) })
 	}
 	for _, name := range found.Pools {
-		p := s.pools[name]
-		if err := atomicfile.Replace(s.drainMark(p), []byte(p.currentImportState().importID), 0o600); err != nil {
-			return nil, fmt.Errorf("cannot mark pool %q as drained: %w", name, err)
+		if err := s.markDrained(s.find(name)); err != nil {
+			return nil, err
 		}
-		p.changeImportState(func(st *importState) { st.drained, st.epoch = true, st.epoch+1 })
 	}
 	progress("waiting for the nodes to hold their I/O")
 	wait, cancel := context.WithTimeout(ctx, r.Timeout)
@@ -205,10 +202,9 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 	if err := p.lastError(); err != nil && !p.currentImportState().drained {
 		return nil, err
 	}
-	s.ops.Refuse(groupOf(p.cfg.Name), drainedError(p.cfg.Name))
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := s.awaitCalls(wait, p); err != nil {
+	if err := s.stopCalls(wait, p); err != nil {
 		return nil, fault.New(fault.Busy, "%w; try again later, or with a longer --timeout", err)
 	}
 	ctx, cancel = context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
@@ -216,8 +212,10 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 	return s.listRecords(ctx, p)
 }
 
-// awaitCalls waits for the running calls of a pool, and for the full copies that read the pool.
-func (s *Service) awaitCalls(ctx context.Context, p *pool) error {
+// stopCalls refuses new calls of a pool until admitCalls is called. It waits for the running calls,
+// and for the full copies that read the pool.
+func (s *Service) stopCalls(ctx context.Context, p *pool) error {
+	s.ops.Refuse(groupOf(p.cfg.Name), drainedError(p.cfg.Name))
 	if err := s.ops.DrainGroup(ctx, groupOf(p.cfg.Name)); err != nil {
 		return err
 	}
@@ -229,8 +227,30 @@ func (s *Service) awaitCalls(ctx context.Context, p *pool) error {
 	return fmt.Errorf("a full copy from pool %q to another pool is still running", p.cfg.Name)
 }
 
-// resume removes the drain marks of the pools and admits calls again.
-func (s *Service) resume(pools []*pool) error {
+// beginOutgoingCopy makes stopCalls wait for a full copy from p to another pool, until the caller
+// calls end.
+func (p *pool) beginOutgoingCopy() (end func()) {
+	p.outgoingCopies.Add(1)
+	return func() { p.outgoingCopies.Add(-1) }
+}
+
+// markDrained records that a pool is drained until its next import, or until admitCalls is called.
+func (s *Service) markDrained(p *pool) error {
+	if err := atomicfile.Replace(s.drainMark(p), []byte(p.currentImportState().importID), 0o600); err != nil {
+		return fmt.Errorf("cannot mark pool %q as drained: %w", p.cfg.Name, err)
+	}
+	p.changeImportState(func(st *importState) { st.drained, st.epoch = true, st.epoch+1 })
+	return nil
+}
+
+// markUnserved records that a pool's exports are being removed, and drops its cached state.
+func (s *Service) markUnserved(p *pool) {
+	p.changeImportState(func(st *importState) { st.unserved, st.restored, st.attempts = true, nil, 0 })
+	s.forgetPool(p)
+}
+
+// admitCalls removes the drain marks of the pools and admits calls again.
+func (s *Service) admitCalls(pools []*pool) error {
 	for _, p := range pools {
 		if p.currentImportState().drained {
 			if err := atomicfile.Remove(s.drainMark(p)); err != nil {
@@ -267,8 +287,7 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record)
 		}
 	}
 	for _, p := range pools {
-		p.changeImportState(func(st *importState) { st.unserved, st.restored, st.attempts = true, nil, 0 })
-		s.forgetPool(p)
+		s.markUnserved(p)
 	}
 	for _, protocol := range s.Protocols() {
 		e := s.cfg.Exporters[protocol]

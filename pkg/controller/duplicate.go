@@ -22,7 +22,7 @@ func (s *Service) otherWithUUID(ctx context.Context, r *record) (volume.ID, erro
 	if !published || holder == r.id || len(r.publications) > 0 {
 		return volume.ID{}, nil
 	}
-	other, err := s.load(ctx, holder, s.cfg.ZFS.Get)
+	_, other, err := s.load(ctx, holder, anyState)
 	if fault.Kind(err) == fault.NotFound || err == nil && other.uuid != r.uuid {
 		return volume.ID{}, nil
 	}

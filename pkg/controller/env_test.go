@@ -42,7 +42,7 @@ func newEnv(t *testing.T, change ...func(*controller.Config)) *env {
 	e := &env{Host: h, t: t, cfg: controller.Config{
 		Driver: driver,
 		Pools: []controller.PoolConfig{{
-			Name: "tank", Parent: parent, Addresses: []netip.Addr{netip.MustParseAddr(address)}, ISCSIPort: 3260, CHAP: chap.Derived,
+			Name: "tank", Parent: parent, Addresses: []netip.Addr{netip.MustParseAddr(address)}, CHAP: chap.Derived,
 		}},
 		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
 		Naming:       h.Naming, MasterKey: chap.Key(strings.Repeat("k", chap.KeySize)),

@@ -77,7 +77,7 @@ func (s *Service) expandWithRoom(ctx context.Context, r *record, parent zfs.Data
 		if err != nil {
 			return nil, err
 		}
-		p := s.pools[id.Pool]
+		p := s.find(id.Pool)
 		reserved, err := reservedBytes(ctx, s.cfg.Host, p, r.params, wanted)
 		return spaceNeeds{p: max(0, additionalSpace(r.dataset, reserved))}, err
 	})

@@ -16,14 +16,14 @@ import (
 // FindVolume returns the id of the live volume to which a command's argument refers; see refersTo.
 // The id of an existing volume takes precedence over a claim with the same spelling.
 func (s *Service) FindVolume(ctx context.Context, argument string) (string, error) {
-	pools := s.order
+	pools := s.names()
 	if id, err := s.parseVolumeID(argument); err == nil {
 		pools = append([]string{id.Pool}, pools...)
 	}
 	matches := map[string]bool{}
 	var unreadable error
 	for _, name := range pools {
-		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, s.pools[name]) })
+		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, s.find(name)) })
 		if err != nil {
 			if strings.HasPrefix(argument, name+"/") {
 				return "", err

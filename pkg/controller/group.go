@@ -150,7 +150,7 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 	}
 	records := make([]*record, len(volumes))
 	for i, v := range volumes {
-		if _, records[i], err = s.loadUsable(ctx, v); err != nil {
+		if _, records[i], err = s.load(ctx, v, usable); err != nil {
 			return nil, err
 		}
 	}
@@ -212,7 +212,7 @@ func (g *group) settings() ([]zfs.Setting, error) {
 
 // checkGroupNameFree returns an error if a group in another pool has the same name.
 func (s *Service) checkGroupNameFree(ctx context.Context, id volume.GroupID) error {
-	for _, name := range s.order {
+	for _, name := range s.names() {
 		other := volume.GroupID{Pool: name, Component: id.Component}
 		p, err := s.pool(name)
 		if other == id || err != nil {
@@ -251,7 +251,7 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 		if at.dataset == p.dataset(v.Component) {
 			continue
 		}
-		if _, _, err := s.loadUsable(ctx, v); err == nil {
+		if _, _, err := s.load(ctx, v, usable); err == nil {
 			return fault.New(fault.Exists, "group snapshot %s exists for a deleted volume that was also named %s: choose another name, or delete the old group snapshot first", g.id, v)
 		} else if fault.Kind(err) != fault.NotFound {
 			return err
@@ -301,7 +301,7 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.Gro
 			return nil, err
 		}
 		if n != nil {
-			p.index.addSnapshot(member, n.location())
+			p.index.addSnapshot(member, locationOf(n))
 		}
 	}
 	g, err := s.readIndexedGroup(ctx, p, id, volumes)

@@ -61,7 +61,7 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 	if err != nil {
 		return nil, err
 	}
-	p := s.pools[id.Pool]
+	p := s.find(id.Pool)
 	obs, outage, err := s.observePool(ctx, p)
 	if err != nil {
 		return nil, err
@@ -104,8 +104,8 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]He
 	}
 	before := s.readExportTables(ctx)
 	var all []Health
-	for _, name := range s.order {
-		list, err := s.poolHealth(ctx, s.pools[name], before)
+	for _, p := range s.all() {
+		list, err := s.poolHealth(ctx, p, before)
 		if err != nil {
 			return nil, "", err
 		}
@@ -250,7 +250,7 @@ func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Co
 	}
 	published := len(rec.publications) > 0
 	if rec.params.kind() == volume.Filesystem {
-		want := rec.mountpoint(p)
+		want := p.mountpointOf(rec)
 		switch dir, ok := obs.mounts[rec.dataset.Name]; {
 		case !ok && published:
 			list = lost(NotMounted, "dataset %s is not mounted on the storage host", rec.dataset.Name)
@@ -294,7 +294,7 @@ func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []vol
 	}
 	var unpaired, closed []string
 	for _, name := range rec.nodes() {
-		g, err := rec.grant(name, s.cfg.Naming)
+		g, err := grantOf(rec, name, s.cfg.Naming)
 		if err != nil {
 			closed = append(closed, name)
 			continue

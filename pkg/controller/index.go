@@ -125,6 +125,13 @@ func (x *index) load(c indexContents) {
 	x.loaded = true
 }
 
+// reset makes lookups fail until the next load.
+func (x *index) reset() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.loaded, x.names.entries = false, nil
+}
+
 // snapshot returns the cached location of a snapshot, if any. It returns fault.Unavailable
 // until the index is loaded.
 func (x *index) snapshot(pool string, id volume.SnapshotID) (location, bool, error) {

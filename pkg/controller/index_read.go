@@ -103,7 +103,7 @@ func (l listing) classify(p *pool) (indexContents, []hiddenSnapshot) {
 			continue
 		}
 		if n, ours := readSnapshot(id, d); ours {
-			at := n.location()
+			at := locationOf(n)
 			at.uuid = keys[dataset]
 			if other, twice := c.snapshots[id]; twice {
 				if dataset == p.dataset(id.Volume.Component) {

@@ -72,8 +72,8 @@ func (s *Service) Inventory(ctx context.Context) ([]Entry, error) {
 	before := s.readExportTables(ctx)
 	all := []Entry{}
 	var errs []error
-	for _, name := range s.order {
-		list, err := s.poolInventory(ctx, s.pools[name], before)
+	for _, p := range s.all() {
+		list, err := s.poolInventory(ctx, p, before)
 		all, errs = append(all, list...), append(errs, err)
 	}
 	slices.SortFunc(all, func(a, b Entry) int { return strings.Compare(a.ID, b.ID) })

@@ -44,7 +44,7 @@ func (k keyRecord) wrappedKeys() []wrappedKey {
 	return []wrappedKey{k.Current, *k.Pending}
 }
 
-func (w wrappedKey) wrapped() kms.Wrapped {
+func forKMS(w wrappedKey) kms.Wrapped {
 	return kms.Wrapped{KeyID: w.KeyID, Ciphertext: w.Ciphertext, Annotations: w.Annotations}
 }
 

@@ -43,7 +43,7 @@ func wrappedKeysByKMS(records []*record) map[string][]kms.Wrapped {
 		}
 		if k, damage := readKeyRecord(r.dataset); damage == nil {
 			for _, w := range k.wrappedKeys() {
-				byKMS[w.KMS] = append(byKMS[w.KMS], w.wrapped())
+				byKMS[w.KMS] = append(byKMS[w.KMS], forKMS(w))
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func wrappedKeysByKMS(records []*record) map[string][]kms.Wrapped {
 }
 
 // refusal returns an error if the last probe found that no key of the record can be unwrapped.
-func (k keyRecord) refusal(clients kms.Clients) error {
+func refusal(k keyRecord, clients kms.Clients) error {
 	var err error
 	for _, w := range slices.Backward(k.wrappedKeys()) {
 		c := clients.Find(w.KMS)
@@ -78,7 +78,7 @@ func (s *Service) keyRisk(r *record) error {
 	if _, err := s.kmsClient(k.Current.KMS); err != nil && k.Pending == nil {
 		return err
 	}
-	return k.refusal(s.cfg.KMS)
+	return refusal(k, s.cfg.KMS)
 }
 
 // reloadWait limits how long checkReloadable waits for the KMS.
@@ -105,7 +105,7 @@ func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
 		return failure
 	})
 	if fault.Kind(err) == fault.Unavailable && (failure == nil || errors.Is(failure, zfs.ErrWrongKey)) {
-		return k.refusal(s.cfg.KMS)
+		return refusal(k, s.cfg.KMS)
 	}
 	return err
 }

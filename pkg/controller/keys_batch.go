@@ -103,10 +103,10 @@ func (s *Service) selectKeys(ctx context.Context, r KeyRequest) ([]keyFamily, []
 	}
 	var all []keyFamily
 	failures := []KeyOutcome{}
-	for _, name := range s.order {
-		families, err := s.keyFamilies(ctx, s.pools[name], r.Action)
+	for _, p := range s.all() {
+		families, err := s.keyFamilies(ctx, p, r.Action)
 		if err != nil {
-			failures = append(failures, keyOutcome(KeyHolder{Dataset: s.pools[name].cfg.Parent}, "", err))
+			failures = append(failures, keyOutcome(KeyHolder{Dataset: p.cfg.Parent}, "", err))
 		}
 		all = append(all, families...)
 	}
@@ -141,7 +141,7 @@ func selectByKMS(all []keyFamily, r KeyRequest, configured []string) ([]keyFamil
 // over the other names of a volume, and a live volume over a deleted one.
 func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error) {
 	if id, err := s.parseVolumeID(r.Volume); err == nil {
-		f, err := s.familyWith(ctx, s.pools[id.Pool], r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
+		f, err := s.familyWith(ctx, s.find(id.Pool), r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
 		if f != nil || err != nil {
 			return f, err
 		}

@@ -139,8 +139,8 @@ func (s *Service) ExportKeys(ctx context.Context) ([]KeyBackup, error) {
 func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 	all := []KeyEntry{}
 	var errs []error
-	for _, name := range s.order {
-		list, err := s.poolKeys(ctx, s.pools[name])
+	for _, p := range s.all() {
+		list, err := s.poolKeys(ctx, p)
 		all, errs = append(all, list...), append(errs, err)
 	}
 	return all, errors.Join(errs...)
@@ -194,7 +194,7 @@ func (s *Service) keyState(e KeyEntry) string {
 	switch client := s.cfg.KMS.Find(e.KMS); {
 	case e.err != nil:
 		return KeyDamaged
-	case e.key.refusal(s.cfg.KMS) != nil:
+	case refusal(e.key, s.cfg.KMS) != nil:
 		return KeyRefused
 	case e.key.Pending != nil:
 		return KeyRekeying
@@ -227,7 +227,7 @@ func ManagedKeys(cfg PoolConfig, datasets []zfs.Dataset) []ManagedKey {
 			k, err := readKeyRecord(d)
 			key := ManagedKey{Dataset: d.Name, KMS: k.Current.KMS, Needed: r.wantsKey() && d.Name == p.dataset(id.Component), Err: err}
 			if k.Pending == nil {
-				key.Wrapped = k.Current.wrapped()
+				key.Wrapped = forKMS(k.Current)
 			}
 			list = append(list, key)
 		}

@@ -16,27 +16,25 @@ const keyInterval = 2 * time.Second
 
 // recordMissingKeys records the datasets that a reconcile could not mount because their key
 // is not loaded.
-func (p *pool) recordMissingKeys(records []*record, r *reconcileState) {
-	var locked []string
+func (r *reconcileState) recordMissingKeys(p *pool, records []*record) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
+	var locked []string
 	for _, rec := range records {
 		if errors.Is(r.exportErrs[rec.uuid], zfs.ErrNoKey) {
 			locked = append(locked, rec.dataset.Name)
 		}
 	}
-	r.mu.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.locked = locked
+	p.setLocked(locked)
 }
 
 // hasNewKey reports whether an encryption key that was missing in the last reconcile is now
 // loaded. It runs one zfs command per affected pool.
 func (s *Service) hasNewKey(ctx context.Context) bool {
-	for _, name := range s.order {
-		loaded, err := s.hasNewPoolKey(ctx, s.pools[name])
-		if s.logOnce.IsNewError("keys of "+name, err) && ctx.Err() == nil {
-			s.cfg.Log.WithError(err).WithField("pool", name).Warn("cannot read the status of encryption keys")
+	for _, p := range s.all() {
+		loaded, err := s.hasNewPoolKey(ctx, p)
+		if s.logOnce.IsNewError("keys of "+p.cfg.Name, err) && ctx.Err() == nil {
+			s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot read the status of encryption keys")
 		}
 		if loaded {
 			return true
@@ -46,9 +44,7 @@ func (s *Service) hasNewKey(ctx context.Context) bool {
 }
 
 func (s *Service) hasNewPoolKey(ctx context.Context, p *pool) (bool, error) {
-	p.mu.Lock()
-	parentLocked, locked := errors.As(p.err, new(keyMissingError)), p.locked
-	p.mu.Unlock()
+	parentLocked, locked := p.lockedDatasets()
 	if !parentLocked && len(locked) == 0 {
 		return false, nil
 	}

@@ -48,7 +48,7 @@ func (s *Service) MasterKey() chap.Key {
 // MasterKeyError returns the reasons why pools do not accept the key of SetMasterKey.
 func (s *Service) MasterKeyError() error {
 	var errs []error
-	for _, name := range s.order {
+	for _, name := range s.names() {
 		_, _, verdict := s.managed.get(name)
 		errs = append(errs, verdict)
 	}
@@ -122,12 +122,11 @@ func (s *Service) publishesISCSI(ctx context.Context, p *pool) (bool, error) {
 // cannot be read, because that pool might record a fingerprint.
 func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 	var unreadable error
-	for _, name := range s.order {
-		p := s.pools[name]
+	for _, p := range s.all() {
 		if !s.derivesPasswords(p) {
 			continue
 		}
-		used, err := op.Get(ctx, s.read("read fingerprint", name), func(ctx context.Context) (bool, error) {
+		used, err := op.Get(ctx, s.read("read fingerprint", p.cfg.Name), func(ctx context.Context) (bool, error) {
 			parent, _, err := s.readParent(ctx, p)
 			if _, recorded := parent.Own(volume.PropMasterKey); recorded || err != nil {
 				return recorded, err
@@ -137,7 +136,7 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 		if err != nil {
 			unreadable = err
 		} else if used {
-			return name, nil
+			return p.cfg.Name, nil
 		}
 	}
 	return "", unreadable

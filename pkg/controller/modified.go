@@ -51,3 +51,17 @@ func (s *Service) setAllRead(all bool) { s.allRead.Store(all) }
 
 // wereAllRead returns the last argument of setAllRead, or false before the first reconcile.
 func (s *Service) wereAllRead() bool { return s.allRead.Load() }
+
+// trackChanges starts to record the volumes that calls change, until the caller calls stop. A
+// reconcile calls it before it lists the pools.
+func (s *Service) trackChanges() (stop func()) {
+	s.modified.reset()
+	s.published.beginListing()
+	return func() {
+		s.published.endListing()
+		s.modified.end()
+	}
+}
+
+// hasChanged reports whether a call has changed a volume since trackChanges was called.
+func (s *Service) hasChanged(id volume.ID) bool { return s.modified.has(id) }

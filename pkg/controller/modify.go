@@ -66,7 +66,7 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(MutableParameters(""), ", "))
 	}
 	return s.change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := s.loadUsableWith(ctx, id, s.cfg.ZFS.Get) // Lookup omits most of the mutable properties
+		_, rec, err := s.load(ctx, id, allProperties) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		if err := s.modify(ctx, rec, want); err != nil {
 			return err
 		}
-		s.warnOfIneffective(id, merge(rec.ownProperties(), want), rec.dataset.EncryptionRoot() != "")
+		s.warnOfIneffective(id, merge(ownProperties(rec.dataset), want), rec.dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
 			return s.remount(ctx, rec, atime != "off")
 		}

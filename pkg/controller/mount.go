@@ -10,10 +10,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// mountpoint returns the mount point of an NFS volume on this host. If the volume inherits
+// mountpointOf returns the mount point of an NFS volume on this host. If the volume inherits
 // its mountpoint property, the path is computed from the parent dataset's mount point,
 // because volume listings omit inherited properties.
-func (r *record) mountpoint(p *pool) string {
+func (p *pool) mountpointOf(r *record) string {
 	if own, ok := r.dataset.Own("mountpoint"); ok {
 		return own
 	}
@@ -38,7 +38,7 @@ func checkSharePath(dir string) error {
 
 // ensureMounted mounts an NFS volume on this host if necessary, and returns the mount point.
 func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string, error) {
-	want := r.mountpoint(p)
+	want := p.mountpointOf(r)
 	if !strings.HasPrefix(want, "/") {
 		return "", fault.New(fault.Precondition, "volume %s: dataset %s has mountpoint %q: set it to a path", r.id, r.dataset.Name, want)
 	}

@@ -1,10 +1,10 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -12,11 +12,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 const (
-	nfsPort = 2049
 	// restoreAttempts limits how many reconciles a volume that cannot be exported delays its
 	// pool. After that many, the pool is announced to the nodes anyway, so that one broken volume
 	// does not block the others forever. With the backoff of Run, this takes about 30 seconds.
@@ -70,6 +70,18 @@ func (p *pool) changeImportState(change func(*importState)) {
 	p.presence.mu.Lock()
 	defer p.presence.mu.Unlock()
 	change(&p.presence.importState)
+}
+
+// addRestored counts a reconcile that began in the state before, and records the protocols whose
+// exports it has restored. It returns the new ones. It does nothing if the pool has moved since.
+func (p *pool) addRestored(before importState, protocols []string) (added []string) {
+	p.changeImportState(func(st *importState) {
+		if st.epoch == before.epoch {
+			added = slices.DeleteFunc(slices.Clone(protocols), func(name string) bool { return slices.Contains(st.restored, name) })
+			st.attempts, st.restored = st.attempts+1, slices.Concat(st.restored, added)
+		}
+	})
+	return added
 }
 
 // isAbsent reports whether the pool is movable and not imported.
@@ -127,12 +139,8 @@ func (s *Service) forgetPool(p *pool) {
 	p.err = fault.New(fault.Unavailable, "pool %q has not been opened yet", p.cfg.Name)
 	p.seen, p.locked = nil, nil
 	p.mu.Unlock()
-	p.index.mu.Lock()
-	p.index.loaded, p.index.names.entries = false, nil
-	p.index.mu.Unlock()
-	s.published.mu.Lock()
-	maps.DeleteFunc(s.published.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == p.cfg.Name })
-	s.published.mu.Unlock()
+	p.index.reset()
+	s.published.forget(p.cfg.Name)
 }
 
 // isArriving reports whether `zpool import` is still running for a pool. A reconcile must wait
@@ -206,28 +214,20 @@ func (s *Service) recordRestored(ctx context.Context, p *pool, before importStat
 		}
 	}
 	state.mu.Unlock()
-	p.changeImportState(func(st *importState) {
-		if st.epoch != before.epoch {
-			return
-		}
-		st.attempts++
-		for _, protocol := range s.Protocols() {
-			// Do not announce the pool to the nodes while some exports fail, for up to
-			// restoreAttempts reconciles. If every export fails, as when the KMS is down, wait
-			// without limit, because the nodes would only get errors.
-			wait := failed[protocol] > 0 && (st.attempts < restoreAttempts || served[protocol] == 0)
-			if wait || slices.Contains(st.restored, protocol) || state.before[protocol].down != nil {
-				continue
-			}
-			st.restored = append(slices.Clone(st.restored), protocol)
-			log.WithField("protocol", protocol).WithField("failedVolumes", failed[protocol]).Info("announcing the pool in the directory")
-		}
+	// Do not announce the pool to the nodes while some exports fail, for up to restoreAttempts
+	// reconciles. If every export fails, as when the KMS is down, wait without limit, because the
+	// nodes would only get errors.
+	ready := slices.DeleteFunc(s.Protocols(), func(protocol string) bool {
+		return state.before[protocol].down != nil || failed[protocol] > 0 && (before.attempts+1 < restoreAttempts || served[protocol] == 0)
 	})
+	for _, protocol := range p.addRestored(before, ready) {
+		log.WithField("protocol", protocol).WithField("failedVolumes", failed[protocol]).Info("announcing the pool in the directory")
+	}
 }
 
 // Standby reports whether all pools are on other hosts.
 func (s *Service) Standby() bool {
-	return !slices.ContainsFunc(s.order, func(name string) bool { return !s.pools[name].currentImportState().isAbsent() })
+	return !slices.ContainsFunc(s.all(), func(p *pool) bool { return !p.currentImportState().isAbsent() })
 }
 
 // Reports returns the state of each pool and protocol for the directory. The caller adds the
@@ -237,12 +237,14 @@ func (s *Service) Standby() bool {
 // nothing if a report is missing, whereas an unhealthy report would stop their I/O.
 func (s *Service) Reports(ctx context.Context) []directory.Report {
 	var list []directory.Report
-	for _, name := range s.order {
-		p := s.pools[name]
+	for _, p := range s.all() {
 		st := s.locate(p)
 		health, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
 		for _, protocol := range s.Protocols() {
-			r := directory.Report{Key: directory.Key{Pool: name, Protocol: protocol}, GUID: st.guid, Import: st.importID, Addresses: p.endpoints(protocol)}
+			r := directory.Report{Key: directory.Key{Pool: p.cfg.Name, Protocol: protocol}, GUID: st.guid, Import: st.importID}
+			for _, a := range p.endpoints(protocol) {
+				r.Addresses = append(r.Addresses, a.String())
+			}
 			switch restored := slices.Contains(st.restored, protocol); {
 			case st.isAbsent() || errors.Is(err, zfs.ErrNotExist):
 				r.State = directory.Exported
@@ -268,14 +270,11 @@ func (s *Service) Reports(ctx context.Context) []directory.Report {
 }
 
 // endpoints returns the addresses and ports at which this host serves a protocol.
-func (p *pool) endpoints(protocol string) []string {
-	port := p.cfg.ISCSIPort
-	if protocol == NFS {
-		port = nfsPort
-	}
-	var list []string
+func (p *pool) endpoints(protocol string) []netip.AddrPort {
+	port := cmp.Or(p.cfg.Ports[protocol], volume.ProtocolNamed(protocol).Port)
+	var list []netip.AddrPort
 	for _, a := range p.cfg.Addresses {
-		list = append(list, netip.AddrPortFrom(a, port).String())
+		list = append(list, netip.AddrPortFrom(a, port))
 	}
 	return list
 }

@@ -80,8 +80,8 @@ func (s *Service) Orphans(ctx context.Context) ([]Orphan, error) {
 	usage, err := s.readNodeUsage(ctx)
 	errs = append(errs, err)
 	uuids, ids := map[string]bool{}, map[string]bool{}
-	for _, name := range s.order {
-		list, err := s.poolOrphans(ctx, s.pools[name], uuids, ids)
+	for _, p := range s.all() {
+		list, err := s.poolOrphans(ctx, p, uuids, ids)
 		all, errs = append(all, list...), append(errs, err)
 		complete = complete && err == nil
 	}
@@ -196,8 +196,7 @@ func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 
 // parentOf returns the parent dataset that contains a directory or device, or "".
 func (s *Service) parentOf(source string) string {
-	for _, name := range s.order {
-		p := s.pools[name]
+	for _, p := range s.all() {
 		for _, above := range []string{p.inherited().Mountpoint, zfs.DevicePath(p.cfg.Parent)} {
 			if strings.HasPrefix(above, "/") && strings.HasPrefix(source+"/", above+"/") {
 				return p.cfg.Parent

@@ -33,23 +33,23 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 		if uuid, set := d.Own(volume.PropUUID); set {
 			uuids[uuid] = true
 		}
-		if o, orphan := p.orphan(d, found); orphan {
+		if o, orphan := classify(p, d, found); orphan {
 			o.pool, o.Bytes = p, d.Bytes("used")
 			all = append(all, o)
 		} else {
 			ids[p.cfg.Name+strings.TrimPrefix(d.Name, p.cfg.Parent)] = true
 		}
-		if o, some := p.foreignSnapshots(d, found.snapshots[d.Name]); some {
+		if o, some := foreignSnapshots(d, found.snapshots[d.Name]); some {
 			all = append(all, o)
 		}
 	}
 	return all, nil
 }
 
-// orphan decides from a dataset's location and properties whether the dataset is an orphan.
+// classify decides from a dataset's location and properties whether the dataset is an orphan.
 // It returns false for a volume, and for the driver's own datasets tombstoneDir and
 // incomingDir.
-func (p *pool) orphan(d zfs.Dataset, found descendants) (Orphan, bool) {
+func classify(p *pool, d zfs.Dataset, found descendants) (Orphan, bool) {
 	rest := strings.TrimPrefix(d.Name, p.cfg.Parent+"/")
 	dir, name, nested := strings.Cut(rest, "/")
 	_, marked := d.Own(volume.PropName)
@@ -58,9 +58,9 @@ func (p *pool) orphan(d zfs.Dataset, found descendants) (Orphan, bool) {
 	case rest == tombstoneDir || rest == incomingDir:
 		return Orphan{}, false
 	case dir == tombstoneDir && marked && !strings.Contains(name, "/"), !nested && marked && strings.HasPrefix(dir, tombstonePrefix):
-		return p.tombstoneOrphan(d, found.snapshots[d.Name]), true
+		return tombstoneOrphan(d, found.snapshots[d.Name]), true
 	case dir == incomingDir && (marked || partial) && !strings.Contains(name, "/"):
-		return p.copyOrphan(d)
+		return copyOrphan(p, d)
 	case !nested && zfs.IsProbeName(dir):
 		return Orphan{Kind: OrphanDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true
 	}
@@ -88,7 +88,7 @@ func foreignReason(d zfs.Dataset, nested, marked bool) string {
 }
 
 // tombstoneOrphan describes a tombstone and its dependents.
-func (p *pool) tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
+func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 	o := Orphan{Kind: OrphanTombstone, Name: d.Name, Removal: RemovalKept}
 	var ours, foreign []string
 	for _, snapshot := range snapshots {
@@ -116,7 +116,7 @@ func (p *pool) tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 }
 
 // copyOrphan describes an unfinished full copy.
-func (p *pool) copyOrphan(d zfs.Dataset) (Orphan, bool) {
+func copyOrphan(p *pool, d zfs.Dataset) (Orphan, bool) {
 	whole, partial := zfs.ParsePartialName(d.Name)
 	if !partial {
 		whole = d.Name
@@ -132,7 +132,7 @@ func (p *pool) copyOrphan(d zfs.Dataset) (Orphan, bool) {
 
 // foreignSnapshots returns one Orphan that summarizes the snapshots of d that other tools
 // created. It returns false if there are no such snapshots.
-func (p *pool) foreignSnapshots(d zfs.Dataset, snapshots []zfs.Dataset) (Orphan, bool) {
+func foreignSnapshots(d zfs.Dataset, snapshots []zfs.Dataset) (Orphan, bool) {
 	var names []string
 	var each int64
 	for _, snapshot := range snapshots {

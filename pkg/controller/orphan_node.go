@@ -53,7 +53,7 @@ func (l nodeUsage) orphans(s *Service, uuids, ids map[string]bool) []Orphan {
 		}
 	}
 	for path, id := range l.staged {
-		if v, err := volume.ParseID(id); err == nil && s.pools[v.Pool] != nil && !ids[id] {
+		if v, err := volume.ParseID(id); err == nil && s.find(v.Pool) != nil && !ids[id] {
 			all = append(all, Orphan{Kind: OrphanStage, Name: path, Removal: RemovalKept,
 				Why: fmt.Sprintf("volume %s is staged here but does not exist: NodeUnstageVolume removes the stage record", v)})
 		}
@@ -73,8 +73,8 @@ func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, e
 	}
 	var found []Orphan
 	var errs []error
-	for _, name := range s.order {
-		list, err := s.ephemeralVolumes(ctx, s.pools[name])
+	for _, p := range s.all() {
+		list, err := s.ephemeralVolumes(ctx, p)
 		found, errs = append(found, list...), append(errs, err)
 	}
 	after, _, err := s.cfg.NodeState.Pods(ctx)

@@ -55,8 +55,8 @@ func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed [
 // acquireAllPools locks every pool. Close releases the locks. The call fails if a running
 // daemon manages any of the pools.
 func (s *Service) acquireAllPools() error {
-	for _, name := range s.order {
-		if err := s.acquirePool(s.pools[name]); err != nil {
+	for _, p := range s.all() {
+		if err := s.acquirePool(p); err != nil {
 			return fault.New(kindOr(err, fault.Unavailable), "cannot lock the pool: %w; stop the daemon and retry", err)
 		}
 	}

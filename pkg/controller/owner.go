@@ -86,7 +86,7 @@ func (s *Service) RecordClaim(ctx context.Context, b Binding) error {
 	o := owner{Claim: truncateName(b.Claim), Namespace: truncateName(b.Namespace), Volume: truncateName(b.PersistentVolume)}
 	spec := op.Spec{What: "record claim", Keys: []string{id.String()}, Detached: true, Wait: reconcileWait, Background: true}
 	return s.operation(id.Pool, spec).Do(ctx, func(ctx context.Context) error {
-		r, err := s.load(ctx, id, s.cfg.ZFS.Get)
+		_, r, err := s.load(ctx, id, anyState)
 		if err != nil || r.uuid != b.UUID || readOwner(r.dataset) == o {
 			return ignoreNotFound(err)
 		}

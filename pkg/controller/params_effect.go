@@ -2,6 +2,7 @@ package controller
 
 import (
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // ineffectiveProperties describes each requested property that ZFS accepts but does not apply as
@@ -34,10 +35,10 @@ func (s *Service) warnOfIneffective(id volume.ID, properties map[string]string, 
 }
 
 // ownProperties returns the properties of zfsProperties that are set on the volume itself.
-func (r *record) ownProperties() map[string]string {
+func ownProperties(d zfs.Dataset) map[string]string {
 	m := map[string]string{}
 	for name := range zfsProperties {
-		if value, own := r.dataset.Own(name); own {
+		if value, own := d.Own(name); own {
 			m[name] = value
 		}
 	}

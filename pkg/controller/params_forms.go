@@ -135,7 +135,7 @@ func (c creation) checkMountOptions(ctx context.Context) error {
 		return nil
 	}
 	return c.read("CreateVolume", c.id.Pool).Do(ctx, func(ctx context.Context) error {
-		_, _, err := c.loadUsable(ctx, c.id)
+		_, _, err := c.load(ctx, c.id, usable)
 		if fault.Kind(err) == fault.NotFound {
 			return refusal
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,6 +72,28 @@ func (p *pool) recordUsage(parent zfs.Dataset) {
 	p.usedBytes, p.availableBytes = parent.Bytes("used"), parent.Bytes("available")
 }
 
+// usage returns the parent's used and available space, as last read.
+func (p *pool) usage() (usedBytes, availableBytes int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.usedBytes, p.availableBytes
+}
+
+// setLocked records the published volumes that wait for an administrator's key.
+func (p *pool) setLocked(datasets []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.locked = datasets
+}
+
+// lockedDatasets reports whether the parent waits for an administrator's key, and returns the
+// argument of setLocked.
+func (p *pool) lockedDatasets() (parent bool, volumes []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return errors.As(p.err, new(keyMissingError)), p.locked
+}
+
 // lastError returns the reason why the pool is unusable, or nil.
 func (p *pool) lastError() error {
 	if err := p.currentImportState().awayError(p.cfg.Name); err != nil {
@@ -92,6 +115,21 @@ func (p *pool) mountpoint(component string) (string, error) {
 	}
 	return filepath.Join(base, component), nil
 }
+
+// find returns the named pool in any state, or nil if it is not configured.
+func (s *Service) find(name string) *pool { return s.pools[name] }
+
+// all returns the pools in the order of the configuration.
+func (s *Service) all() []*pool {
+	list := make([]*pool, len(s.order))
+	for i, name := range s.order {
+		list[i] = s.pools[name]
+	}
+	return list
+}
+
+// names returns the names of the pools in the order of the configuration.
+func (s *Service) names() []string { return slices.Clone(s.order) }
 
 // pool returns the named pool, or an error if it is unknown or unusable.
 func (s *Service) pool(name string) (*pool, error) {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 
@@ -59,6 +60,9 @@ func (p *publicationCache) prune(listed func(volume.ID) bool) map[string]bool {
 	return gone
 }
 
+// drop removes the entry of an export that was removed, if the entry belongs to the given volume.
+func (p *publicationCache) drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
+
 func (p *publicationCache) set(uuid string, u publishedVolume) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,6 +79,13 @@ func (p *publicationCache) set(uuid string, u publishedVolume) {
 	if p.fresh != nil {
 		p.fresh[uuid] = true
 	}
+}
+
+// forget removes the entries of a pool.
+func (p *publicationCache) forget(pool string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == pool })
 }
 
 // nfsClients returns the addresses of all nodes to which an NFS volume is published.
@@ -123,3 +134,17 @@ func (p *publicationCache) has(uuid string) bool {
 	defer p.mu.Unlock()
 	return len(p.byUUID[uuid].addresses) > 0
 }
+
+// update stores the publications of a volume.
+func (p *publicationCache) update(r *record) {
+	u := publishedVolume{volume: r.id, filesystem: r.params.kind() == volume.Filesystem}
+	for _, pub := range r.publications {
+		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
+			u.addresses = append(u.addresses, node.Addresses...)
+		}
+	}
+	p.set(r.uuid, u)
+}
+
+// publications returns the cache of the published volumes of all pools.
+func (s *Service) publications() *publicationCache { return &s.published }

@@ -39,7 +39,7 @@ func (s *Service) Publish(ctx context.Context, r PublishRequest) (map[string]str
 		return nil, err
 	}
 	return op.Get(ctx, s.change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
-		p, rec, err := s.loadUsable(ctx, id)
+		p, rec, err := s.load(ctx, id, usable)
 		if err != nil {
 			return nil, err
 		}
@@ -84,7 +84,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	var share string
 	if volume.KindOf(protocol) == volume.Filesystem {
 		var err error
-		if share, err = rec.shareFor(ctx, p, exporter, node, req.Capability); err != nil {
+		if share, err = shareFor(ctx, p, rec, exporter, node, req.Capability); err != nil {
 			return nil, err
 		}
 	}
@@ -187,12 +187,12 @@ func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record, e expo
 // ensureExport updates the volume's export to match its publications. An NFS volume must
 // already be mounted.
 func (s *Service) ensureExport(ctx context.Context, p *pool, r *record, e export.Exporter) error {
-	v := r.export(p)
+	v := exportOf(p, r)
 	var err error
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
 	}
-	s.cachePublications(r)
+	s.publications().update(r)
 	return e.Ensure(ctx, v)
 }
 
@@ -201,7 +201,7 @@ func (s *Service) ensureExport(ctx context.Context, p *pool, r *record, e export
 func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
 	var list []export.Grant
 	for _, name := range r.nodes() {
-		g, err := r.grant(name, s.cfg.Naming)
+		g, err := grantOf(r, name, s.cfg.Naming)
 		if err != nil {
 			return nil, err
 		}
@@ -244,17 +244,6 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 	return true, nil
 }
 
-// cachePublications updates the volume's entry in the publication cache.
-func (s *Service) cachePublications(r *record) {
-	u := publishedVolume{volume: r.id, filesystem: r.params.kind() == volume.Filesystem}
-	for _, pub := range r.publications {
-		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
-			u.addresses = append(u.addresses, node.Addresses...)
-		}
-	}
-	s.published.set(r.uuid, u)
-}
-
 // publishContext returns the details that the node needs to connect to the volume. The
 // server addresses come from the current configuration.
 func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
@@ -265,8 +254,8 @@ func (s *Service) publishContext(p *pool, r *record, node, share string, pub pub
 		return c.Map()
 	}
 	c.IQN = s.cfg.Naming.Target(r.uuid)
-	for _, a := range p.cfg.Addresses {
-		c.Portals = append(c.Portals, netip.AddrPortFrom(a, p.cfg.ISCSIPort).String())
+	for _, a := range p.endpoints(c.Protocol) {
+		c.Portals = append(c.Portals, a.String())
 	}
 	c.LUN = volume.LUN
 	c.Serial = r.uuid
@@ -293,7 +282,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 		}
 	}
 	return s.change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		p, rec, err := s.loadForUnpublish(ctx, id)
+		p, rec, err := s.load(ctx, id, allowLocked) // ZFS does not encrypt properties
 		if errors.Is(err, errDuplicateUUID) {
 			return nil // another volume has the same uuid and owns the export, so there is nothing to revoke
 		}
@@ -315,20 +304,6 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 	})
 }
 
-// loadForUnpublish is like loadUsable, but also accepts a volume whose encryption key is not
-// loaded. Unpublishing works without the key, because publications are stored in ZFS
-// properties, which are not encrypted.
-func (s *Service) loadForUnpublish(ctx context.Context, id volume.ID) (*pool, *record, error) {
-	r, err := s.load(ctx, id, s.cfg.ZFS.Lookup)
-	if err != nil {
-		return nil, nil, err
-	}
-	if r.err != nil {
-		return nil, nil, r.err
-	}
-	return s.pools[id.Pool], r, s.checkUniqueUUID(ctx, r)
-}
-
 // unpublishDamaged unpublishes a volume whose properties are invalid. An empty node name
 // means all nodes.
 //
@@ -344,7 +319,7 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 	if node != "" && slices.ContainsFunc(nodes, func(n string) bool { return n != node }) {
 		return why
 	}
-	if _, known := s.published.uuid(id); !known && !volume.ValidUUID(r.uuid) && !s.wereAllRead() {
+	if _, known := s.publications().uuid(id); !known && !volume.ValidUUID(r.uuid) && !s.wereAllRead() {
 		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
 		// an export, but only after it has read every pool. Return an error until that has happened.
 		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)
@@ -371,7 +346,7 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 			delete(r.publications, n)
 		}
 	}
-	v := r.export(p)
+	v := exportOf(p, r)
 	var err error
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
@@ -404,6 +379,6 @@ func (s *Service) removePublications(ctx context.Context, p *pool, r *record, go
 			}
 		}
 	}
-	s.cachePublications(r)
+	s.publications().update(r)
 	return nil
 }

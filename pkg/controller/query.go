@@ -18,8 +18,11 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]Volume, 
 		return nil, "", err
 	}
 	var all []Volume
-	for _, name := range s.order {
-		records, err := s.records(ctx, name)
+	for _, p := range s.all() {
+		if err := p.lastError(); err != nil {
+			return nil, "", err
+		}
+		records, err := op.Get(ctx, s.read("list", p.cfg.Name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, p) })
 		if err != nil {
 			return nil, "", err
 		}
@@ -39,7 +42,7 @@ func (s *Service) Get(ctx context.Context, volumeID string) (Volume, error) {
 		return Volume{}, err
 	}
 	return op.Get(ctx, s.read("ControllerGetVolume", id.Pool), func(ctx context.Context) (Volume, error) {
-		r, err := s.load(ctx, id, s.cfg.ZFS.Get)
+		_, r, err := s.load(ctx, id, anyState)
 		if err != nil {
 			return Volume{}, err
 		}
@@ -47,45 +50,10 @@ func (s *Service) Get(ctx context.Context, volumeID string) (Volume, error) {
 	})
 }
 
-// load reads a volume without checking that it is usable.
-func (s *Service) load(ctx context.Context, id volume.ID, read datasetReader) (*record, error) {
-	p, err := s.pool(id.Pool)
-	if err != nil {
-		return nil, err
-	}
-	d, err := read(ctx, p.dataset(id.Component))
-	if err != nil {
-		return nil, wrapZFSError(err, "read volume %s", id)
-	}
-	r, ours := readRecord(id, d)
-	if !ours {
-		return nil, foreignDatasetError(id, d)
-	}
-	return r, nil
-}
-
-// records reads all volumes of a pool. A single zfs command lists them.
-func (s *Service) records(ctx context.Context, name string) ([]*record, error) {
-	l, err := s.children(ctx, name, s.cfg.ZFS.Children)
-	return l.volumes, err
-}
-
 // childrenReader lists the datasets directly below parent, like ZFS.Children.
 type childrenReader func(ctx context.Context, parent string) ([]zfs.Dataset, error)
 
-// children calls listChildren with the pool's timeout.
-func (s *Service) children(ctx context.Context, name string, read childrenReader) (listing, error) {
-	p, err := s.pool(name)
-	if err != nil {
-		return listing{}, err
-	}
-	return op.Get(ctx, s.read("list", name), func(ctx context.Context) (listing, error) {
-		return s.listChildren(ctx, p, read)
-	})
-}
-
-// listRecords reads all volumes of a pool. Unlike the records method, it must be called from
-// within Service.read.
+// listRecords reads all volumes of a pool. It must be called from within an operation.
 func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record, error) {
 	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)
 	return l.volumes, err
@@ -135,7 +103,7 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 		return "", fault.New(fault.Invalid, "no volume capability is given")
 	}
 	return op.Get(ctx, s.read("ValidateVolumeCapabilities", id.Pool), func(ctx context.Context) (string, error) {
-		_, rec, err := s.loadUsable(ctx, id)
+		_, rec, err := s.load(ctx, id, usable)
 		if err != nil {
 			return "", err
 		}

@@ -64,7 +64,7 @@ func (s *Service) Run(ctx context.Context) {
 	var pollers sync.WaitGroup
 	defer pollers.Wait()
 	pollers.Go(func() { s.cfg.KMS.Run(ctx) })
-	for _, p := range s.pools {
+	for _, p := range s.all() {
 		pollers.Go(func() { s.watchSpace(ctx, p) })
 	}
 	retry := startInterval
@@ -130,16 +130,16 @@ func (s *Service) waitForChange(ctx context.Context, pause time.Duration, seen s
 // poolStates returns the states of all pools as one comparable string. It runs no command.
 func (s *Service) poolStates(ctx context.Context) string {
 	var all strings.Builder
-	for _, name := range s.order {
-		state, err := s.cfg.Host.PoolState(ctx, s.pools[name].cfg.Parent)
+	for _, p := range s.all() {
+		state, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
 		if err != nil {
 			state = "none"
 		}
-		if key, _, _ := s.managed.get(name); key != nil {
+		if key, _, _ := s.managed.get(p.cfg.Name); key != nil {
 			// SetMasterKey must also trigger a reconcile.
 			state += "+key"
 		}
-		all.WriteString(name + "=" + state + " " + s.moveState(ctx, s.pools[name]) + " ")
+		all.WriteString(p.cfg.Name + "=" + state + " " + s.moveState(ctx, p) + " ")
 	}
 	return all.String()
 }
@@ -158,8 +158,8 @@ func (s *Service) Ready() error {
 		return err
 	}
 	var pools []error
-	for _, name := range s.order {
-		err := s.pools[name].lastError()
+	for _, p := range s.all() {
+		err := p.lastError()
 		if err == nil {
 			return nil
 		}
@@ -187,25 +187,22 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.mu.Lock()
 	s.servers = none
 	s.mu.Unlock()
-	s.modified.reset()
-	defer s.modified.end()
-	s.published.beginListing()
-	defer s.published.endListing()
+	defer s.trackChanges()()
 	known, listed := map[string]*record{}, map[volume.ID]bool{}
 	complete := true
 	var mu sync.Mutex
 	var group sync.WaitGroup
-	for _, name := range s.order {
+	for _, p := range s.all() {
 		group.Go(func() {
-			if away, stale := s.isAway(ctx, s.pools[name]); away {
+			if away, stale := s.isAway(ctx, p); away {
 				mu.Lock()
 				defer mu.Unlock()
 				complete = complete && stale
 				return
 			}
-			records, err := s.reconcilePool(ctx, s.pools[name], state)
-			state.recordPool(name, records, err)
-			s.pools[name].recordMissingKeys(records, state)
+			records, err := s.reconcilePool(ctx, p, state)
+			state.recordPool(p.cfg.Name, records, err)
+			state.recordMissingKeys(p, records)
 			mu.Lock()
 			defer mu.Unlock()
 			if err := errors.Join(err, s.claimDamaged(ctx, records, known)); err != nil {
@@ -219,14 +216,14 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	}
 	group.Wait()
 	if complete {
-		state.lost = s.published.prune(func(id volume.ID) bool { return listed[id] })
+		state.lost = s.publications().prune(func(id volume.ID) bool { return listed[id] })
 	}
 	s.removeStray(ctx, state, known, complete)
 	s.reportForeign(ctx)
 	s.heartbeat.Beat()
 	var holders []*record
-	for _, name := range s.order {
-		holders = slices.Concat(holders, state.records[name], s.pools[name].index.listTombstones())
+	for _, p := range s.all() {
+		holders = slices.Concat(holders, state.records[p.cfg.Name], p.index.listTombstones())
 	}
 	s.probeKeys(ctx, holders)
 	s.heartbeat.Beat()
@@ -250,11 +247,12 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 		return nil, s.handlePoolTimeout(p, err)
 	}
 	s.heartbeat.Beat()
-	listing, cancel := context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	listCtx, cancel := context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
 	defer cancel()
 	p.index.begin()
 	early := s.newEarlyTargets(p, state)
-	children, err := s.children(listing, p.cfg.Name, early.reader(ctx))
+	read := early.reader(ctx)
+	children, err := op.Get(listCtx, s.read("list", p.cfg.Name), func(ctx context.Context) (listing, error) { return s.listChildren(ctx, p, read) })
 	if err != nil {
 		early.finish(ctx)
 		return nil, s.handleListTimeout(ctx, p, err)
@@ -267,9 +265,9 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 		return records, err
 	}
 	s.recordRestored(ctx, p, before, records, state)
-	listing, cancel = context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	listCtx, cancel = context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
 	defer cancel()
-	hidden, err := s.readIndex(listing, p, children)
+	hidden, err := s.readIndex(listCtx, p, children)
 	if err != nil {
 		return records, s.handleListTimeout(ctx, p, err)
 	}
@@ -297,7 +295,7 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record, state
 		// Skip a volume without publications, unless the cache says that it is published. In that
 		// case, someone removed the publications by hand, or an RPC is adding one right now.
 		// reconcileVolume locks the volume and handles both cases.
-		holder, _ := s.published.holder(rec.uuid)
+		holder, _ := s.publications().holder(rec.uuid)
 		switch _, mounted := mounts[rec.dataset.Name]; {
 		case len(rec.publications) == 0 && holder != rec.id:
 		case rec.params.kind() == volume.Filesystem && mounted && !state.before[rec.params.Protocol].byUUID[rec.uuid].Complete:
@@ -343,18 +341,18 @@ func (s *Service) reconcileVolume(ctx context.Context, r *record, mounts map[str
 			return err
 		}
 		where, mounted := mounts[r.dataset.Name]
-		if s.modified.has(r.id) {
+		if s.hasChanged(r.id) {
 			mounted = false
-			if p, r, err = s.loadUsable(ctx, r.id); err != nil {
+			if p, r, err = s.load(ctx, r.id, usable); err != nil {
 				return ignoreNotFound(err)
 			}
 		}
-		s.cachePublications(r)
+		s.publications().update(r)
 		e := exporters[r.params.Protocol]
 		if e == nil {
 			return nil
 		}
-		if mounted && where == r.mountpoint(p) || !r.wantsKey() {
+		if mounted && where == p.mountpointOf(r) || !r.wantsKey() {
 			return s.ensureExport(ctx, p, r, e)
 		}
 		return s.mountAndExport(ctx, p, r, e)
@@ -403,7 +401,7 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
-			if s.published.has(st.UUID) || rec == nil && !complete || rec != nil && (rec.err != nil || len(rec.publications) > 0) {
+			if s.publications().has(st.UUID) || rec == nil && !complete || rec != nil && (rec.err != nil || len(rec.publications) > 0) {
 				continue
 			}
 			entry := s.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
@@ -431,7 +429,7 @@ func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export
 		key = r.id.String()
 	}
 	return s.background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
-		if s.published.has(uuid) {
+		if s.publications().has(uuid) {
 			return nil
 		}
 		if err := s.checkAbandoned(ctx, st); err != nil {

@@ -161,15 +161,15 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 	if err != nil {
 		now.Failed++
 	}
-	for _, name := range s.order {
-		if s.pools[name].currentImportState().isAbsent() {
+	for _, p := range s.all() {
+		if p.currentImportState().isAbsent() {
 			continue
 		}
-		was := PoolResult{Name: name, Parent: s.pools[name].cfg.Parent}
-		if i := slices.IndexFunc(old.Pools, func(p PoolResult) bool { return p.Name == name }); i >= 0 {
+		was := PoolResult{Name: p.cfg.Name, Parent: p.cfg.Parent}
+		if i := slices.IndexFunc(old.Pools, func(r PoolResult) bool { return r.Name == p.cfg.Name }); i >= 0 {
 			was = old.Pools[i]
 		}
-		now.Pools = append(now.Pools, s.poolResult(ctx, state, s.pools[name], was))
+		now.Pools = append(now.Pools, s.poolResult(ctx, state, p, was))
 	}
 	now.Lost = lostVolumes(old, now, state.lost)
 	for protocol, table := range state.after {
@@ -216,9 +216,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	v, outage, err := s.observePool(ctx, p)
 	state, _ := s.cfg.Host.PoolState(ctx, p.cfg.Parent) // observePool has already handled the error
 	now.State, now.Trash = state, s.trashResult(p)
-	p.mu.Lock()
-	now.UsedBytes, now.AvailableBytes = p.usedBytes, p.availableBytes
-	p.mu.Unlock()
+	now.UsedBytes, now.AvailableBytes = p.usage()
 	if now.Err = p.lastError(); now.Err == nil {
 		now.Err = err
 	}
@@ -291,7 +289,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
-	if s.modified.has(rec.id) || s.isLocked(rec.id) {
+	if s.hasChanged(rec.id) || s.isLocked(rec.id) {
 		e.Export = ExportNone
 		if e.Published() {
 			e.Export = ExportOpen

@@ -112,12 +112,12 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record) {
 // unlockAndMount unlocks a volume, and mounts it if it is published over NFS. Mounting early
 // lets a single edit of etab export all of these volumes.
 func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) {
-	if u.modified.has(r.id) {
-		if _, r, err = u.loadUsable(ctx, r.id); err != nil || !r.wantsKey() {
+	if u.hasChanged(r.id) {
+		if _, r, err = u.load(ctx, r.id, usable); err != nil || !r.wantsKey() {
 			return ignoreNotFound(err)
 		}
 	}
-	u.cachePublications(r)
+	u.publications().update(r)
 	if err := u.unlock(ctx, r); err != nil {
 		return r.unlockError(err)
 	}

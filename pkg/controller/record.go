@@ -139,7 +139,7 @@ func volumeSettings(name, uuid string, p params, caps []string, bytes int64) ([]
 
 // difference compares a new CreateVolume request with the request that created the volume.
 // It returns a description of the first mismatch, or "" if the requests are compatible.
-func (r *record) difference(c creation) string {
+func (c creation) difference(r *record) string {
 	encoded, _ := json.Marshal(c.request.Name)
 	if string(encoded) != r.name {
 		return fmt.Sprintf("the name is %s, not %s", r.name, encoded)

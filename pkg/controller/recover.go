@@ -38,8 +38,8 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]RecoverableVolume, []S
 	var all []RecoverableVolume
 	var skipped []Skipped
 	var errs []error
-	for _, name := range s.order {
-		found, err := s.poolRecoverable(ctx, s.pools[name])
+	for _, p := range s.all() {
+		found, err := s.poolRecoverable(ctx, p)
 		all, skipped, errs = append(all, found.volumes...), append(skipped, found.skipped...), append(errs, err)
 	}
 	slices.SortFunc(all, func(a, b RecoverableVolume) int { return strings.Compare(a.ID, b.ID) })
@@ -55,7 +55,7 @@ func (s *Service) Recoverable(ctx context.Context, volumeID string) (Recoverable
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	d, err := s.cfg.ZFS.Get(ctx, s.pools[id.Pool].dataset(id.Component))
+	d, err := s.cfg.ZFS.Get(ctx, s.find(id.Pool).dataset(id.Component))
 	if err != nil {
 		return RecoverableVolume{}, wrapZFSError(err, "read volume %s", id)
 	}
@@ -99,19 +99,19 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 				found.volumes = append(found.volumes, v)
 			}
 		}
-		found.skipped = append(found.skipped, p.skippedDatasets(groupDescendants(list))...)
+		found.skipped = append(found.skipped, skippedDatasets(p, groupDescendants(list))...)
 		return found, nil
 	})
 }
 
 // skippedDatasets returns the datasets that have a volume's ZFS properties but cannot be
 // used as volumes. An example is the dataset of a deleted volume.
-func (p *pool) skippedDatasets(found descendants) (skipped []Skipped) {
+func skippedDatasets(p *pool, found descendants) (skipped []Skipped) {
 	for _, d := range found.datasets {
 		if _, marked := d.Own(volume.PropName); !marked {
 			continue
 		}
-		if o, orphan := p.orphan(d, found); orphan {
+		if o, orphan := classify(p, d, found); orphan {
 			skipped = append(skipped, Skipped{d.Name, o.Why})
 		}
 	}

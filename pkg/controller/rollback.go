@@ -65,7 +65,7 @@ func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
 	}
 	c.destroyCopySnapshot(ctx)
 	if fault.Kind(cause) == nil { // an earlier call that timed out may have created the volume
-		if _, err := c.load(ctx, c.id, c.cfg.ZFS.Get); fault.Kind(err) != fault.NotFound {
+		if _, _, err := c.load(ctx, c.id, anyState); fault.Kind(err) != fault.NotFound {
 			return fault.Pending(cause)
 		}
 	}

@@ -186,8 +186,8 @@ type PoolConfig struct {
 	Parent string
 	// Addresses are the IP addresses that nodes use to reach the pool's volumes.
 	Addresses []netip.Addr
-	// ISCSIPort is the port of the iSCSI portals.
-	ISCSIPort uint16
+	// Ports holds the ports that differ from the default port of their protocol.
+	Ports map[string]uint16
 	// CHAP selects how the pool's iSCSI targets authenticate nodes.
 	CHAP chap.Mode
 }
@@ -354,28 +354,48 @@ func (s *Service) Drain(ctx context.Context) error {
 // Operations returns the running operations.
 func (s *Service) Operations() []op.Running { return s.ops.Running() }
 
-// loadUsable reads a volume and checks that it is usable. The properties must be valid and the
-// uuid must be unique. If an administrator manages the volume's encryption key, that key must
-// be loaded. loadUsable returns fault.NotFound if this driver has no such volume.
-func (s *Service) loadUsable(ctx context.Context, id volume.ID) (*pool, *record, error) {
-	return s.loadUsableWith(ctx, id, s.cfg.ZFS.Lookup)
-}
+// loadOption changes what load reads and accepts. Options are combined with |.
+type loadOption int
 
-// datasetReader is ZFS.Get or ZFS.Lookup.
-type datasetReader func(ctx context.Context, name string) (zfs.Dataset, error)
+const (
+	// usable accepts only a volume that calls can use.
+	usable loadOption = 0
+	// allProperties reads the dataset with ZFS.Get instead of ZFS.Lookup.
+	allProperties loadOption = 1 << iota
+	// allowDamaged accepts invalid properties and a duplicate uuid.
+	allowDamaged
+	// allowLocked accepts a volume whose key only an administrator can load.
+	allowLocked
 
-// loadUsableWith is like loadUsable, but reads the dataset with the given function.
-func (s *Service) loadUsableWith(ctx context.Context, id volume.ID, read datasetReader) (*pool, *record, error) {
+	// anyState accepts every volume, and reads all its properties.
+	anyState = allProperties | allowDamaged | allowLocked
+)
+
+// load reads a volume. It returns fault.NotFound if this driver has no such volume, and
+// fault.Precondition if the options do not accept the volume's state. A locked volume with a
+// wrapped key counts as usable, because the keyring can unlock it.
+func (s *Service) load(ctx context.Context, id volume.ID, options loadOption) (*pool, *record, error) {
 	p, err := s.pool(id.Pool)
 	if err != nil {
 		return nil, nil, err
+	}
+	read := s.cfg.ZFS.Lookup
+	if options&allProperties != 0 {
+		read = s.cfg.ZFS.Get
 	}
 	d, err := read(ctx, p.dataset(id.Component))
 	if err != nil {
 		return nil, nil, wrapZFSError(err, "read volume %s", id)
 	}
-	r, err := parseUsable(id, d)
-	if err == nil {
+	r, ours := readRecord(id, d)
+	switch strict := options&allowDamaged == 0; {
+	case !ours:
+		err = foreignDatasetError(id, d)
+	case strict && r.err != nil:
+		err = r.err
+	case options&allowLocked == 0 && r.needsAdminKey():
+		err = r.adminKeyError()
+	case strict:
 		err = s.checkUniqueUUID(ctx, r)
 	}
 	if err != nil {
@@ -384,7 +404,7 @@ func (s *Service) loadUsableWith(ctx context.Context, id volume.ID, read dataset
 	return p, r, nil
 }
 
-// loadWithParent reads a volume and its parent dataset. Unlike loadUsable, it does not check
+// loadWithParent reads a volume and its parent dataset. Unlike load, it does not check
 // that the volume's uuid is unique.
 func (s *Service) loadWithParent(ctx context.Context, id volume.ID) (*record, zfs.Dataset, error) {
 	p, err := s.pool(id.Pool)
@@ -411,7 +431,7 @@ func parseUsable(id volume.ID, d zfs.Dataset) (*record, error) {
 		return nil, r.err
 	}
 	if r.needsAdminKey() {
-		return nil, fault.New(fault.Precondition, "volume %s: %w", id, keyMissingError(d.Name))
+		return nil, r.adminKeyError()
 	}
 	return r, nil
 }

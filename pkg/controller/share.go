@@ -10,8 +10,8 @@ import (
 
 // shareFor returns the path that a node must mount for an NFS volume. It fails if a setting of the
 // NFS server would make that mount fail.
-func (r *record) shareFor(ctx context.Context, p *pool, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
-	dir := r.mountpoint(p)
+func shareFor(ctx context.Context, p *pool, r *record, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
+	dir := p.mountpointOf(r)
 	if err := checkSharePath(dir); err != nil {
 		return "", err
 	}

@@ -79,7 +79,7 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 	if snap != nil || err != nil {
 		return snap, err
 	}
-	_, rec, err := s.loadUsable(ctx, id.Volume)
+	_, rec, err := s.load(ctx, id.Volume, usable)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 		return nil, wrapZFSError(err, "take snapshot %s", id)
 	}
 	snap, _ = readSnapshot(id, newSnapshotDataset(full, marks, rec.uuid))
-	p.index.addSnapshot(id, snap.location())
+	p.index.addSnapshot(id, locationOf(snap))
 	return snap, snap.err
 }
 
@@ -131,10 +131,10 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 	if snap.err != nil {
 		return nil, snap.err
 	}
-	if snap.location().dataset == p.dataset(id.Volume.Component) {
+	if locationOf(snap).dataset == p.dataset(id.Volume.Component) {
 		return snap, nil
 	}
-	_, rec, err := s.loadUsable(ctx, id.Volume)
+	_, rec, err := s.load(ctx, id.Volume, usable)
 	if fault.Kind(err) == fault.NotFound {
 		return snap, nil
 	}
@@ -149,12 +149,12 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 
 // checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the name of id.
 func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotID) error {
-	for _, name := range s.order {
-		other, ok := s.pools[name].index.snapshotByName(id.Component)
+	for _, p := range s.all() {
+		other, ok := p.index.snapshotByName(id.Component)
 		if !ok || other == id {
 			continue
 		}
-		snap, err := s.readIndexed(ctx, s.pools[name], other, false)
+		snap, err := s.readIndexed(ctx, p, other, false)
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.
 	if !ours {
 		return nil, fault.New(fault.Exists, "snapshot %s exists and was not created by this driver: rename it, or choose another name", full)
 	}
-	p.index.addSnapshot(id, snap.location())
+	p.index.addSnapshot(id, locationOf(snap))
 	return snap, snap.err
 }
 

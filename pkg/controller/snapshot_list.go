@@ -39,7 +39,7 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]Snap
 		}
 		return []Snapshot{n}, nil
 	}
-	pools := s.order
+	pools := s.names()
 	if f.VolumeID != "" {
 		id, err := s.parseVolumeID(f.VolumeID)
 		if err != nil {

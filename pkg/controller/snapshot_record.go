@@ -109,8 +109,8 @@ func (n *snapshot) claimedBytes() int64 {
 	return readClaims(n.dataset).of(key, n.bytes)
 }
 
-// location returns the snapshot's index entry.
-func (n *snapshot) location() location {
+// locationOf returns the snapshot's index entry.
+func locationOf(n *snapshot) location {
 	dataset, _, _ := cutSnapshot(n.dataset.Name)
 	at := location{dataset: dataset, uuid: n.uuid()}
 	if n.group != nil {

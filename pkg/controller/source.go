@@ -107,7 +107,7 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 // caller has locked the source volume.
 func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
 	if id.snapshot == "" {
-		_, rec, err := s.loadUsable(ctx, id.volume)
+		_, rec, err := s.load(ctx, id.volume, usable)
 		if err != nil {
 			return nil, err
 		}

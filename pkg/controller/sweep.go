@@ -36,7 +36,7 @@ func isHiddenName(name string) bool {
 func (s *Service) isSnapshotNeeded(p *pool, h hiddenSnapshot) bool {
 	_, name, _ := cutSnapshot(h.name)
 	if strings.HasPrefix(name, copyPrefix) {
-		for _, other := range s.pools {
+		for _, other := range s.all() {
 			if other.index.isNeededByCopy(name) {
 				return true
 			}

@@ -213,11 +213,11 @@ func (s *Service) trashEntries(tombstones []*record, found descendants) []TrashE
 
 // trashKey returns the name of the lock that must be held to remove a volume from the pool's
 // trash.
-func (p *pool) trashKey() string { return "trash " + p.cfg.Name }
+func trashKey(p *pool) string { return "trash " + p.cfg.Name }
 
 // lockTrash returns a Runner that holds the lock of the pool's trash.
 func (s *Service) lockTrash(p *pool) op.Runner {
-	return s.operation(p.cfg.Name, op.Spec{What: "free deleted volumes", Keys: []string{p.trashKey()}, Detached: true, Wait: reconcileWait, Background: true})
+	return s.operation(p.cfg.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: reconcileWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an

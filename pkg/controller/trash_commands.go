@@ -61,8 +61,8 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 // ListTrash returns the deleted volumes that can be restored. It changes nothing.
 func (s *Service) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []TrashEntry{}}
-	for _, name := range s.order {
-		list, err := op.Get(ctx, s.read("list trash", name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, s.pools[name]) })
+	for _, p := range s.all() {
+		list, err := op.Get(ctx, s.read("list trash", p.cfg.Name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -103,11 +103,11 @@ func (s *Service) lockTrashed(what string, e TrashEntry) (*pool, op.Runner, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	p := s.pools[id.Pool]
+	p := s.find(id.Pool)
 	if of, _ := p.volumeOf(e.Dataset); of != id || e.Dataset == p.dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	return p, s.change(op.Spec{What: what, Keys: []string{p.trashKey()}}, id), s.acquirePool(p)
+	return p, s.change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), s.acquirePool(p)
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.

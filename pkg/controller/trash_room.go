@@ -57,7 +57,7 @@ func (s *Service) withRoom(ctx context.Context, call func() error, needs needsFu
 }
 
 func (s *Service) countEvictions() (n uint64) {
-	for _, p := range s.pools {
+	for _, p := range s.all() {
 		n += s.trashes[p].evictions()
 	}
 	return n
@@ -65,8 +65,8 @@ func (s *Service) countEvictions() (n uint64) {
 
 // usesTrash reports whether a pool has deleted volumes, or may still be freeing evicted ones.
 func (s *Service) usesTrash() bool {
-	return slices.ContainsFunc(s.order, func(name string) bool {
-		trash := s.trashResult(s.pools[name])
+	return slices.ContainsFunc(s.all(), func(p *pool) bool {
+		trash := s.trashResult(p)
 		return trash.Volumes > 0 || len(trash.Recent) > 0
 	})
 }

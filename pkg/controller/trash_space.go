@@ -69,7 +69,7 @@ func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
 // measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
 // It also returns all volumes in the trash.
 func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []TrashEntry, error) {
-	if !p.hasTrash() {
+	if !hasTrash(p) {
 		return trashGraph{}, nil, nil
 	}
 	tombstones := p.index.listTombstones()
@@ -143,7 +143,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
 func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
-	if s.trashes[p].pauses.Load() > 0 || !p.hasTrash() {
+	if s.trashes[p].pauses.Load() > 0 || !hasTrash(p) {
 		return nil
 	}
 	room, err := s.readSpace(ctx, p)
@@ -168,10 +168,10 @@ func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
 
 // cleanTrash removes the expired volumes from the trash, and then restores the headroom.
 func (s *Service) cleanTrash(ctx context.Context, p *pool) {
-	if !p.hasTrash() {
+	if !hasTrash(p) {
 		return
 	}
-	s.logTrashError(p, s.background("clean trash", p.cfg.Name, p.trashKey()).Do(ctx, func(ctx context.Context) error {
+	s.logTrashError(p, s.background("clean trash", p.cfg.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
 		_, list, failures := s.measureTrash(ctx, p)
 		if failures != nil {
 			return failures
@@ -195,7 +195,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 // watchSpace restores the headroom between reconciles. It runs until ctx ends.
 func (s *Service) watchSpace(ctx context.Context, p *pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.lastError() == nil && p.hasTrash() {
+		if p.lastError() == nil && hasTrash(p) {
 			s.logTrashError(p, s.lockTrash(p).Do(ctx, func(ctx context.Context) error { return s.restoreHeadroom(ctx, p) }))
 		}
 		return true
@@ -203,7 +203,7 @@ func (s *Service) watchSpace(ctx context.Context, p *pool) {
 }
 
 func (s *Service) logTrashError(p *pool, err error) {
-	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && s.logOnce.IsNewError(p.trashKey(), err) {
+	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && s.logOnce.IsNewError(trashKey(p), err) {
 		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot free deleted volumes, will retry")
 	}
 }

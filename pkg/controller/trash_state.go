@@ -105,4 +105,4 @@ func (s *Service) reportEviction(p *pool, e TrashEntry) {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], Eviction{e, time.Now()})
 }
 
-func (p *pool) hasTrash() bool { return len(inTrash(p.index.listTombstones())) > 0 }
+func hasTrash(p *pool) bool { return len(inTrash(p.index.listTombstones())) > 0 }

@@ -22,6 +22,11 @@ func (r *record) isEncrypted() bool { return r.params.Encrypted || hasKeyRecord(
 // needsAdminKey reports whether the volume waits for a key that only an administrator can load.
 func (r *record) needsAdminKey() bool { return r.dataset.KeyMissing() && !r.isEncrypted() }
 
+// adminKeyError returns the error for a volume for which needsAdminKey is true.
+func (r *record) adminKeyError() error {
+	return fault.New(fault.Precondition, "volume %s: %w", r.id, keyMissingError(r.dataset.Name))
+}
+
 // wantsKey reports whether the volume's key should stay loaded.
 func (r *record) wantsKey() bool { return !r.params.Relock || len(r.publications) > 0 }
 
@@ -62,7 +67,7 @@ func (s *Service) unwrapKey(ctx context.Context, w wrappedKey) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := c.Unwrap(ctx, w.wrapped())
+	key, err := c.Unwrap(ctx, forKMS(w))
 	if err == nil && len(key) != zfs.KeyBytes {
 		clear(key)
 		return nil, w.wrongKeyError()
@@ -168,7 +173,7 @@ func (r *record) unlockError(cause error) error {
 // currentName returns the current name of r's dataset. The name differs from r.dataset.Name if
 // the volume has become a tombstone since r was read.
 func (s *Service) currentName(ctx context.Context, r *record) string {
-	name := s.pools[r.id.Pool].index.currentDataset(r.uuid, r.dataset.Name)
+	name := s.find(r.id.Pool).index.currentDataset(r.uuid, r.dataset.Name)
 	if name == r.dataset.Name {
 		return name
 	}
@@ -185,7 +190,7 @@ func (s *Service) currentName(ctx context.Context, r *record) string {
 // failure is only logged, because an error would keep the volume attached to its node. The
 // next reconcile tries again.
 func (s *Service) relockOrLog(ctx context.Context, r *record) {
-	if !r.params.Relock || s.published.has(r.uuid) {
+	if !r.params.Relock || s.publications().has(r.uuid) {
 		// The check uses s.published, because r.publications can be outdated after a long copy.
 		return
 	}
@@ -205,7 +210,7 @@ func (s *Service) logRelockError(r *record, err error) {
 // of the volumes is published or an operation needs the key. It fails if the key could not be
 // loaded again. The result reports whether the key is now unloaded.
 func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
-	p, id := s.pools[r.id.Pool], r.keyLockID()
+	p, id := s.find(r.id.Pool), r.keyLockID()
 	release, err := s.lockKey(ctx, id)
 	if err != nil {
 		return false, err

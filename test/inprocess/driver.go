@@ -162,7 +162,7 @@ func (d *Driver) start() {
 		Driver: DriverName,
 		Pools: []controller.PoolConfig{{
 			Name: "tank", Parent: storage.Parent, Addresses: []netip.Addr{netip.MustParseAddr(PortalAddress)},
-			ISCSIPort: 3260, CHAP: p.CHAP,
+			CHAP: p.CHAP,
 		}},
 		Naming: d.Storage.Naming, MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
