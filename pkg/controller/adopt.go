@@ -256,8 +256,7 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
 		return "", wrapZFSError(a.destroy(ctx, &record{id: a.id, dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
-	uuid, _ := d.Own(volume.PropUUID)
-	return uuid, nil
+	return uuidOf(d), nil
 }
 
 func (a *adoption) readDataset(ctx context.Context) error {

@@ -40,7 +40,7 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if err != nil {
 		return wrapZFSError(err, "read parent %s", a.p.cfg.Parent)
 	}
-	if owner, _ := parent.Own(volume.PropDriver); owner != a.cfg.Driver {
+	if mark := readDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
 		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.cfg.Parent)
 	}
 	children, err := a.cfg.ZFS.Inventory(ctx, d.Name)

@@ -106,7 +106,7 @@ func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders 
 	var first error
 	tried := map[string]bool{}
 	for _, d := range holders {
-		stored, _ := d.Own(volume.PropKey)
+		stored := fmt.Sprint(keyProperties(d))
 		k, err := readKeyRecord(d)
 		if err == nil && !tried[stored] {
 			tried[stored] = true

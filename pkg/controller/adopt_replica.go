@@ -80,12 +80,11 @@ func isIdleReplica(d zfs.Dataset) bool {
 // driver, unless it is in the hidden datasets or among the volumes of another pool.
 func (a *adoption) checkLocation(ctx context.Context) error {
 	d, above := a.dataset, path.Dir(a.dataset.Name)
-	_, marked := d.Own(volume.PropName)
-	driver, inside := d.Value(volume.PropDriver)
+	driver := readDriverMark(d).Driver
 	switch {
-	case above == a.p.cfg.Parent && marked && !isIdleReplica(d):
+	case above == a.p.cfg.Parent && isMarked(d) && !isIdleReplica(d):
 		return fault.New(fault.Exists, "%s is a volume already: see `tarn volumes`", d.Name)
-	case above == a.p.cfg.Parent || !inside:
+	case above == a.p.cfg.Parent || driver == "":
 		return nil
 	}
 	refusal := fault.New(fault.Precondition, "%s cannot be adopted: it is below a parent dataset that is managed by driver %q", d.Name, driver)
@@ -104,7 +103,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 		if err != nil {
 			return wrapZFSError(err, "read %s", name)
 		}
-		if _, served := ancestor.Local(volume.PropDriver); served {
+		if readDriverMark(ancestor).isLocal() {
 			return refusal
 		}
 	}

@@ -71,17 +71,28 @@ func (s *Service) formatRule(ctx context.Context, rec *record, node string, pub 
 			c.Formatter = ""
 		}
 	}
-	value, err := json.Marshal(c)
-	if err != nil {
-		return volume.FormatNever, nil, err
-	}
-	var changed []zfs.Setting
-	if stored, _ := rec.dataset.Own(volume.PropContent); stored != string(value) {
-		changed = []zfs.Setting{{Name: volume.PropContent, Value: string(value)}}
-	}
-	return c.format(node), changed, nil
+	changed, err := c.changedSettings(rec.dataset)
+	return c.format(node), changed, err
 }
 
+// storedContent returns the content property of d. It returns false if the property is missing or
+// invalid, or if it was received and can therefore be older than the data.
+func storedContent(d zfs.Dataset) (c content, ok bool) {
+	stored, _ := d.Own(volume.PropContent)
+	ok = json.Unmarshal([]byte(stored), &c) == nil && (c.Written || !d.IsReceived(volume.PropContent))
+	return c, ok
+}
+
+// changedSettings returns the property that stores c, or nil if d already has that value.
+func (c content) changedSettings(d zfs.Dataset) ([]zfs.Setting, error) {
+	s, err := jsonSetting(volume.PropContent, c)
+	if stored, _ := d.Own(s.Name); err != nil || stored == s.Value {
+		return nil, err
+	}
+	return []zfs.Setting{s}, nil
+}
+
+// format returns whether a node may format the zvol.
 func (c content) format(node string) volume.Format {
 	switch {
 	case !c.Written:
@@ -97,13 +108,12 @@ func (c content) format(node string) volume.Format {
 // publications, because ZFS waits for pending writes when the last user closes a zvol.
 func (s *Service) readContent(ctx context.Context, r *record, node string) (content, error) {
 	bytes := r.dataset.Bytes("logicalreferenced")
-	var c content
+	c, known := storedContent(r.dataset)
 	// An unpublished source could still have been written directly on the storage host.
 	inspect := r.source != (source{}) && isUnused(r.dataset)
-	if stored, _ := r.dataset.Own(volume.PropContent); json.Unmarshal([]byte(stored), &c) != nil || !c.Written && r.dataset.IsReceived(volume.PropContent) {
+	if !known {
 		// Without a valid content property, it is unknown which nodes have used the zvol. Assume
-		// that this node did, so that it can resume an interrupted mkfs. A received property can be
-		// older than the data.
+		// that this node did, so that it can resume an interrupted mkfs.
 		c, inspect = content{Formatter: node}, true
 	}
 	if inspect && bytes <= maxBlankBytes {

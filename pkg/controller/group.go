@@ -168,7 +168,7 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 		g.claims.addClaim(rec.id.Component, rec)
 		names = append(names, rec.dataset.Name+"@"+id.Member())
 	}
-	marks, err := g.settings()
+	marks, err := g.record.settings(g.created, g.claims)
 	if err != nil {
 		return nil, err
 	}
@@ -190,22 +190,22 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 
 // settings returns the properties of the member snapshots. They are identical for all
 // members, because one command creates them.
-func (g *group) settings() ([]zfs.Setting, error) {
-	name, err := json.Marshal(g.record.Name)
+func (g groupRecord) settings(created time.Time, c claims) ([]zfs.Setting, error) {
+	name, err := json.Marshal(g.Name)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := json.Marshal(g.record)
+	raw, err := json.Marshal(g)
 	if err != nil {
 		return nil, err
 	}
 	if len(raw) > maxProperty {
 		return nil, fault.New(fault.Invalid, "a group of %d volumes is too large: its member list needs %d bytes and the limit is %d bytes; split the volumes into several groups",
-			len(g.record.Members), len(raw), maxProperty)
+			len(g.Members), len(raw), maxProperty)
 	}
-	return g.claims.appendTo([]zfs.Setting{
+	return c.appendTo([]zfs.Setting{
 		{Name: volume.PropName, Value: string(name)},
-		{Name: volume.PropCreated, Value: g.created.Format(time.RFC3339Nano)},
+		{Name: volume.PropCreated, Value: created.Format(time.RFC3339Nano)},
 		{Name: volume.PropGroup, Value: string(raw)},
 	})
 }

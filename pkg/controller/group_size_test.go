@@ -20,7 +20,7 @@ func TestGroupsAreBounded(t *testing.T) {
 		for i := range c.volumes {
 			g.record.Members[fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", i)] = groupMember{UUID: strings.Repeat("0", 32), Bytes: volume.MaxBytes}
 		}
-		marks, err := g.settings()
+		marks, err := g.record.settings(g.created, g.claims)
 		if c.fits {
 			if err != nil {
 				t.Errorf("%d volumes: %v", c.volumes, err)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -62,7 +61,7 @@ func (s *Service) checkAbandoned(ctx context.Context, st export.Status) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the exported dataset: %w", err)
 	}
-	if uuid, _ := d.Own(volume.PropUUID); uuid != st.UUID || len(d.OwnPropertyNames(volume.PropNode)) == 0 {
+	if uuidOf(d) != st.UUID || !hasPublications(d) {
 		return nil
 	}
 	return fault.New(fault.Precondition, "dataset %s is published but is outside the pools of this daemon: give each daemon its own `instance`, or add the pool to this daemon", name)

@@ -134,7 +134,7 @@ func (s *Service) observeAvailablePool(ctx context.Context, p *pool) (observatio
 // loadParentMountpoint validates the parent and caches its mountpoint, without locking the
 // pool.
 func (s *Service) loadParentMountpoint(ctx context.Context, p *pool) error {
-	d, _, err := s.readParent(ctx, p)
+	d, err := s.readParent(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -164,8 +164,7 @@ func groupDescendants(list []zfs.Dataset) descendants {
 // isForeignSnapshot reports whether another tool created a snapshot.
 func isForeignSnapshot(d zfs.Dataset) bool {
 	_, name, _ := cutSnapshot(d.Name)
-	_, ours := d.Own(volume.PropName)
-	return !ours && !isHiddenName(name)
+	return !isMarked(d) && !isHiddenName(name)
 }
 
 // entry returns the Entry of a volume, without its conditions.
@@ -174,7 +173,7 @@ func (s *Service) entry(p *pool, r *record, found descendants, tables map[string
 		ID: r.id.String(), Dataset: r.dataset.Name, UUID: r.uuid, Owner: readOwner(r.dataset), Ephemeral: r.params.Ephemeral,
 		SizeBytes: r.sizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
-	e.Protocol, _ = r.dataset.Own(volume.PropProtocol)
+	e.Protocol = protocolOf(r.dataset)
 	if k, err := readKeyRecord(r.dataset); err == nil {
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID
 	}

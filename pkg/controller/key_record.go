@@ -142,10 +142,25 @@ func (s *Service) writeKeyRecord(ctx context.Context, d zfs.Dataset, k keyRecord
 	if err == nil {
 		err = s.cfg.ZFS.SetAll(ctx, d.Name, head)
 	}
-	for _, name := range d.OwnPropertyNames(volume.PropKey + ".") {
+	for _, name := range keyPartNames(d) {
 		if err == nil && !slices.ContainsFunc(parts, func(p zfs.Setting) bool { return p.Name == name }) {
 			err = s.cfg.ZFS.Inherit(ctx, d.Name, name)
 		}
 	}
 	return wrapZFSError(err, "store the wrapped key of %s", d.Name)
 }
+
+// keyProperties returns the properties of d that store its key record.
+func keyProperties(d zfs.Dataset) map[string]string {
+	properties := map[string]string{}
+	for _, name := range append(keyPartNames(d), volume.PropKey) {
+		properties[name], _ = d.Own(name)
+	}
+	return properties
+}
+
+// keyPartNames returns the properties of d that store parts of a key record, even of an earlier one.
+func keyPartNames(d zfs.Dataset) []string { return d.OwnPropertyNames(volume.PropKey + ".") }
+
+// hasReceivedKey reports whether d is a raw replica whose key record this host has never written.
+func hasReceivedKey(d zfs.Dataset) bool { return d.IsReceived(volume.PropKey) }

@@ -11,7 +11,6 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -160,8 +159,7 @@ func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset,
 	sharers, err := s.keySharers(ctx, e.pool, e.Dataset)
 	if err == nil && !slices.ContainsFunc(sharers, func(d zfs.Dataset) bool {
 		k, err := readKeyRecord(d)
-		uuid, _ := d.Own(volume.PropUUID)
-		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && uuid == e.UUID
+		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && uuidOf(d) == e.UUID
 	}) {
 		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran; repeat the command", e.Volume)
 	}

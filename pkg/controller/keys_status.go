@@ -9,7 +9,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -126,11 +125,7 @@ func (s *Service) ExportKeys(ctx context.Context) ([]KeyBackup, error) {
 			err = errors.Join(err, e.err)
 			continue
 		}
-		b := KeyBackup{KeyHolder: e.KeyHolder, Properties: map[string]string{}}
-		for _, name := range append(e.record.dataset.OwnPropertyNames(volume.PropKey+"."), volume.PropKey) {
-			b.Properties[name], _ = e.record.dataset.Own(name)
-		}
-		backups = append(backups, b)
+		backups = append(backups, KeyBackup{KeyHolder: e.KeyHolder, Properties: keyProperties(e.record.dataset)})
 	}
 	return backups, err
 }
@@ -149,7 +144,7 @@ func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 // poolKeys lists the volumes and tombstones of a pool that have or need a wrapped key.
 func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
 	return op.Get(ctx, s.read("list keys", p.cfg.Name), func(ctx context.Context) ([]KeyEntry, error) {
-		if _, _, err := s.readParent(ctx, p); err != nil {
+		if _, err := s.readParent(ctx, p); err != nil {
 			return nil, err
 		}
 		volumes, err := s.cfg.ZFS.Children(ctx, p.cfg.Parent)

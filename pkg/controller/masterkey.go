@@ -9,7 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -89,7 +88,7 @@ func (s *Service) admitMasterKey(ctx context.Context, p *pool, parent zfs.Datase
 // different fingerprint only if no iSCSI volume is published. To rotate the key, an
 // administrator therefore first unpublishes these volumes.
 func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dataset, fingerprint string) error {
-	old, recorded := parent.Own(volume.PropMasterKey)
+	old, recorded := readFingerprint(parent)
 	if old == fingerprint {
 		return nil
 	}
@@ -102,7 +101,7 @@ func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dat
 			return fault.New(fault.Precondition, "the iSCSI volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.cfg.Name)
 		}
 	}
-	if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, zfs.Setting{Name: volume.PropMasterKey, Value: fingerprint}); err != nil {
+	if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, fingerprintSetting(fingerprint)); err != nil {
 		return wrapZFSError(err, "record the master key's fingerprint on %s", p.cfg.Parent)
 	}
 	return nil
@@ -127,8 +126,8 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 			continue
 		}
 		used, err := op.Get(ctx, s.read("read fingerprint", p.cfg.Name), func(ctx context.Context) (bool, error) {
-			parent, _, err := s.readParent(ctx, p)
-			if _, recorded := parent.Own(volume.PropMasterKey); recorded || err != nil {
+			parent, err := s.readParent(ctx, p)
+			if _, recorded := readFingerprint(parent); recorded || err != nil {
 				return recorded, err
 			}
 			return s.publishesISCSI(ctx, p) // older versions recorded no fingerprint

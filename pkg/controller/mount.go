@@ -52,7 +52,7 @@ func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string
 		}
 		return dir, nil
 	}
-	if r.dataset.IsReceived(volume.PropKey) { // a raw replica that was never adopted
+	if hasReceivedKey(r.dataset) {
 		if err := s.cfg.Host.FinishAccounting(ctx, r.dataset.Name); err != nil {
 			return "", wrapZFSError(err, "mount volume %s", r.id)
 		}

@@ -30,7 +30,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 	found := groupDescendants(list)
 	var all []Orphan
 	for _, d := range found.datasets {
-		if uuid, set := d.Own(volume.PropUUID); set {
+		if uuid := uuidOf(d); uuid != "" {
 			uuids[uuid] = true
 		}
 		if o, orphan := classify(p, d, found); orphan {
@@ -52,7 +52,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 func classify(p *pool, d zfs.Dataset, found descendants) (Orphan, bool) {
 	rest := strings.TrimPrefix(d.Name, p.cfg.Parent+"/")
 	dir, name, nested := strings.Cut(rest, "/")
-	_, marked := d.Own(volume.PropName)
+	marked := isMarked(d)
 	_, partial := zfs.ParsePartialName(d.Name)
 	switch {
 	case rest == tombstoneDir || rest == incomingDir:

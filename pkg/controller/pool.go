@@ -158,12 +158,12 @@ func (s *Service) claim(ctx context.Context, p *pool) error {
 	if err := s.acquirePool(p); err != nil {
 		return err
 	}
-	d, marked, err := s.readParent(ctx, p)
+	d, err := s.readParent(ctx, p)
 	if err != nil {
 		return err
 	}
-	if !marked || d.IsReceived(volume.PropDriver) { // a received mark means a backup; see checkLocation
-		if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, zfs.Setting{Name: volume.PropDriver, Value: s.cfg.Driver}); err != nil {
+	if !readDriverMark(d).isLocal() {
+		if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, driverSetting(s.cfg.Driver)); err != nil {
 			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.cfg.Parent)
 		}
 		// Create the container datasets for tombstones and incoming copies now. Otherwise a later
@@ -198,30 +198,28 @@ func (s *Service) openPool(ctx context.Context, p *pool) error {
 		Do(ctx, func(ctx context.Context) error { return s.open(ctx, p) })
 }
 
-// readParent reads and validates the pool's parent dataset. It returns marked=true
-// if a driver is already recorded as the dataset's owner.
-func (s *Service) readParent(ctx context.Context, p *pool) (d zfs.Dataset, marked bool, err error) {
+// readParent reads and validates the pool's parent dataset.
+func (s *Service) readParent(ctx context.Context, p *pool) (d zfs.Dataset, err error) {
 	// Check the pool's state first, because a zfs command on a suspended pool can hang
 	// indefinitely.
 	if state, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent); err == nil && state == zfs.Suspended {
-		return d, false, fault.New(fault.Unavailable, "pool %q is suspended because its devices failed: repair them and run `zpool clear`", p.cfg.Name)
+		return d, fault.New(fault.Unavailable, "pool %q is suspended because its devices failed: repair them and run `zpool clear`", p.cfg.Name)
 	}
 	d, err = s.cfg.ZFS.Get(ctx, p.cfg.Parent)
 	if err != nil {
-		return d, false, fault.New(fault.Unavailable, "pool %q: %w: import the pool, or create the parent dataset with `zfs create %s`", p.cfg.Name, err, p.cfg.Parent)
+		return d, fault.New(fault.Unavailable, "pool %q: %w: import the pool, or create the parent dataset with `zfs create %s`", p.cfg.Name, err, p.cfg.Parent)
 	}
 	if d.Type() != zfs.Filesystem {
-		return d, false, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.cfg.Name, p.cfg.Parent)
+		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.cfg.Name, p.cfg.Parent)
 	}
 	if d.KeyMissing() {
-		return d, false, fault.New(fault.Unavailable, "pool %q: %w", p.cfg.Name, keyMissingError(p.cfg.Parent))
+		return d, fault.New(fault.Unavailable, "pool %q: %w", p.cfg.Name, keyMissingError(p.cfg.Parent))
 	}
-	owner, marked := d.Own(volume.PropDriver)
-	if marked && owner != s.cfg.Driver {
-		return d, true, fault.New(fault.Precondition, "pool %q: parent %s belongs to driver %q, not %q: use another parent, or start with --driver-name %s",
-			p.cfg.Name, p.cfg.Parent, owner, s.cfg.Driver, owner)
+	if mark := readDriverMark(d); mark.Own && mark.Driver != s.cfg.Driver {
+		return d, fault.New(fault.Precondition, "pool %q: parent %s belongs to driver %q, not %q: use another parent, or start with --driver-name %s",
+			p.cfg.Name, p.cfg.Parent, mark.Driver, s.cfg.Driver, mark.Driver)
 	}
-	return d, marked, nil
+	return d, nil
 }
 
 // mountParent mounts the pool's parent dataset and its ancestors. This must happen before

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/netip"
 	"slices"
@@ -112,11 +111,11 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 		return nil, err
 	}
 	if rec.publications[node.Name] != wanted {
-		value, err := json.Marshal(wanted)
+		setting, err := wanted.setting(node.Name)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.storePublication(ctx, rec, zfs.Setting{Name: volume.PropNode + node.Name, Value: string(value)}, learned); err != nil {
+		if err := s.storePublication(ctx, rec, setting, learned); err != nil {
 			return nil, wrapZFSError(err, "publish volume %s to %s", rec.id, node.Name)
 		}
 		rec.publications[node.Name] = wanted
@@ -368,7 +367,7 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 // credentials of each node in the list "nodes".
 func (s *Service) removePublications(ctx context.Context, p *pool, r *record, gone, nodes []string) error {
 	for _, n := range gone {
-		if err := s.cfg.ZFS.Inherit(ctx, r.dataset.Name, volume.PropNode+n); err != nil {
+		if err := s.cfg.ZFS.Inherit(ctx, r.dataset.Name, publicationName(n)); err != nil {
 			return wrapZFSError(err, "unpublish volume %s from %s", r.id, n)
 		}
 	}

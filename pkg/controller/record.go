@@ -56,6 +56,17 @@ type publication struct {
 // isReadOnly reports whether the flag or the access mode prevents writes.
 func (p publication) isReadOnly() bool { return p.ReadOnly || p.Mode.ReaderOnly() }
 
+// publicationName returns the name of the property that stores a node's publication.
+func publicationName(node string) string { return volume.PropNode + node }
+
+// setting returns the property that stores p for the named node.
+func (p publication) setting(node string) (zfs.Setting, error) {
+	return jsonSetting(publicationName(node), p)
+}
+
+// hasPublications reports whether d has a publication, even a received one.
+func hasPublications(d zfs.Dataset) bool { return len(d.OwnPropertyNames(volume.PropNode)) > 0 }
+
 // readRecord parses a volume from its dataset. It returns false if the dataset lacks the
 // name property that marks this driver's volumes.
 func readRecord(id volume.ID, d zfs.Dataset) (*record, bool) {
@@ -111,6 +122,12 @@ func (r *record) parse() error {
 	return unreadable
 }
 
+// encodeName returns the stored form of a volume's name.
+func encodeName(name string) string {
+	encoded, _ := json.Marshal(name) // a string always has an encoding
+	return string(encoded)
+}
+
 // volumeSettings returns the ZFS user properties of a new volume. The list starts with
 // volume.PropName.
 func volumeSettings(name, uuid string, p params, caps []string, bytes int64) ([]zfs.Setting, error) {
@@ -118,12 +135,8 @@ func volumeSettings(name, uuid string, p params, caps []string, bytes int64) ([]
 	if err != nil {
 		return nil, err
 	}
-	encoded, err := json.Marshal(name)
-	if err != nil {
-		return nil, err
-	}
 	list := []zfs.Setting{
-		{Name: volume.PropName, Value: string(encoded)},
+		{Name: volume.PropName, Value: encodeName(name)},
 		{Name: volume.PropUUID, Value: uuid},
 		{Name: volume.PropProtocol, Value: p.Protocol},
 		{Name: volume.PropRequest, Value: string(raw)},
@@ -140,8 +153,7 @@ func volumeSettings(name, uuid string, p params, caps []string, bytes int64) ([]
 // difference compares a new CreateVolume request with the request that created the volume.
 // It returns a description of the first mismatch, or "" if the requests are compatible.
 func (c creation) difference(r *record) string {
-	encoded, _ := json.Marshal(c.request.Name)
-	if string(encoded) != r.name {
+	if encoded := encodeName(c.request.Name); encoded != r.name {
 		return fmt.Sprintf("the name is %s, not %s", r.name, encoded)
 	}
 	if was, is := r.source.source(), c.request.Source; was != is {

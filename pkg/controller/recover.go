@@ -108,7 +108,7 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 // used as volumes. An example is the dataset of a deleted volume.
 func skippedDatasets(p *pool, found descendants) (skipped []Skipped) {
 	for _, d := range found.datasets {
-		if _, marked := d.Own(volume.PropName); !marked {
+		if !isMarked(d) {
 			continue
 		}
 		if o, orphan := classify(p, d, found); orphan {

@@ -224,7 +224,7 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 	if snap.err != nil {
 		return nil, snap.err
 	}
-	if _, wrapped := snap.dataset.Value(volume.PropKey); snap.dataset.KeyMissing() && !wrapped {
+	if snap.needsAdminKey() {
 		return nil, fault.New(fault.Precondition, "snapshot %s: %w", id, keyMissingError(snap.dataset.Name))
 	}
 	return snap, nil

@@ -159,3 +159,20 @@ func hiddenSnapshotSpec(full string) zfs.SnapshotSpec {
 		Properties: []zfs.Setting{{Name: volume.PropCreated, Value: time.Now().UTC().Format(time.RFC3339Nano)}},
 	}
 }
+
+// needsAdminKey reports whether the snapshot waits for a key that only an administrator can load.
+func (n *snapshot) needsAdminKey() bool {
+	_, wrapped := n.dataset.Value(volume.PropKey)
+	return n.dataset.KeyMissing() && !wrapped
+}
+
+// request returns the parameters and capabilities that the snapshot inherits from its volume.
+func (n *snapshot) request() (params, []string, error) {
+	var req request
+	raw, _ := n.dataset.Value(volume.PropRequest)
+	if err := json.Unmarshal([]byte(raw), &req); err != nil {
+		return params{}, nil, err
+	}
+	p, err := fromCanonical(req.Parameters)
+	return p, req.Capabilities, err
+}

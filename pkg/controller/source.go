@@ -2,8 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -29,6 +27,10 @@ type source struct {
 	GUID string `json:"guid,omitempty"`
 }
 
+// setting returns the property that stores s.
+func (s source) setting() (zfs.Setting, error) { return jsonSetting(volume.PropSource, s) }
+
+// source returns the source as the request named it.
 func (s source) source() Source { return Source{SnapshotID: s.Snapshot, VolumeID: s.Volume} }
 
 func (s Source) String() string {
@@ -123,17 +125,9 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 	}
 	o := &origin{label: "snapshot " + n.id.String(), pool: id.volume.Pool, uuid: n.uuid(), bytes: n.bytes, claimed: n.claimedBytes(), unused: isUnused(n.dataset)}
 	o.setSnapshot(n.dataset)
-	// Read the parameters of the source volume from PropRequest. The snapshot inherits this
-	// property from the volume.
-	var req request
-	raw, _ := n.dataset.Value(volume.PropRequest)
-	if err = json.Unmarshal([]byte(raw), &req); err == nil {
-		o.params, err = fromCanonical(req.Parameters)
-	}
-	if err != nil {
+	if o.params, o.caps, err = n.request(); err != nil {
 		return nil, fault.New(fault.Precondition, "%s: invalid property %s on %s (%v): correct it with `zfs set`", o.label, volume.PropRequest, o.dataset, err)
 	}
-	o.caps = req.Capabilities
 	return o, nil
 }
 
@@ -224,9 +218,5 @@ func (o *origin) sourceSetting(r Source, full bool) (zfs.Setting, error) {
 	} else {
 		m.Origin = o.uuid
 	}
-	raw, err := json.Marshal(m)
-	if err != nil {
-		return zfs.Setting{}, fmt.Errorf("cannot encode the content source: %w", err)
-	}
-	return zfs.Setting{Name: volume.PropSource, Value: string(raw)}, nil
+	return m.setting()
 }

@@ -112,7 +112,7 @@ func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record) error 
 		return nil
 	}
 	uuid := newUUID()
-	if err := s.cfg.ZFS.Set(ctx, r.dataset.Name, zfs.Setting{Name: volume.PropUUID, Value: uuid}); err != nil {
+	if err := s.cfg.ZFS.Set(ctx, r.dataset.Name, uuidSetting(uuid)); err != nil {
 		return wrapZFSError(err, "delete volume %s", r.id)
 	}
 	r.uuid = uuid

@@ -63,6 +63,9 @@ type trashMark struct {
 	Until time.Time `json:"until"`
 }
 
+// setting returns the property that stores m.
+func (m trashMark) setting() (zfs.Setting, error) { return jsonSetting(volume.PropDeleted, m) }
+
 // readTrashMark returns nil if d has no mark. A damaged mark has zero times and never expires.
 func readTrashMark(d zfs.Dataset) *trashMark {
 	raw, marked := d.Own(volume.PropDeleted)
@@ -86,11 +89,11 @@ func (s *Service) moveToTrash(ctx context.Context, p *pool, r *record) error {
 	if known {
 		r.trash.Until = now.Add(keep)
 	}
-	raw, err := json.Marshal(r.trash)
+	mark, err := r.trash.setting()
 	if err != nil {
 		return err
 	}
-	list := []zfs.Setting{{Name: volume.PropDeleted, Value: string(raw)}}
+	list := []zfs.Setting{mark}
 	if !r.params.Thin {
 		list = append(list, zfs.Setting{Name: "refreservation", Value: "none"})
 	}

@@ -75,7 +75,7 @@ func (s *Service) ListTrash(ctx context.Context) TrashList {
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is
 // empty outside the daemon.
 func (s *Service) poolTrash(ctx context.Context, p *pool) ([]TrashEntry, error) {
-	if _, _, err := s.readParent(ctx, p); err != nil {
+	if _, err := s.readParent(ctx, p); err != nil {
 		return nil, err
 	}
 	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)

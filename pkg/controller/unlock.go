@@ -180,7 +180,7 @@ func (s *Service) currentName(ctx context.Context, r *record) string {
 	// A volume that was received from a backup has the same uuid as the tombstone of the
 	// original. Use the tombstone only if the volume is really gone.
 	d, err := s.cfg.ZFS.Lookup(ctx, r.dataset.Name)
-	if uuid, _ := d.Own(volume.PropUUID); err == nil && uuid == r.uuid {
+	if err == nil && uuidOf(d) == r.uuid {
 		return d.Name
 	}
 	return name
