@@ -73,7 +73,7 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (Volume, error) {
 	if err := a.choosePool(); err != nil {
 		return Volume{}, err
 	}
-	v, err := op.Get(ctx, s.read("adopt", a.p.cfg.Name), a.run)
+	v, err := op.Get(ctx, s.read("adopt", a.p.Name), a.run)
 	if err != nil {
 		return Volume{}, err
 	}
@@ -130,16 +130,16 @@ func (a *adoption) choosePool() error {
 	}
 	var candidates []string
 	for _, p := range a.all() {
-		if strings.HasPrefix(p.cfg.Parent+"/", whole+"/") {
-			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.cfg.Name)
+		if strings.HasPrefix(p.Parent+"/", whole+"/") {
+			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.Name)
 		}
-		if at, _, _ := strings.Cut(p.cfg.Parent, "/"); at != zpool || a.request.Pool != "" && a.request.Pool != p.cfg.Name {
+		if at, _, _ := strings.Cut(p.Parent, "/"); at != zpool || a.request.Pool != "" && a.request.Pool != p.Name {
 			continue
 		}
-		if whole[:strings.LastIndexByte(whole, '/')] == p.cfg.Parent {
+		if whole[:strings.LastIndexByte(whole, '/')] == p.Parent {
 			a.p = p
 		}
-		candidates = append(candidates, p.cfg.Name)
+		candidates = append(candidates, p.Name)
 	}
 	switch {
 	case a.p != nil:
@@ -159,7 +159,7 @@ func (a *adoption) completeRequest() error {
 		a.request.Protocol = a.former.params.Protocol
 	}
 	a.name = cmp.Or(a.request.Name, defaultName(a.dataset.Name, a.former))
-	a.id = volume.ID{Pool: a.p.cfg.Name, Component: volume.NameComponent(a.name)}
+	a.id = volume.ID{Pool: a.p.Name, Component: volume.NameComponent(a.name)}
 	a.to = a.p.dataset(a.id.Component)
 	return a.checkProtocol()
 }
@@ -235,7 +235,7 @@ func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
 // change its parent.
 func (a *adoption) needsCloneMove() bool {
 	d := a.dataset
-	return path.Dir(d.Name) != a.p.cfg.Parent && !a.p.canMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
+	return path.Dir(d.Name) != a.p.Parent && !a.p.canMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
 }
 
 func (a *adoption) cloneMove() cloneMove { return cloneMove{a.cfg.ZFS, a.dataset.Name, a.to} }
@@ -387,7 +387,7 @@ func (a *adoption) baseParams() (params, error) {
 	} else if p, err = a.rules.parseParams(a.request.Protocol, nil); err != nil {
 		return p, err
 	}
-	p.Pool, p.Thin = a.p.cfg.Name, p.Thin && a.dataset.Bytes("refreservation") == 0
+	p.Pool, p.Thin = a.p.Name, p.Thin && a.dataset.Bytes("refreservation") == 0
 	return p, nil
 }
 

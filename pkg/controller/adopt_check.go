@@ -36,12 +36,12 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if want := datasetTypes[volume.KindOf(a.request.Protocol)]; d.Type() != want {
 		return refuse("protocol %s needs a %s, but the dataset is a %s", a.request.Protocol, want, d.Type())
 	}
-	parent, err := a.cfg.ZFS.Get(ctx, a.p.cfg.Parent)
+	parent, err := a.cfg.ZFS.Get(ctx, a.p.Parent)
 	if err != nil {
-		return wrapZFSError(err, "read parent %s", a.p.cfg.Parent)
+		return wrapZFSError(err, "read parent %s", a.p.Parent)
 	}
 	if mark := readDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
-		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.cfg.Parent)
+		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.Parent)
 	}
 	children, err := a.cfg.ZFS.Inventory(ctx, d.Name)
 	if err != nil {

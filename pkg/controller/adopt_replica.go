@@ -82,9 +82,9 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	d, above := a.dataset, path.Dir(a.dataset.Name)
 	driver := readDriverMark(d).Driver
 	switch {
-	case above == a.p.cfg.Parent && isMarked(d) && !isIdleReplica(d):
+	case above == a.p.Parent && isMarked(d) && !isIdleReplica(d):
 		return fault.New(fault.Exists, "%s is a volume already: see `tarn volumes`", d.Name)
-	case above == a.p.cfg.Parent || driver == "":
+	case above == a.p.Parent || driver == "":
 		return nil
 	}
 	refusal := fault.New(fault.Precondition, "%s cannot be adopted: it is below a parent dataset that is managed by driver %q", d.Name, driver)
@@ -92,13 +92,13 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 		return refusal
 	}
 	for _, p := range a.all() {
-		if slices.Contains([]string{p.cfg.Parent, p.dataset(tombstoneDir), p.dataset(incomingDir)}, above) {
+		if slices.Contains([]string{p.Parent, p.dataset(tombstoneDir), p.dataset(incomingDir)}, above) {
 			return refusal
 		}
 	}
 	// A backup of a whole parent includes the driver's mark. A daemon makes the mark local
 	// when it starts to serve such a parent.
-	for name := above; name != "." && name != a.p.cfg.Parent; name = path.Dir(name) {
+	for name := above; name != "." && name != a.p.Parent; name = path.Dir(name) {
 		ancestor, err := a.cfg.ZFS.Get(ctx, name)
 		if err != nil {
 			return wrapZFSError(err, "read %s", name)
@@ -117,7 +117,7 @@ func (a *adoption) tidyReplica(ctx context.Context, r *record) {
 	if warning != "" {
 		a.warn("%s", warning)
 	}
-	snapshots, unlisted := a.cfg.ZFS.Snapshots(ctx, a.p.cfg.Parent)
+	snapshots, unlisted := a.cfg.ZFS.Snapshots(ctx, a.p.Parent)
 	err = errors.Join(err, unlisted)
 	for _, d := range snapshots {
 		if of, name, _ := cutSnapshot(d.Name); of == r.dataset.Name && isHiddenName(name) {

@@ -22,8 +22,8 @@ const copyTimeout = 7 * 24 * time.Hour
 
 // incoming returns the dataset that receives the copy for a volume. The name is derived from
 // id, so that a retry finds an interrupted copy.
-func (p *pool) incoming(id volume.ID) string {
-	return p.dataset(incomingDir) + "/" + id.Component
+func (l Layout) incoming(id volume.ID) string {
+	return l.dataset(incomingDir) + "/" + id.Component
 }
 
 // copyName returns the name of the temporary snapshot from which the given volume is copied.

@@ -44,7 +44,7 @@ func reservedBytes(ctx context.Context, host Host, p *pool, params params, bytes
 		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.blockBytes(), 10)}},
 	}
 	reserved, err := host.ZvolReservation(ctx, spec)
-	return reserved, wrapZFSError(err, "compute the reservation of a zvol in pool %q", p.cfg.Name)
+	return reserved, wrapZFSError(err, "compute the reservation of a zvol in pool %q", p.Name)
 }
 
 // runWithRoom calls run, and evicts deleted volumes if the new volume needs their space.

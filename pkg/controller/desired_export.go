@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"strings"
-
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -25,15 +23,11 @@ type DesiredExport struct {
 // the base argument is the mountpoint of that parent. A volume with invalid properties is
 // skipped and reported in the list of errors.
 func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
-	p := &pool{cfg: cfg, parent: zfs.Inherited{Mountpoint: base}}
+	p := detachedPool(cfg, base)
 	var list []DesiredExport
 	var broken []error
 	for _, d := range datasets {
-		id := volume.ID{Pool: cfg.Name, Component: strings.TrimPrefix(d.Name, cfg.Parent+"/")}
-		if _, err := volume.ParseID(id.String()); err != nil {
-			continue
-		}
-		r, ours := readRecord(id, d)
+		r, ours := p.readChild(d)
 		if !ours {
 			continue
 		}

@@ -59,7 +59,7 @@ func drainedError(pool string) error {
 // restart of the daemon. The file contains the pool's current import ID, so the mark no longer
 // applies after `zpool export`.
 func (s *Service) drainMark(p *pool) string {
-	return filepath.Join(s.cfg.LockDir, "drained-"+strings.ReplaceAll(p.cfg.Parent, "/", "%"))
+	return filepath.Join(s.cfg.LockDir, "drained-"+strings.ReplaceAll(p.Parent, "/", "%"))
 }
 
 func (s *Service) hasDrainMark(p *pool, importID string) (bool, error) {
@@ -109,24 +109,24 @@ func (s *Service) UndoDrain(ctx context.Context, name string) (DrainResult, erro
 func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool) error) (DrainResult, error) {
 	found := DrainResult{Zpool: name}
 	if p := s.find(name); p != nil {
-		found.Zpool = zfs.PoolOf(p.cfg.Parent)
+		found.Zpool = zfs.PoolOf(p.Parent)
 	}
 	if s.cfg.Movable == nil {
 		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
 	}
 	var pools []*pool
 	for _, p := range s.all() {
-		if zfs.PoolOf(p.cfg.Parent) != found.Zpool {
+		if zfs.PoolOf(p.Parent) != found.Zpool {
 			continue
 		}
 		switch st := s.locate(p); {
 		case st.isAbsent():
-			return found, st.awayError(p.cfg.Name)
+			return found, st.awayError(p.Name)
 		case st.importID == "":
-			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.cfg.Name)
+			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
-		pools, found.Pools = append(pools, p), append(found.Pools, p.cfg.Name)
-		found.HasSecrets = found.HasSecrets || p.cfg.CHAP == chap.Secrets && s.cfg.Exporters[ISCSI] != nil
+		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
+		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && s.cfg.Exporters[ISCSI] != nil
 	}
 	if len(pools) == 0 {
 		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.names(), ", "))
@@ -207,7 +207,7 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 	if err := s.stopCalls(wait, p); err != nil {
 		return nil, fault.New(fault.Busy, "%w; try again later, or with a longer --timeout", err)
 	}
-	ctx, cancel = context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	ctx, cancel = context.WithTimeout(ctx, s.listTimeout(p.Name))
 	defer cancel()
 	return s.listRecords(ctx, p)
 }
@@ -215,8 +215,8 @@ func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration)
 // stopCalls refuses new calls of a pool until admitCalls is called. It waits for the running calls,
 // and for the full copies that read the pool.
 func (s *Service) stopCalls(ctx context.Context, p *pool) error {
-	s.ops.Refuse(groupOf(p.cfg.Name), drainedError(p.cfg.Name))
-	if err := s.ops.DrainGroup(ctx, groupOf(p.cfg.Name)); err != nil {
+	s.ops.Refuse(groupOf(p.Name), drainedError(p.Name))
+	if err := s.ops.DrainGroup(ctx, groupOf(p.Name)); err != nil {
 		return err
 	}
 	for range zfs.BusyBackoff.Attempts(ctx) {
@@ -224,7 +224,7 @@ func (s *Service) stopCalls(ctx context.Context, p *pool) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("a full copy from pool %q to another pool is still running", p.cfg.Name)
+	return fmt.Errorf("a full copy from pool %q to another pool is still running", p.Name)
 }
 
 // beginOutgoingCopy makes stopCalls wait for a full copy from p to another pool, until the caller
@@ -237,7 +237,7 @@ func (p *pool) beginOutgoingCopy() (end func()) {
 // markDrained records that a pool is drained until its next import, or until admitCalls is called.
 func (s *Service) markDrained(p *pool) error {
 	if err := atomicfile.Replace(s.drainMark(p), []byte(p.currentImportState().importID), 0o600); err != nil {
-		return fmt.Errorf("cannot mark pool %q as drained: %w", p.cfg.Name, err)
+		return fmt.Errorf("cannot mark pool %q as drained: %w", p.Name, err)
 	}
 	p.changeImportState(func(st *importState) { st.drained, st.epoch = true, st.epoch+1 })
 	return nil
@@ -254,12 +254,12 @@ func (s *Service) admitCalls(pools []*pool) error {
 	for _, p := range pools {
 		if p.currentImportState().drained {
 			if err := atomicfile.Remove(s.drainMark(p)); err != nil {
-				return fmt.Errorf("cannot undo the drain of pool %q: %w", p.cfg.Name, err)
+				return fmt.Errorf("cannot undo the drain of pool %q: %w", p.Name, err)
 			}
 		}
 		p.changeImportState(func(st *importState) {
 			st.drained, st.epoch = false, st.epoch+1
-			s.ops.Refuse(groupOf(p.cfg.Name), st.awayError(p.cfg.Name))
+			s.ops.Refuse(groupOf(p.Name), st.awayError(p.Name))
 		})
 	}
 	return nil

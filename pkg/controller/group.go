@@ -244,7 +244,7 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 		return fault.New(fault.Exists, "group snapshot %s exists, but its member snapshot %s is missing: delete the group", g.id, id)
 	}
 	for _, v := range volumes {
-		at, _, err := p.index.snapshot(p.cfg.Name, groupSnapshotID(g.id, v.Component))
+		at, _, err := p.index.snapshot(p.Name, groupSnapshotID(g.id, v.Component))
 		if err != nil {
 			return err
 		}
@@ -264,7 +264,7 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 // Reading one member from ZFS is enough, because each member describes the whole group. The
 // last argument lists the volumes that the caller has already locked.
 func (s *Service) readIndexedGroup(ctx context.Context, p *pool, id volume.GroupID, locked []volume.ID) (*group, error) {
-	members, err := p.index.members(p.cfg.Name, id.Component)
+	members, err := p.index.members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 	if err != nil {
 		return nil, err
 	}
-	members, err := p.index.members(p.cfg.Name, id.Component)
+	members, err := p.index.members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}

@@ -134,14 +134,14 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 		}
 		return all, nil
 	}
-	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.cfg.Name), func(ctx context.Context) ([]Health, error) {
+	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.Name), func(ctx context.Context) ([]Health, error) {
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
 			return nil, err
 		}
-		keys, err := s.cfg.Host.KeysMissing(ctx, p.cfg.Parent)
+		keys, err := s.cfg.Host.KeysMissing(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "read the key states of pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "read the key states of pool %q", p.Name)
 		}
 		obs.keyMissing = func(dataset string) bool { return keys[dataset] }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
@@ -204,8 +204,8 @@ func (s *Service) observePool(ctx context.Context, p *pool) (obs observation, ou
 	if err := p.lastError(); fault.Kind(err) == fault.Precondition {
 		return obs, nil, err
 	}
-	name, _, _ := strings.Cut(p.cfg.Parent, "/")
-	state, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
+	name, _, _ := strings.Cut(p.Parent, "/")
+	state, err := s.cfg.Host.PoolState(ctx, p.Parent)
 	switch {
 	case errors.Is(err, zfs.ErrNotExist):
 		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: PoolUnavailable,

@@ -22,10 +22,10 @@ type listing struct {
 // hidden snapshots, which the driver creates for clones and copies. The caller must call
 // index.begin before it lists the children, or concurrent changes are lost.
 func (s *Service) readIndex(ctx context.Context, p *pool, children listing) ([]hiddenSnapshot, error) {
-	l, err := op.Get(ctx, s.read("read index", p.cfg.Name), func(ctx context.Context) (listing, error) {
-		snapshots, err := s.cfg.ZFS.Snapshots(ctx, p.cfg.Parent)
+	l, err := op.Get(ctx, s.read("read index", p.Name), func(ctx context.Context) (listing, error) {
+		snapshots, err := s.cfg.ZFS.Snapshots(ctx, p.Parent)
 		if err != nil {
-			return listing{}, wrapParentError(err, "list the snapshots of pool %q", p.cfg.Name)
+			return listing{}, wrapParentError(err, "list the snapshots of pool %q", p.Name)
 		}
 		tombstones, err := s.hiddenChildren(ctx, p, tombstoneDir)
 		if err != nil {
@@ -49,7 +49,7 @@ func (s *Service) hiddenChildren(ctx context.Context, p *pool, dir string) ([]zf
 	if errors.Is(err, zfs.ErrNoParent) {
 		return nil, nil
 	}
-	return list, wrapParentError(err, "list %s of pool %q", dir, p.cfg.Name)
+	return list, wrapParentError(err, "list %s of pool %q", dir, p.Name)
 }
 
 // classify splits a listing into index entries and hidden snapshots.
@@ -85,7 +85,7 @@ func (l listing) classify(p *pool) (indexContents, []hiddenSnapshot) {
 	for _, d := range l.incoming {
 		whole, _ := zfs.ParsePartialName(d.Name) // the name of a complete copy is returned unchanged
 		component := strings.TrimPrefix(whole, p.dataset(incomingDir)+"/")
-		c.incoming[volume.ID{Pool: p.cfg.Name, Component: component}] = true
+		c.incoming[volume.ID{Pool: p.Name, Component: component}] = true
 	}
 	var own []hiddenSnapshot
 	for _, d := range l.snapshots {

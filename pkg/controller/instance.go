@@ -36,7 +36,7 @@ func (soleProcess) Close() error        { return nil }
 // acquirePool acquires the locks that this process needs to change a pool. Close releases
 // them.
 func (s *Service) acquirePool(p *pool) error {
-	if err := s.cfg.Instance.Admit(p.cfg.Parent); err != nil {
+	if err := s.cfg.Instance.Admit(p.Parent); err != nil {
 		return err
 	}
 	return p.acquireLock(s.cfg.LockDir)

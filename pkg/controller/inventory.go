@@ -85,7 +85,7 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("list volumes", p.cfg.Name), func(ctx context.Context) ([]Entry, error) {
+	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) ([]Entry, error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
 			return nil, err
 		}
@@ -93,9 +93,9 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 		if err != nil {
 			return nil, err
 		}
-		below, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
+		below, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		found := groupDescendants(below)
 		if slices.ContainsFunc(records, (*record).isEncrypted) {

@@ -148,7 +148,7 @@ func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	for _, e := range f {
 		err := s.keyRisk(e.record)
 		if c := s.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
-			err = s.operation(e.pool.cfg.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
+			err = s.operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
 				release, err := s.lockKey(ctx, e.key.ID)
 				if err != nil {
 					return err

@@ -76,8 +76,8 @@ func lockByte(ctx context.Context, f *os.File, region unix.Flock_t) error {
 
 // keyStates returns the state of each encrypted dataset in a pool, by dataset name.
 func (s *Service) keyStates(ctx context.Context, p *pool) (map[string]zfs.KeyState, error) {
-	states, err := s.cfg.ZFS.KeyStates(ctx, p.cfg.Parent)
-	return states, wrapParentError(err, "read the key states of pool %q", p.cfg.Name)
+	states, err := s.cfg.ZFS.KeyStates(ctx, p.Parent)
+	return states, wrapParentError(err, "read the key states of pool %q", p.Name)
 }
 
 // keySharers returns the volumes and tombstones that have the same encryption root as the

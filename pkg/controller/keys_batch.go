@@ -106,7 +106,7 @@ func (s *Service) selectKeys(ctx context.Context, r KeyRequest) ([]keyFamily, []
 	for _, p := range s.all() {
 		families, err := s.keyFamilies(ctx, p, r.Action)
 		if err != nil {
-			failures = append(failures, keyOutcome(KeyHolder{Dataset: p.cfg.Parent}, "", err))
+			failures = append(failures, keyOutcome(KeyHolder{Dataset: p.Parent}, "", err))
 		}
 		all = append(all, families...)
 	}
@@ -243,7 +243,7 @@ func (s *Service) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEn
 		}
 		current, err := s.poolKeys(ctx, f[0].pool)
 		if err != nil {
-			return append(list, keyOutcome(KeyHolder{Dataset: f[0].pool.cfg.Parent}, "", err))
+			return append(list, keyOutcome(KeyHolder{Dataset: f[0].pool.Parent}, "", err))
 		}
 		f = slices.DeleteFunc(current, func(e KeyEntry) bool {
 			return !slices.ContainsFunc(f, func(member KeyEntry) bool { return member.UUID == e.UUID })
@@ -269,7 +269,7 @@ func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sh
 		}
 	}
 	spec := op.Spec{What: "tarn keys " + string(r.Action), Detached: true, Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer}
-	return s.operation(e.pool.cfg.Name, spec).Do(ctx, func(ctx context.Context) error {
+	return s.operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error {
 		release, err := s.lockKey(ctx, e.key.ID)
 		if err != nil {
 			return err

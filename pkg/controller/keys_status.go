@@ -143,13 +143,13 @@ func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 
 // poolKeys lists the volumes and tombstones of a pool that have or need a wrapped key.
 func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
-	return op.Get(ctx, s.read("list keys", p.cfg.Name), func(ctx context.Context) ([]KeyEntry, error) {
+	return op.Get(ctx, s.read("list keys", p.Name), func(ctx context.Context) ([]KeyEntry, error) {
 		if _, err := s.readParent(ctx, p); err != nil {
 			return nil, err
 		}
-		volumes, err := s.cfg.ZFS.Children(ctx, p.cfg.Parent)
+		volumes, err := s.cfg.ZFS.Children(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "list pool %q", p.cfg.Name)
+			return nil, wrapParentError(err, "list pool %q", p.Name)
 		}
 		tombstones, err := s.hiddenChildren(ctx, p, tombstoneDir)
 		if err != nil {
@@ -213,8 +213,7 @@ type ManagedKey struct {
 }
 
 // ManagedKeys returns the wrapped keys of the given children of a pool's parent dataset.
-func ManagedKeys(cfg PoolConfig, datasets []zfs.Dataset) []ManagedKey {
-	p := &pool{cfg: cfg}
+func ManagedKeys(p Layout, datasets []zfs.Dataset) []ManagedKey {
 	var list []ManagedKey
 	for _, d := range datasets {
 		id, valid := p.volumeOf(d.Name)

@@ -33,8 +33,8 @@ func (r *reconcileState) recordMissingKeys(p *pool, records []*record) {
 func (s *Service) hasNewKey(ctx context.Context) bool {
 	for _, p := range s.all() {
 		loaded, err := s.hasNewPoolKey(ctx, p)
-		if s.logOnce.IsNewError("keys of "+p.cfg.Name, err) && ctx.Err() == nil {
-			s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot read the status of encryption keys")
+		if s.logOnce.IsNewError("keys of "+p.Name, err) && ctx.Err() == nil {
+			s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot read the status of encryption keys")
 		}
 		if loaded {
 			return true
@@ -48,12 +48,12 @@ func (s *Service) hasNewPoolKey(ctx context.Context, p *pool) (bool, error) {
 	if !parentLocked && len(locked) == 0 {
 		return false, nil
 	}
-	return op.Get(ctx, s.background("read key status", p.cfg.Name, "keys of "+p.cfg.Name), func(ctx context.Context) (bool, error) {
+	return op.Get(ctx, s.background("read key status", p.Name, "keys of "+p.Name), func(ctx context.Context) (bool, error) {
 		if parentLocked {
-			d, err := s.cfg.ZFS.Get(ctx, p.cfg.Parent)
+			d, err := s.cfg.ZFS.Get(ctx, p.Parent)
 			return !d.KeyMissing(), err
 		}
-		missing, err := s.cfg.Host.KeysMissing(ctx, p.cfg.Parent)
+		missing, err := s.cfg.Host.KeysMissing(ctx, p.Parent)
 		return slices.ContainsFunc(locked, func(name string) bool { return !missing[name] }), err
 	})
 }

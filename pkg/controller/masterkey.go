@@ -55,7 +55,7 @@ func (s *Service) MasterKeyError() error {
 }
 
 func (s *Service) derivesPasswords(p *pool) bool {
-	return p.cfg.CHAP == chap.Derived && s.cfg.Exporters[ISCSI] != nil
+	return p.CHAP == chap.Derived && s.cfg.Exporters[ISCSI] != nil
 }
 
 // masterKey returns the key from which a pool's passwords are derived.
@@ -63,7 +63,7 @@ func (s *Service) masterKey(p *pool) (chap.Key, error) {
 	if !s.cfg.ManagedKey || !s.derivesPasswords(p) {
 		return s.cfg.MasterKey, nil
 	}
-	key, compared, verdict := s.managed.get(p.cfg.Name)
+	key, compared, verdict := s.managed.get(p.Name)
 	if !compared {
 		return nil, fault.New(fault.Unavailable, "the controller has no CHAP master key yet: see the events of its pod")
 	}
@@ -74,14 +74,14 @@ func (s *Service) masterKey(p *pool) (chap.Key, error) {
 // and stores the result. If the pool rejects the key, only iSCSI is affected, and the pool's
 // existing targets stay unchanged.
 func (s *Service) admitMasterKey(ctx context.Context, p *pool, parent zfs.Dataset) {
-	key, compared, verdict := s.managed.get(p.cfg.Name)
+	key, compared, verdict := s.managed.get(p.Name)
 	if key == nil || !s.derivesPasswords(p) || compared && verdict == nil {
 		return
 	}
 	verdict = s.recordFingerprint(ctx, p, parent, key.Fingerprint())
 	s.managed.mu.Lock()
 	defer s.managed.mu.Unlock()
-	s.managed.verdicts[p.cfg.Name] = verdict
+	s.managed.verdicts[p.Name] = verdict
 }
 
 // recordFingerprint stores the master key's fingerprint on the parent dataset. It replaces a
@@ -98,11 +98,11 @@ func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dat
 			return err
 		}
 		if used {
-			return fault.New(fault.Precondition, "the iSCSI volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.cfg.Name)
+			return fault.New(fault.Precondition, "the iSCSI volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
 		}
 	}
-	if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, fingerprintSetting(fingerprint)); err != nil {
-		return wrapZFSError(err, "record the master key's fingerprint on %s", p.cfg.Parent)
+	if err := s.cfg.ZFS.Set(ctx, p.Parent, fingerprintSetting(fingerprint)); err != nil {
+		return wrapZFSError(err, "record the master key's fingerprint on %s", p.Parent)
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 		if !s.derivesPasswords(p) {
 			continue
 		}
-		used, err := op.Get(ctx, s.read("read fingerprint", p.cfg.Name), func(ctx context.Context) (bool, error) {
+		used, err := op.Get(ctx, s.read("read fingerprint", p.Name), func(ctx context.Context) (bool, error) {
 			parent, err := s.readParent(ctx, p)
 			if _, recorded := readFingerprint(parent); recorded || err != nil {
 				return recorded, err
@@ -135,7 +135,7 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 		if err != nil {
 			unreadable = err
 		} else if used {
-			return p.cfg.Name, nil
+			return p.Name, nil
 		}
 	}
 	return "", unreadable

@@ -106,8 +106,8 @@ func (s *Service) locate(p *pool) importState {
 	}
 	p.presence.mu.Lock()
 	defer p.presence.mu.Unlock()
-	old, log := p.presence.importState, s.cfg.Log.WithField("pool", p.cfg.Name)
-	id, err := s.cfg.Movable.ImportID(p.cfg.Parent)
+	old, log := p.presence.importState, s.cfg.Log.WithField("pool", p.Name)
+	id, err := s.cfg.Movable.ImportID(p.Parent)
 	if err == nil && id == old.importID && old.epoch > 0 {
 		return old
 	}
@@ -115,14 +115,14 @@ func (s *Service) locate(p *pool) importState {
 	if err == nil {
 		now.drained, err = s.hasDrainMark(p, id)
 	}
-	if s.logOnce.IsNewError("locate "+p.cfg.Name, err) {
+	if s.logOnce.IsNewError("locate "+p.Name, err) {
 		log.WithError(err).Warn("cannot tell whether the pool is on this host")
 	}
 	if err != nil {
 		return old
 	}
 	p.presence.importState = now
-	s.ops.Refuse(groupOf(p.cfg.Name), now.awayError(p.cfg.Name))
+	s.ops.Refuse(groupOf(p.Name), now.awayError(p.Name))
 	if old.epoch > 0 {
 		s.forgetPool(p)
 	}
@@ -136,11 +136,11 @@ func (s *Service) locate(p *pool) importState {
 // the pool. Calls fail until the next reconcile has opened the pool.
 func (s *Service) forgetPool(p *pool) {
 	p.mu.Lock()
-	p.err = fault.New(fault.Unavailable, "pool %q has not been opened yet", p.cfg.Name)
+	p.err = fault.New(fault.Unavailable, "pool %q has not been opened yet", p.Name)
 	p.seen, p.locked = nil, nil
 	p.mu.Unlock()
 	p.index.reset()
-	s.published.forget(p.cfg.Name)
+	s.published.forget(p.Name)
 }
 
 // isArriving reports whether `zpool import` is still running for a pool. A reconcile must wait
@@ -172,8 +172,8 @@ func (s *Service) isAway(ctx context.Context, p *pool) (away, stale bool) {
 // nodes accept a new GUID only while the pool stays imported.
 func (s *Service) readGUID(ctx context.Context, p *pool) {
 	importID := p.currentImportState().importID
-	err := s.background("read GUID", p.cfg.Name, "GUID of "+p.cfg.Name).Do(ctx, func(ctx context.Context) error {
-		guid, err := s.cfg.Movable.PoolProperty(ctx, p.cfg.Parent, "guid")
+	err := s.background("read GUID", p.Name, "GUID of "+p.Name).Do(ctx, func(ctx context.Context) error {
+		guid, err := s.cfg.Movable.PoolProperty(ctx, p.Parent, "guid")
 		if err != nil {
 			return err
 		}
@@ -185,8 +185,8 @@ func (s *Service) readGUID(ctx context.Context, p *pool) {
 		})
 		return nil
 	})
-	if s.logOnce.IsNewError("GUID "+p.cfg.Name, err) {
-		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot read the GUID of the pool")
+	if s.logOnce.IsNewError("GUID "+p.Name, err) {
+		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot read the GUID of the pool")
 	}
 }
 
@@ -200,7 +200,7 @@ func (s *Service) recordRestored(ctx context.Context, p *pool, before importStat
 	if len(before.restored) == len(s.Protocols()) {
 		return
 	}
-	log := s.cfg.Log.WithField("pool", p.cfg.Name)
+	log := s.cfg.Log.WithField("pool", p.Name)
 	failed, served := map[string]int{}, map[string]int{}
 	state.mu.Lock()
 	for _, r := range records {
@@ -239,9 +239,9 @@ func (s *Service) Reports(ctx context.Context) []directory.Report {
 	var list []directory.Report
 	for _, p := range s.all() {
 		st := s.locate(p)
-		health, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
+		health, err := s.cfg.Host.PoolState(ctx, p.Parent)
 		for _, protocol := range s.Protocols() {
-			r := directory.Report{Key: directory.Key{Pool: p.cfg.Name, Protocol: protocol}, GUID: st.guid, Import: st.importID}
+			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.guid, Import: st.importID}
 			for _, a := range p.endpoints(protocol) {
 				r.Addresses = append(r.Addresses, a.String())
 			}
@@ -271,9 +271,9 @@ func (s *Service) Reports(ctx context.Context) []directory.Report {
 
 // endpoints returns the addresses and ports at which this host serves a protocol.
 func (p *pool) endpoints(protocol string) []netip.AddrPort {
-	port := cmp.Or(p.cfg.Ports[protocol], volume.ProtocolNamed(protocol).Port)
+	port := cmp.Or(p.ports[protocol], volume.ProtocolNamed(protocol).Port)
 	var list []netip.AddrPort
-	for _, a := range p.cfg.Addresses {
+	for _, a := range p.Addresses {
 		list = append(list, netip.AddrPortFrom(a, port))
 	}
 	return list

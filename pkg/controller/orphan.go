@@ -197,9 +197,9 @@ func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 // parentOf returns the parent dataset that contains a directory or device, or "".
 func (s *Service) parentOf(source string) string {
 	for _, p := range s.all() {
-		for _, above := range []string{p.inherited().Mountpoint, zfs.DevicePath(p.cfg.Parent)} {
+		for _, above := range []string{p.inherited().Mountpoint, zfs.DevicePath(p.Parent)} {
 			if strings.HasPrefix(above, "/") && strings.HasPrefix(source+"/", above+"/") {
-				return p.cfg.Parent
+				return p.Parent
 			}
 		}
 	}

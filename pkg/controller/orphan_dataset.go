@@ -17,12 +17,12 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	list, err := op.Get(ctx, s.read("list orphans", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	list, err := op.Get(ctx, s.read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
 			return nil, err
 		}
-		list, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
-		return list, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
+		return list, wrapParentError(err, "list the datasets of pool %q", p.Name)
 	})
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 			o.pool, o.Bytes = p, d.Bytes("used")
 			all = append(all, o)
 		} else {
-			ids[p.cfg.Name+strings.TrimPrefix(d.Name, p.cfg.Parent)] = true
+			ids[p.Name+strings.TrimPrefix(d.Name, p.Parent)] = true
 		}
 		if o, some := foreignSnapshots(d, found.snapshots[d.Name]); some {
 			all = append(all, o)
@@ -50,7 +50,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 // It returns false for a volume, and for the driver's own datasets tombstoneDir and
 // incomingDir.
 func classify(p *pool, d zfs.Dataset, found descendants) (Orphan, bool) {
-	rest := strings.TrimPrefix(d.Name, p.cfg.Parent+"/")
+	rest := strings.TrimPrefix(d.Name, p.Parent+"/")
 	dir, name, nested := strings.Cut(rest, "/")
 	marked := isMarked(d)
 	_, partial := zfs.ParsePartialName(d.Name)
@@ -64,7 +64,7 @@ func classify(p *pool, d zfs.Dataset, found descendants) (Orphan, bool) {
 	case !nested && zfs.IsProbeName(dir):
 		return Orphan{Kind: OrphanDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true
 	}
-	id := volume.ID{Pool: p.cfg.Name, Component: rest}
+	id := volume.ID{Pool: p.Name, Component: rest}
 	if _, err := volume.ParseID(id.String()); err == nil && marked {
 		return Orphan{}, false
 	}
@@ -122,7 +122,7 @@ func copyOrphan(p *pool, d zfs.Dataset) (Orphan, bool) {
 		whole = d.Name
 	}
 	o := Orphan{Kind: OrphanCopy, Name: d.Name, Removal: RemovalStopped,
-		volume: volume.ID{Pool: p.cfg.Name, Component: strings.TrimPrefix(whole, p.dataset(incomingDir)+"/")}}
+		volume: volume.ID{Pool: p.Name, Component: strings.TrimPrefix(whole, p.dataset(incomingDir)+"/")}}
 	o.Why = fmt.Sprintf("an unfinished copy: CreateVolume of %s resumes it, DeleteVolume removes it", o.volume)
 	if _, err := volume.ParseID(o.volume.String()); err != nil {
 		o.Removal, o.Why = RemovalForeign, "it is among the unfinished copies, but its name is not a valid volume name"

@@ -89,7 +89,7 @@ func (s *Service) ephemeralVolumes(ctx context.Context, p *pool) ([]Orphan, erro
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("list volumes of pods", p.cfg.Name), func(ctx context.Context) ([]Orphan, error) {
+	return op.Get(ctx, s.read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
 			return nil, err

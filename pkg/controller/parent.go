@@ -13,14 +13,14 @@ import (
 // readInherited reads the properties that volumes inherit from the parent, and updates the cached
 // ones. An administrator can change them between two reconciles.
 func (s *Service) readInherited(ctx context.Context, p *pool) (zfs.Inherited, error) {
-	in, err := s.cfg.ZFS.Inherited(ctx, p.cfg.Parent)
+	in, err := s.cfg.ZFS.Inherited(ctx, p.Parent)
 	if err == nil && in.Mountpoint != p.inherited().Mountpoint {
 		var d zfs.Dataset
-		d, err = s.cfg.ZFS.Get(ctx, p.cfg.Parent) // only zfs(8) adds the pool's altroot
+		d, err = s.cfg.ZFS.Get(ctx, p.Parent) // only zfs(8) adds the pool's altroot
 		in = d.Inherited()
 	}
 	if err != nil {
-		return in, wrapParentError(err, "read the parent dataset of pool %q", p.cfg.Name)
+		return in, wrapParentError(err, "read the parent dataset of pool %q", p.Name)
 	}
 	s.cacheInherited(p, in)
 	return in, nil
@@ -38,7 +38,7 @@ func (s *Service) cacheInherited(p *pool, in zfs.Inherited) {
 	p.parent = in
 	p.mu.Unlock()
 	if old != "" && old != in.Mountpoint && s.cfg.Exporters[NFS] != nil {
-		s.cfg.Log.WithFields(logrus.Fields{"pool": p.cfg.Name, "from": old, "to": in.Mountpoint}).
+		s.cfg.Log.WithFields(logrus.Fields{"pool": p.Name, "from": old, "to": in.Mountpoint}).
 			Warn("the parent's mountpoint has changed; nodes cannot mount the published NFS volumes again until these are published again")
 	}
 }
@@ -50,9 +50,9 @@ func (c creation) checkParent(ctx context.Context, p *pool) error {
 	case err != nil:
 		return fault.New(fault.Unavailable, "%w", err)
 	case in.ReadOnly:
-		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has readonly=on; run `zfs set readonly=off %s`", c.id, p.cfg.Parent)
+		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has readonly=on; run `zfs set readonly=off %s`", c.id, p.Parent)
 	case in.Zoned && c.params.kind() == volume.Filesystem:
-		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has zoned=on; run `zfs set zoned=off %s`", c.id, p.cfg.Parent)
+		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has zoned=on; run `zfs set zoned=off %s`", c.id, p.Parent)
 	}
 	return nil
 }
@@ -68,5 +68,5 @@ func (s *Service) checkParentForPublish(ctx context.Context, p *pool, r *record,
 	if _, own := d.Own("readonly"); err != nil || own {
 		return wrapZFSError(err, "read volume %s", r.id)
 	}
-	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.id, p.cfg.Parent)
+	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.id, p.Parent)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -25,8 +27,13 @@ import (
 
 // pool is a configured pool and its last known state.
 type pool struct {
-	cfg   PoolConfig
-	index index
+	Layout
+	// Addresses and CHAP are the fields of PoolConfig. Like the other exported fields, they never change.
+	Addresses []netip.Addr
+	CHAP      chap.Mode
+	index     *index
+
+	ports map[string]uint16
 
 	presence presence
 	// outgoingCopies counts the running full copies from this pool to other pools.
@@ -48,6 +55,22 @@ type pool struct {
 	// locked lists the datasets that are published but cannot be used, because their encryption
 	// key is not loaded.
 	locked []string
+}
+
+// newPool returns a pool that has not been opened.
+func newPool(c PoolConfig) *pool {
+	return &pool{
+		Layout: Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, index: &index{}, ports: c.Ports,
+		err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
+	}
+}
+
+// detachedPool returns a pool for a command that has read the parent itself. The pool belongs to no
+// service, and only describes where its volumes are mounted and served.
+func detachedPool(c PoolConfig, mountpoint string) *pool {
+	p := newPool(c)
+	p.parent.Mountpoint = mountpoint
+	return p
 }
 
 // setKnownVolumes caches the ids of the pool's volumes. Health reports use these ids while
@@ -96,7 +119,7 @@ func (p *pool) lockedDatasets() (parent bool, volumes []string) {
 
 // lastError returns the reason why the pool is unusable, or nil.
 func (p *pool) lastError() error {
-	if err := p.currentImportState().awayError(p.cfg.Name); err != nil {
+	if err := p.currentImportState().awayError(p.Name); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -104,14 +127,21 @@ func (p *pool) lastError() error {
 	return p.err
 }
 
-func (p *pool) dataset(component string) string { return p.cfg.Parent + "/" + component }
+// Layout derives the names of a pool's datasets, and finds the volume that a name belongs to.
+type Layout struct {
+	// Name is the pool's name in volume ids, and Parent is the dataset below which its volumes are.
+	Name, Parent string
+}
+
+// dataset returns the name of a child of the parent.
+func (l Layout) dataset(component string) string { return l.Parent + "/" + component }
 
 // mountpoint returns the mount point that an NFS volume inherits from the parent.
 func (p *pool) mountpoint(component string) (string, error) {
 	base := p.inherited().Mountpoint
 	if !strings.HasPrefix(base, "/") {
 		return "", fault.New(fault.Precondition, "pool %q: dataset %s has mountpoint %q, so its volumes cannot be exported over NFS: set the mountpoint to a path",
-			p.cfg.Name, p.cfg.Parent, base)
+			p.Name, p.Parent, base)
 	}
 	return filepath.Join(base, component), nil
 }
@@ -163,8 +193,8 @@ func (s *Service) claim(ctx context.Context, p *pool) error {
 		return err
 	}
 	if !readDriverMark(d).isLocal() {
-		if err := s.cfg.ZFS.Set(ctx, p.cfg.Parent, driverSetting(s.cfg.Driver)); err != nil {
-			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.cfg.Parent)
+		if err := s.cfg.ZFS.Set(ctx, p.Parent, driverSetting(s.cfg.Driver)); err != nil {
+			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.Parent)
 		}
 		// Create the container datasets for tombstones and incoming copies now. Otherwise a later
 		// RPC would have to create them, and each reconcile would try to list datasets that do not
@@ -194,7 +224,7 @@ func (s *Service) Open(ctx context.Context, volumeID string) error {
 
 // openPool calls open with the pool's operation lock and a timeout.
 func (s *Service) openPool(ctx context.Context, p *pool) error {
-	return s.operation(p.cfg.Name, op.Spec{What: "open pool", Keys: []string{groupOf(p.cfg.Name)}, Detached: true}).
+	return s.operation(p.Name, op.Spec{What: "open pool", Keys: []string{groupOf(p.Name)}, Detached: true}).
 		Do(ctx, func(ctx context.Context) error { return s.open(ctx, p) })
 }
 
@@ -202,22 +232,22 @@ func (s *Service) openPool(ctx context.Context, p *pool) error {
 func (s *Service) readParent(ctx context.Context, p *pool) (d zfs.Dataset, err error) {
 	// Check the pool's state first, because a zfs command on a suspended pool can hang
 	// indefinitely.
-	if state, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent); err == nil && state == zfs.Suspended {
-		return d, fault.New(fault.Unavailable, "pool %q is suspended because its devices failed: repair them and run `zpool clear`", p.cfg.Name)
+	if state, err := s.cfg.Host.PoolState(ctx, p.Parent); err == nil && state == zfs.Suspended {
+		return d, fault.New(fault.Unavailable, "pool %q is suspended because its devices failed: repair them and run `zpool clear`", p.Name)
 	}
-	d, err = s.cfg.ZFS.Get(ctx, p.cfg.Parent)
+	d, err = s.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
-		return d, fault.New(fault.Unavailable, "pool %q: %w: import the pool, or create the parent dataset with `zfs create %s`", p.cfg.Name, err, p.cfg.Parent)
+		return d, fault.New(fault.Unavailable, "pool %q: %w: import the pool, or create the parent dataset with `zfs create %s`", p.Name, err, p.Parent)
 	}
 	if d.Type() != zfs.Filesystem {
-		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.cfg.Name, p.cfg.Parent)
+		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.Name, p.Parent)
 	}
 	if d.KeyMissing() {
-		return d, fault.New(fault.Unavailable, "pool %q: %w", p.cfg.Name, keyMissingError(p.cfg.Parent))
+		return d, fault.New(fault.Unavailable, "pool %q: %w", p.Name, keyMissingError(p.Parent))
 	}
 	if mark := readDriverMark(d); mark.Own && mark.Driver != s.cfg.Driver {
 		return d, fault.New(fault.Precondition, "pool %q: parent %s belongs to driver %q, not %q: use another parent, or start with --driver-name %s",
-			p.cfg.Name, p.cfg.Parent, mark.Driver, s.cfg.Driver, mark.Driver)
+			p.Name, p.Parent, mark.Driver, s.cfg.Driver, mark.Driver)
 	}
 	return d, nil
 }
@@ -238,17 +268,17 @@ func (s *Service) mountParent(ctx context.Context, p *pool, d zfs.Dataset, base 
 	if err == nil && !mounted {
 		var mounting bool
 		if mounting, err = s.cfg.Host.IsMounting(ctx); err != nil {
-			return wrapZFSError(err, "check whether pool %q is being imported", p.cfg.Name)
+			return wrapZFSError(err, "check whether pool %q is being imported", p.Name)
 		}
 		if mounting {
-			return fault.New(fault.Unavailable, "pool %q: parent %s is not mounted yet: a `zpool import` or `zfs mount` is still running", p.cfg.Name, p.cfg.Parent)
+			return fault.New(fault.Unavailable, "pool %q: parent %s is not mounted yet: a `zpool import` or `zfs mount` is still running", p.Name, p.Parent)
 		}
 		// A `zpool import` may have mounted the datasets since the check above. mountAncestors and
 		// mountUnmounted therefore read the mount table again before they mount anything.
 		err = errors.Join(s.mountAncestors(ctx, d.Name, base), s.mountUnmounted(ctx, d, base))
 	}
 	if err != nil {
-		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).
+		s.cfg.Log.WithError(err).WithField("pool", p.Name).
 			Warnf("parent %s is not mounted at %s: running `zfs mount -a` would mount this dataset over the volumes and hide them", d.Name, base)
 	}
 	return nil
@@ -295,7 +325,7 @@ func (p *pool) acquireLock(dir string) error {
 	if p.lock != nil {
 		return nil
 	}
-	sum := sha256.Sum256([]byte(p.cfg.Parent))
+	sum := sha256.Sum256([]byte(p.Parent))
 	path := filepath.Join(dir, "parent-"+hex.EncodeToString(sum[:8])+".lock")
 	f, err := lock.Open(path)
 	if err != nil {
@@ -303,7 +333,7 @@ func (p *pool) acquireLock(dir string) error {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close()
-		return fault.New(fault.Unavailable, "pool %q: another process serves parent %s (lock file %s: %v)", p.cfg.Name, p.cfg.Parent, path, err)
+		return fault.New(fault.Unavailable, "pool %q: another process serves parent %s (lock file %s: %v)", p.Name, p.Parent, path, err)
 	}
 	p.lock = f
 	return nil
@@ -316,7 +346,7 @@ func (s *Service) Close() error {
 		p.mu.Lock()
 		if p.lock != nil {
 			if err := p.lock.Close(); err != nil && first == nil {
-				first = fmt.Errorf("cannot release pool %q: %w", p.cfg.Name, err)
+				first = fmt.Errorf("cannot release pool %q: %w", p.Name, err)
 			}
 			p.lock = nil
 		}

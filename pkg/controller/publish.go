@@ -97,7 +97,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if _, err := s.masterKey(p); err != nil && rec.params.hasCredentials() {
 		return nil, err
 	}
-	if rec.params.hasCredentials() && p.cfg.CHAP == chap.Secrets {
+	if rec.params.hasCredentials() && p.CHAP == chap.Secrets {
 		c, err := chap.FromSecrets(req.Secrets)
 		if err != nil {
 			return nil, err
@@ -223,7 +223,7 @@ func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
 // addCredentials sets the CHAP credentials of a grant. It returns false if the pool uses
 // CHAP mode "secrets" and the credentials are not stored on this host.
 func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, error) {
-	switch p.cfg.CHAP {
+	switch p.CHAP {
 	case chap.None:
 		return true, nil
 	case chap.Secrets:
@@ -248,7 +248,7 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
 	c := volume.PublishContext{Protocol: r.params.Protocol, ReadOnly: pub.isReadOnly(), Mode: pub.Mode}
 	if r.params.kind() == volume.Filesystem {
-		c.Server = p.cfg.Addresses[0].String()
+		c.Server = p.Addresses[0].String()
 		c.Share = share
 		return c.Map()
 	}
@@ -259,7 +259,7 @@ func (s *Service) publishContext(p *pool, r *record, node, share string, pub pub
 	c.LUN = volume.LUN
 	c.Serial = r.uuid
 	c.Initiator = s.cfg.Naming.Initiator(node)
-	c.CHAP = p.cfg.CHAP
+	c.CHAP = p.CHAP
 	c.Format, c.Root = format, r.newRoot()
 	return c.Map()
 }
@@ -371,7 +371,7 @@ func (s *Service) removePublications(ctx context.Context, p *pool, r *record, go
 			return wrapZFSError(err, "unpublish volume %s from %s", r.id, n)
 		}
 	}
-	if p.cfg.CHAP == chap.Secrets && volume.ValidUUID(r.uuid) {
+	if p.CHAP == chap.Secrets && volume.ValidUUID(r.uuid) {
 		for _, n := range nodes {
 			if err := s.cfg.Secrets.Remove(r.uuid, n); err != nil {
 				return err

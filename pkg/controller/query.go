@@ -22,7 +22,7 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]Volume, 
 		if err := p.lastError(); err != nil {
 			return nil, "", err
 		}
-		records, err := op.Get(ctx, s.read("list", p.cfg.Name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, p) })
+		records, err := op.Get(ctx, s.read("list", p.Name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, p) })
 		if err != nil {
 			return nil, "", err
 		}
@@ -62,9 +62,9 @@ func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record, error) {
 // listChildren reads the volumes of a pool. It also returns the tombstones that are directly
 // below the parent dataset; see tombstonePrefix.
 func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader) (listing, error) {
-	datasets, err := read(ctx, p.cfg.Parent)
+	datasets, err := read(ctx, p.Parent)
 	if err != nil {
-		return listing{}, wrapParentError(err, "list pool %q", p.cfg.Name)
+		return listing{}, wrapParentError(err, "list pool %q", p.Name)
 	}
 	var l listing
 	ids := []volume.ID{}
@@ -83,8 +83,8 @@ func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader
 }
 
 // readChild parses a child of the pool's parent dataset. It returns false unless d is a volume.
-func (p *pool) readChild(d zfs.Dataset) (*record, bool) {
-	id := volume.ID{Pool: p.cfg.Name, Component: strings.TrimPrefix(d.Name, p.cfg.Parent+"/")}
+func (l Layout) readChild(d zfs.Dataset) (*record, bool) {
+	id := volume.ID{Pool: l.Name, Component: strings.TrimPrefix(d.Name, l.Parent+"/")}
 	if _, err := volume.ParseID(id.String()); err != nil {
 		return nil, false
 	}
@@ -136,8 +136,8 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 		return 0, 0, 0, err
 	}
 	bytes, err := op.Get(ctx, s.read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
-		n, err := s.cfg.Host.Available(ctx, p.cfg.Parent)
-		return n + s.trashResult(p).FreeableBytes, wrapParentError(err, "read the available space of dataset %s", p.cfg.Parent)
+		n, err := s.cfg.Host.Available(ctx, p.Parent)
+		return n + s.trashResult(p).FreeableBytes, wrapParentError(err, "read the available space of dataset %s", p.Parent)
 	})
 	if err != nil {
 		s.cfg.Log.WithError(err).WithField("pool", params.Pool).Error("cannot read the pool's capacity")

@@ -131,15 +131,15 @@ func (s *Service) waitForChange(ctx context.Context, pause time.Duration, seen s
 func (s *Service) poolStates(ctx context.Context) string {
 	var all strings.Builder
 	for _, p := range s.all() {
-		state, err := s.cfg.Host.PoolState(ctx, p.cfg.Parent)
+		state, err := s.cfg.Host.PoolState(ctx, p.Parent)
 		if err != nil {
 			state = "none"
 		}
-		if key, _, _ := s.managed.get(p.cfg.Name); key != nil {
+		if key, _, _ := s.managed.get(p.Name); key != nil {
 			// SetMasterKey must also trigger a reconcile.
 			state += "+key"
 		}
-		all.WriteString(p.cfg.Name + "=" + state + " " + s.moveState(ctx, p) + " ")
+		all.WriteString(p.Name + "=" + state + " " + s.moveState(ctx, p) + " ")
 	}
 	return all.String()
 }
@@ -201,7 +201,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 				return
 			}
 			records, err := s.reconcilePool(ctx, p, state)
-			state.recordPool(p.cfg.Name, records, err)
+			state.recordPool(p.Name, records, err)
 			state.recordMissingKeys(p, records)
 			mu.Lock()
 			defer mu.Unlock()
@@ -223,7 +223,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.heartbeat.Beat()
 	var holders []*record
 	for _, p := range s.all() {
-		holders = slices.Concat(holders, state.records[p.cfg.Name], p.index.listTombstones())
+		holders = slices.Concat(holders, state.records[p.Name], p.index.listTombstones())
 	}
 	s.probeKeys(ctx, holders)
 	s.heartbeat.Beat()
@@ -247,12 +247,12 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 		return nil, s.handlePoolTimeout(p, err)
 	}
 	s.heartbeat.Beat()
-	listCtx, cancel := context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	listCtx, cancel := context.WithTimeout(ctx, s.listTimeout(p.Name))
 	defer cancel()
 	p.index.begin()
 	early := s.newEarlyTargets(p, state)
 	read := early.reader(ctx)
-	children, err := op.Get(listCtx, s.read("list", p.cfg.Name), func(ctx context.Context) (listing, error) { return s.listChildren(ctx, p, read) })
+	children, err := op.Get(listCtx, s.read("list", p.Name), func(ctx context.Context) (listing, error) { return s.listChildren(ctx, p, read) })
 	if err != nil {
 		early.finish(ctx)
 		return nil, s.handleListTimeout(ctx, p, err)
@@ -265,7 +265,7 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 		return records, err
 	}
 	s.recordRestored(ctx, p, before, records, state)
-	listCtx, cancel = context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	listCtx, cancel = context.WithTimeout(ctx, s.listTimeout(p.Name))
 	defer cancel()
 	hidden, err := s.readIndex(listCtx, p, children)
 	if err != nil {

@@ -165,8 +165,8 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 		if p.currentImportState().isAbsent() {
 			continue
 		}
-		was := PoolResult{Name: p.cfg.Name, Parent: p.cfg.Parent}
-		if i := slices.IndexFunc(old.Pools, func(r PoolResult) bool { return r.Name == p.cfg.Name }); i >= 0 {
+		was := PoolResult{Name: p.Name, Parent: p.Parent}
+		if i := slices.IndexFunc(old.Pools, func(r PoolResult) bool { return r.Name == p.Name }); i >= 0 {
 			was = old.Pools[i]
 		}
 		now.Pools = append(now.Pools, s.poolResult(ctx, state, p, was))
@@ -214,7 +214,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
 	v, outage, err := s.observePool(ctx, p)
-	state, _ := s.cfg.Host.PoolState(ctx, p.cfg.Parent) // observePool has already handled the error
+	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // observePool has already handled the error
 	now.State, now.Trash = state, s.trashResult(p)
 	now.UsedBytes, now.AvailableBytes = p.usage()
 	if now.Err = p.lastError(); now.Err == nil {
@@ -232,7 +232,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 		return now
 	}
 	now.Condition = v.pool
-	if now.Unlisted = r.errs[p.cfg.Name]; now.Unlisted == nil {
+	if now.Unlisted = r.errs[p.Name]; now.Unlisted == nil {
 		v.mounts, now.Unlisted = s.cfg.Host.Mounts(ctx)
 	}
 	if now.Unlisted != nil {
@@ -245,7 +245,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	// volume reports an export error instead.
 	v.keyMissing = r.isLocked
 	snapshots := p.index.snapshotsByDataset()
-	records := r.records[p.cfg.Name]
+	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]VolumeResult, 0, len(records)), map[string]int{}
 	for _, rec := range records {
 		seen := s.volumeResult(ctx, r, p, rec, v)

@@ -55,9 +55,9 @@ func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record)
 		return nil, nil
 	}
 	defer s.heartbeat.Beat()
-	ctx, cancel := context.WithTimeout(ctx, s.listTimeout(p.cfg.Name))
+	ctx, cancel := context.WithTimeout(ctx, s.listTimeout(p.Name))
 	defer cancel()
-	return op.Get(ctx, s.read("read key status", p.cfg.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
+	return op.Get(ctx, s.read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
 		return s.keyStates(ctx, p)
 	})
 }
@@ -194,7 +194,7 @@ func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record, ke
 		if slices.ContainsFunc(sharers, (*record).wantsKey) {
 			continue
 		}
-		s.logRelockError(sharers[0], s.background("relock", p.cfg.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
+		s.logRelockError(sharers[0], s.background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
 			locked, err := s.relock(ctx, sharers[0])
 			for _, r := range sharers {
 				state.setLocked(r, locked)

@@ -80,7 +80,7 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return recovery{}, err
 	}
-	return op.Get(ctx, s.read("list volumes", p.cfg.Name), func(ctx context.Context) (found recovery, err error) {
+	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
 			return found, err
 		}
@@ -88,9 +88,9 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 		if err != nil {
 			return found, err
 		}
-		list, err := s.cfg.ZFS.Inventory(ctx, p.cfg.Parent)
+		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return found, wrapParentError(err, "list the datasets of pool %q", p.cfg.Name)
+			return found, wrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		for _, rec := range records {
 			if v, why := rec.recoverable(); why != "" {

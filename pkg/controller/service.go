@@ -259,7 +259,7 @@ func New(cfg Config) (*Service, error) {
 		if p.CHAP == chap.Derived && cfg.MasterKey == nil && cfg.Exporters[ISCSI] != nil && !cfg.Passive && !cfg.ManagedKey {
 			return nil, fault.New(fault.Invalid, "pool %q uses derived CHAP passwords, but no master key is configured", p.Name)
 		}
-		s.pools[p.Name] = &pool{cfg: p, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", p.Name)}
+		s.pools[p.Name] = newPool(p)
 		s.order, s.trashes[s.pools[p.Name]] = append(s.order, p.Name), &trashState{}
 	}
 	s.rules = newRules(s.order, s.Protocols(), cfg.DefaultProtocol)

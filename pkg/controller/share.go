@@ -23,5 +23,5 @@ func shareFor(ctx context.Context, p *pool, r *record, e export.Exporter, node v
 	if len(options) == 0 {
 		options = []string{r.params.MountOptions}
 	}
-	return sharer.Share(ctx, export.Mount{Source: dir, Server: p.cfg.Addresses[0], Addresses: node.Addresses, Options: input.MountOptions(options...)})
+	return sharer.Share(ctx, export.Mount{Source: dir, Server: p.Addresses[0], Addresses: node.Addresses, Options: input.MountOptions(options...)})
 }

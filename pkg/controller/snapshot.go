@@ -238,7 +238,7 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 // readIndexed retries with the new dataset name.
 func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID, locked bool) (*snapshot, error) {
 	for {
-		at, ok, err := p.index.snapshot(p.cfg.Name, id)
+		at, ok, err := p.index.snapshot(p.Name, id)
 		if err != nil || !ok {
 			return nil, err
 		}
@@ -253,7 +253,7 @@ func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID
 		if s.isLocked(id.Volume) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
-		if now, _, err := p.index.snapshot(p.cfg.Name, id); err != nil || now == at {
+		if now, _, err := p.index.snapshot(p.Name, id); err != nil || now == at {
 			return nil, err
 		}
 	}
@@ -276,7 +276,7 @@ func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dat
 	if errors.Is(err, zfs.ErrNoParent) {
 		// The volume's dataset was not found. This also happens when the whole pool is unavailable,
 		// so check the pool before reporting that the snapshot does not exist.
-		if _, err := s.cfg.ZFS.Get(ctx, p.cfg.Parent); err != nil {
+		if _, err := s.cfg.ZFS.Get(ctx, p.Parent); err != nil {
 			return nil, wrapParentError(err, "read snapshot %s", id)
 		}
 		return nil, nil

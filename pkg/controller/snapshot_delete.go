@@ -57,7 +57,7 @@ func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID
 // holds the snapshot of the tombstone.
 func (s *Service) removeSnapshot(ctx context.Context, p *pool, snap *snapshot) error {
 	live := p.dataset(snap.id.Volume.Component)
-	if at, _, err := p.index.snapshot(p.cfg.Name, snap.id); err == nil && at.replicated && locationOf(snap).dataset != live {
+	if at, _, err := p.index.snapshot(p.Name, snap.id); err == nil && at.replicated && locationOf(snap).dataset != live {
 		replica, err := s.readAt(ctx, p, snap.id, live)
 		if replica != nil && replica.guid() == snap.guid() {
 			err = s.destroyOrHideSnapshot(ctx, p, replica)

@@ -72,7 +72,7 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, 
 		return nil, err
 	}
 	return op.Get(ctx, s.read("ListSnapshots", name), func(ctx context.Context) ([]*snapshot, error) {
-		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.cfg.Parent)
+		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.Parent)
 		if err != nil {
 			return nil, wrapParentError(err, "list the snapshots of pool %q", name)
 		}
@@ -96,9 +96,9 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, 
 // snapshotID converts the full ZFS name of a snapshot to its CSI id. This also works for
 // snapshots of deleted volumes. It returns false if the snapshot has no id, as is the case
 // for the driver's internal snapshots.
-func (p *pool) snapshotID(full string) (volume.SnapshotID, bool) {
+func (l Layout) snapshotID(full string) (volume.SnapshotID, bool) {
 	dataset, name, _ := cutSnapshot(full)
-	vol, ok := p.volumeOf(dataset)
+	vol, ok := l.volumeOf(dataset)
 	if !ok || !volume.ValidComponent(name) {
 		return volume.SnapshotID{}, false
 	}
@@ -108,12 +108,12 @@ func (p *pool) snapshotID(full string) (volume.SnapshotID, bool) {
 // volumeOf returns the volume id that corresponds to a dataset name. For the dataset of a
 // deleted volume (a tombstone), it returns the id that the volume had. It returns false for
 // all other datasets.
-func (p *pool) volumeOf(dataset string) (volume.ID, bool) {
-	component := strings.TrimPrefix(dataset, p.cfg.Parent+"/")
+func (l Layout) volumeOf(dataset string) (volume.ID, bool) {
+	component := strings.TrimPrefix(dataset, l.Parent+"/")
 	for _, prefix := range []string{tombstoneDir + "/", tombstonePrefix} {
-		if name, isTombstone := strings.CutPrefix(dataset, p.dataset(prefix)); isTombstone {
+		if name, isTombstone := strings.CutPrefix(dataset, l.dataset(prefix)); isTombstone {
 			component = originalName(name)
 		}
 	}
-	return volume.ID{Pool: p.cfg.Name, Component: component}, volume.ValidComponent(component)
+	return volume.ID{Pool: l.Name, Component: component}, volume.ValidComponent(component)
 }

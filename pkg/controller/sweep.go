@@ -62,15 +62,15 @@ func (s *Service) sweep(ctx context.Context, p *pool, own []hiddenSnapshot) {
 	}
 	p.index.pruneDeferred(listed)
 	s.cleanTrash(ctx, p)
-	if err := s.cleanTombstones(ctx, p); s.logOnce.IsNewError("tombstones "+p.cfg.Name, err) {
-		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot list snapshots of tombstones")
+	if err := s.cleanTombstones(ctx, p); s.logOnce.IsNewError("tombstones "+p.Name, err) {
+		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
 	}
 }
 
 // destroyHidden marks an internal snapshot for deferred destruction. It locks the volume, so
 // that no CreateVolume call can clone the snapshot at the same time.
 func (s *Service) destroyHidden(ctx context.Context, p *pool, h hiddenSnapshot) error {
-	return s.background("destroy hidden snapshot", p.cfg.Name, h.volume.String()).Do(ctx, func(ctx context.Context) error {
+	return s.background("destroy hidden snapshot", p.Name, h.volume.String()).Do(ctx, func(ctx context.Context) error {
 		if s.isSnapshotNeeded(p, h) {
 			return nil
 		}

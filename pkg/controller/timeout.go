@@ -40,12 +40,12 @@ func (s *Service) handleListTimeout(ctx context.Context, p *pool, err error) err
 	if err := s.openPool(ctx, p); err != nil {
 		return s.handlePoolTimeout(p, err)
 	}
-	took := s.listTimeout(p.cfg.Name)
+	took := s.listTimeout(p.Name)
 	next := min(2*took, maxListFactor*s.cfg.Operation)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listTimeout = next
-	return fault.New(fault.Unavailable, "pool %q responds, but listing it timed out after %s; the next timeout is %s: %w", p.cfg.Name, took, next, err)
+	return fault.New(fault.Unavailable, "pool %q responds, but listing it timed out after %s; the next timeout is %s: %w", p.Name, took, next, err)
 }
 
 // handlePoolTimeout marks a pool as unusable if err is a timeout. RPCs then fail immediately
@@ -54,7 +54,7 @@ func (s *Service) handlePoolTimeout(p *pool, err error) error {
 	if !isTimeout(err) {
 		return err
 	}
-	err = fault.New(fault.Unavailable, "pool %q does not respond: check `zpool status` and the running commands: %w", p.cfg.Name, err)
+	err = fault.New(fault.Unavailable, "pool %q does not respond: check `zpool status` and the running commands: %w", p.Name, err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.err = err

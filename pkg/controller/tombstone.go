@@ -23,30 +23,30 @@ const tombstonePrefix = ".tombstone."
 
 // inheritsKey reports whether volumes with the given encryption root inherit their key from the
 // pool. That is the case if root is the parent dataset or one of its ancestors.
-func (p *pool) inheritsKey(root string) bool { return strings.HasPrefix(p.cfg.Parent+"/", root+"/") }
+func (l Layout) inheritsKey(root string) bool { return strings.HasPrefix(l.Parent+"/", root+"/") }
 
 // canMove reports whether ZFS allows moving a volume into tombstoneDir.
-func (p *pool) canMove(d zfs.Dataset) bool {
+func (l Layout) canMove(d zfs.Dataset) bool {
 	root := d.EncryptionRoot()
-	return root == "" || root == d.Name || p.inheritsKey(root)
+	return root == "" || root == d.Name || l.inheritsKey(root)
 }
 
 // commonAncestor returns the nearest dataset that contains all of the given tombstones.
-func (p *pool) commonAncestor(tombstones []string) string {
+func (l Layout) commonAncestor(tombstones []string) string {
 	for _, name := range tombstones {
-		if strings.HasPrefix(name, p.dataset(tombstonePrefix)) {
-			return p.cfg.Parent
+		if strings.HasPrefix(name, l.dataset(tombstonePrefix)) {
+			return l.Parent
 		}
 	}
-	return p.dataset(tombstoneDir)
+	return l.dataset(tombstoneDir)
 }
 
 // tombstone returns the dataset name of a volume's tombstone. The uuid distinguishes deleted
 // volumes that had the same name.
-func (p *pool) tombstone(r *record) string {
-	name := p.dataset(tombstoneDir) + "/" + r.id.Component
-	if !p.canMove(r.dataset) {
-		name = p.dataset(tombstonePrefix + r.id.Component)
+func (l Layout) tombstone(r *record) string {
+	name := l.dataset(tombstoneDir) + "/" + r.id.Component
+	if !l.canMove(r.dataset) {
+		name = l.dataset(tombstonePrefix + r.id.Component)
 	}
 	if volume.ValidUUID(r.uuid) {
 		name += "." + r.uuid
@@ -95,7 +95,7 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record) erro
 	}
 	if err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
 		if errors.Is(err, zfs.ErrNoSpace) {
-			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.cfg.Parent)
+			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.Parent)
 		}
 		return wrapZFSError(err, "move volume %s to the .tombstones dataset to preserve its snapshots or clones", r.id)
 	}

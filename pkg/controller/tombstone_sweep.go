@@ -28,7 +28,7 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 		return err
 	}
 	for key, dataset := range free {
-		err := s.background("destroy tombstone", p.cfg.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
+		err := s.background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
 			if err := s.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
 				return err
 			}
@@ -46,11 +46,11 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool, below string) (map[string][]zfs.Dataset, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	list, err := op.Get(ctx, s.read("list tombstones", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	list, err := op.Get(ctx, s.read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		return s.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
-		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.cfg.Name)
+		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	byDataset := map[string][]zfs.Dataset{}
 	for _, d := range list {
@@ -72,11 +72,11 @@ func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool, below stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	marked, err := op.Get(ctx, s.read("list tombstones", p.cfg.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	marked, err := op.Get(ctx, s.read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		return s.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
-		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.cfg.Name)
+		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	ours := map[string]bool{}
 	for _, d := range marked {

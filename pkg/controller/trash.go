@@ -186,7 +186,7 @@ func datasetNames(records []*record) []string {
 
 func (s *Service) readDescendants(ctx context.Context, p *pool, below string) (descendants, error) {
 	all, err := s.cfg.ZFS.Inventory(ctx, below)
-	return groupDescendants(all), wrapParentError(err, "list the trash of pool %q", p.cfg.Name)
+	return groupDescendants(all), wrapParentError(err, "list the trash of pool %q", p.Name)
 }
 
 // parents returns the names of the datasets that have children.
@@ -216,11 +216,11 @@ func (s *Service) trashEntries(tombstones []*record, found descendants) []TrashE
 
 // trashKey returns the name of the lock that must be held to remove a volume from the pool's
 // trash.
-func trashKey(p *pool) string { return "trash " + p.cfg.Name }
+func trashKey(p *pool) string { return "trash " + p.Name }
 
 // lockTrash returns a Runner that holds the lock of the pool's trash.
 func (s *Service) lockTrash(p *pool) op.Runner {
-	return s.operation(p.cfg.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: reconcileWait, Background: true})
+	return s.operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: reconcileWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an

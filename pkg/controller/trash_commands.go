@@ -62,7 +62,7 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 func (s *Service) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []TrashEntry{}}
 	for _, p := range s.all() {
-		list, err := op.Get(ctx, s.read("list trash", p.cfg.Name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, p) })
+		list, err := op.Get(ctx, s.read("list trash", p.Name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -188,7 +188,7 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, er
 		}
 		defer release()
 	}
-	if d := r.dataset; !p.canMove(d) && path.Dir(d.Name) != p.cfg.Parent {
+	if d := r.dataset; !p.canMove(d) && path.Dir(d.Name) != p.Parent {
 		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
 			r.id, d.EncryptionRoot(), d.Name)
 	}

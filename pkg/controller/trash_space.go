@@ -44,13 +44,13 @@ func (room space) headroomShortfall(freeable int64) int64 {
 // before it reads the available bytes. In the opposite order, bytes that are freed in between
 // would be missed, and a volume could be evicted needlessly.
 func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
-	freeing, err := s.cfg.Host.Freeing(ctx, p.cfg.Parent)
+	freeing, err := s.cfg.Host.Freeing(ctx, p.Parent)
 	if err != nil {
-		return space{}, wrapParentError(err, "read the free space of pool %q", p.cfg.Name)
+		return space{}, wrapParentError(err, "read the free space of pool %q", p.Name)
 	}
-	d, err := s.cfg.ZFS.Get(ctx, p.cfg.Parent)
+	d, err := s.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
-		return space{}, wrapParentError(err, "read the free space of pool %q", p.cfg.Name)
+		return space{}, wrapParentError(err, "read the free space of pool %q", p.Name)
 	}
 	p.recordUsage(d)
 	available := d.Bytes("available")
@@ -63,7 +63,7 @@ func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
 		available = min(available, quota-d.Bytes("used"))
 	}
 	return space{available, available + freeing, d.Bytes("used") + available},
-		wrapParentError(err, "read the free space of pool %q", p.cfg.Name)
+		wrapParentError(err, "read the free space of pool %q", p.Name)
 }
 
 // measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
@@ -75,7 +75,7 @@ func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []Tras
 	tombstones := p.index.listTombstones()
 	below := p.commonAncestor(datasetNames(tombstones))
 	if hasLiveOrigin(tombstones) {
-		below = p.cfg.Parent
+		below = p.Parent
 	}
 	found, err := s.readDescendants(ctx, p, below)
 	if err != nil {
@@ -171,7 +171,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 	if !hasTrash(p) {
 		return
 	}
-	s.logTrashError(p, s.background("clean trash", p.cfg.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
+	s.logTrashError(p, s.background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
 		_, list, failures := s.measureTrash(ctx, p)
 		if failures != nil {
 			return failures
@@ -204,6 +204,6 @@ func (s *Service) watchSpace(ctx context.Context, p *pool) {
 
 func (s *Service) logTrashError(p *pool, err error) {
 	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && s.logOnce.IsNewError(trashKey(p), err) {
-		s.cfg.Log.WithError(err).WithField("pool", p.cfg.Name).Warn("cannot free deleted volumes, will retry")
+		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot free deleted volumes, will retry")
 	}
 }

@@ -78,7 +78,7 @@ func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.P
 	if err != nil {
 		return fail(what, "see `zfs get keystatus "+p.Parent+"`", "cannot read the key status of the volumes: %v", err)
 	}
-	keys := controller.ManagedKeys(controller.PoolConfig{Name: p.Name, Parent: p.Parent}, datasets)
+	keys := controller.ManagedKeys(controller.Layout{Name: p.Name, Parent: p.Parent}, datasets)
 	var locked []string
 	for _, k := range keys {
 		switch {
