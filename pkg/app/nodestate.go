@@ -31,7 +31,7 @@ func newNodeState(c config.Config, naming volume.IQNScheme, runner *run.Runner) 
 		return l
 	}
 	l.dir = filepath.Join(c.StateDir, "node")
-	if c.Serves(controller.ISCSI) {
+	if c.Serves(volume.ISCSI) {
 		l.attached = iscsi.New(runner, iscsi.Config{}).Attachments
 	}
 	return l

@@ -69,11 +69,11 @@ func newVolumes(c config.Config, instance controller.Instance, master chap.Key, 
 		return nil, err
 	}
 	exporters := map[string]export.Exporter{}
-	if c.Serves(controller.NFS) {
-		exporters[controller.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
+	if c.Serves(volume.NFS) {
+		exporters[volume.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
 	}
-	if c.Serves(controller.ISCSI) {
-		exporters[controller.ISCSI] = lio.New(lio.Config{
+	if c.Serves(volume.ISCSI) {
+		exporters[volume.ISCSI] = lio.New(lio.Config{
 			FS:          configfs.NewHost(configfs.Root),
 			Naming:      naming,
 			LockPath:    filepath.Join(lock.Dir(c.RunDir), configfs.LockName),
@@ -144,11 +144,11 @@ func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger
 		return nil, nil, err
 	}
 	attachers := map[string]attach.Attacher{}
-	if c.Serves(controller.NFS) {
-		attachers[controller.NFS] = nfs.New(runner)
+	if c.Serves(volume.NFS) {
+		attachers[volume.NFS] = nfs.New(runner)
 	}
-	if c.Serves(controller.ISCSI) {
-		attachers[controller.ISCSI] = iscsi.New(runner, iscsi.Config{ReplacementTimeout: c.ISCSIOutage})
+	if c.Serves(volume.ISCSI) {
+		attachers[volume.ISCSI] = iscsi.New(runner, iscsi.Config{ReplacementTimeout: c.ISCSIOutage})
 	}
 	cfg := node.Config{
 		NodeID:        id,

@@ -127,7 +127,7 @@ func (a *adoption) checkNotMounted(ctx context.Context) error {
 		return err
 	}
 	var open []string
-	if e, ok := a.cfg.Exporters[NFS].(ForeignLister); ok {
+	if e, ok := a.cfg.Exporters[volume.NFS].(ForeignLister); ok {
 		list, err := e.ListForeign(ctx)
 		if err != nil {
 			return err

@@ -62,7 +62,7 @@ func TestAdoptedReplicaKeepsItsVolume(t *testing.T) {
 				r := with(with(with(ownedBy("data", "shop", "pvc-1"), "squash", "root"), "mountOptions", "nconnect=4"), "encryption", "on")
 				r.Name = name
 				v, component := e.create(r), volume.NameComponent(name)
-				e.write(component, controller.NFS, "orders")
+				e.write(component, volume.NFS, "orders")
 				e.publish(to(v, nodeA))
 				before := e.recoverable(v.ID)
 				e.replicate(component, "tank/in-transit")
@@ -79,7 +79,7 @@ func TestAdoptedReplicaKeepsItsVolume(t *testing.T) {
 				e.create(r) // all parameters still match
 				e.powerCycle()
 				e.publish(to(v, nodeB))
-				e.wantData(component, controller.NFS, "orders")
+				e.wantData(component, volume.NFS, "orders")
 			})
 		}
 	}
@@ -109,7 +109,7 @@ func TestAdoptBesideTheOriginal(t *testing.T) {
 func TestAdoptedZvolKeepsItsUse(t *testing.T) {
 	for _, c := range []volume.Capability{asBlock(volume.MultiNodeMultiWriter), {Type: volume.Mount, Mode: volume.SingleNodeSingleWriter, FSType: "xfs"}} {
 		e, _ := newBackupEnv(t)
-		r := sized(with(request("v", controller.ISCSI), "thin", "false"), gib+1, 0)
+		r := sized(with(request("v", volume.ISCSI), "thin", "false"), gib+1, 0)
 		r.Capabilities = []volume.Capability{c}
 		before := e.recoverable(e.create(r).ID)
 		must(t, errors.Join(e.Pool.Put(parent+"/v", "refreservation", "none"), e.Pool.Receive(parent+"/v"), e.ZFS().Rename(t.Context(), parent+"/v", backups+"/v")))
@@ -139,7 +139,7 @@ func TestAdoptTheReplicaOfATombstone(t *testing.T) {
 // ZFS does not receive the quota of a filesystem that has exceeded it.
 func TestAdoptTheReplicaOfAFullVolume(t *testing.T) {
 	e, _ := newBackupEnv(t)
-	e.fill(request("v", controller.NFS), gib-mebibyte)
+	e.fill(request("v", volume.NFS), gib-mebibyte)
 	e.replicate("v", backups+"/v")
 	must(t, errors.Join(e.Pool.Put(backups+"/v", "refquota", "none"), e.Pool.Write(backups+"/v", mebibyte)))
 	if v, _ := e.adopt(backups+"/v", "x"); v.CapacityBytes <= gib || v.CapacityBytes > gib+2*mebibyte {
@@ -149,7 +149,7 @@ func TestAdoptTheReplicaOfAFullVolume(t *testing.T) {
 
 func TestAdoptTakesNoVolumeFromADriver(t *testing.T) {
 	e, _ := newBackupEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	refused := func(dataset string, kind error) {
 		t.Helper()
 		_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: dataset, Name: "x"})
@@ -165,7 +165,7 @@ func TestAdoptTakesNoVolumeFromADriver(t *testing.T) {
 	cfg := e.cfg
 	cfg.Pools = slices.Clone(cfg.Pools)
 	cfg.Pools[0].Parent, cfg.Exporters = backups, nil
-	only(controller.NFS)(&cfg)
+	only(volume.NFS)(&cfg)
 	other, err := controller.New(cfg)
 	must(t, err)
 	must(t, errors.Join(other.Reconcile(t.Context()), other.Close()))
@@ -175,10 +175,10 @@ func TestAdoptTakesNoVolumeFromADriver(t *testing.T) {
 // replicateFamily creates the encrypted volume "v" and its clone "c", and replicates both.
 func (e *env) replicateFamily() {
 	e.t.Helper()
-	e.create(withKey("v", controller.NFS))
-	e.write("v", controller.NFS, "origin")
-	e.create(from(with(request("c", controller.NFS), "zfs.compression", "zstd"), ofVolume("tank/v")))
-	e.write("c", controller.NFS, "clone")
+	e.create(withKey("v", volume.NFS))
+	e.write("v", volume.NFS, "origin")
+	e.create(from(with(request("c", volume.NFS), "zfs.compression", "zstd"), ofVolume("tank/v")))
+	e.write("c", volume.NFS, "clone")
 	e.snapshot("s", "tank/c")
 	e.replicate("v", backups+"/v")
 	must(e.t, e.Pool.Replicate(parent+"/c", backups+"/c", strings.Replace(e.property(parent+"/c", "origin"), parent, backups, 1)))
@@ -198,7 +198,7 @@ func (e *env) wantFamilyRestored() {
 	keyedHost{env: e}.wantVerified()
 	for name, data := range map[string]string{"v": "origin", "c": "clone"} {
 		e.publish(to(controller.Volume{ID: "tank/" + name}, nodeA))
-		e.wantData(name, controller.NFS, data)
+		e.wantData(name, volume.NFS, data)
 	}
 	e.wantSnapshots("tank/c@s")
 	if got := e.property(parent+"/c", "compression"); got != "zstd" {
@@ -291,7 +291,7 @@ func TestAdoptKeepsACloneThatChangedMeanwhile(t *testing.T) {
 func TestRawReplicaIsAccountedBeforeItsMount(t *testing.T) {
 	for _, adopt := range []bool{true, false} {
 		e, _ := newBackupEnv(t)
-		e.create(withKey("v", controller.NFS))
+		e.create(withKey("v", volume.NFS))
 		e.replicate("v", parent+"/r")
 		var calls []string
 		e.Pool.Observe(func(c fakezfs.Call) {
@@ -320,7 +320,7 @@ func TestReplicaAndOriginalInTheTrash(t *testing.T) {
 
 func TestSnapshotOfARestoredVolumeAndItsTombstone(t *testing.T) {
 	e, _ := newBackupEnv(t)
-	snap := e.snapshot("s", e.create(request("v", controller.NFS)).ID)
+	snap := e.snapshot("s", e.create(request("v", volume.NFS)).ID)
 	e.replicate("v", backups+"/v")
 	e.deleteAll("v")
 	e.adopt(backups+"/v", "")
@@ -333,7 +333,7 @@ func TestSnapshotOfARestoredVolumeAndItsTombstone(t *testing.T) {
 // A backup tool can set the properties of a copy locally, including the publications.
 func TestPublishedCopyDoesNotTakeOverTheExport(t *testing.T) {
 	e := newEnv(t)
-	e.publish(to(e.create(request("v", controller.NFS)), nodeA))
+	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 	e.replicate("v", parent+"/z")
 	must(t, e.Pool.Put(parent+"/z", "tarn:node.worker-a", e.property(parent+"/v", "tarn:node.worker-a")))
 	for range 20 {
@@ -345,9 +345,9 @@ func TestPublishedCopyDoesNotTakeOverTheExport(t *testing.T) {
 // A resumed stream brings data without properties.
 func TestReceivedContentMarkIsNotTrusted(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.ISCSI))
+	v := e.create(request("v", volume.ISCSI))
 	must(t, e.Pool.Receive(parent+"/v"))
-	e.write("v", controller.ISCSI, "orders")
+	e.write("v", volume.ISCSI, "orders")
 	if got := e.publish(to(v, nodeA))["format"]; got == "" {
 		t.Error("the node may format the volume")
 	}

@@ -39,12 +39,12 @@ func (e *env) disk(name, fsType string) {
 // A running daemon can use an adopted volume immediately, with its data intact.
 func TestAdoptedVolumeIsUsable(t *testing.T) {
 	for _, at := range []string{"tank/home/old", parent + "/old", parent + "/new"} {
-		for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+		for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 			e := newEnv(t)
 			if strings.HasPrefix(at, "tank/home/") {
 				must(t, e.Pool.Make("tank/home", zfs.Setting{Name: "sharenfs", Value: "on"}))
 			}
-			if protocol == controller.NFS {
+			if protocol == volume.NFS {
 				e.home(at, zfs.Setting{Name: "refquota", Value: "67108864"})
 			} else {
 				e.disk(at, "ext4")
@@ -55,7 +55,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 				t.Errorf("%+v", v)
 			}
 			e.publish(to(v, nodeA)) // the daemon has listed nothing since
-			if protocol == controller.NFS {
+			if protocol == volume.NFS {
 				if b, err := os.ReadFile(filepath.Join(e.Dir(parent+"/new"), "file")); err != nil || string(b) != "kept" {
 					t.Errorf("%q, %v", b, err)
 				}
@@ -92,29 +92,29 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	e := newEnv(t)
 	e.disk("tank/v", "ext3")
-	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/v", Protocol: controller.ISCSI, FSType: "ext3"})
+	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/v", Protocol: volume.ISCSI, FSType: "ext3"})
 	must(t, err)
 	if v.ID != "tank/v" || v.Context["fsType"] != "ext3" {
 		t.Errorf("%+v", v)
 	}
-	_, err = e.Create(t.Context(), request("v", controller.ISCSI))
+	_, err = e.Create(t.Context(), request("v", volume.ISCSI))
 	wantKind(t, err, fault.Exists, "different request")
-	r := with(with(request("v", controller.ISCSI), "fsType", "ext3"), "zfs.volblocksize", "8K")
+	r := with(with(request("v", volume.ISCSI), "fsType", "ext3"), "zfs.volblocksize", "8K")
 	r.Size = controller.Range{RequiredBytes: 64 << 20}
 	if again := e.create(r); again.ID != v.ID {
 		t.Errorf("%+v", again)
 	}
-	_, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/none", Protocol: controller.ISCSI})
+	_, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/none", Protocol: volume.ISCSI})
 	wantKind(t, err, fault.NotFound)
 }
 
 // A refused adoption changes no property.
 func TestAdoptRefuses(t *testing.T) {
 	nfs := func(dataset string) controller.AdoptRequest {
-		return controller.AdoptRequest{Dataset: dataset, Protocol: controller.NFS}
+		return controller.AdoptRequest{Dataset: dataset, Protocol: volume.NFS}
 	}
 	iscsi := func(dataset string) controller.AdoptRequest {
-		return controller.AdoptRequest{Dataset: dataset, Protocol: controller.ISCSI}
+		return controller.AdoptRequest{Dataset: dataset, Protocol: volume.ISCSI}
 	}
 	sized := func(r controller.AdoptRequest, bytes int64) controller.AdoptRequest { r.SizeBytes = bytes; return r }
 	typed := func(r controller.AdoptRequest, fsType string) controller.AdoptRequest { r.FSType = fsType; return r }
@@ -128,7 +128,7 @@ func TestAdoptRefuses(t *testing.T) {
 		"mounted":   {func(e *env) { must(t, e.Pool.Make("tank/m")) }, nfs("tank/m"), fault.Precondition, "zfs unmount"},
 		"exported":  {func(e *env) { must(t, e.Pool.Make("tank/m")); must(t, e.ForeignExport(e.Dir("tank/m"), "192.0.2.99")) }, nfs("tank/m"), fault.Precondition, "192.0.2.99:"},
 		"children":  {func(e *env) { e.home("tank/m"); must(t, e.Pool.Bare("tank/m/z", 1<<20)) }, nfs("tank/m"), fault.Precondition, "tank/m/z"},
-		"taken":     {func(e *env) { e.home("tank/m"); e.create(request("m", controller.NFS)) }, nfs("tank/m"), fault.Exists, "--name"},
+		"taken":     {func(e *env) { e.home("tank/m"); e.create(request("m", volume.NFS)) }, nfs("tank/m"), fault.Exists, "--name"},
 		"locked":    {func(e *env) { e.home("tank/m"); must(t, e.Pool.Encrypt("tank/m")); must(t, e.Pool.LockKey("tank/m")) }, nfs("tank/m"), fault.Precondition, "load-key"},
 		"read-only": {func(e *env) { e.home("tank/m", zfs.Setting{Name: "readonly", Value: "on"}) }, nfs("tank/m"), fault.Precondition, "readonly=off"},
 		"same path": {func(e *env) {
@@ -152,9 +152,9 @@ func TestAdoptRefuses(t *testing.T) {
 		"hidden":    {func(e *env) { must(t, e.Pool.Make(parent+"/.tombstones/m")) }, nfs(parent + "/.tombstones/m"), fault.Precondition, "driver"},
 		"snapshot":  {func(*env) {}, nfs("tank/m@s"), fault.Invalid, "filesystem or zvol"},
 		"protocol":  {func(*env) {}, controller.AdoptRequest{Dataset: "tank/m", Protocol: "smb"}, fault.Invalid, "iscsi, nfs"},
-		"volume":    {func(e *env) { e.create(request("m", controller.NFS)) }, named(nfs(parent+"/m"), "n"), fault.Exists, "already"},
+		"volume":    {func(e *env) { e.create(request("m", volume.NFS)) }, named(nfs(parent+"/m"), "n"), fault.Exists, "already"},
 		"in use": {func(e *env) {
-			e.publish(to(e.create(request("m", controller.ISCSI)), nodeA))
+			e.publish(to(e.create(request("m", volume.ISCSI)), nodeA))
 			for _, p := range []string{"tarn:name", "tarn:uuid"} {
 				must(t, e.Pool.Inherit(t.Context(), parent+"/m", p))
 			}
@@ -179,12 +179,12 @@ func TestAdoptIsUndoneWhereTheRenameIsRefused(t *testing.T) {
 	e := newEnv(t)
 	e.home("tank/m")
 	must(t, e.Pool.Put("tank/m", "mountpoint", "legacy"))
-	e.create(request("full", controller.NFS))
+	e.create(request("full", volume.NFS))
 	must(t, e.Pool.Put(parent, "quota", "8388608"))
 	if err := e.Pool.Write(parent+"/full", 16<<20); err == nil {
 		t.Fatal("16 MiB went into 8 MiB")
 	}
-	_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/m", Protocol: controller.NFS, SizeBytes: 4 << 20})
+	_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/m", Protocol: volume.NFS, SizeBytes: 4 << 20})
 	wantKind(t, err, fault.Exhausted)
 	if strings.Contains(err.Error(), "cannot restore the previous properties") {
 		t.Error(err)
@@ -220,10 +220,10 @@ func (e *env) marked(name string) []string {
 // retry succeeds. A refusal at any step changes nothing.
 func TestAdoptInterruptedAtEachStep(t *testing.T) {
 	for _, at := range []string{"tank/old", parent + "/v"} {
-		for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+		for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 			for step := 0; ; step++ {
 				e := newEnv(t)
-				if protocol == controller.NFS {
+				if protocol == volume.NFS {
 					e.home(at)
 					must(t, e.Pool.Put(at, "mountpoint", "none"))
 					must(t, e.Pool.Put(at, "tarn:node.worker-9", "{"))
@@ -272,7 +272,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 func TestAdoptedSizes(t *testing.T) {
 	e := newEnv(t)
 	e.home("tank/free")
-	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/free", Protocol: controller.NFS})
+	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/free", Protocol: volume.NFS})
 	must(t, err)
 	d, err := e.Pool.Get(t.Context(), parent+"/free")
 	must(t, err)
@@ -280,7 +280,7 @@ func TestAdoptedSizes(t *testing.T) {
 		t.Errorf("%+v, refquota %s", v, have)
 	}
 	e.disk("tank/raw", "")
-	v, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/raw", Protocol: controller.ISCSI, Block: true})
+	v, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/raw", Protocol: volume.ISCSI, Block: true})
 	must(t, err)
 	p := to(v, nodeA)
 	p.Capability = asBlock(volume.SingleNodeWriter)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -96,7 +97,7 @@ func TestClaimAfterAnUnfinishedExpansion(t *testing.T) {
 	wantKind(t, err, fault.Range)
 	e.wantClaimable(r, gib-1)
 
-	e.halfExpand(controller.ISCSI, 2*gib)
+	e.halfExpand(volume.ISCSI, 2*gib)
 	e.wantClaimable(r, 2*gib)
 	_, _, err = e.Expand(t.Context(), larger(v.ID, 2*gib-1, 0))
 	must(t, err)
@@ -127,5 +128,5 @@ func TestExpandWaitsForABusyZvol(t *testing.T) {
 	z.refusals = 1000
 	_, _, err = e.Expand(t.Context(), larger(v.ID, 3*gib, 0))
 	wantKind(t, err, fault.Busy, "tank/v")
-	e.wantSize(controller.ISCSI, 2*gib)
+	e.wantSize(volume.ISCSI, 2*gib)
 }

@@ -34,7 +34,7 @@ func sized(r controller.CreateRequest, required, limit int64) controller.CreateR
 // write puts one piece of data onto a volume.
 func (e *env) write(name, protocol, data string) {
 	e.t.Helper()
-	if protocol == controller.ISCSI {
+	if protocol == volume.ISCSI {
 		must(e.t, e.Pool.Write(parent+"/"+name, 1<<20))
 		e.Disk("/dev/zvol/" + parent + "/" + name).Write([]byte(data))
 		return
@@ -45,7 +45,7 @@ func (e *env) write(name, protocol, data string) {
 func (e *env) wantData(name, protocol, want string) {
 	e.t.Helper()
 	var got []byte
-	if protocol == controller.ISCSI {
+	if protocol == volume.ISCSI {
 		got = e.Disk("/dev/zvol/" + parent + "/" + name).Data()
 	} else {
 		got, _ = os.ReadFile(filepath.Join(e.Pool.Content(parent+"/"+name), "data"))
@@ -172,7 +172,7 @@ func TestSizeOfAClone(t *testing.T) {
 		e.wantDatasets("v", "v@s")
 		// A clone of a volume gets the current size. A clone of a snapshot gets the size at snapshot
 		// time.
-		property := map[string]string{controller.NFS: "refquota", controller.ISCSI: "volsize"}[protocol]
+		property := map[string]string{volume.NFS: "refquota", volume.ISCSI: "volsize"}[protocol]
 		must(t, e.Pool.Put(parent+"/v", property, fmt.Sprint(3*gib)))
 		if v := e.create(from(request("old", protocol), ofSnapshot("tank/v@s"))); v.CapacityBytes != gib {
 			t.Errorf("%d bytes from the snapshot", v.CapacityBytes)

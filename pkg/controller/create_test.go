@@ -145,7 +145,7 @@ func TestNames(t *testing.T) {
 func TestPartialDatasetIsCompleted(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 		bytes := int64(0)
-		if protocol == controller.ISCSI {
+		if protocol == volume.ISCSI {
 			bytes = 8 << 20 // differs from the request
 		}
 		must(t, e.Pool.Bare(parent+"/v", bytes))
@@ -166,7 +166,7 @@ func TestPartialDatasetIsCompleted(t *testing.T) {
 func TestForeignDatasetIsUntouched(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 		bytes := int64(0)
-		if protocol == controller.ISCSI {
+		if protocol == volume.ISCSI {
 			bytes = 8 << 20
 		}
 		name := parent + "/v"

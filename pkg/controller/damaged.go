@@ -15,13 +15,13 @@ func (s *Service) exportedAs(ctx context.Context, r *record) ([]string, error) {
 	if uuid, known := s.publications().uuid(r.id); known {
 		return []string{uuid}, nil
 	}
-	e, source := s.cfg.Exporters[ISCSI], r.device()
+	e, source := s.cfg.Exporters[volume.ISCSI], r.device()
 	if r.dataset.Type() == zfs.Filesystem {
 		dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.dataset.Name)
 		if err != nil || !mounted {
 			return nil, err
 		}
-		e, source = s.cfg.Exporters[NFS], dir
+		e, source = s.cfg.Exporters[volume.NFS], dir
 	}
 	if e == nil {
 		return nil, nil

@@ -126,9 +126,9 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
 	if other, err := s.otherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
 		return err // if another volume has this uuid, it owns the export, so do not remove the export
 	}
-	protocol := ISCSI
+	protocol := volume.ISCSI
 	if rec.dataset.Type() == zfs.Filesystem {
-		protocol = NFS
+		protocol = volume.NFS
 	}
 	e := s.cfg.Exporters[protocol]
 	if e == nil {
@@ -223,7 +223,7 @@ func (s *Service) releaseBusy(ctx context.Context, r *record, dir string) error 
 // incomplete right after startup.
 func (s *Service) nfsClients(ctx context.Context) ([]netip.Addr, error) {
 	list := s.publications().nfsClients()
-	e := s.cfg.Exporters[NFS]
+	e := s.cfg.Exporters[volume.NFS]
 	if e == nil {
 		return list, nil
 	}

@@ -126,7 +126,7 @@ func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Co
 			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
-		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && s.cfg.Exporters[ISCSI] != nil
+		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && s.cfg.Exporters[volume.ISCSI] != nil
 	}
 	if len(pools) == 0 {
 		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.names(), ", "))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // receive copies a volume like `zfs send -p` and `zfs receive`. It omits the publications,
@@ -58,21 +59,21 @@ func TestDuplicateKeepsTheOriginalExported(t *testing.T) {
 // a copy.
 func TestACopyThatIsPublishedFirst(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.receive("v", "copy")
 	e.publish(to(controller.Volume{ID: "tank/copy"}, nodeA))
 	_, err := e.Publish(t.Context(), to(v, nodeB))
 	wantKind(t, err, fault.Precondition, "tank/v and a published volume", "One is a copy of the other")
 	must(t, e.Unpublish(t.Context(), v.ID, nodeB))
-	e.wantOpened(strings.Replace(open(controller.NFS, nodeA), "v ", "copy ", 1))
+	e.wantOpened(strings.Replace(open(volume.NFS, nodeA), "v ", "copy ", 1))
 }
 
 // A volume that was renamed by hand is not a duplicate of itself.
 func TestRenamedVolumeIsNotADuplicate(t *testing.T) {
 	e := newEnv(t)
-	e.publish(to(e.create(request("v", controller.ISCSI)), nodeA))
+	e.publish(to(e.create(request("v", volume.ISCSI)), nodeA))
 	must(t, e.ZFS().Rename(t.Context(), parent+"/v", parent+"/w"))
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/w", "tarn:node.worker-a"))
 	e.publish(to(controller.Volume{ID: "tank/w"}, nodeB))
-	e.wantOpened(open(controller.ISCSI, nodeB))
+	e.wantOpened(open(volume.ISCSI, nodeB))
 }

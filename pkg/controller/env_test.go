@@ -211,7 +211,7 @@ func wantKind(t testing.TB, err, kind error, words ...string) {
 
 // eachProtocol runs a test once per protocol, each time on a new host.
 func eachProtocol(t *testing.T, test func(t *testing.T, e *env, protocol string), change ...func(*controller.Config)) {
-	for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 		t.Run(protocol, func(t *testing.T) { test(t, newEnv(t, change...), protocol) })
 	}
 }

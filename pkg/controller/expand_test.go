@@ -28,7 +28,7 @@ func (e *env) number(component, property string) int64 {
 func (e *env) wantSize(protocol string, bytes int64) {
 	e.t.Helper()
 	property := "refquota"
-	if protocol == controller.ISCSI {
+	if protocol == volume.ISCSI {
 		property = "volsize"
 	}
 	if got := e.number("v", property); got != bytes {
@@ -40,7 +40,7 @@ func (e *env) wantSize(protocol string, bytes int64) {
 func (e *env) wantReserved(protocol string, bytes int64) {
 	e.t.Helper()
 	want := bytes
-	if protocol == controller.ISCSI {
+	if protocol == volume.ISCSI {
 		r := with(request("like", protocol), "thin", "false")
 		r.Size.RequiredBytes = bytes
 		v, err := e.Create(e.t.Context(), r)
@@ -95,7 +95,7 @@ func TestExpandedSizes(t *testing.T) {
 			if bytes != c.want {
 				t.Errorf("%d bytes, want %d", bytes, c.want)
 			}
-			if node != (c.protocol == controller.ISCSI) {
+			if node != (c.protocol == volume.ISCSI) {
 				t.Errorf("node expansion is required: %t", node)
 			}
 			e.wantSize(c.protocol, c.want)
@@ -120,12 +120,12 @@ func TestExpandMissingVolume(t *testing.T) {
 
 func TestExpandForACapabilityThatTheProtocolCannotServe(t *testing.T) {
 	e := newEnv(t)
-	r := larger(e.create(request("v", controller.NFS)).ID, 2*gib, 0)
+	r := larger(e.create(request("v", volume.NFS)).ID, 2*gib, 0)
 	c := asBlock(volume.SingleNodeWriter)
 	r.Capability = &c
 	_, _, err := e.Expand(t.Context(), r)
 	wantKind(t, err, fault.Invalid, "nfs", "block")
-	e.wantSize(controller.NFS, gib)
+	e.wantSize(volume.NFS, gib)
 }
 
 // An expansion takes one read and one change, whatever is to be set.
@@ -235,20 +235,20 @@ func TestExpandAfterAHalfSetSize(t *testing.T) {
 		e.wantReserved(protocol, 3*gib)
 	})
 	e := newEnv(t)
-	v := e.create(with(request("v", controller.NFS), "thin", "false"))
-	e.halfExpand(controller.NFS, 64*gib)
+	v := e.create(with(request("v", volume.NFS), "thin", "false"))
+	e.halfExpand(volume.NFS, 64*gib)
 	must(t, e.Pool.Put(parent, "refquota", strconv.FormatInt(gib, 10)))
 	_, _, err := e.Expand(t.Context(), larger(v.ID, 64*gib, 0))
 	wantKind(t, err, fault.Range)
-	e.wantSize(controller.NFS, gib)
-	e.wantReserved(controller.NFS, gib)
+	e.wantSize(volume.NFS, gib)
+	e.wantReserved(volume.NFS, gib)
 }
 
 // halfExpand sets a size without its reservation, as a kill or a power loss
 // inside `zfs set` does.
 func (e *env) halfExpand(protocol string, bytes int64) {
 	e.t.Helper()
-	if protocol == controller.NFS {
+	if protocol == volume.NFS {
 		must(e.t, e.Pool.Put(parent+"/v", "refquota", strconv.FormatInt(bytes, 10)))
 		return
 	}

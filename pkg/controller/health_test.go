@@ -79,7 +79,7 @@ func TestHealthOfMissingVolume(t *testing.T) {
 
 func TestHealthFollowsThePool(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.Pool.SetState("DEGRADED")
 	e.wantHealth(v.ID, "D PoolDegraded")
 	must(t, e.Reconcile(t.Context())) // so that the volume is known
@@ -102,7 +102,7 @@ func TestHealthFollowsThePool(t *testing.T) {
 // The volumes of a pool that was never listed are unknown.
 func TestHealthOfAPoolThatWasNeverThere(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	e.Pool.SuspendRefusing()
 	e.start()
 	_, err := e.Health(t.Context(), "tank/v")
@@ -115,7 +115,7 @@ func TestHealthOfAPoolThatWasNeverThere(t *testing.T) {
 func TestHealthWithoutTheKey(t *testing.T) {
 	for _, at := range []string{parent, "tank/csi/v"} {
 		e := newEnv(t)
-		v := e.create(request("v", controller.ISCSI))
+		v := e.create(request("v", volume.ISCSI))
 		must(t, e.Pool.Encrypt(at))
 		e.wantHealth(v.ID)
 		if at == parent {
@@ -130,7 +130,7 @@ func TestHealthWithoutTheKey(t *testing.T) {
 
 func TestHealthOfMounts(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	must(t, e.Pool.UnmountByHand(parent+"/v"))
 	e.wantHealth(v.ID) // the next publish mounts it
 	e.publish(to(v, nodeA))
@@ -172,7 +172,7 @@ func (e *env) dropOne(protocol string) {
 	v := export.Volume{ID: "tank/v", UUID: list[0].UUID}
 	name, addr, _ := strings.Cut(nodeA, "@")
 	g := export.Grant{Node: name, Addresses: []netip.Addr{netip.MustParseAddr(addr)}, ReadOnly: true, Initiator: e.Naming.Initiator(name)}
-	if protocol == controller.NFS {
+	if protocol == volume.NFS {
 		v.Source, v.Squash.Mode = e.Dir("tank/csi/v"), "none"
 	} else {
 		v.Source, v.SizeBytes = "/dev/zvol/"+parent+"/v", gib
@@ -186,7 +186,7 @@ func (e *env) dropOne(protocol string) {
 
 func TestHealthWithoutACHAPPair(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Pools[0].CHAP = chap.Secrets })
-	v := e.create(request("v", controller.ISCSI))
+	v := e.create(request("v", volume.ISCSI))
 	p := to(v, nodeA)
 	p.Secrets = map[string]string{"node.session.auth.username": "u", "node.session.auth.password": "sixteen-letters!"}
 	e.publish(p)
@@ -201,7 +201,7 @@ func TestHealthWithoutACHAPPair(t *testing.T) {
 
 func TestHealthOfDamagedVolume(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	must(t, e.Pool.Put(parent+"/v", "tarn:request", "{"))
 	e.wantHealth(v.ID, "I PropertiesUnreadable")
 }
@@ -215,16 +215,16 @@ func (down) Ready(context.Context) error {
 
 func TestHealthOfAServerThatIsDown(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
-	w := e.create(request("w", controller.ISCSI))
+	v := e.create(request("v", volume.NFS))
+	w := e.create(request("w", volume.ISCSI))
 	e.publish(to(v, nodeA))
 	e.publish(to(w, nodeA))
 	e.cfg.Exporters = e.Exporters(e.cfg.Log)
-	e.cfg.Exporters[controller.NFS] = down{}
+	e.cfg.Exporters[volume.NFS] = down{}
 	e.start()
 	e.wantHealth(v.ID, "I ServerUnavailable")
 	e.wantHealth(w.ID)
-	delete(e.cfg.Exporters, controller.NFS)
+	delete(e.cfg.Exporters, volume.NFS)
 	e.start()
 	e.wantHealth(v.ID, "I ServerUnavailable")
 	e.wantHealth(w.ID)
@@ -235,7 +235,7 @@ func TestHealthOfAServerThatIsDown(t *testing.T) {
 func TestListHealth(t *testing.T) {
 	e := newEnv(t)
 	for k := range 5 {
-		e.publish(to(e.create(request(fmt.Sprint("v", k), controller.NFS)), nodeA))
+		e.publish(to(e.create(request(fmt.Sprint("v", k), volume.NFS)), nodeA))
 	}
 	must(t, e.Pool.UnmountByHand(parent+"/v1"))
 	must(t, e.Pool.UnmountByHand(parent+"/v3"))
@@ -267,7 +267,7 @@ func TestListHealth(t *testing.T) {
 // Health does not inspect another driver's parent.
 func TestHealthOfAForeignParent(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	e.cfg.Driver = "another.driver"
 	e.start()
 	_, err := e.Health(t.Context(), "tank/v")

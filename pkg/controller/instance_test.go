@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -35,7 +36,7 @@ func (sharedInstance) Close() error        { return nil }
 // The volume of such an export may be on a pool of the other daemon that is not imported.
 func TestOrphansKeepExportsOfAnotherDaemon(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Instance = sharedInstance{} })
-	e.publish(to(e.create(request("v", controller.NFS)), nodeA))
+	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
 	list, err := e.Orphans(t.Context())
 	must(t, err)
@@ -60,7 +61,7 @@ func (h *busyHost) ReleaseFilesystem(_ context.Context, _ string, alive []netip.
 func TestDeleteKeepsNFSStateOfAnotherInstance(t *testing.T) {
 	h := &busyHost{}
 	e := newEnv(t, func(c *controller.Config) { h.Host, c.Host = c.Host, h })
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	must(t, e.ForeignExport("/tank/second/w", "192.0.2.21"))
 	wantKind(t, e.Delete(t.Context(), v.ID), fault.Precondition)
 	if len(h.alive) != 1 || h.alive[0].String() != "192.0.2.21" {

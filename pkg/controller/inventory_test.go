@@ -58,7 +58,7 @@ func (e *env) wantInventory(want ...string) []controller.Entry {
 
 // The inventory shows the actual exports, not the desired exports.
 func TestInventoryShowsActualExports(t *testing.T) {
-	for protocol, clients := range map[string][2]string{controller.NFS: {"192.0.2.21", "192.0.2.22"}, controller.ISCSI: {"worker-a", "worker-b"}} {
+	for protocol, clients := range map[string][2]string{volume.NFS: {"192.0.2.21", "192.0.2.22"}, volume.ISCSI: {"worker-a", "worker-b"}} {
 		e := newEnv(t)
 		r := request("v", protocol)
 		r.Capabilities = []volume.Capability{mounted(volume.MultiNodeReaderOnly)}
@@ -93,12 +93,12 @@ func TestInventoryShowsActualExports(t *testing.T) {
 // The inventory reports used space, and counts own and foreign snapshots separately.
 func TestInventoryCounts(t *testing.T) {
 	e := newEnv(t)
-	r := request("v", controller.NFS)
+	r := request("v", volume.NFS)
 	for key, value := range map[string]string{"name": "claim", "namespace": "shop"} {
 		r = with(r, "csi.storage.k8s.io/pvc/"+key, value)
 	}
 	v := e.create(r)
-	e.create(request("w", controller.ISCSI))
+	e.create(request("w", volume.ISCSI))
 	must(t, e.Pool.Write(parent+"/v", 5<<20))
 	e.snapshot("s", v.ID)
 	must(t, e.Pool.TakeSnapshot(parent+"/v@backup"))
@@ -118,7 +118,7 @@ func TestInventoryCounts(t *testing.T) {
 	if len(list) != 2 {
 		t.Fatalf("%+v", list)
 	}
-	if e := list[0]; e.Snapshots != 1 || e.ForeignSnapshots != 2 || e.SizeBytes != gib || e.UsedBytes < 5<<20 || e.Owner.String() != "shop/claim" || e.Protocol != controller.NFS {
+	if e := list[0]; e.Snapshots != 1 || e.ForeignSnapshots != 2 || e.SizeBytes != gib || e.UsedBytes < 5<<20 || e.Owner.String() != "shop/claim" || e.Protocol != volume.NFS {
 		t.Errorf("%+v", e)
 	}
 	if e := list[1]; e.Snapshots != 0 || e.SizeBytes != gib || e.UsedBytes >= 5<<20 || e.Owner.String() != "" {
@@ -143,14 +143,14 @@ func TestInventoryCounts(t *testing.T) {
 // Damaged volumes are listed, and an unavailable pool is reported as an error.
 func TestInventoryOfDamagedVolumes(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
-	e.create(request("w", controller.NFS))
+	v := e.create(request("v", volume.NFS))
+	e.create(request("w", volume.NFS))
 	e.publish(to(v, nodeA))
 	must(t, e.Pool.Put(parent+"/w", "tarn:request", "{"))
 	must(t, e.Pool.UnmountByHand(parent+"/w"))
 	e.wantInventory("tank/v open 192.0.2.21", "tank/w unknown  I PropertiesUnreadable")
 	e.cfg.Exporters = e.Exporters(storage.Quiet())
-	e.cfg.Exporters[controller.NFS] = down{}
+	e.cfg.Exporters[volume.NFS] = down{}
 	e.wantInventory("tank/v unknown  I ServerUnavailable", "tank/w unknown  I PropertiesUnreadable")
 	e.cfg.Exporters = nil
 	for _, state := range []string{"", "FAULTED"} {

@@ -30,7 +30,7 @@ func newKeyedHost(t *testing.T) keyedHost {
 	h := keyedHost{newEnv(t, func(c *controller.Config) {
 		c.KMS, c.Operation = kms.Clients{plugin.Client(t, "local", time.Minute)}, time.Minute
 	}), plugin}
-	h.create(request("plain", controller.NFS))
+	h.create(request("plain", volume.NFS))
 	for _, pair := range [][2]string{{"other", ""}, {"a", ""}, {"b", "tank/a"}, {"c", "tank/b"}} {
 		h.create(keyedRequest(pair[0], pair[1]))
 	}
@@ -39,7 +39,7 @@ func newKeyedHost(t *testing.T) keyedHost {
 }
 
 func keyedRequest(name, source string) controller.CreateRequest {
-	r := with(request(name, controller.NFS), "encryption", "on")
+	r := with(request(name, volume.NFS), "encryption", "on")
 	r.Source.VolumeID = source
 	return r
 }

@@ -6,14 +6,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestRunNoticesALoadedKey(t *testing.T) {
 	for _, locked := range []string{parent, parent + "/v"} {
 		synctest.Test(t, func(t *testing.T) {
-			e := newEnv(t, only(controller.NFS))
-			e.publish(to(e.create(request("v", controller.NFS)), nodeA))
+			e := newEnv(t, only(volume.NFS))
+			e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 			must(t, e.Pool.UnmountByHand(parent+"/v"))
 			must(t, e.Pool.UnmountByHand(parent))
 			must(t, e.Pool.LockKey(locked))

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -55,7 +56,7 @@ func (s *Service) MasterKeyError() error {
 }
 
 func (s *Service) derivesPasswords(p *pool) bool {
-	return p.CHAP == chap.Derived && s.cfg.Exporters[ISCSI] != nil
+	return p.CHAP == chap.Derived && s.cfg.Exporters[volume.ISCSI] != nil
 }
 
 // masterKey returns the key from which a pool's passwords are derived.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -78,7 +79,7 @@ func TestModify(t *testing.T) {
 
 func TestModifyTakesBlockSizesInAnyForm(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	must(t, e.Modify(t.Context(), v.ID, map[string]string{"zfs.recordsize": "1M", "zfs.atime": "off"}))
 	e.wantOwn("v", map[string]string{"recordsize": "1048576", "atime": "off"}, "recordsize", "atime")
 }
@@ -87,7 +88,7 @@ func TestModifyTakesBlockSizesInAnyForm(t *testing.T) {
 // call that was interrupted.
 func TestModifyRemounts(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	for _, value := range []string{"off", "on", "off"} {
 		must(t, e.Modify(t.Context(), v.ID, map[string]string{"zfs.atime": value}))
 		if got := e.Pool.Atime(parent + "/v"); got != (value == "on") {
@@ -114,7 +115,7 @@ func TestModifyImmutableParameters(t *testing.T) {
 			"zfs.nonsense": "on", "nonsense": "on", "": "", "compression": "lz4", "pool": "tank", "thin": "true", "protocol": protocol,
 			"zfs.volblocksize": "16K", "zfs.xattr": "sa", "zfs.acltype": "posix", "zfs.mountpoint": "/etc", "csi.storage.k8s.io/fstype": "xfs",
 		}
-		if protocol == controller.ISCSI {
+		if protocol == volume.ISCSI {
 			bad["zfs.recordsize"], bad["zfs.atime"] = "16K", "off"
 		}
 		for key, value := range bad {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // newMounts records the calls of MountNew.
@@ -27,9 +28,9 @@ func TestOnlyVolumesThatWereNeverRenamedUseMountNew(t *testing.T) {
 	mounts := &newMounts{Host: h.cfg.Host}
 	h.cfg.Host = mounts
 	h.start()
-	h.create(request("empty", controller.NFS))
-	h.create(from(request("clone", controller.NFS), ofVolume("tank/empty")))
-	h.create(full(request("copy", controller.NFS), ofVolume("tank/empty")))
+	h.create(request("empty", volume.NFS))
+	h.create(from(request("clone", volume.NFS), ofVolume("tank/empty")))
+	h.create(full(request("copy", volume.NFS), ofVolume("tank/empty")))
 	h.create(keyedRequest("encrypted", ""))
 	if want := []string{"empty", "clone"}; !slices.Equal(mounts.names, want) {
 		t.Errorf("MountNew mounted %q, want %q", mounts.names, want)

@@ -53,7 +53,7 @@ func newMoving(t *testing.T, change ...func(*controller.Config)) *moving {
 	m.importID.Store("first")
 	m.setGUID("42", nil)
 	m.env = newEnv(t, append(change, func(c *controller.Config) { c.Movable = m })...)
-	m.share, m.disk = m.create(request("share", controller.NFS)), m.create(request("disk", controller.ISCSI))
+	m.share, m.disk = m.create(request("share", volume.NFS)), m.create(request("disk", volume.ISCSI))
 	m.publish(to(m.share, nodeA))
 	m.publish(to(m.disk, nodeB))
 	return m
@@ -227,7 +227,7 @@ func TestDrainLetsRunningCallsEnd(t *testing.T) {
 	m := newMoving(t, func(c *controller.Config) { c.ZFS, c.Operation = pausedZFS{c.ZFS, began, proceed}, time.Minute })
 	var calls sync.WaitGroup
 	var created, drained error
-	calls.Go(func() { _, created = m.Create(t.Context(), request("slow", controller.NFS)) })
+	calls.Go(func() { _, created = m.Create(t.Context(), request("slow", volume.NFS)) })
 	<-began
 	_, err := m.DrainPool(t.Context(), controller.DrainRequest{Pool: "tank", Timeout: time.Millisecond, Force: true}, m, func(string) {})
 	wantKind(t, err, fault.Busy, "CreateVolume is still running")
@@ -284,14 +284,14 @@ func (brokenExporter) Ensure(_ context.Context, v export.Volume) error {
 
 func TestBrokenVolumeDelaysItsProtocolForALimitedTime(t *testing.T) {
 	m := newMoving(t)
-	m.cfg.Exporters = map[string]export.Exporter{controller.NFS: nothing{}, controller.ISCSI: brokenExporter{}}
+	m.cfg.Exporters = map[string]export.Exporter{volume.NFS: nothing{}, volume.ISCSI: brokenExporter{}}
 	m.start()
 	m.importID.Store("second")
 	for range 10 {
 		must(t, m.Reconcile(t.Context()))
 		m.wantStates("restoring online") // no other volume waits
 	}
-	m.publish(to(m.create(request("good", controller.ISCSI)), nodeA))
+	m.publish(to(m.create(request("good", volume.ISCSI)), nodeA))
 	m.importID.Store("third")
 	for _, want := range append(slices.Repeat([]string{"restoring online"}, 5), "online online") {
 		must(t, m.Reconcile(t.Context()))
@@ -314,10 +314,10 @@ func TestDrainWaitsForACopyOutOfThePool(t *testing.T) {
 	})
 	must(t, m.Pool.Make("tank/other"))
 	must(t, m.Reconcile(t.Context()))
-	m.create(request("v", controller.NFS))
+	m.create(request("v", volume.NFS))
 	copied := make(chan error, 1)
 	go func() {
-		_, err := m.Create(t.Context(), with(full(request("c", controller.NFS), ofVolume("tank/v")), "pool", "other"))
+		_, err := m.Create(t.Context(), with(full(request("c", volume.NFS), ofVolume("tank/v")), "pool", "other"))
 		copied <- err
 	}()
 	select {
@@ -358,7 +358,7 @@ func TestDrainKeepsTheExportsOfOtherPools(t *testing.T) {
 		m.cfg.Exporters[protocol] = sharedExporter{e, &removed}
 	}
 	m.start()
-	m.create(request("replica", controller.NFS))
+	m.create(request("replica", volume.NFS))
 	must(t, m.Pool.Put(parent+"/replica", volume.PropUUID, otherUUID)) // an unpublished replica of the other pool's volume
 	removed.Clear()
 	must(t, m.drain(false))

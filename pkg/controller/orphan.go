@@ -155,7 +155,7 @@ func (s *Service) exportOrphans(ctx context.Context, exports map[string][]export
 func (s *Service) exportOrphan(protocol string, st export.Status) Orphan {
 	o := Orphan{Kind: OrphanExport, Name: st.UUID, Removal: RemovalYes, uuid: st.UUID, protocol: protocol, source: st.Source,
 		Why: "created by this instance, but no dataset in any pool has its uuid"}
-	if protocol == ISCSI {
+	if protocol == volume.ISCSI {
 		o.Kind, o.Name = OrphanTarget, s.cfg.Naming.Target(st.UUID)
 	}
 	if len(st.Clients) > 0 {
@@ -180,7 +180,7 @@ func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 		for _, other := range list {
 			parent := s.parentOf(other.Source)
 			o := Orphan{Kind: OrphanExport, Name: other.Name, Removal: RemovalForeign, Why: "this instance did not create it"}
-			if protocol == ISCSI {
+			if protocol == volume.ISCSI {
 				o.Kind = OrphanTarget
 			} else if parent == "" {
 				continue // skip an NFS export outside the configured pools

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -50,7 +51,7 @@ const strayUUID = "0123456789abcdef0123456789abcdef"
 // Foreign resources are listed but never removed, even on request.
 func TestForeignOrphansStay(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	must(t, e.Pool.Make(parent+"/mine"))
 	must(t, e.Pool.Bare(parent+"/bare", 1<<20))
 	must(t, e.Pool.Make(parent+"/v/below"))
@@ -88,8 +89,8 @@ func TestForeignOrphansStay(t *testing.T) {
 // Exports of missing volumes can be removed while the daemon runs. Other exports are kept.
 func TestStrayExportsAreRemoved(t *testing.T) {
 	e := newEnv(t)
-	nfs, block := e.create(request("n", controller.NFS)), e.create(request("b", controller.ISCSI))
-	gone := e.create(request("gone", controller.ISCSI))
+	nfs, block := e.create(request("n", volume.NFS)), e.create(request("b", volume.ISCSI))
+	gone := e.create(request("gone", volume.ISCSI))
 	for _, v := range []controller.Volume{nfs, block, gone} {
 		e.publish(to(v, nodeA))
 	}
@@ -129,8 +130,8 @@ func TestNoExportIsStrayThatMayHaveAVolume(t *testing.T) {
 	other.Name, other.Parent = "other", "tank/other"
 	e.cfg.Pools = append(e.cfg.Pools, other)
 	e.start()
-	e.publish(to(e.create(request("v", controller.NFS)), nodeA))
-	e.publish(to(e.create(with(request("w", controller.ISCSI), "pool", "other")), nodeA))
+	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
+	e.publish(to(e.create(with(request("w", volume.ISCSI), "pool", "other")), nodeA))
 	e.wantOrphans()
 	all := e.cfg.Pools
 	e.cfg.Pools = all[:1]
@@ -151,7 +152,7 @@ func TestNoExportIsStrayThatMayHaveAVolume(t *testing.T) {
 func TestTombstonesAreExplained(t *testing.T) {
 	e := newEnv(t)
 	for _, name := range []string{"a", "b", "c"} {
-		v := e.create(request(name, controller.ISCSI))
+		v := e.create(request(name, volume.ISCSI))
 		must(t, e.Pool.Write(parent+"/"+name, 3<<20))
 		if name != "b" {
 			e.snapshot("s-"+name, v.ID)
@@ -200,7 +201,7 @@ func TestTombstonesAreExplained(t *testing.T) {
 // Unfinished copies and probe datasets are removed only while no daemon runs.
 func TestUnfinishedWorkIsRemoved(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.ISCSI))
+	v := e.create(request("v", volume.ISCSI))
 	s := e.snapshot("s", v.ID)
 	marks := []zfs.Setting{{Name: "tarn:name", Value: `"w"`}}
 	must(t, e.Pool.MakePartial(parent+"/v@s", zfs.Spec{Name: parent + "/.incoming/w", VolumeBytes: gib, Thin: true, Properties: marks}))
@@ -242,8 +243,8 @@ func (l fakeNodeState) Pods(context.Context) (map[string]bool, bool, error) {
 // An ephemeral volume is an orphan if the host's node keeps records but has no record of it.
 func TestOrphanedEphemeralVolumes(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("v", controller.NFS))
-	pod := with(request("e", controller.NFS), controller.ParamEphemeral, "true")
+	e.create(request("v", volume.NFS))
+	pod := with(request("e", volume.NFS), controller.ParamEphemeral, "true")
 	e.create(with(with(pod, controller.ParamPodName, "web-0"), controller.ParamPodNamespace, "shop"))
 	e.wantOrphans()
 	e.cfg.NodeState = fakeNodeState{}
@@ -263,7 +264,7 @@ func TestOrphanedEphemeralVolumes(t *testing.T) {
 // A node's leftovers of missing volumes are listed, but only the node service removes them.
 func TestNodeLeftoversAreListed(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.ISCSI))
+	v := e.create(request("v", volume.ISCSI))
 	d, err := e.Pool.Get(t.Context(), parent+"/v")
 	must(t, err)
 	uuid, _ := d.Own("tarn:uuid")

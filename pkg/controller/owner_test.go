@@ -7,10 +7,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func ownedBy(claim, namespace, name string) controller.CreateRequest {
-	r := with(request("v", controller.NFS), "csi.storage.k8s.io/pvc/name", claim)
+	r := with(request("v", volume.NFS), "csi.storage.k8s.io/pvc/name", claim)
 	r = with(r, "csi.storage.k8s.io/pvc/namespace", namespace)
 	return with(r, "csi.storage.k8s.io/pv/name", name)
 }
@@ -21,7 +22,7 @@ func TestOwnerIsKeptAndNotCompared(t *testing.T) {
 	e.create(r)
 	want := map[string]string{"tarn:owner": `{"claim":"data","namespace":"shop","volume":"pvc-1"}`}
 	e.wantOwn("v", want, "tarn:owner")
-	for _, again := range []controller.CreateRequest{request("v", controller.NFS), ownedBy("other", "", "pvc-2")} {
+	for _, again := range []controller.CreateRequest{request("v", volume.NFS), ownedBy("other", "", "pvc-2")} {
 		e.create(again)
 		e.wantOwn("v", want, "tarn:owner")
 	}
@@ -29,7 +30,7 @@ func TestOwnerIsKeptAndNotCompared(t *testing.T) {
 
 func TestNoOwnerWithoutMetadata(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	e.wantOwn("v", map[string]string{}, "tarn:owner")
 }
 
@@ -51,15 +52,15 @@ func TestOddOwners(t *testing.T) {
 func TestEphemeralVolumesAreMarked(t *testing.T) {
 	e := newEnv(t)
 	ephemeral := func(name string) controller.CreateRequest {
-		r := with(request(name, controller.NFS), controller.ParamEphemeral, "true")
+		r := with(request(name, volume.NFS), controller.ParamEphemeral, "true")
 		return with(with(r, controller.ParamPodName, "web-0"), controller.ParamPodNamespace, "shop")
 	}
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	if v := e.create(ephemeral("e")); v.Context[controller.ParamEphemeral] != "true" {
 		t.Errorf("its context is %v", v.Context)
 	}
 	e.wantOwn("e", map[string]string{"tarn:owner": `{"pod":"web-0","namespace":"shop"}`}, "tarn:owner")
-	for name, r := range map[string]controller.CreateRequest{"v": ephemeral("v"), "e": request("e", controller.NFS)} {
+	for name, r := range map[string]controller.CreateRequest{"v": ephemeral("v"), "e": request("e", volume.NFS)} {
 		if _, err := e.Create(t.Context(), r); !errors.Is(err, fault.Exists) {
 			t.Errorf("%s is taken for the other kind: %v", name, err)
 		}

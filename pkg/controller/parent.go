@@ -37,7 +37,7 @@ func (s *Service) cacheInherited(p *pool, in zfs.Inherited) {
 	old := p.parent.Mountpoint
 	p.parent = in
 	p.mu.Unlock()
-	if old != "" && old != in.Mountpoint && s.cfg.Exporters[NFS] != nil {
+	if old != "" && old != in.Mountpoint && s.cfg.Exporters[volume.NFS] != nil {
 		s.cfg.Log.WithFields(logrus.Fields{"pool": p.Name, "from": old, "to": in.Mountpoint}).
 			Warn("the parent's mountpoint has changed; nodes cannot mount the published NFS volumes again until these are published again")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestAReadOnlyParentIsNamed(t *testing.T) {
@@ -34,9 +35,9 @@ func TestAReadOnlyParentIsNamed(t *testing.T) {
 func TestAZonedParentIsNamed(t *testing.T) {
 	e := newEnv(t)
 	must(t, e.Pool.Put(parent, "zoned", "on"))
-	_, err := e.Create(t.Context(), request("share", controller.NFS))
+	_, err := e.Create(t.Context(), request("share", volume.NFS))
 	wantKind(t, err, fault.Unavailable, "zfs set zoned=off "+parent)
-	e.create(request("disk", controller.ISCSI))
+	e.create(request("disk", volume.ISCSI))
 }
 
 func TestVolumesFollowTheParentBetweenReconciles(t *testing.T) {
@@ -45,8 +46,8 @@ func TestVolumesFollowTheParentBetweenReconciles(t *testing.T) {
 	for property, value := range map[string]string{"mountpoint": dir, "atime": "off", "sharesmb": "on"} {
 		must(t, e.Pool.Put(parent, property, value))
 	}
-	v := e.create(request("v", controller.NFS))
-	e.publish(to(e.create(with(request("timed", controller.NFS), "zfs.atime", "on")), nodeA))
+	v := e.create(request("v", volume.NFS))
+	e.publish(to(e.create(with(request("timed", volume.NFS), "zfs.atime", "on")), nodeA))
 	if got := e.publish(to(v, nodeA))["share"]; got != dir+"/v" {
 		t.Errorf("the share is %s", got)
 	}

@@ -261,7 +261,7 @@ func (s *Service) readParent(ctx context.Context, p *pool) (d zfs.Dataset, err e
 // warning.
 func (s *Service) mountParent(ctx context.Context, p *pool, d zfs.Dataset, base string) error {
 	canmount, _ := d.Value("canmount")
-	if s.cfg.Exporters[NFS] == nil || canmount != "on" || !strings.HasPrefix(base, "/") {
+	if s.cfg.Exporters[volume.NFS] == nil || canmount != "on" || !strings.HasPrefix(base, "/") {
 		return nil
 	}
 	_, mounted, err := s.cfg.Host.MountedAt(ctx, d.Name)

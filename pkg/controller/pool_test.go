@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
@@ -265,7 +266,7 @@ func TestParentThatIsNotMounted(t *testing.T) {
 // A one-off command can open a pool only if no other process serves it.
 func TestOpenIsExclusive(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	cfg := e.cfg
 	cfg.Exporters = e.Exporters(storage.Quiet())
@@ -288,9 +289,9 @@ func TestReadyWithOneOfTwoProtocols(t *testing.T) {
 		exporters map[string]export.Exporter
 		ready     bool
 	}{
-		"one of two": {map[string]export.Exporter{controller.NFS: down{}, controller.ISCSI: nothing{}}, true},
-		"none":       {map[string]export.Exporter{controller.NFS: down{}, controller.ISCSI: down{}}, false},
-		"the only":   {map[string]export.Exporter{controller.ISCSI: down{}}, false},
+		"one of two": {map[string]export.Exporter{volume.NFS: down{}, volume.ISCSI: nothing{}}, true},
+		"none":       {map[string]export.Exporter{volume.NFS: down{}, volume.ISCSI: down{}}, false},
+		"the only":   {map[string]export.Exporter{volume.ISCSI: down{}}, false},
 	} {
 		e := newEnv(t, func(cfg *controller.Config) { cfg.Exporters = c.exporters })
 		ctx, cancel := context.WithCancel(t.Context())

@@ -23,7 +23,7 @@ func TestFilesystemTypeNFSSelectsNFS(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newEnv(t)
-			e.cfg.DefaultProtocol = controller.ISCSI
+			e.cfg.DefaultProtocol = volume.ISCSI
 			e.start()
 			if v := e.create(r); v.Context["protocol"] != "nfs" || v.Context["fsType"] != "" {
 				t.Errorf("the context is %v", v.Context)

@@ -63,7 +63,7 @@ func TestProtocolOfARepeatThatTheDefaultCannotSize(t *testing.T) {
 	e := newEnv(t)
 	r := sized(withoutParameters("v", mounted(volume.SingleNodeWriter)), 1e9, 1e9)
 	e.create(r)
-	e.cfg.DefaultProtocol = controller.ISCSI
+	e.cfg.DefaultProtocol = volume.ISCSI
 	e.start()
 	e.create(r)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -35,11 +34,11 @@ func TestUnpublishNeedsNoKey(t *testing.T) {
 
 func TestUnpublishOfALockedCopyKeepsTheOriginalExported(t *testing.T) {
 	e := newEnv(t)
-	e.publish(to(e.create(request("v", controller.ISCSI)), nodeA))
+	e.publish(to(e.create(request("v", volume.ISCSI)), nodeA))
 	e.receive("v", "copy")
 	must(t, e.Pool.LockKey(parent+"/copy"))
 	must(t, e.Unpublish(t.Context(), "tank/copy", nodeA))
-	e.wantOpened(open(controller.ISCSI, nodeA))
+	e.wantOpened(open(volume.ISCSI, nodeA))
 }
 
 // lockVolume leaves a volume as a reboot without its key would, and returns its uuid.
@@ -48,7 +47,7 @@ func (e *env) lockVolume(name, protocol string) string {
 	d, err := e.ZFS().Get(e.t.Context(), parent+"/"+name)
 	must(e.t, err)
 	uuid, _ := d.Own(volume.PropUUID)
-	if protocol == controller.NFS {
+	if protocol == volume.NFS {
 		must(e.t, e.Pool.UnmountByHand(d.Name))
 	} else {
 		must(e.t, e.Exporters(storage.Quiet())[protocol].Remove(e.t.Context(), uuid))

@@ -17,7 +17,7 @@ import (
 // open returns the entry that opened lists when volume v is exported to a node.
 func open(protocol, node string) string {
 	name, addr, _ := strings.Cut(node, "@")
-	if protocol == controller.NFS {
+	if protocol == volume.NFS {
 		return "v " + addr + " rw"
 	}
 	return name
@@ -167,7 +167,7 @@ func TestNodeWithNewAddresses(t *testing.T) {
 		e.publish(to(v, nodeA))
 		moved := "worker-a@192.0.2.121,2001:db8::1"
 		e.publish(to(v, moved))
-		if protocol == controller.NFS {
+		if protocol == volume.NFS {
 			e.wantOpened("v 192.0.2.121 rw", "v 2001:db8::1 rw")
 		} else {
 			e.wantOpened("worker-a")

@@ -56,7 +56,7 @@ const (
 // ends. An unavailable pool does not block the others. Run detects an imported or resumed
 // pool within a second.
 func (s *Service) Run(ctx context.Context) {
-	if e, ok := s.cfg.Exporters[NFS].(interface{ ResumeClients(context.Context) }); ok {
+	if e, ok := s.cfg.Exporters[volume.NFS].(interface{ ResumeClients(context.Context) }); ok {
 		// A suspended pool can block ResumeClients, so run it in the background and do not wait for
 		// it.
 		go e.ResumeClients(ctx)

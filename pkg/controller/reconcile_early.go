@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -48,14 +49,14 @@ func (e *earlyTargets) reader(ctx context.Context) childrenReader {
 		return e.cfg.ZFS.Children
 	}
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
-		exporter, ok := e.cfg.Exporters[ISCSI].(earlyExporter)
+		exporter, ok := e.cfg.Exporters[volume.ISCSI].(earlyExporter)
 		if !ok {
 			return e.cfg.ZFS.ScanChildren(listing, parent, func(zfs.Dataset) {})
 		}
 		exporters := maps.Clone(e.cfg.Exporters)
-		exporters[ISCSI] = exporter.WithoutReadBack()
+		exporters[volume.ISCSI] = exporter.WithoutReadBack()
 		var open openZvols
-		if len(e.state.before[ISCSI].byUUID) == 0 {
+		if len(e.state.before[volume.ISCSI].byUUID) == 0 {
 			// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
 			// listing and once for its target. An open zvol stays loaded.
 			open = exporter.OpenDevices(listing, zfs.DevicePath(parent))
@@ -82,7 +83,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, exists := e.state.before[ISCSI].byUUID[r.uuid]; exists || e.ended || e.started[d.Name] {
+	if _, exists := e.state.before[volume.ISCSI].byUUID[r.uuid]; exists || e.ended || e.started[d.Name] {
 		return false
 	}
 	e.started[d.Name] = true

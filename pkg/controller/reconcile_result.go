@@ -283,7 +283,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	if err := state.exportErrs[rec.uuid]; err != nil {
 		e.Trouble = err.Error()
 	}
-	if e.Protocol == ISCSI && e.Published() {
+	if e.Protocol == volume.ISCSI && e.Published() {
 		e.Sessions = s.sessions(ctx, rec.uuid)
 	}
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
@@ -312,7 +312,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 
 // sessions counts the initiators that are logged in to a volume.
 func (s *Service) sessions(ctx context.Context, uuid string) int {
-	e, ok := s.cfg.Exporters[ISCSI].(interface {
+	e, ok := s.cfg.Exporters[volume.ISCSI].(interface {
 		Sessions(ctx context.Context, uuid string) ([]string, error)
 	})
 	if !ok {

@@ -36,8 +36,8 @@ func find(t *testing.T, r controller.ReconcileResult, id string) controller.Volu
 
 func TestReconcileResult(t *testing.T) {
 	e := newEnv(t)
-	e.create(request("idle", controller.ISCSI))
-	n, i := e.create(request("n", controller.NFS)), e.create(request("i", controller.ISCSI))
+	e.create(request("idle", volume.ISCSI))
+	n, i := e.create(request("n", volume.NFS)), e.create(request("i", volume.ISCSI))
 	e.publish(to(n, nodeA))
 	e.publish(to(i, nodeB))
 	_, err := e.CreateSnapshot(t.Context(), "s", n.ID, nil)
@@ -47,7 +47,7 @@ func TestReconcileResult(t *testing.T) {
 		t.Fatalf("the reconcile result is %+v", r)
 	}
 	p := r.Pools[0]
-	if p.Name != "tank" || p.State != "ONLINE" || p.Err != nil || p.AvailableBytes <= 0 || len(p.Volumes) != 3 || p.Snapshots[controller.NFS] != 1 || p.Deleted != 0 {
+	if p.Name != "tank" || p.State != "ONLINE" || p.Err != nil || p.AvailableBytes <= 0 || len(p.Volumes) != 3 || p.Snapshots[volume.NFS] != 1 || p.Deleted != 0 {
 		t.Errorf("the pool is %+v", p)
 	}
 	for _, id := range []string{n.ID, i.ID} {
@@ -66,7 +66,7 @@ func TestReconcileResult(t *testing.T) {
 	must(t, e.Delete(t.Context(), "tank/idle"))
 	must(t, e.Unpublish(t.Context(), n.ID, nodeA))
 	must(t, e.Delete(t.Context(), n.ID))
-	if p := e.round().Pools[0]; p.Deleted != 1 || p.Snapshots[controller.NFS] != 1 || len(p.Volumes) != 1 {
+	if p := e.round().Pools[0]; p.Deleted != 1 || p.Snapshots[volume.NFS] != 1 || len(p.Volumes) != 1 {
 		t.Errorf("after a deletion the pool is %+v", p)
 	}
 }
@@ -74,7 +74,7 @@ func TestReconcileResult(t *testing.T) {
 // An initiator is counted while the target has its session.
 func TestReconcileCountsSessions(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Pools[0].CHAP = chap.None })
-	v := e.create(request("v", controller.ISCSI))
+	v := e.create(request("v", volume.ISCSI))
 	info := e.publish(to(v, nodeA))
 	session := e.Configfs.Login(info[volume.KeyIQN], e.Naming.Initiator("worker-a"), "", "")
 	if session == nil {
@@ -91,7 +91,7 @@ func TestReconcileCountsSessions(t *testing.T) {
 
 func TestReconcileCountsRepairs(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	must(t, e.LoseExports(true))
 	if r := e.round(); r.Repairs[controller.RepairedExport] != 1 || !find(t, r, v.ID).Exported() {
@@ -102,7 +102,7 @@ func TestReconcileCountsRepairs(t *testing.T) {
 	}
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/v", "tarn:node.worker-a"))
 	e.start() // clears the publication cache
-	if r := e.Last(); r.Repairs[controller.RemovedExport] != 1 || r.Unwanted[controller.NFS] != 0 {
+	if r := e.Last(); r.Repairs[controller.RemovedExport] != 1 || r.Unwanted[volume.NFS] != 0 {
 		t.Errorf("the reconcile result is %+v", r)
 	}
 }
@@ -110,7 +110,7 @@ func TestReconcileCountsRepairs(t *testing.T) {
 // A volume whose export fails is reported as published but not exported, with the error.
 func TestReconcileReportsExportErrors(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	must(t, e.ZFS().Set(t.Context(), parent+"/v", zfs.Setting{Name: "tarn:node.worker-a", Value: `{"node":"worker-a@nowhere","mode":1,"type":1,"readonly":false}`}))
 	if seen := find(t, e.round(), v.ID); !seen.Published() || seen.Exported() || seen.Trouble == "" || len(seen.Conditions) == 0 {
@@ -120,7 +120,7 @@ func TestReconcileReportsExportErrors(t *testing.T) {
 
 func TestUnavailablePoolKeepsLastResult(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	e.round()
 	e.Pool.Suspend()
@@ -142,7 +142,7 @@ func TestUnavailablePoolKeepsLastResult(t *testing.T) {
 // conditions.
 func TestSlowPoolKeepsLastResult(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	slow := &slowly{ZFS: e.cfg.ZFS, takes: 400 * time.Millisecond}
 	slow.verb.Store("")
@@ -167,7 +167,7 @@ func TestSlowPoolKeepsLastResult(t *testing.T) {
 // Changes by concurrent RPCs count neither as problems nor as repairs.
 func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	e := newEnv(t)
-	opens, closes := e.create(request("opens", controller.NFS)), e.create(request("closes", controller.NFS))
+	opens, closes := e.create(request("opens", volume.NFS)), e.create(request("closes", volume.NFS))
 	e.publish(to(closes, nodeA))
 	entered, gate, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
 	e.cfg.ZFS = &gated{ZFS: e.cfg.ZFS, verb: "snapshots", gate: gate, entered: entered}
@@ -202,7 +202,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 // Last does not wait for a hanging reconcile.
 func TestLastDoesNotWaitForAPool(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	e.round()
 	entered, gate, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
 	e.cfg.ZFS = &gated{ZFS: e.cfg.ZFS, verb: "get " + parent, gate: gate, entered: entered}
@@ -236,13 +236,13 @@ func (keeps) Remove(context.Context, string) error { return fault.New(fault.Unav
 // Every reconcile counts the exports that it cannot remove.
 func TestUnwantedExportsAreCounted(t *testing.T) {
 	e := newEnv(t)
-	e.publish(to(e.create(request("v", controller.NFS)), nodeA))
+	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/v", "tarn:node.worker-a"))
 	exporters := e.Exporters(storage.Quiet())
-	e.cfg.Exporters = map[string]export.Exporter{controller.NFS: keeps{exporters[controller.NFS]}}
+	e.cfg.Exporters = map[string]export.Exporter{volume.NFS: keeps{exporters[volume.NFS]}}
 	e.start()
 	for range 2 {
-		if r := e.round(); r.Unwanted[controller.NFS] != 1 || r.Repairs[controller.RemovedExport] != 0 {
+		if r := e.round(); r.Unwanted[volume.NFS] != 1 || r.Repairs[controller.RemovedExport] != 0 {
 			t.Errorf("the reconcile result is %+v", r)
 		}
 	}
@@ -252,7 +252,7 @@ func TestUnwantedExportsAreCounted(t *testing.T) {
 // is not reported.
 func TestLostVolumesAreReported(t *testing.T) {
 	e := newEnv(t)
-	gone, deleted := e.create(request("gone", controller.NFS)), e.create(request("deleted", controller.ISCSI))
+	gone, deleted := e.create(request("gone", volume.NFS)), e.create(request("deleted", volume.ISCSI))
 	e.publish(to(gone, nodeA))
 	e.publish(to(deleted, nodeA))
 	if r := e.round(); len(r.Lost) != 0 {

@@ -21,11 +21,11 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 	e := newEnv(t)
 	nfs := with(with(ownedBy("data", "shop", "pvc-1"), "mountOptions", "noatime"), "zfs.compression", "lz4")
 	nfs.Capabilities = []volume.Capability{mounted(volume.MultiNodeMultiWriter), mounted(volume.SingleNodeWriter)}
-	disk := request("odd Name", controller.ISCSI)
+	disk := request("odd Name", volume.ISCSI)
 	disk.Capabilities = []volume.Capability{{Type: volume.Mount, Mode: volume.SingleNodeWriter, FSType: "xfs", MountFlags: []string{"sentinel"}}}
 	made := []controller.Volume{e.create(nfs), e.create(disk)}
 	s := e.snapshot("s", made[0].ID)
-	restored := with(request("w", controller.NFS), "cloneMode", "linked")
+	restored := with(request("w", volume.NFS), "cloneMode", "linked")
 	restored.Source = controller.Source{SnapshotID: s.ID}
 	made = append(made, e.create(restored))
 	e.publish(controller.PublishRequest{VolumeID: made[0].ID, NodeID: nodeA, Capability: mounted(volume.MultiNodeMultiWriter)})
@@ -49,14 +49,14 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 	at := func(id string) controller.RecoverableVolume {
 		return list[slices.IndexFunc(list, func(v controller.RecoverableVolume) bool { return v.ID == id })]
 	}
-	if v := at("tank/v"); v.Protocol != controller.NFS || v.Owner.String() != "shop/data" || v.Owner.Volume != "pvc-1" || len(v.Capabilities) != 2 {
+	if v := at("tank/v"); v.Protocol != volume.NFS || v.Owner.String() != "shop/data" || v.Owner.Volume != "pvc-1" || len(v.Capabilities) != 2 {
 		t.Errorf("%+v", v)
 	}
 	want := []volume.Capability{{Type: volume.Mount, Mode: volume.SingleNodeWriter, FSType: "xfs"}}
 	if v := list[0]; v.Name != "odd Name" || !cmp.Equal(v.Capabilities, want) {
 		t.Errorf("%+v", v)
 	}
-	objects, warnings := kube.PersistentVolumes(driver, list, kube.Classes{controller.NFS: "tarn-nfs"})
+	objects, warnings := kube.PersistentVolumes(driver, list, kube.Classes{volume.NFS: "tarn-nfs"})
 	var out bytes.Buffer
 	must(t, kube.WriteManifests(&out, objects))
 	for _, part := range []string{"name: pvc-1\n", "name: tarn-" + list[0].UUID + "\n", "volumeHandle: tank/w\n", "fsType: xfs\n", "mountOptions: noatime\n", "storage: 1Gi\n"} {
@@ -73,10 +73,10 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 // reported.
 func TestListRecoverableSkipsNonVolumes(t *testing.T) {
 	e := newEnv(t)
-	gone := e.create(request("gone", controller.NFS))
+	gone := e.create(request("gone", volume.NFS))
 	e.snapshot("s", gone.ID)
 	must(t, e.Delete(t.Context(), gone.ID))
-	source := e.create(request("source", controller.ISCSI))
+	source := e.create(request("source", volume.ISCSI))
 	e.snapshot("s2", source.ID)
 	must(t, e.Pool.MakePartial(parent+"/source@s2", zfs.Spec{Name: parent + "/.incoming/w", VolumeBytes: gib, Thin: true,
 		Properties: []zfs.Setting{{Name: "tarn:name", Value: `"w"`}}}))
@@ -88,7 +88,7 @@ func TestListRecoverableSkipsNonVolumes(t *testing.T) {
 		"b5": {"refquota", "0"},
 		"b6": {"tarn:uuid", "x"},
 	} {
-		e.create(request(name, controller.NFS))
+		e.create(request(name, volume.NFS))
 		must(t, e.Pool.Put(parent+"/"+name, set[0], set[1]))
 	}
 	must(t, e.Pool.Make(parent+"/somebodys"))

@@ -21,12 +21,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// The protocols over which a volume is served.
-const (
-	NFS   = volume.NFS
-	ISCSI = volume.ISCSI
-)
-
 // ZFS is the part of pkg/zfs that the service uses.
 type ZFS interface {
 	Datasets
@@ -256,7 +250,7 @@ func New(cfg Config) (*Service, error) {
 		if s.pools[p.Name] != nil {
 			return nil, fault.New(fault.Invalid, "pool %q is configured twice", p.Name)
 		}
-		if p.CHAP == chap.Derived && cfg.MasterKey == nil && cfg.Exporters[ISCSI] != nil && !cfg.Passive && !cfg.ManagedKey {
+		if p.CHAP == chap.Derived && cfg.MasterKey == nil && cfg.Exporters[volume.ISCSI] != nil && !cfg.Passive && !cfg.ManagedKey {
 			return nil, fault.New(fault.Invalid, "pool %q uses derived CHAP passwords, but no master key is configured", p.Name)
 		}
 		s.pools[p.Name] = newPool(p)

@@ -94,7 +94,7 @@ func TestSizeBelowTheFilesystemsMinimum(t *testing.T) {
 		{10 << 20, 0, least}, {100 << 20, least - 1, 0}, {100 << 20, least, least}, {100 << 20, gib, least}, {least, gib, least},
 	} {
 		e := newEnv(t)
-		r := with(request("v", controller.ISCSI), "fsType", "xfs")
+		r := with(request("v", volume.ISCSI), "fsType", "xfs")
 		r.Size = controller.Range{RequiredBytes: c.required, LimitBytes: c.limit}
 		v, err := e.Create(t.Context(), r)
 		if c.want == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
@@ -88,7 +89,7 @@ func TestCreateSnapshotAgain(t *testing.T) {
 		}
 		same("at once")
 		size := "refquota"
-		if protocol == controller.ISCSI {
+		if protocol == volume.ISCSI {
 			size = "volsize"
 		}
 		must(t, e.Pool.Put(parent+"/v", size, fmt.Sprint(2*gib)))

@@ -3,7 +3,7 @@ package controller_test
 import (
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Unpublish and Delete remove an export that has no publication, as after a rollback of the
@@ -28,8 +28,8 @@ func TestStrayExportIsClosedByCalls(t *testing.T) {
 // A published volume that was destroyed by hand leaves no export.
 func TestExportOfADestroyedVolumeIsRemoved(t *testing.T) {
 	e := newEnv(t)
-	e.publish(to(e.create(request("v", controller.NFS)), nodeA))
-	e.wantOpened(open(controller.NFS, nodeA))
+	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
+	e.wantOpened(open(volume.NFS, nodeA))
 	must(t, e.ZFS().UnmountByHand(parent+"/v"))
 	must(t, e.ZFS().Destroy(t.Context(), parent+"/v"))
 	must(t, e.Reconcile(t.Context()))

@@ -20,14 +20,14 @@ func TestAdoptOfAPath(t *testing.T) {
 	}
 	e.home("tank/data")
 	for _, path := range []string{"/tank/data", "./data", "/dev/zd0", "/"} {
-		wantKind(t, adopt(path, controller.NFS), fault.Invalid, "is a path", "zfs list", "such as tank/data")
+		wantKind(t, adopt(path, volume.NFS), fault.Invalid, "is a path", "zfs list", "such as tank/data")
 	}
 	must(t, e.Pool.Make("tank/mounted"))
-	wantKind(t, adopt(e.Dir("tank/mounted")+"/", controller.NFS), fault.Invalid, `give "tank/mounted"`)
-	wantKind(t, adopt("tnak/data", controller.NFS), fault.Precondition, "check the dataset name")
+	wantKind(t, adopt(e.Dir("tank/mounted")+"/", volume.NFS), fault.Invalid, `give "tank/mounted"`)
+	wantKind(t, adopt("tnak/data", volume.NFS), fault.Precondition, "check the dataset name")
 	e.disk("tank/disk", "ext4")
-	must(t, adopt("tank/data/", controller.NFS))
-	must(t, adopt("/dev/zvol/tank/disk", controller.ISCSI))
+	must(t, adopt("tank/data/", volume.NFS))
+	must(t, adopt("/dev/zvol/tank/disk", volume.ISCSI))
 	e.wantDatasets("data", "disk")
 }
 
@@ -55,7 +55,7 @@ func (h misledHost) ReleaseFilesystem(context.Context, string, []netip.Addr) err
 func TestForgedHolderDoesNotBlockDeletion(t *testing.T) {
 	var free func()
 	e := newEnv(t, func(c *controller.Config) { c.Host = misledHost{c.Host, func() { free() }} })
-	v := e.create(request("v", controller.NFS))
+	v := e.create(request("v", volume.NFS))
 	free, err := e.Pool.HoldOpen(parent + "/v")
 	must(t, err)
 	must(t, e.Delete(t.Context(), v.ID))

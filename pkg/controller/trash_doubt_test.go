@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestTrashKeepsAVolumeWithADamagedRequest(t *testing.T) {
@@ -17,7 +17,7 @@ func TestTrashKeepsAVolumeWithADamagedRequest(t *testing.T) {
 	} {
 		t.Run(damage, func(t *testing.T) {
 			e := newEnv(t)
-			v := e.create(keptFor7d(request("a", controller.NFS)))
+			v := e.create(keptFor7d(request("a", volume.NFS)))
 			d, err := e.Pool.Get(t.Context(), parent+"/a")
 			must(t, err)
 			must(t, errors.Join(e.Pool.Put(d.Name, "tarn:request", damage), e.Delete(t.Context(), v.ID)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
@@ -18,7 +19,7 @@ import (
 func TestTrashKeepsANewVolumeIfAnEvictionFails(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(400 * mebibyte)
-	v := e.create(keptFor7d(request("v", controller.NFS)))
+	v := e.create(keptFor7d(request("v", volume.NFS)))
 	e.trash("stuck", 200*mebibyte)
 	e.cfg.ZFS = refusedDestroy{e.cfg.ZFS, e.trashed("stuck").Dataset}
 	e.start()
@@ -61,19 +62,19 @@ func TestTrashWaitsUntilTheSpaceIsFree(t *testing.T) {
 			}
 		}
 	})
-	e.create(thickRequest("claim", controller.NFS, 450*mebibyte))
+	e.create(thickRequest("claim", volume.NFS, 450*mebibyte))
 	e.wantTrash("new")
 }
 
 func TestTrashKeepsACloneWhoseOriginHasAHold(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(400 * mebibyte)
-	e.fill(keptFor7d(request("a", controller.NFS)), 200*mebibyte)
-	e.create(from(keptFor7d(request("b", controller.NFS)), ofVolume("tank/a")))
+	e.fill(keptFor7d(request("a", volume.NFS)), 200*mebibyte)
+	e.create(from(keptFor7d(request("b", volume.NFS)), ofVolume("tank/a")))
 	_, err := e.Pool.HoldSnapshot(e.property(parent+"/b", "origin"))
 	must(t, err)
 	e.deleteAll("a", "b")
-	_, err = e.Create(t.Context(), thickRequest("claim", controller.NFS, 300*mebibyte))
+	_, err = e.Create(t.Context(), thickRequest("claim", volume.NFS, 300*mebibyte))
 	wantKind(t, err, fault.Exhausted)
 	e.wantTrash("a", "b")
 }
@@ -81,10 +82,10 @@ func TestTrashKeepsACloneWhoseOriginHasAHold(t *testing.T) {
 func TestTrashKeepsTheOriginIfItsCloneIsEnough(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(1000 * mebibyte)
-	e.fill(keptFor7d(request("a", controller.NFS)), 100*mebibyte)
-	e.fill(from(keptFor7d(request("b", controller.NFS)), ofVolume("tank/a")), 500*mebibyte)
+	e.fill(keptFor7d(request("a", volume.NFS)), 100*mebibyte)
+	e.fill(from(keptFor7d(request("b", volume.NFS)), ofVolume("tank/a")), 500*mebibyte)
 	e.deleteAll("a", "b")
-	e.create(thickRequest("claim", controller.NFS, 600*mebibyte))
+	e.create(thickRequest("claim", volume.NFS, 600*mebibyte))
 	e.wantTrash("a")
 }
 
@@ -96,10 +97,10 @@ func TestTrashIsKeptIfAnotherPoolIsFull(t *testing.T) {
 		second(&e.cfg)
 		e.start()
 		e.limitParent(400 * mebibyte)
-		v := e.create(with(thickRequest("v", controller.NFS, 300*mebibyte), "pool", "other"))
+		v := e.create(with(thickRequest("v", volume.NFS, 300*mebibyte), "pool", "other"))
 		must(t, e.Pool.Write("tank/other/v", 290*mebibyte))
 		e.trash("a", 200*mebibyte)
-		_, err := e.Create(t.Context(), full(request("c", controller.NFS), ofVolume(v.ID)))
+		_, err := e.Create(t.Context(), full(request("c", volume.NFS), ofVolume(v.ID)))
 		wantKind(t, err, fault.Exhausted)
 		e.wantTrash("a")
 	}
@@ -108,10 +109,10 @@ func TestTrashIsKeptIfAnotherPoolIsFull(t *testing.T) {
 func TestTrashIsKeptFarAboveTheQuota(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(400 * mebibyte)
-	e.fill(request("v", controller.NFS), 300*mebibyte)
+	e.fill(request("v", volume.NFS), 300*mebibyte)
 	e.trash("a", 50*mebibyte)
 	e.replicate("v", parent+"/excess")
-	_, err := e.Create(t.Context(), thickRequest("claim", controller.NFS, 10*mebibyte))
+	_, err := e.Create(t.Context(), thickRequest("claim", volume.NFS, 10*mebibyte))
 	wantKind(t, err, fault.Exhausted)
 	e.wantTrash("a")
 }
@@ -170,6 +171,6 @@ func TestTrashYieldsToAMountPoint(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Host = fullParent{c.Host} })
 	e.trash("a", 100*mebibyte)
 	e.limitParent(100*mebibyte + 3*mebibyte/4)
-	e.create(request("v", controller.NFS))
+	e.create(request("v", volume.NFS))
 	e.wantDatasets("v")
 }

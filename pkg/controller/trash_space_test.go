@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -36,7 +37,7 @@ func (e *env) deleteAll(names ...string) {
 func TestTrashIsKeptIfItCannotRestoreTheHeadroom(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(100 * mebibyte)
-	e.create(thickRequest("reserved", controller.NFS, 92*mebibyte))
+	e.create(thickRequest("reserved", volume.NFS, 92*mebibyte))
 	e.trash("small", mebibyte)
 	e.wantTrash("small")
 }
@@ -45,7 +46,7 @@ func TestTrashIsKeptIfItCannotRestoreTheHeadroom(t *testing.T) {
 func TestTrashYieldsBeforeThePoolIsFull(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(1000 * mebibyte)
-	e.fill(request("live", controller.NFS), 920*mebibyte)
+	e.fill(request("live", volume.NFS), 920*mebibyte)
 	e.trash("old", 20*mebibyte)
 	e.trash("new", 20*mebibyte)
 	e.wantTrash("old", "new")
@@ -57,7 +58,7 @@ func TestTrashHeadroomIsAtMost100GiB(t *testing.T) {
 	e := newEnv(t)
 	e.Pool.Resize(4000 * gib)
 	e.trash("a", 400*gib)
-	e.fill(sized(request("live", controller.NFS), 4000*gib, 0), 3499*gib)
+	e.fill(sized(request("live", volume.NFS), 4000*gib, 0), 3499*gib)
 	e.wantTrash("a")
 	must(t, e.Pool.Write(parent+"/live", 2*gib))
 	e.wantTrash()
@@ -66,11 +67,11 @@ func TestTrashHeadroomIsAtMost100GiB(t *testing.T) {
 func TestTrashEvictsOnlyWhatAClaimNeeds(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(1000 * mebibyte)
-	e.create(thickRequest("reserved", controller.NFS, 650*mebibyte))
+	e.create(thickRequest("reserved", volume.NFS, 650*mebibyte))
 	e.trash("older", mebibyte)
 	e.trash("large", 200*mebibyte)
 	e.trash("newer", mebibyte)
-	e.create(thickRequest("claim", controller.NFS, 300*mebibyte))
+	e.create(thickRequest("claim", volume.NFS, 300*mebibyte))
 	e.wantTrash("older", "newer")
 }
 
@@ -121,19 +122,19 @@ func TestTrashCountsChainsOfClones(t *testing.T) {
 func TestTrashCountsTheOriginSnapshot(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(400 * mebibyte)
-	e.create(from(keptFor7d(request("clone", controller.NFS)), ofVolume(e.fill(request("live", controller.NFS), 200*mebibyte).ID)))
+	e.create(from(keptFor7d(request("clone", volume.NFS)), ofVolume(e.fill(request("live", volume.NFS), 200*mebibyte).ID)))
 	e.deleteAll("clone")
-	_, err := e.Create(t.Context(), thickRequest("claim", controller.NFS, 300*mebibyte))
+	_, err := e.Create(t.Context(), thickRequest("claim", volume.NFS, 300*mebibyte))
 	wantKind(t, err, fault.Exhausted)
 	e.wantTrash("clone")
 	must(t, e.Pool.Erase(parent+"/live"))
-	e.create(thickRequest("claim", controller.NFS, 300*mebibyte))
+	e.create(thickRequest("claim", volume.NFS, 300*mebibyte))
 	e.wantDatasets("claim", "live")
 }
 
 func TestTrashKeepsAChainThatIsHeld(t *testing.T) {
 	for name, hold := range map[string]func(e *env){
-		"a live clone": func(e *env) { e.create(from(request("live", controller.NFS), ofVolume("tank/a"))) },
+		"a live clone": func(e *env) { e.create(from(request("live", volume.NFS), ofVolume("tank/a"))) },
 		"a snapshot":   func(e *env) { e.snapshot("s", "tank/b") },
 		"a foreign clone": func(e *env) {
 			must(e.t, errors.Join(e.Pool.TakeSnapshot(parent+"/a@x"), e.Pool.MakeClone(parent+"/a@x", "tank/x")))
@@ -147,11 +148,11 @@ func TestTrashKeepsAChainThatIsHeld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := newEnv(t, func(c *controller.Config) { c.DeleteForeignSnapshots = true })
 			e.limitParent(400 * mebibyte)
-			e.fill(keptFor7d(request("a", controller.NFS)), 200*mebibyte)
-			e.create(from(keptFor7d(request("b", controller.NFS)), ofVolume("tank/a")))
+			e.fill(keptFor7d(request("a", volume.NFS)), 200*mebibyte)
+			e.create(from(keptFor7d(request("b", volume.NFS)), ofVolume("tank/a")))
 			hold(e)
 			e.deleteAll("a", "b")
-			_, err := e.Create(t.Context(), thickRequest("claim", controller.NFS, 300*mebibyte))
+			_, err := e.Create(t.Context(), thickRequest("claim", volume.NFS, 300*mebibyte))
 			wantKind(t, err, fault.Exhausted)
 			e.wantTrash("a", "b")
 		})
@@ -198,8 +199,8 @@ func TestTrashYieldsToADeletion(t *testing.T) {
 	for _, keepDeleted := range []string{"0", "7d"} {
 		e := newEnv(t)
 		e.limitParent(400 * mebibyte)
-		e.snapshot("s", e.create(with(request("v", controller.NFS), "keepDeleted", keepDeleted)).ID)
-		e.create(request("live", controller.NFS))
+		e.snapshot("s", e.create(with(request("v", volume.NFS), "keepDeleted", keepDeleted)).ID)
+		e.create(request("live", volume.NFS))
 		e.trash("old", 200*mebibyte)
 		wantKind(t, e.Pool.Write(parent+"/live", gib/2), syscall.ENOSPC)
 		e.deleteAll("v")
@@ -221,9 +222,9 @@ func (h raidz) ZvolReservation(ctx context.Context, s zfs.Spec) (int64, error) {
 func TestTrashAsksZFSForTheReservationOfAZvol(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Host = raidz{c.Host} })
 	e.limitParent(1000 * mebibyte)
-	v := e.create(thickRequest("v", controller.ISCSI, 10*mebibyte))
+	v := e.create(thickRequest("v", volume.ISCSI, 10*mebibyte))
 	e.trash("a", 600*mebibyte)
-	_, err := e.Create(t.Context(), thickRequest("claim", controller.ISCSI, 600*mebibyte))
+	_, err := e.Create(t.Context(), thickRequest("claim", volume.ISCSI, 600*mebibyte))
 	wantKind(t, err, fault.Exhausted)
 	_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: controller.Range{RequiredBytes: 600 * mebibyte}})
 	wantKind(t, err, fault.Range)
@@ -237,19 +238,19 @@ func TestTrashIsKeptForAClaimThatCannotFit(t *testing.T) {
 	}{
 		"the parent reserves space": {
 			func(e *env) { must(e.t, e.Pool.Put(parent, "refreservation", fmt.Sprint(300*mebibyte))) },
-			thickRequest("claim", controller.NFS, 800*mebibyte),
+			thickRequest("claim", volume.NFS, 800*mebibyte),
 		},
 		"a thick clone of a thick volume": {
-			func(e *env) { e.fill(thickRequest("v", controller.NFS, 400*mebibyte), 390*mebibyte) },
-			from(thickRequest("claim", controller.NFS, 500*mebibyte), ofVolume("tank/v")),
+			func(e *env) { e.fill(thickRequest("v", volume.NFS, 400*mebibyte), 390*mebibyte) },
+			from(thickRequest("claim", volume.NFS, 500*mebibyte), ofVolume("tank/v")),
 		},
 		"a full copy of a thick volume": {
-			func(e *env) { e.fill(thickRequest("v", controller.NFS, 400*mebibyte), 390*mebibyte) },
-			full(request("claim", controller.NFS), ofVolume("tank/v")),
+			func(e *env) { e.fill(thickRequest("v", volume.NFS, 400*mebibyte), 390*mebibyte) },
+			full(request("claim", volume.NFS), ofVolume("tank/v")),
 		},
 		"a thick copy": {
-			func(e *env) { e.fill(sized(request("v", controller.ISCSI), 400*mebibyte, 0), 390*mebibyte) },
-			full(thickRequest("claim", controller.ISCSI, 500*mebibyte), ofVolume("tank/v")),
+			func(e *env) { e.fill(sized(request("v", volume.ISCSI), 400*mebibyte, 0), 390*mebibyte) },
+			full(thickRequest("claim", volume.ISCSI, 500*mebibyte), ofVolume("tank/v")),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -280,9 +281,9 @@ func TestTrashIsKeptDuringACopyThatCannotFit(t *testing.T) {
 		}}
 		e.start()
 		e.limitParent(1000 * mebibyte)
-		e.fill(request("v", controller.NFS), data)
+		e.fill(request("v", volume.NFS), data)
 		e.trash("a", 200*mebibyte)
-		if _, err := e.Create(t.Context(), full(request("c", controller.NFS), ofVolume("tank/v"))); (err == nil) != (want == 0) {
+		if _, err := e.Create(t.Context(), full(request("c", volume.NFS), ofVolume("tank/v"))); (err == nil) != (want == 0) {
 			t.Errorf("a copy of %d bytes: %v", data, err)
 		}
 		if want > 0 {
@@ -323,10 +324,10 @@ func TestTrashAfterAFailedEviction(t *testing.T) {
 	e.trash("other", 400*mebibyte)
 	e.cfg.ZFS = refusedDestroy{e.cfg.ZFS, e.trashed("stuck").Dataset}
 	e.start()
-	_, err := e.Create(t.Context(), thickRequest("claim", controller.NFS, 800*mebibyte))
+	_, err := e.Create(t.Context(), thickRequest("claim", volume.NFS, 800*mebibyte))
 	wantKind(t, err, fault.Unavailable, "I/O error")
 	e.wantTrash("stuck", "other")
-	e.create(thickRequest("claim", controller.NFS, 450*mebibyte))
+	e.create(thickRequest("claim", volume.NFS, 450*mebibyte))
 	e.wantTrash("stuck")
 }
 
@@ -335,7 +336,7 @@ func TestTrashSurvivesAnyFailedStepOfADeletion(t *testing.T) {
 	for _, failure := range []error{errors.New("killed"), zfs.ErrSuspended, zfs.ErrExists, zfs.ErrBadValue} {
 		for step := 1; ; step++ {
 			e := newEnv(t)
-			v := e.create(keptFor7d(request("a", controller.NFS)))
+			v := e.create(keptFor7d(request("a", volume.NFS)))
 			before := e.Pool.Calls()
 			e.Pool.FailNth(step, failure)
 			err := e.Delete(t.Context(), v.ID)

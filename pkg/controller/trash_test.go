@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -21,7 +22,7 @@ func keptFor7d(r controller.CreateRequest) controller.CreateRequest {
 // trash creates and deletes a volume with the given amount of data.
 func (e *env) trash(name string, bytes int64) {
 	e.t.Helper()
-	v := e.create(keptFor7d(sized(request(name, controller.NFS), bytes+gib, 0)))
+	v := e.create(keptFor7d(sized(request(name, volume.NFS), bytes+gib, 0)))
 	must(e.t, errors.Join(e.Pool.Write(parent+"/"+name, bytes), e.Delete(e.t.Context(), v.ID)))
 }
 
@@ -84,7 +85,7 @@ func TestTrashOutlivesDependentsAndExpires(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.DeleteForeignSnapshots = true })
 	var snaps []string
 	for _, name := range []string{"a", "b"} {
-		v := e.create(keptFor7d(request(name, controller.NFS)))
+		v := e.create(keptFor7d(request(name, volume.NFS)))
 		snaps = append(snaps, e.snapshot(name, v.ID).ID)
 		must(t, e.Delete(t.Context(), v.ID))
 	}
@@ -168,7 +169,7 @@ func TestTrashYieldsToReservations(t *testing.T) {
 
 func TestTrashInAFullPool(t *testing.T) {
 	e := newEnv(t)
-	v := e.create(with(keptFor7d(request("a", controller.NFS)), "thin", "false"))
+	v := e.create(with(keptFor7d(request("a", volume.NFS)), "thin", "false"))
 	must(t, errors.Join(e.Pool.Write(parent+"/a", gib/4), e.Delete(t.Context(), v.ID)))
 	e.limitParent(gib / 2)
 	if r := e.restore("a"); len(r.Warnings) != 1 {
@@ -211,9 +212,9 @@ func (rootRefused) SetRoot(context.Context, string, zfs.Root) error { return zfs
 
 func TestTrashTakesNoFailedOrEphemeralVolumes(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Host = rootRefused{c.Host} })
-	_, err := e.Create(t.Context(), keptFor7d(request("a", controller.NFS)))
+	_, err := e.Create(t.Context(), keptFor7d(request("a", volume.NFS)))
 	wantKind(t, err, fault.Invalid)
-	r := request("b", controller.ISCSI)
+	r := request("b", volume.ISCSI)
 	for _, value := range []string{"7", "1M", "-1h", "true", "", "3651d"} {
 		_, err := e.Create(t.Context(), with(r, "keepDeleted", value))
 		wantKind(t, err, fault.Invalid, "keepDeleted", "7d")
@@ -228,7 +229,7 @@ func TestTrashTakesNoFailedOrEphemeralVolumes(t *testing.T) {
 func TestTrashKeepsADamagedVolume(t *testing.T) {
 	for property, repaired := range map[string]string{"tarn:size": fmt.Sprint(gib), "tarn:uuid": "0b6e1c527a3d4f199c445d2e8a7f6b10"} {
 		e := newEnv(t)
-		v := e.create(keptFor7d(request("a", controller.NFS)))
+		v := e.create(keptFor7d(request("a", volume.NFS)))
 		must(t, errors.Join(e.Pool.Put(parent+"/a", property, "damaged"), e.Delete(t.Context(), v.ID)))
 		e.wantTrash("a")
 		must(t, e.Pool.Put(e.trashed("a").Dataset, property, repaired))
@@ -248,7 +249,7 @@ func TestTrashDoesNotEvictAVolumeWithAChild(t *testing.T) {
 // A volume that is received from a backup has the uuid of the deleted original.
 func TestTrashDoesNotHideTheKeyOfAReceivedBackup(t *testing.T) {
 	e := newEnv(t, withPlugin(t))
-	r := keptFor7d(withKey("v", controller.NFS, "relock", "onUnpublish"))
+	r := keptFor7d(withKey("v", volume.NFS, "relock", "onUnpublish"))
 	must(t, e.Delete(t.Context(), e.create(r).ID))
 	v := e.create(r)
 	must(t, e.Pool.Put(parent+"/v", "tarn:uuid", e.trashed("v").UUID))

@@ -47,7 +47,7 @@ var poolReasons = []string{controller.PoolDegraded, controller.PoolSuspended, co
 func collectFindings(r controller.ReconcileResult) []finding {
 	var all []finding
 	servers := map[string]*finding{}
-	for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 		servers[protocol] = &finding{key: "server " + protocol}
 	}
 	unserved := map[string]int{}

@@ -65,7 +65,7 @@ func (w *world) wantAttempts(t *testing.T, sent, failed int) {
 func (w *world) add(name string, conditions ...volume.Condition) *controller.VolumeResult {
 	p := &w.round.Pools[0]
 	v := controller.VolumeResult{Entry: controller.Entry{
-		ID: "tank/" + name, Dataset: "tank/csi/" + name, Protocol: controller.NFS, PublishedTo: []string{"n@192.0.2.1"}, Conditions: conditions,
+		ID: "tank/" + name, Dataset: "tank/csi/" + name, Protocol: volume.NFS, PublishedTo: []string{"n@192.0.2.1"}, Conditions: conditions,
 	}}
 	p.Volumes = append(p.Volumes, v)
 	return &p.Volumes[len(p.Volumes)-1]

@@ -59,15 +59,15 @@ func write(t *testing.T, list []kube.PersistentVolume) string {
 }
 
 func TestManifestsMatchGoldenFile(t *testing.T) {
-	xfs := lasting("tank/b", "pvc-b", controller.ISCSI, 3*gib/2, mount(volume.SingleNodeSingleWriter, "xfs"))
+	xfs := lasting("tank/b", "pvc-b", volume.ISCSI, 3*gib/2, mount(volume.SingleNodeSingleWriter, "xfs"))
 	xfs.Context["fsType"], xfs.Context["mountOptions"] = "xfs", "noatime,discard"
-	block := lasting("tank/c", "pvc-c", controller.ISCSI, 10*gib, volume.Capability{Type: volume.Block, Mode: volume.MultiNodeMultiWriter})
+	block := lasting("tank/c", "pvc-c", volume.ISCSI, 10*gib, volume.Capability{Type: volume.Block, Mode: volume.MultiNodeMultiWriter})
 	block.Context["fsType"] = "ext4"
 	list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{
-		owned(lasting("tank/a", "pvc-a", controller.NFS, 5*gib, mount(volume.MultiNodeMultiWriter, ""), mount(volume.MultiNodeReaderOnly, "")), "shop", "data", "pvc-a"),
+		owned(lasting("tank/a", "pvc-a", volume.NFS, 5*gib, mount(volume.MultiNodeMultiWriter, ""), mount(volume.MultiNodeReaderOnly, "")), "shop", "data", "pvc-a"),
 		owned(xfs, "shop", "db", "pvc-b"),
 		block,
-	}, kube.Classes{controller.NFS: "tarn-nfs", controller.ISCSI: "tarn-ext4", "iscsi/xfs": "tarn-xfs"})
+	}, kube.Classes{volume.NFS: "tarn-nfs", volume.ISCSI: "tarn-ext4", "iscsi/xfs": "tarn-xfs"})
 	if len(warnings) > 0 {
 		t.Errorf("warnings: %q", warnings)
 	}
@@ -102,13 +102,13 @@ func TestAccessModes(t *testing.T) {
 		// A PersistentVolume has only one volume mode.
 		{append(all(volume.SingleNodeWriter), volume.Capability{Type: volume.Block, Mode: volume.MultiNodeMultiWriter}), "ReadWriteOnce"},
 	} {
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", controller.NFS, gib, c.caps...)}, nil)
+		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", volume.NFS, gib, c.caps...)}, nil)
 		if got := strings.Join(list[0].Spec.AccessModes, " "); got != c.want || list[0].Spec.VolumeMode != "Filesystem" {
 			t.Errorf("%v: %s, want %s", c.caps, got, c.want)
 		}
 	}
 	for m := volume.SingleNodeWriter; m.Known(); m++ {
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", controller.NFS, gib, mount(m, ""))}, nil)
+		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", volume.NFS, gib, mount(m, ""))}, nil)
 		if modes := list[0].Spec.AccessModes; len(modes) != 1 || modes[0] == "" {
 			t.Errorf("%s: %q", m, modes)
 		}
@@ -121,8 +121,8 @@ func TestHostileNames(t *testing.T) {
 	for _, name := range []string{
 		"", "x\"\n---\nkind: Secret", `"},{"`, "a: b", "- a", "{a", "*a", "&a", "!!str a", "# a", "a #b", "%YAML", "@", "`", "\x00", "\u2028", "\u00fc", "A", "_a", "a_b", "-a", "a-", "a..b", ".a", "../x", "a/b", strings.Repeat("a", 254), "a\n", "<script>",
 	} {
-		v := owned(lasting("tank/a", name, controller.NFS, gib, mount(volume.SingleNodeWriter, "")), name, name, name)
-		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{controller.NFS: "c"})
+		v := owned(lasting("tank/a", name, volume.NFS, gib, mount(volume.SingleNodeWriter, "")), name, name, name)
+		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: "c"})
 		text := write(t, list)
 		if strings.Count(text, "kind:") != 1 || list[0].Metadata.Name != "tarn-"+v.UUID || list[0].Spec.ClaimRef != nil || list[0].Spec.StorageClass != "" {
 			t.Errorf("%q:\n%s", name, text)
@@ -136,8 +136,8 @@ func TestHostileNames(t *testing.T) {
 // A claimRef requires a valid namespace, which cannot contain dots.
 func TestANamespaceIsALabel(t *testing.T) {
 	for _, namespace := range []string{"", "a.b", "A", strings.Repeat("a", 64)} {
-		v := owned(lasting("tank/a", "a", controller.NFS, gib, mount(volume.SingleNodeWriter, "")), namespace, "data", "")
-		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{controller.NFS: "fast"})
+		v := owned(lasting("tank/a", "a", volume.NFS, gib, mount(volume.SingleNodeWriter, "")), namespace, "data", "")
+		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: "fast"})
 		if list[0].Spec.ClaimRef != nil || list[0].Spec.StorageClass != "" || len(warnings) != 1 {
 			t.Errorf("%q: %+v, warnings %q", namespace, list[0].Spec, warnings)
 		}
@@ -147,8 +147,8 @@ func TestANamespaceIsALabel(t *testing.T) {
 // Names that YAML 1.1 or 1.2 would parse as another type are quoted.
 func TestNamesThatLookLikeOtherValues(t *testing.T) {
 	for _, name := range []string{"true", "no", "on", "y", "null", "0", "0123", "0o17", "0x1f", "0b1", "1e3", "1.5", "12e03", "2026-11-30", "190"} {
-		v := owned(lasting("tank/a", "a", controller.NFS, gib, mount(volume.SingleNodeWriter, "")), "shop", name, name)
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{controller.NFS: name})
+		v := owned(lasting("tank/a", "a", volume.NFS, gib, mount(volume.SingleNodeWriter, "")), "shop", name, name)
+		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: name})
 		text := write(t, list)
 		if n := strings.Count(text, `name: "`+name+"\"\n"); n != 2 || !strings.Contains(text, `storageClassName: "`+name+`"`) {
 			t.Errorf("%s is not quoted:\n%s", name, text)
@@ -160,12 +160,12 @@ func TestNamesThatLookLikeOtherValues(t *testing.T) {
 func TestAClaimOfTwoVolumesGetsNeither(t *testing.T) {
 	rw := mount(volume.SingleNodeWriter, "")
 	list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{
-		owned(lasting("tank/a", "a", controller.NFS, gib, rw), "shop", "data", "pvc-1"),
-		owned(lasting("tank/b", "b", controller.NFS, gib, rw), "shop", "data", "pvc-2"),
-		owned(lasting("tank/c", "c", controller.NFS, gib, rw), "bank", "data", "pvc-2"),
-		lasting("tank/d", "pvc-1", controller.NFS, gib, rw),
-		lasting("tank/e", "e", controller.NFS, gib, rw),
-	}, kube.Classes{controller.NFS: "fast"})
+		owned(lasting("tank/a", "a", volume.NFS, gib, rw), "shop", "data", "pvc-1"),
+		owned(lasting("tank/b", "b", volume.NFS, gib, rw), "shop", "data", "pvc-2"),
+		owned(lasting("tank/c", "c", volume.NFS, gib, rw), "bank", "data", "pvc-2"),
+		lasting("tank/d", "pvc-1", volume.NFS, gib, rw),
+		lasting("tank/e", "e", volume.NFS, gib, rw),
+	}, kube.Classes{volume.NFS: "fast"})
 	var got []string
 	for _, o := range list {
 		line := o.Metadata.Name + " " + o.Spec.StorageClass

@@ -25,7 +25,7 @@ const hostile = `</td><script>alert(1)</script><img src=x onerror=alert(2)>"'&` 
 
 // pageSeen returns a healthy volume.
 func pageSeen(name string) controller.VolumeResult {
-	return controller.VolumeResult{Entry: controller.Entry{ID: "tank/" + name, Protocol: controller.NFS, SizeBytes: 5 << 30, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: controller.ExportOpen}}
+	return controller.VolumeResult{Entry: controller.Entry{ID: "tank/" + name, Protocol: volume.NFS, SizeBytes: 5 << 30, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: controller.ExportOpen}}
 }
 
 // sources returns Sources for a host with the given volumes.
@@ -33,7 +33,7 @@ func sources(list ...controller.VolumeResult) Sources {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	round := controller.ReconcileResult{
-		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Rounds: 7, Unwanted: map[string]int{controller.NFS: 0},
+		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Rounds: 7, Unwanted: map[string]int{volume.NFS: 0},
 		Pools: []controller.PoolResult{{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 3 << 40, AvailableBytes: 1 << 40, Volumes: list}},
 	}
 	return Sources{
@@ -42,7 +42,7 @@ func sources(list ...controller.VolumeResult) Sources {
 		Ready:         func() error { return nil },
 		Stuck:         func() error { return nil },
 		LastReconcile: func() controller.ReconcileResult { return round },
-		NodeStats:     func() node.SweepStats { return node.SweepStats{Staged: map[string]int{controller.NFS: 2}} },
+		NodeStats:     func() node.SweepStats { return node.SweepStats{Staged: map[string]int{volume.NFS: 2}} },
 		Children:      func() []run.Child { return nil },
 		Operations:    map[string]func() []op.Running{},
 	}

@@ -31,10 +31,10 @@ import (
 func host() Sources {
 	long := time.Now().Add(-time.Hour)
 	volumes := []controller.VolumeResult{
-		{Entry: controller.Entry{ID: "tank/a", Protocol: controller.NFS, SizeBytes: 1000, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportOpen}},
-		{Entry: controller.Entry{ID: "tank/b", Protocol: controller.ISCSI, SizeBytes: 30, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportMissing,
+		{Entry: controller.Entry{ID: "tank/a", Protocol: volume.NFS, SizeBytes: 1000, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportOpen}},
+		{Entry: controller.Entry{ID: "tank/b", Protocol: volume.ISCSI, SizeBytes: 30, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportMissing,
 			Conditions: []volume.Condition{{Severity: volume.Inaccessible, Reason: controller.NotExported}}}, Sessions: 2},
-		{Entry: controller.Entry{ID: "tank/c", KMS: "local", Protocol: controller.ISCSI, SizeBytes: 7, Export: controller.ExportNone}},
+		{Entry: controller.Entry{ID: "tank/c", KMS: "local", Protocol: volume.ISCSI, SizeBytes: 7, Export: controller.ExportNone}},
 		{Entry: controller.Entry{ID: "tank/d", Protocol: "what somebody has set", Export: controller.ExportUnknown}},
 	}
 	return Sources{
@@ -48,9 +48,9 @@ func host() Sources {
 		LastReconcile: func() controller.ReconcileResult {
 			return controller.ReconcileResult{
 				Ended: time.Unix(1_700_000_000, 0), Took: 1500 * time.Millisecond, Rounds: 9, Failed: 2,
-				Repairs: map[controller.Repair]uint64{controller.RepairedExport: 3}, Unwanted: map[string]int{controller.NFS: 1},
+				Repairs: map[controller.Repair]uint64{controller.RepairedExport: 3}, Unwanted: map[string]int{volume.NFS: 1},
 				Pools: []controller.PoolResult{
-					{Name: "tank", UsedBytes: 10, AvailableBytes: 90, Volumes: volumes, Snapshots: map[string]int{controller.NFS: 4}, Deleted: 5},
+					{Name: "tank", UsedBytes: 10, AvailableBytes: 90, Volumes: volumes, Snapshots: map[string]int{volume.NFS: 4}, Deleted: 5},
 					{Name: "away", Err: errors.New("it is not imported")},
 					{Name: "slow", Unlisted: errors.New("it is not listed in time")},
 				},
@@ -60,7 +60,7 @@ func host() Sources {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
 		NodeStats: func() node.SweepStats {
-			return node.SweepStats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{controller.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
+			return node.SweepStats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
 		},
 		Locations: func() directory.Locations {
 			return directory.Locations{{Pool: "tank", Protocol: "nfs"}: {Status: directory.Conflict}}

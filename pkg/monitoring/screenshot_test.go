@@ -32,7 +32,7 @@ func busy() Sources {
 		v := pageSeen(fmt.Sprintf("pvc-%08x-4c1e-4f0a-9c1b-7d5c2a10b3%02x", i*2654435761, i))
 		v.Owner.Claim, v.Owner.Namespace, v.Snapshots = fmt.Sprintf("data-postgres-%d", i), "shop", i%4
 		if i%3 == 0 {
-			v.Protocol, v.Sessions = controller.ISCSI, 1
+			v.Protocol, v.Sessions = volume.ISCSI, 1
 		}
 		if i%5 == 0 {
 			v.PublishedTo, v.Export, v.Sessions = nil, controller.ExportNone, 0
@@ -44,13 +44,13 @@ func busy() Sources {
 	s := sources(list...)
 	round := s.LastReconcile()
 	round.Rounds, round.Repairs = 1440, map[controller.Repair]uint64{controller.RepairedExport: 192}
-	round.Pools[0].Snapshots = map[string]int{controller.NFS: 61, controller.ISCSI: 34}
+	round.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
 	round.Pools = append(round.Pools,
 		controller.PoolResult{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
 		controller.PoolResult{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
 	s.LastReconcile = func() controller.ReconcileResult { return round }
 	s.NodeStats = func() node.SweepStats {
-		return node.SweepStats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{controller.NFS: 12, controller.ISCSI: 5}, Sessions: 5, Lost: 1}
+		return node.SweepStats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{volume.NFS: 12, volume.ISCSI: 5}, Sessions: 5, Lost: 1}
 	}
 	s.Children = func() []run.Child {
 		return []run.Child{{Line: "iscsiadm -m node -T iqn.2026-01.io.github.tarn-csi:tarn:0f0e -o update -n node.session.auth.password -v [masked]", Since: time.Now().Add(-3 * time.Second)}}

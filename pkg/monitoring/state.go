@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // stateCollector converts Sources to metrics on each scrape.
@@ -233,7 +234,7 @@ func (s sink) pool(p controller.PoolResult) {
 	s.counter(trashEvictions, p.Trash.Evicted, p.Name)
 
 	type count struct{ all, published, exported, bytes int64 }
-	byProtocol := map[string]*count{controller.NFS: {}, controller.ISCSI: {}}
+	byProtocol := map[string]*count{volume.NFS: {}, volume.ISCSI: {}}
 	troubles := map[[2]string]int{}
 	var loggedIn int
 	for _, v := range p.Volumes {
@@ -274,7 +275,7 @@ func (s sink) pool(p controller.PoolResult) {
 // ZFS property, which can contain any text if it is corrupt. All unknown protocols are
 // reported as run.Other, to limit the number of time series.
 func protocolOf(v controller.VolumeResult) string {
-	if v.Protocol == controller.NFS || v.Protocol == controller.ISCSI {
+	if v.Protocol == volume.NFS || v.Protocol == volume.ISCSI {
 		return v.Protocol
 	}
 	return run.Other

@@ -155,7 +155,7 @@ func newStorage(r controller.ReconcileResult, query url.Values) *storageView {
 	for _, n := range r.Repairs {
 		s.Repaired += n
 	}
-	byProtocol := map[string]*exportCounts{controller.NFS: {Protocol: controller.NFS}, controller.ISCSI: {Protocol: controller.ISCSI}}
+	byProtocol := map[string]*exportCounts{volume.NFS: {Protocol: volume.NFS}, volume.ISCSI: {Protocol: volume.ISCSI}}
 	for protocol, n := range r.Unwanted {
 		byProtocol[protocol] = &exportCounts{Protocol: protocol, Unwanted: n}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Every YAML block is a valid Tarn configuration, or Kubernetes objects with parameters
@@ -102,7 +103,7 @@ func asked() (*controller.Service, error) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	cfg := controller.Config{Driver: config.DefaultDriverName, Passive: true, Log: log,
-		Exporters: map[string]export.Exporter{controller.NFS: unused{}, controller.ISCSI: unused{}}}
+		Exporters: map[string]export.Exporter{volume.NFS: unused{}, volume.ISCSI: unused{}}}
 	for _, name := range []string{"tank", "fast"} {
 		cfg.Pools = append(cfg.Pools, controller.PoolConfig{Name: name, Parent: name + "/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}})
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -138,12 +139,12 @@ func (d *Driver) parts() Parts {
 	pool := d.Storage.ZFS()
 	p := Parts{
 		ZFS: pool, Host: pool, Exporters: d.Storage.Exporters(d.log), CHAP: chap.Derived,
-		Attachers:   map[string]attach.Attacher{controller.NFS: fakenode.NFSClient{Node: d.Node}, controller.ISCSI: fakenode.Initiator{Node: d.Node}},
+		Attachers:   map[string]attach.Attacher{volume.NFS: fakenode.NFSClient{Node: d.Node}, volume.ISCSI: fakenode.Initiator{Node: d.Node}},
 		Mounter:     d.Node,
 		Filesystems: d.Node,
 		NodeHost:    nodeHost{d.Node},
 		Register:    csi.Register,
-		Pods:        ephemeral.Config{Protocols: []string{controller.NFS, controller.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 20},
+		Pods:        ephemeral.Config{Protocols: []string{volume.NFS, volume.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 20},
 		Controller:  func(c ephemeral.Controller) ephemeral.Controller { return c },
 	}
 	for _, change := range d.change {

@@ -23,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -98,7 +99,7 @@ func (g *gate) Delete(ctx context.Context, id string) error {
 // eachOfPods runs a test for each protocol, with the controller in the node's
 // process and with one behind a socket.
 func eachOfPods(t *testing.T, test func(*pods)) {
-	for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 		for _, way := range []string{"same process", "socket"} {
 			t.Run(protocol+", "+way, func(t *testing.T) { test(newPods(t, protocol, way == "socket")) })
 		}
@@ -107,7 +108,7 @@ func eachOfPods(t *testing.T, test func(*pods)) {
 
 func newPods(t *testing.T, protocol string, socket bool) *pods {
 	p := &pods{answers: answers{t}, t: t, gate: &gate{left: -1}, protocol: protocol, chap: chap.Derived}
-	p.config = ephemeral.Config{Pool: "tank", Protocols: []string{controller.NFS, controller.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 3}
+	p.config = ephemeral.Config{Pool: "tank", Protocols: []string{volume.NFS, volume.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 3}
 	p.Driver = Start(t, func(parts *Parts) {
 		parts.Pods, parts.CHAP = p.config, p.chap
 		parts.Controller = func(c ephemeral.Controller) ephemeral.Controller {
@@ -345,7 +346,7 @@ func TestControllerGoesAwayFromAPodsVolume(t *testing.T) {
 
 // A volume is found even if the controller's response to its creation was lost.
 func TestLostAnswerAboutAPodsVolume(t *testing.T) {
-	p := newPods(t, controller.NFS, false)
+	p := newPods(t, volume.NFS, false)
 	p.gate.Controller = lossy{p.gate.Controller}
 	p.wantCode(p.publish(handle), codes.Unavailable)
 	if list, err := p.below(); err != nil || len(list) != 1 {
@@ -410,9 +411,9 @@ func TestRefusedVolumesOfPods(t *testing.T) {
 // creation.
 func TestAttributesOfPodsVolumes(t *testing.T) {
 	taken := map[string][]string{
-		controller.NFS: {"size=100Mi", "uid=1000", "gid=1000", "mode=0770", "zfs.compression=lz4", "zfs.recordsize=16K", "zfs.atime=off", "zfs.xattr=sa",
+		volume.NFS: {"size=100Mi", "uid=1000", "gid=1000", "mode=0770", "zfs.compression=lz4", "zfs.recordsize=16K", "zfs.atime=off", "zfs.xattr=sa",
 			"zfs.acltype=posix", "zfs.sync=disabled", "fsType=ext4", "encryption=off"},
-		controller.ISCSI: {"size=100Mi", "uid=1000", "gid=1000", "mode=0770", "fsType=ext3", "zfs.compression=off", "zfs.volblocksize=8K", "zfs.sync=standard", "encryption=off"},
+		volume.ISCSI: {"size=100Mi", "uid=1000", "gid=1000", "mode=0770", "fsType=ext3", "zfs.compression=off", "zfs.volblocksize=8K", "zfs.sync=standard", "encryption=off"},
 	}
 	named := map[string]bool{"protocol": true}
 	eachOfPods(t, func(p *pods) {
@@ -468,9 +469,9 @@ func TestRefusalLeavesThePodItsVolume(t *testing.T) {
 
 // A volume keeps its original settings when the configuration changes.
 func TestConfigurationChangesUnderAPodsVolume(t *testing.T) {
-	p := newPods(t, controller.NFS, false)
+	p := newPods(t, volume.NFS, false)
 	p.must(p.publish(handle))
-	p.config.DefaultBytes, p.config.MaxBytes, p.config.Protocols = 32<<20, 32<<20, []string{controller.ISCSI}
+	p.config.DefaultBytes, p.config.MaxBytes, p.config.Protocols = 32<<20, 32<<20, []string{volume.ISCSI}
 	p.Restart()
 	p.must(p.publish(handle))
 	p.config.Pool = ""
@@ -487,7 +488,7 @@ func TestConfigurationChangesUnderAPodsVolume(t *testing.T) {
 }
 
 func TestANodeHasNotTooManyVolumesOfPods(t *testing.T) {
-	p := newPods(t, controller.NFS, false)
+	p := newPods(t, volume.NFS, false)
 	all := []string{"csi-1", "csi-2", "csi-3"}
 	for _, h := range all {
 		p.must(p.publish(h))
@@ -537,7 +538,7 @@ func TestPersistentVolumesAreNoPods(t *testing.T) {
 
 // A pool that takes CHAP credentials from secrets has no credentials for ephemeral volumes.
 func TestPodsVolumeInAPoolWithSecrets(t *testing.T) {
-	p := newPods(t, controller.ISCSI, false)
+	p := newPods(t, volume.ISCSI, false)
 	p.chap = chap.Secrets
 	p.Restart()
 	p.wantCode(p.publish(handle), codes.InvalidArgument)
@@ -562,7 +563,7 @@ func TestPodReadsItsVolume(t *testing.T) {
 // Nodes other than the storage host have no controller. Nothing is created there, so the pod
 // can still be deleted.
 func TestPodsVolumeWhereThereIsNoController(t *testing.T) {
-	p := newPods(t, controller.NFS, false)
+	p := newPods(t, volume.NFS, false)
 	remote, err := csi.NewClient(p.Storage.Dir("nobody.sock"))
 	p.must(err)
 	t.Cleanup(func() { _ = remote.Close() })
@@ -578,7 +579,7 @@ func TestPodsVolumeWhereThereIsNoController(t *testing.T) {
 
 // A damaged volume does not block the pod's deletion.
 func TestDamagedVolumeOfAPod(t *testing.T) {
-	p := newPods(t, controller.NFS, false)
+	p := newPods(t, volume.NFS, false)
 	p.must(p.publish(handle))
 	list, err := p.below()
 	p.must(err)

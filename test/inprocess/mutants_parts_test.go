@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
@@ -19,7 +20,7 @@ import (
 // storageMutants have a broken part on the storage host.
 var storageMutants = []mutant{
 	// A volume that the host still serves cannot be deleted.
-	{"a target is never closed", "cleanup/everything-can-be-undone", asExt4, exporter(controller.ISCSI)},
+	{"a target is never closed", "cleanup/everything-can-be-undone", asExt4, exporter(volume.ISCSI)},
 	{"publications are not stored", "publish/published-volume-is-not-deleted", asExt4,
 		inZFS(func(z controller.ZFS) controller.ZFS { return setsNothing{z} })},
 	{"publications are not forgotten", "unpublish/volume-moves-to-another-node", asExt4,
@@ -54,7 +55,7 @@ var nodeMutants = []mutant{
 		func(p *Parts) { p.Filesystems = eager{p.Filesystems} }},
 	{"the disk of another volume is attached", "lifecycle/data-survives-a-new-controller-publish", asBlock,
 		func(p *Parts) {
-			p.Attachers[controller.ISCSI] = wipes{p.Attachers[controller.ISCSI].(fakenode.Initiator)}
+			p.Attachers[volume.ISCSI] = wipes{p.Attachers[volume.ISCSI].(fakenode.Initiator)}
 		}},
 }
 

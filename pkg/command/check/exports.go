@@ -41,11 +41,11 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 		add(fail("volumes of "+p.Name, "set the properties again or delete the volume", "%s", volume.ShortList(seen.broken)))
 	}
 	early := ""
-	if c.cfg.Serves(controller.NFS) && seen.wanted[controller.NFS] > 0 {
+	if c.cfg.Serves(volume.NFS) && seen.wanted[volume.NFS] > 0 {
 		early = c.serverBeforePool(parent)
 	}
 	instance := c.instance()
-	for _, protocol := range []string{controller.NFS, controller.ISCSI} {
+	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 		if c.cfg.Serves(protocol) {
 			f := seen.finding(protocol, p.Name, early)
 			if f.Status == Fail && instance.Status == Fail {
@@ -58,7 +58,7 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 		add(warn("start order of "+p.Name, "start the NFS server after the pool is mounted, and restart the pods that got ESTALE or EIO",
 			"%s; nodes that connected in between were refused", early))
 	}
-	if c.cfg.Serves(controller.NFS) {
+	if c.cfg.Serves(volume.NFS) {
 		c.otherExports(p, base, seen.sources, add)
 	}
 }
@@ -109,7 +109,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 	readers := c.readers(naming)
 	for _, w := range list {
 		s.wanted[w.Protocol]++
-		if w.Protocol == controller.NFS {
+		if w.Protocol == volume.NFS {
 			s.sources = append(s.sources, w.Export.Source)
 		}
 		l := readers[w.Protocol]
@@ -129,7 +129,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 
 // exportProblem describes why a published volume is not served, or returns "".
 func exportProblem(ctx context.Context, l statusReader, w controller.DesiredExport, mounted map[string]string) (string, error) {
-	if w.Protocol == controller.NFS {
+	if w.Protocol == volume.NFS {
 		if at, is := mounted[w.Dataset]; !is {
 			return "not mounted at " + w.Export.Source, nil
 		} else if at != w.Export.Source {
@@ -169,7 +169,7 @@ func (s comparison) finding(protocol, pool, early string) Finding {
 	}
 	slices.Sort(texts)
 	found := fmt.Sprintf("%d of %d published volumes are not served: %s", len(texts), s.wanted[protocol], volume.ShortList(texts))
-	if protocol == controller.NFS && early != "" {
+	if protocol == volume.NFS && early != "" {
 		found += "; " + early
 	}
 	return fail(what, "make sure that tarn serve is running; it restores exports within its reconcile interval or logs the error", "%s", found)
@@ -183,8 +183,8 @@ func (c *Checker) readers(naming volume.IQNScheme) map[string]statusReader {
 	quiet := logrus.New()
 	quiet.SetOutput(io.Discard)
 	return map[string]statusReader{
-		controller.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), quiet),
-		controller.ISCSI: lio.New(lio.Config{
+		volume.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), quiet),
+		volume.ISCSI: lio.New(lio.Config{
 			FS: configfs.NewHost(c.host.path(configfsPath)), Naming: naming, Log: quiet,
 		}),
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
@@ -37,7 +38,7 @@ func TestClassesAreOnesThatTarnTakes(t *testing.T) {
 					t.Errorf("%s: %s is of %s, for %s", overlay, o, name, protocol)
 				}
 				// The kubelet uses the volume's fsType to decide whether to apply fsGroup.
-				if fs := o.Text("parameters", "csi.storage.k8s.io/fstype") + o.Text("parameters", "fsType"); (fs != "") != (protocol == controller.ISCSI) {
+				if fs := o.Text("parameters", "csi.storage.k8s.io/fstype") + o.Text("parameters", "fsType"); (fs != "") != (protocol == volume.ISCSI) {
 					t.Errorf("%s: %s over %s has the filesystem %q", overlay, o, protocol, fs)
 				}
 			case "VolumeAttributesClass":

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
@@ -30,7 +31,7 @@ func checkParameters(t *testing.T, parameters map[string]string) error {
 	log.SetOutput(io.Discard)
 	var unused struct{ export.Exporter }
 	s, err := controller.New(controller.Config{Driver: config.DefaultDriverName, Passive: true, Log: log,
-		Exporters: map[string]export.Exporter{controller.NFS: unused, controller.ISCSI: unused},
+		Exporters: map[string]export.Exporter{volume.NFS: unused, volume.ISCSI: unused},
 		Pools:     []controller.PoolConfig{{Name: "tank", Parent: "tank/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}}}})
 	if err != nil {
 		t.Fatal(err)
