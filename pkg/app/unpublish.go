@@ -48,7 +48,7 @@ func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, nam
 type publisher interface {
 	// find returns the ID of the volume with the given name, and prepares for calls with that ID.
 	find(ctx context.Context, name string) (string, error)
-	Get(ctx context.Context, volumeID string) (controller.Volume, error)
+	Get(ctx context.Context, volumeID string) (volume.Volume, error)
 	Unpublish(ctx context.Context, volumeID, nodeID string) error
 	Close() error
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // fakePublisher is a publisher that records its calls.
@@ -23,8 +23,8 @@ func (*fakePublisher) find(_ context.Context, name string) (string, error) {
 
 func (*fakePublisher) Close() error { return nil }
 
-func (t *fakePublisher) Get(context.Context, string) (controller.Volume, error) {
-	return controller.Volume{Nodes: t.list}, t.err
+func (t *fakePublisher) Get(context.Context, string) (volume.Volume, error) {
+	return volume.Volume{Nodes: t.list}, t.err
 }
 
 func (t *fakePublisher) Unpublish(_ context.Context, volumeID, nodeID string) error {

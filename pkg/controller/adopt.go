@@ -59,23 +59,23 @@ type Devices interface {
 //
 // Adopt returns fault.NotFound if the dataset does not exist, fault.Exists if the name is
 // taken, and fault.Precondition if the dataset is in use or unsuitable.
-func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (Volume, error) {
+func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, error) {
 	var err error
 	if r.Dataset, err = s.datasetName(ctx, r.Dataset); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	a := adoption{Service: s, request: r}
 	if r.Protocol != "" {
 		if err := a.checkProtocol(); err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 	}
 	if err := a.choosePool(); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	v, err := op.Get(ctx, s.read("adopt", a.p.Name), a.run)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if r.Warn != nil {
 		for _, warning := range a.warnings {
@@ -167,38 +167,38 @@ func (a *adoption) completeRequest() error {
 // isInPlace reports whether the dataset already has its final name.
 func (a *adoption) isInPlace() bool { return a.request.Dataset == a.to }
 
-func (a *adoption) run(ctx context.Context) (Volume, error) {
+func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 	if err := a.loadParentMountpoint(ctx, a.p); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := a.readDataset(ctx); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := a.completeRequest(); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := a.checkLocation(ctx); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	uuid, err := a.findInterruptedMove(ctx)
 	if err == nil && uuid == "" {
-		uuid = newUUID()
+		uuid = volume.NewUUID()
 		err = a.makeVolume(ctx, uuid)
 	}
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if a.needsCloneMove() {
 		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.destroy(ctx, &record{id: a.id, dataset: old}) })
 		if errors.Is(err, errChangedDuringMove) {
 			a.warn("%s was kept, because %v", a.dataset.Name, err)
 		} else if err != nil {
-			return Volume{}, fmt.Errorf("volume %s is usable, but %s was not removed: %w; repeat the command", a.id, a.dataset.Name, err)
+			return volume.Volume{}, fmt.Errorf("volume %s is usable, but %s was not removed: %w; repeat the command", a.id, a.dataset.Name, err)
 		}
 	}
 	r, err := a.readBack(ctx, uuid)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if a.former != nil {
 		a.tidyReplica(ctx, r)
@@ -283,7 +283,7 @@ func (a *adoption) convert(ctx context.Context, marks, native []zfs.Setting) err
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if undo := a.restoreProperties(ctx, &record{dataset: a.dataset}, set); undo != nil {
-			return fault.New(kindOr(err, fault.Precondition), "%w; cannot restore the previous properties: %v", err, undo)
+			return fault.New(fault.KindOr(err, fault.Precondition), "%w; cannot restore the previous properties: %v", err, undo)
 		}
 		return err
 	}

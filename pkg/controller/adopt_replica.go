@@ -19,7 +19,7 @@ type formerVolume struct {
 	name   string
 	params params
 	caps   []string
-	owner  owner
+	owner  volume.Owner
 	claims claims
 	// createdBytes is the size before any expansion, or -1.
 	createdBytes int64
@@ -38,7 +38,7 @@ func readFormerVolume(d zfs.Dataset) *formerVolume {
 	size, _ := d.Own(volume.PropSize)
 	v := &formerVolume{params: p, caps: stored.Capabilities, owner: readOwner(d), claims: readClaims(d), createdBytes: parseBytes(size)}
 	if p.Ephemeral {
-		v.params.Ephemeral, v.owner = false, owner{}
+		v.params.Ephemeral, v.owner = false, volume.Owner{}
 	}
 	if raw, _ := d.Own(volume.PropName); json.Unmarshal([]byte(raw), &v.name) != nil {
 		v.name = ""
@@ -68,7 +68,7 @@ func (v *formerVolume) settings(name string) ([]zfs.Setting, error) {
 	if name != v.name {
 		o.Volume = "" // that PersistentVolume refers to the ID of the original
 	}
-	return v.claims.appendTo(o.settings())
+	return v.claims.appendTo(ownerSettings(o))
 }
 
 // isIdleReplica reports whether d is a received volume that this host has not published.
@@ -120,7 +120,7 @@ func (a *adoption) tidyReplica(ctx context.Context, r *record) {
 	snapshots, unlisted := a.cfg.ZFS.Snapshots(ctx, a.p.Parent)
 	err = errors.Join(err, unlisted)
 	for _, d := range snapshots {
-		if of, name, _ := cutSnapshot(d.Name); of == r.dataset.Name && isHiddenName(name) {
+		if of, name, _ := zfs.CutSnapshot(d.Name); of == r.dataset.Name && isHiddenName(name) {
 			if failed := a.cfg.ZFS.DestroyDeferred(ctx, d.Name); !errors.Is(failed, zfs.ErrNotExist) {
 				err = errors.Join(err, failed)
 			}
@@ -134,7 +134,7 @@ func (a *adoption) tidyReplica(ctx context.Context, r *record) {
 // warnAboutOrigin warns if a new volume is a clone of a dataset that the driver does not manage.
 func (a *adoption) warnAboutOrigin(r *record) {
 	snapshot, isClone := r.dataset.Value("origin")
-	origin, _, _ := cutSnapshot(snapshot)
+	origin, _, _ := zfs.CutSnapshot(snapshot)
 	if _, managed := a.p.volumeOf(origin); isClone && !managed {
 		a.warn("volume %s is a clone of %s: keep that dataset, because `zfs destroy -R` would destroy the volume too", r.id, origin)
 	}

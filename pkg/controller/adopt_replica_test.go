@@ -31,7 +31,7 @@ func (e *env) replicate(name, to string) {
 }
 
 // adopt adopts a dataset without any further argument, and returns the warnings.
-func (e *env) adopt(dataset, name string) (v controller.Volume, warnings string) {
+func (e *env) adopt(dataset, name string) (v volume.Volume, warnings string) {
 	e.t.Helper()
 	v, err := e.look().Adopt(e.t.Context(), controller.AdoptRequest{Dataset: dataset, Name: name, Warn: func(line string) { warnings += line }})
 	must(e.t, err)
@@ -197,7 +197,7 @@ func (e *env) wantFamilyRestored() {
 	e.powerCycle()
 	keyedHost{env: e}.wantVerified()
 	for name, data := range map[string]string{"v": "origin", "c": "clone"} {
-		e.publish(to(controller.Volume{ID: "tank/" + name}, nodeA))
+		e.publish(to(volume.Volume{ID: "tank/" + name}, nodeA))
 		e.wantData(name, volume.NFS, data)
 	}
 	e.wantSnapshots("tank/c@s")
@@ -302,7 +302,7 @@ func TestRawReplicaIsAccountedBeforeItsMount(t *testing.T) {
 		if adopt {
 			e.adopt(parent+"/r", "")
 		}
-		e.publish(to(controller.Volume{ID: "tank/r"}, nodeA))
+		e.publish(to(volume.Volume{ID: "tank/r"}, nodeA))
 		if !slices.Equal(calls, []string{"accounting", "mount"}) {
 			t.Errorf("got %q", calls)
 		}

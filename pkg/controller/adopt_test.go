@@ -73,7 +73,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			must(t, e.Reconcile(t.Context()))
 			e.wantOrphans()
 			e.snapshot("s", v.ID)
-			bytes, _, err := e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: controller.Range{RequiredBytes: 128 << 20}})
+			bytes, _, err := e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 128 << 20}})
 			must(t, err)
 			if bytes != 128<<20 {
 				t.Errorf("%d bytes", bytes)
@@ -100,7 +100,7 @@ func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	_, err = e.Create(t.Context(), request("v", volume.ISCSI))
 	wantKind(t, err, fault.Exists, "different request")
 	r := with(with(request("v", volume.ISCSI), "fsType", "ext3"), "zfs.volblocksize", "8K")
-	r.Size = controller.Range{RequiredBytes: 64 << 20}
+	r.Size = volume.Range{RequiredBytes: 64 << 20}
 	if again := e.create(r); again.ID != v.ID {
 		t.Errorf("%+v", again)
 	}
@@ -247,7 +247,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 					if list[0].ID != "tank/v" || len(list[0].Conditions) > 0 {
 						t.Errorf("%s %s, step %d: half a volume: %+v", at, protocol, step, list)
 					}
-					e.publish(to(controller.Volume{ID: "tank/v"}, nodeA))
+					e.publish(to(volume.Volume{ID: "tank/v"}, nodeA))
 					_, err := e.look().Adopt(t.Context(), r)
 					if err == nil || !strings.Contains(err.Error(), "tarn volumes") {
 						t.Errorf("%s %s: again: %v", at, protocol, err)

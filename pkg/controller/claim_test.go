@@ -34,7 +34,7 @@ func (e *env) wantClaimable(r controller.CreateRequest, claim int64) {
 		}
 	}
 	r.Name = "c"
-	for _, s := range []controller.Source{ofSnapshot(single.ID), ofSnapshot(group.Snapshots[0].ID), ofVolume(source.ID)} {
+	for _, s := range []volume.Source{ofSnapshot(single.ID), ofSnapshot(group.Snapshots[0].ID), ofVolume(source.ID)} {
 		for _, clone := range []controller.CreateRequest{from(r, s), full(r, s)} {
 			c := e.create(sized(clone, claim, 0))
 			if got := max(e.number("c", "volsize"), e.number("c", "refquota")); got != source.CapacityBytes {

@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // runFromSource creates the volume from a snapshot or another volume. If an earlier call
 // created the volume, the source no longer has to exist.
-func (c creation) runFromSource(ctx context.Context, p *pool) (Volume, error) {
+func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, error) {
 	if p.index.isCopy(c.id) {
 		if v, found, err := c.findExisting(ctx, p); found || err != nil {
 			return v, err
@@ -25,23 +26,23 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (Volume, error) {
 		}
 	}
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := c.readSourceKMS(ctx, o); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if c, err = c.withProtocol(o.params.Protocol).withSourceParams(o.params.withFilesystemOf(o.caps)).withSourceSize(o); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if c.params.Full {
 		if c, err = c.withKMS(); err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 	}
 	if o.params.Encrypted {
 		done, err := c.useKeyOf(ctx, c.from.volume, o.dataset)
 		if err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 		defer done()
 	}
@@ -70,40 +71,40 @@ func (c creation) withSourceSize(o *origin) (creation, error) {
 
 // findExisting looks for a volume that an earlier call to Create has already created. The
 // boolean result reports whether the volume was found.
-func (c creation) findExisting(ctx context.Context, p *pool) (Volume, bool, error) {
+func (c creation) findExisting(ctx context.Context, p *pool) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
-		return Volume{}, false, nil
+		return volume.Volume{}, false, nil
 	}
 	if err != nil {
-		return Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
 	r, ours := readRecord(c.id, d)
 	if !ours {
-		return Volume{}, false, nil
+		return volume.Volume{}, false, nil
 	}
 	v, err := c.reuseExisting(ctx, p, r)
 	return v, true, err
 }
 
 // createLinkedClone creates a volume that shares blocks with its source.
-func (c creation) createLinkedClone(ctx context.Context, p *pool, o *origin) (Volume, error) {
+func (c creation) createLinkedClone(ctx context.Context, p *pool, o *origin) (volume.Volume, error) {
 	uuid := c.attempt.newUUID()
 	spec, err := c.cloneSpec(p, o, uuid)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	err = c.clone(ctx, o, spec, uuid)
 	if errors.Is(err, zfs.ErrExists) {
 		var again bool
-		var v Volume
+		var v volume.Volume
 		if v, again, err = c.resolveCloneConflict(ctx, p, o); err != nil || !again {
 			return v, err
 		}
 		err = c.clone(ctx, o, spec, uuid)
 	}
 	if err != nil {
-		return Volume{}, wrapZFSError(err, "create volume %s from %s", c.id, o.label)
+		return volume.Volume{}, wrapZFSError(err, "create volume %s from %s", c.id, o.label)
 	}
 	p.index.addClone(c.id, uuid, o.uuid)
 	return c.finish(ctx, p, spec.Name)
@@ -155,19 +156,19 @@ func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid stri
 // dataset is a volume, the function returns that volume. If the dataset is unfinished
 // because of a power loss, the function destroys it and returns true. The caller must then
 // clone again.
-func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) (Volume, bool, error) {
+func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
 	if err != nil {
-		return Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
 	if r, ours := readRecord(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
 		return v, false, err
 	}
 	if !o.isPartialClone(d) {
-		return Volume{}, true, c.removePartial(ctx, d)
+		return volume.Volume{}, true, c.removePartial(ctx, d)
 	}
-	return Volume{}, true, wrapZFSError(c.cfg.ZFS.Destroy(ctx, d.Name), "replace the unfinished clone %s", d.Name)
+	return volume.Volume{}, true, wrapZFSError(c.cfg.ZFS.Destroy(ctx, d.Name), "replace the unfinished clone %s", d.Name)
 }
 
 // isPartialClone reports whether d is an unfinished clone of this source. An unfinished
@@ -175,7 +176,7 @@ func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) 
 // after the kernel has created the clone but before the kernel has set the properties.
 func (o *origin) isPartialClone(d zfs.Dataset) bool {
 	from, _ := d.Value("origin")
-	_, name, _ := cutSnapshot(from)
+	_, name, _ := zfs.CutSnapshot(from)
 	if from != o.snapshot && !strings.HasPrefix(from, o.dataset+"@"+clonePrefix) || name == "" || !d.HasNoUserProperties() {
 		return false
 	}

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestParallelClonesShareTheirSource(t *testing.T) {
 	const clones = 8
 	for _, c := range []struct {
-		source     controller.Source
+		source     volume.Source
 		mode, verb string
 		encrypted  bool
 	}{

@@ -18,16 +18,16 @@ import (
 )
 
 // from returns a request to create a volume from a source, with the source's size.
-func from(r controller.CreateRequest, s controller.Source) controller.CreateRequest {
-	r.Source, r.Size = s, controller.Range{}
+func from(r controller.CreateRequest, s volume.Source) controller.CreateRequest {
+	r.Source, r.Size = s, volume.Range{}
 	return r
 }
 
-func ofSnapshot(id string) controller.Source { return controller.Source{SnapshotID: id} }
-func ofVolume(id string) controller.Source   { return controller.Source{VolumeID: id} }
+func ofSnapshot(id string) volume.Source { return volume.Source{SnapshotID: id} }
+func ofVolume(id string) volume.Source   { return volume.Source{VolumeID: id} }
 
 func sized(r controller.CreateRequest, required, limit int64) controller.CreateRequest {
-	r.Size = controller.Range{RequiredBytes: required, LimitBytes: limit}
+	r.Size = volume.Range{RequiredBytes: required, LimitBytes: limit}
 	return r
 }
 
@@ -57,7 +57,7 @@ func (e *env) wantData(name, protocol, want string) {
 
 // A clone has its source's data and size, and survives the deletion of the source.
 func TestClone(t *testing.T) {
-	for name, source := range map[string]controller.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
+	for name, source := range map[string]volume.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
 		t.Run(name, func(t *testing.T) {
 			eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 				v := e.create(request("v", protocol))
@@ -100,7 +100,7 @@ func TestClone(t *testing.T) {
 
 // A filesystem that is full holds a little more than its quota.
 func TestCopyOfAFullFilesystem(t *testing.T) {
-	for name, source := range map[string]controller.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
+	for name, source := range map[string]volume.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
 		for _, mode := range []string{"linked", "full"} {
 			t.Run(name+", "+mode, func(t *testing.T) {
 				e := newEnv(t)
@@ -149,7 +149,7 @@ func TestSizeOfAClone(t *testing.T) {
 			{0, 0, gib}, {gib, 0, gib}, {0, gib, gib}, {2 * gib, 0, 2 * gib}, {2 * gib, 3 * gib, 2 * gib}, {gib - 16<<10, 0, 0}, {0, gib - 1, 0}, {1, 2 * gib, 0},
 			{1 << 60, 0, 0},
 		} {
-			for _, s := range []controller.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
+			for _, s := range []volume.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
 				name := fmt.Sprintf("c%d-%d", i, len(s.VolumeID))
 				r := sized(from(request(name, protocol), s), c.required, c.limit)
 				v, err := e.Create(t.Context(), r)
@@ -204,7 +204,7 @@ func TestCloneRefusals(t *testing.T) {
 		kind error
 		says string
 	}{
-		{from(n, controller.Source{SnapshotID: "tank/x@s", VolumeID: "tank/n"}), fault.Invalid, "a snapshot or a volume, not both"},
+		{from(n, volume.Source{SnapshotID: "tank/x@s", VolumeID: "tank/n"}), fault.Invalid, "a snapshot or a volume, not both"},
 		{from(n, ofVolume("tank/none")), fault.NotFound, "tank/none"},
 		{from(n, ofVolume("none/v")), fault.NotFound, "none"},
 		{from(n, ofVolume("tank/n@s")), fault.NotFound, "POOL/NAME"},
@@ -250,7 +250,7 @@ func TestCloneAgainFromAnotherSource(t *testing.T) {
 		e.snapshot("s", "tank/v")
 		e.snapshot("t", "tank/v")
 		e.create(from(request("c", protocol), ofSnapshot("tank/v@s")))
-		for _, s := range []controller.Source{{}, ofSnapshot("tank/v@t"), ofVolume("tank/v"), ofVolume("tank/w")} {
+		for _, s := range []volume.Source{{}, ofSnapshot("tank/v@t"), ofVolume("tank/v"), ofVolume("tank/w")} {
 			_, err := e.Create(t.Context(), from(request("c", protocol), s))
 			wantKind(t, err, fault.Exists, "content source")
 		}
@@ -414,7 +414,7 @@ func (e *env) hiddenOf(name string) string {
 }
 
 func TestClonesInterruptedAtEachStep(t *testing.T) {
-	create := func(name string, s controller.Source) func(*env, string) (any, error) {
+	create := func(name string, s volume.Source) func(*env, string) (any, error) {
 		return func(e *env, protocol string) (any, error) {
 			return e.Create(e.t.Context(), sized(from(request(name, protocol), s), 2*gib, 0))
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // wantFormat publishes a volume, checks what the node may format, and unpublishes it.
-func (e *env) wantFormat(v controller.Volume, node string, want volume.Format) {
+func (e *env) wantFormat(v volume.Volume, node string, want volume.Format) {
 	e.t.Helper()
 	for range 2 {
 		if got := e.publish(to(v, node))[volume.KeyFormat]; got != string(want) {

@@ -37,7 +37,7 @@ func copyName(id volume.ID) string {
 // Copying can take hours, and a retry resumes an interrupted copy. The dataset is renamed
 // into place only when the copy is complete, so an incomplete copy never appears as a
 // volume.
-func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (Volume, error) {
+func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volume.Volume, error) {
 	v, found, err := c.resolveCopyConflict(ctx, p)
 	if found || err != nil {
 		return v, err
@@ -48,25 +48,25 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (Volum
 		// this case, because a draining pool refuses all calls.
 		defer source.beginOutgoingCopy()()
 		if err := c.read("CreateVolume", o.pool).Do(ctx, func(context.Context) error { return nil }); err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 	}
 	if err := c.spareTrashIfOversized(ctx, p); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := c.transfer(ctx, p, o); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if c, err = c.withSourceSize(o); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	from, to := p.incoming(c.id), p.dataset(c.id.Component)
-	_, name, _ := cutSnapshot(o.snapshot)
+	_, name, _ := zfs.CutSnapshot(o.snapshot)
 	if err := c.cfg.ZFS.Destroy(ctx, from+"@"+name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
-		return Volume{}, wrapZFSError(err, "destroy the received snapshot of copy %s", from)
+		return volume.Volume{}, wrapZFSError(err, "destroy the received snapshot of copy %s", from)
 	}
 	if err := c.cfg.ZFS.Rename(ctx, from, to); err != nil {
-		return Volume{}, wrapZFSError(err, "rename the finished copy %s", from)
+		return volume.Volume{}, wrapZFSError(err, "rename the finished copy %s", from)
 	}
 	p.index.completeCopy(c.id)
 	c.destroyCopySnapshot(ctx)
@@ -105,19 +105,19 @@ func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 
 // resolveCopyConflict returns the volume and true if it already exists. Otherwise it ensures
 // that the dataset name is free.
-func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (Volume, bool, error) {
+func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
-		return Volume{}, false, nil
+		return volume.Volume{}, false, nil
 	}
 	if err != nil {
-		return Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
 	if r, ours := readRecord(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
 		return v, true, err
 	}
-	return Volume{}, false, c.removePartial(ctx, d)
+	return volume.Volume{}, false, c.removePartial(ctx, d)
 }
 
 // snapshotForCopy creates the temporary snapshot of the source volume. If the snapshot

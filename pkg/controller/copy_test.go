@@ -12,17 +12,18 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // full asks for a full copy.
-func full(r controller.CreateRequest, s controller.Source) controller.CreateRequest {
+func full(r controller.CreateRequest, s volume.Source) controller.CreateRequest {
 	return with(from(r, s), "cloneMode", "full")
 }
 
 // A full copy is independent: deleting the source frees the source's space.
 func TestFullCopy(t *testing.T) {
-	for name, source := range map[string]controller.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
+	for name, source := range map[string]volume.Source{"snapshot": ofSnapshot("tank/v@s"), "volume": ofVolume("tank/v")} {
 		t.Run(name, func(t *testing.T) {
 			eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 				e.create(request("v", protocol))
@@ -72,7 +73,7 @@ func TestFullCopyToAnotherPool(t *testing.T) {
 		must(t, e.Reconcile(t.Context()))
 		e.create(request("v", protocol))
 		e.snapshot("s", "tank/v")
-		for _, s := range []controller.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
+		for _, s := range []volume.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
 			_, err := e.Create(t.Context(), with(from(request("c", protocol), s), "pool", "other"))
 			wantKind(t, err, fault.Invalid, "cloneMode full")
 			c := e.create(with(full(request("c", protocol), s), "pool", "other"))
@@ -103,7 +104,7 @@ func TestCloneModeIsNotStoredAsDefault(t *testing.T) {
 }
 
 func TestFullCopiesInterruptedAtEachStep(t *testing.T) {
-	create := func(name string, s controller.Source) func(*env, string) (any, error) {
+	create := func(name string, s volume.Source) func(*env, string) (any, error) {
 		return func(e *env, protocol string) (any, error) {
 			return e.Create(e.t.Context(), sized(full(request(name, protocol), s), 2*gib, 0))
 		}
@@ -126,7 +127,7 @@ func TestFullCopiesInterruptedAtEachStep(t *testing.T) {
 // An interrupted copy is never listed as a volume, and Delete removes it.
 func TestUnfinishedCopyIsDeleted(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
-		for _, source := range []controller.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
+		for _, source := range []volume.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
 			e.create(request("v", protocol))
 			e.snapshot("s", "tank/v")
 			for k := 0; ; k++ {
@@ -279,7 +280,7 @@ func TestLongCopy(t *testing.T) {
 		t.Fatalf("it ended: %v", err)
 	case <-timer.C:
 	}
-	e.publish(to(controller.Volume{ID: "tank/v"}, nodeA))
+	e.publish(to(volume.Volume{ID: "tank/v"}, nodeA))
 	must(t, e.Unpublish(t.Context(), "tank/v", nodeA))
 	must(t, e.Delete(t.Context(), "tank/v"))
 	must(t, e.Reconcile(t.Context()))

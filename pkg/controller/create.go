@@ -13,13 +13,13 @@ import (
 // CreateRequest holds the arguments of Create.
 type CreateRequest struct {
 	Name         string
-	Size         Range
+	Size         volume.Range
 	Capabilities []volume.Capability
 	Parameters   map[string]string
 	// Mutable contains the parameters that can be changed after creation. They override
 	// Parameters. Create ignores them when it compares a request with an existing volume.
 	Mutable map[string]string
-	Source  Source
+	Source  volume.Source
 }
 
 // Create creates a volume but does not export it. If an earlier call has already created a
@@ -29,28 +29,28 @@ type CreateRequest struct {
 // satisfied, and fault.NotFound if the source is missing. It returns fault.Exists if the
 // existing volume does not match the request, and the message says which field differs.
 // Create rolls back its changes after any error that the orchestrator treats as final.
-func (s *Service) Create(ctx context.Context, req CreateRequest) (Volume, error) {
+func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume, error) {
 	if req.Name == "" {
-		return Volume{}, fault.New(fault.Invalid, "the volume name is empty")
+		return volume.Volume{}, fault.New(fault.Invalid, "the volume name is empty")
 	}
 	var err error
 	if req.Parameters, err = NormalizeParameters(req.Parameters, KnownParameters()); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	allowed, err := s.rules.variants(req.Parameters, req.Mutable, req.Capabilities)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	params := allowed[0].params
 	if err := checkCapabilities(params.Protocol, req.Capabilities); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
-	if err := req.Size.check(); err != nil {
-		return Volume{}, err
+	if err := req.Size.Check(); err != nil {
+		return volume.Volume{}, err
 	}
 	from, err := s.parseSource(req.Source)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	c := creation{
 		Service: s,
@@ -64,7 +64,7 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Volume, error)
 		from:    from,
 	}
 	if err := c.checkMountOptions(ctx); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	spec := op.Spec{What: "CreateVolume"}
 	switch {
@@ -73,12 +73,12 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Volume, error)
 	case from != nil:
 		spec.Shared = []string{from.volume.String()}
 	}
-	return op.Get(ctx, s.change(spec, c.id), func(detached context.Context) (Volume, error) {
+	return op.Get(ctx, s.change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
 		if err := s.failures.take(c.id, req); err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 		v, err := c.runWithRoom(detached)
-		if c.isFullCopy() && isFinal(err) && ctx.Err() != nil {
+		if c.isFullCopy() && fault.IsFinal(err) && ctx.Err() != nil {
 			s.log(c.id).WithError(err).Warn("copy failed after its request had ended")
 			s.failures.keep(c.id, req, err)
 		}
@@ -96,7 +96,7 @@ type creation struct {
 	variant
 	allowed []variant
 	attempt *attempt
-	owner   owner
+	owner   volume.Owner
 	caps    []string
 	// The "from" field identifies the source snapshot or volume. It is nil if there is no
 	// source.
@@ -108,14 +108,14 @@ type creation struct {
 func (c creation) isFullCopy() bool { return c.from != nil && c.params.Full }
 
 // run creates the volume. It undoes its changes if it fails with an error that the
-// orchestrator treats as final (see isFinal).
-func (c creation) run(ctx context.Context) (Volume, error) {
+// orchestrator treats as final (see IsFinal).
+func (c creation) run(ctx context.Context) (volume.Volume, error) {
 	p, err := c.pool(c.id.Pool)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := c.checkParent(ctx, p); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	create := c.runEmpty
 	if c.from != nil {
@@ -124,14 +124,14 @@ func (c creation) run(ctx context.Context) (Volume, error) {
 		create = c.runEncrypted
 	}
 	v, err := create(ctx, p)
-	if isFinal(err) {
-		return Volume{}, c.rollBack(ctx, p, err)
+	if fault.IsFinal(err) {
+		return volume.Volume{}, c.rollBack(ctx, p, err)
 	}
 	return v, err
 }
 
 // runEmpty creates a volume without a source.
-func (c creation) runEmpty(ctx context.Context, p *pool) (Volume, error) {
+func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) {
 	var spec zfs.Spec
 	var err error
 	if c.bytes, err = sizeFor(c.params, c.request.Capabilities, c.request.Size); err == nil {
@@ -143,14 +143,14 @@ func (c creation) runEmpty(ctx context.Context, p *pool) (Volume, error) {
 		}
 	}
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	err = c.cfg.ZFS.Create(ctx, spec)
 	if errors.Is(err, zfs.ErrExists) {
 		return c.resolveConflict(ctx, p, spec)
 	}
 	if err != nil {
-		return Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
 	}
 	return c.finish(ctx, p, spec.Name)
 }
@@ -169,7 +169,7 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 		return spec, err
 	}
 	spec.Properties = append(spec.Properties, marks...)
-	spec.Properties = append(spec.Properties, c.owner.settings()...)
+	spec.Properties = append(spec.Properties, ownerSettings(c.owner)...)
 	for name, value := range c.zfs {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}
@@ -203,10 +203,10 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 }
 
 // resolveConflict handles a dataset that already has the name of the new volume.
-func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (Volume, error) {
+func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (volume.Volume, error) {
 	d, err := c.cfg.ZFS.Get(ctx, spec.Name)
 	if err != nil {
-		return Volume{}, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "read volume %s", c.id)
 	}
 	r, ours := readRecord(c.id, d)
 	if !ours {
@@ -217,9 +217,9 @@ func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (
 
 // reuseExisting returns an existing volume if it matches the request. If the creation of the
 // volume was interrupted, reuseExisting first performs the remaining steps.
-func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (Volume, error) {
+func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (volume.Volume, error) {
 	if r.err != nil {
-		return Volume{}, r.err
+		return volume.Volume{}, r.err
 	}
 	c = c.withProtocol(r.params.Protocol)
 	if c.from != nil {
@@ -229,18 +229,18 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (Volume
 		c.params.KMS = r.params.KMS
 	}
 	if diff := c.difference(r); diff != "" {
-		return Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
+		return volume.Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
 	}
 	if r.needsAdminKey() {
-		return Volume{}, r.adminKeyError()
+		return volume.Volume{}, r.adminKeyError()
 	}
 	if err := c.complete(ctx, p, r); err != nil {
 		// Convert a final error into a retryable error. After a final error, the orchestrator would
 		// wrongly assume that the volume does not exist.
-		if isFinal(err) && fault.Kind(err) != fault.Precondition {
+		if fault.IsFinal(err) && fault.Kind(err) != fault.Precondition {
 			err = fault.New(fault.Unavailable, "volume %s exists but is not ready: %w", c.id, err)
 		}
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	return r.volume(), nil
 }
@@ -248,12 +248,12 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (Volume
 // recreatePartial destroys an unfinished dataset and creates it again. A dataset is
 // unfinished if power was lost before the kernel set its properties. Such a dataset cannot
 // be reused, because its block size may differ from the requested block size.
-func (c creation) recreatePartial(ctx context.Context, p *pool, d zfs.Dataset, spec zfs.Spec) (Volume, error) {
+func (c creation) recreatePartial(ctx context.Context, p *pool, d zfs.Dataset, spec zfs.Spec) (volume.Volume, error) {
 	if err := c.removePartial(ctx, d); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if err := c.cfg.ZFS.Create(ctx, spec); err != nil {
-		return Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
 	}
 	return c.finish(ctx, p, spec.Name)
 }
@@ -283,13 +283,13 @@ func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
 
 // finish returns the new volume. For NFS, it first mounts the dataset and sets the owner and
 // mode of its root directory.
-func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, error) {
-	v := Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.params.withFilesystemOf(c.caps).context(), Source: c.request.Source}
+func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.Volume, error) {
+	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.params.withFilesystemOf(c.caps).context(), Source: c.request.Source}
 	c.warnOfIneffective(c.id, c.zfs, c.params.Encrypted)
 	if c.params.Encrypted {
 		done, err := c.useKeyOf(ctx, c.id, dataset)
 		if err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 		defer done()
 	}
@@ -298,20 +298,20 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (Volume, 
 	}
 	dir, err := p.mountpoint(c.id.Component)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	mount := c.cfg.Host.MountNew
 	if c.isFullCopy() || c.params.Encrypted {
 		mount = c.cfg.Host.Mount // the dataset can still be mounted under its temporary name
 	}
 	if err := mount(ctx, dataset, dir, p.wantsAtime(c.zfs["atime"])); err != nil {
-		return Volume{}, wrapZFSError(err, "mount volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "mount volume %s", c.id)
 	}
 	if c.from != nil {
 		return v, nil // keep the owner and mode of the source
 	}
 	if err := c.cfg.Host.SetRoot(ctx, dir, c.params.Root); err != nil {
-		return Volume{}, wrapZFSError(err, "set owner and mode of volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "set owner and mode of volume %s", c.id)
 	}
 	return v, nil
 }

@@ -29,23 +29,23 @@ func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
 	if err != nil {
 		return fmt.Errorf("cannot create volume %s: %w", c.id, err)
 	}
-	return keyRecord{ID: newUUID(), Current: wrapped}.addTo(spec)
+	return keyRecord{ID: volume.NewUUID(), Current: wrapped}.addTo(spec)
 }
 
 // runEncrypted creates an empty encrypted volume. The kernel creates a dataset and sets its
 // properties in two steps, so a crash could leave a dataset without its key record. The dataset
 // is therefore created in incomingDir, like an unfinished copy. It gets the volume's name only
 // after its key record has been read back.
-func (c creation) runEncrypted(ctx context.Context, p *pool) (Volume, error) {
+func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, error) {
 	v, found, err := c.resolveCopyConflict(ctx, p)
 	if found || err != nil {
 		return v, err
 	}
 	if c, err = c.withKMS(); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	if c.bytes, err = sizeFor(c.params, c.request.Capabilities, c.request.Size); err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	spec, err := c.spec(p, c.attempt.newUUID())
 	if err == nil {
@@ -53,7 +53,7 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (Volume, error) {
 	}
 	defer clear(spec.Key)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
 	final := spec.Name
 	spec.Name = zfs.PartialName(p.incoming(c.id))
@@ -63,7 +63,7 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (Volume, error) {
 		err = c.cfg.ZFS.Rename(ctx, spec.Name, final)
 	}
 	if err != nil {
-		return Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
 	}
 	p.index.dropCopy(c.id)
 	return c.finish(ctx, p, final)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -152,7 +153,7 @@ func TestAdoptKeepsTheWrappedKey(t *testing.T) {
 }
 
 func TestEncryptedVolumesInterruptedAtEachStep(t *testing.T) {
-	create := func(name string, source controller.Source, pairs ...string) step {
+	create := func(name string, source volume.Source, pairs ...string) step {
 		return step{"create " + name, func(e *env, protocol string) (any, error) {
 			return e.Create(e.t.Context(), from(withKey(name, protocol, pairs...), source))
 		}}
@@ -161,7 +162,7 @@ func TestEncryptedVolumesInterruptedAtEachStep(t *testing.T) {
 		return step{"delete " + name, func(e *env, _ string) (any, error) { return nil, e.Delete(e.t.Context(), "tank/"+name) }}
 	}
 	interruptAtEachStep(t, []step{
-		create("v", controller.Source{}, "relock", "onUnpublish"), create("c", ofVolume("tank/v")), create("d", ofVolume("tank/c")),
+		create("v", volume.Source{}, "relock", "onUnpublish"), create("c", ofVolume("tank/v")), create("d", ofVolume("tank/c")),
 		del("c"), del("v"), create("full", ofVolume("tank/d"), "cloneMode", "full"), del("d"), del("full"),
 	}, withPlugin(t))
 }

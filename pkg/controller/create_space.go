@@ -48,7 +48,7 @@ func reservedBytes(ctx context.Context, host Host, p *pool, params params, bytes
 }
 
 // runWithRoom calls run, and evicts deleted volumes if the new volume needs their space.
-func (c creation) runWithRoom(ctx context.Context) (v Volume, err error) {
+func (c creation) runWithRoom(ctx context.Context) (v volume.Volume, err error) {
 	err = c.withRoom(ctx, func() (err error) {
 		*c.attempt = attempt{}
 		v, err = c.run(ctx)

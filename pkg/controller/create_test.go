@@ -84,13 +84,13 @@ func TestCreateAgain(t *testing.T) {
 		same := r
 		same.Capabilities = []volume.Capability{r.Capabilities[0], r.Capabilities[0]}
 		same.Capabilities[1].MountFlags = []string{"noatime"} // may be sensitive: not compared
-		same.Size = controller.Range{RequiredBytes: gib - 1, LimitBytes: 2 * gib}
+		same.Size = volume.Range{RequiredBytes: gib - 1, LimitBytes: 2 * gib}
 		if diff := cmp.Diff(first, e.create(with(same, "csi.storage.k8s.io/pv/name", "x"))); diff != "" {
 			t.Errorf("the answer differs (-first +repeat):\n%s", diff)
 		}
 		larger, smaller, other := r, r, r
 		larger.Size.RequiredBytes = gib + 1
-		smaller.Size = controller.Range{LimitBytes: gib - 1}
+		smaller.Size = volume.Range{LimitBytes: gib - 1}
 		other.Capabilities = []volume.Capability{mounted(volume.SingleNodeReaderOnly)}
 		for _, c := range []struct {
 			r    controller.CreateRequest
@@ -185,7 +185,7 @@ func TestForeignDatasetIsUntouched(t *testing.T) {
 				_, err := e.Create(t.Context(), request("v", protocol))
 				wantKind(t, err, fault.Exists, "rename it")
 				must(t, e.Delete(t.Context(), "tank/v"))
-				_, err = e.Publish(t.Context(), to(controller.Volume{ID: "tank/v"}, nodeA))
+				_, err = e.Publish(t.Context(), to(volume.Volume{ID: "tank/v"}, nodeA))
 				wantKind(t, err, fault.NotFound)
 				e.wantDatasets(before...)
 				for _, d := range slices.Backward(before) {
@@ -205,7 +205,7 @@ func TestConcurrentCreations(t *testing.T) {
 		e.start()
 		var wg sync.WaitGroup
 		results := make(chan error, 16)
-		volumes := make(chan controller.Volume, 16)
+		volumes := make(chan volume.Volume, 16)
 		for range 16 {
 			wg.Go(func() {
 				v, err := e.Create(context.Background(), request("v", protocol))

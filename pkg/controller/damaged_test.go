@@ -5,6 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // A volume with an unreadable property keeps its export across a restart until it is unpublished.
@@ -38,7 +39,7 @@ func TestSourceWithoutABlockSizeIsRefused(t *testing.T) {
 	v := e.create(request("v", "iscsi"))
 	must(t, e.Pool.Put(parent+"/v", "tarn:request", `{"parameters":{"pool":"tank","protocol":"iscsi","fsType":"ext4","thin":"true"}}`))
 	e.snapshot("s", v.ID)
-	for _, s := range []controller.Source{ofVolume(v.ID), ofSnapshot("tank/v@s")} {
+	for _, s := range []volume.Source{ofVolume(v.ID), ofSnapshot("tank/v@s")} {
 		_, err := e.Create(t.Context(), from(request("c", "iscsi"), s))
 		wantKind(t, err, fault.Precondition, "tarn:request", "zfs.volblocksize")
 	}

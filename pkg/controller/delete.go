@@ -30,7 +30,7 @@ const busyTimeout = 15 * time.Second
 func (s *Service) Delete(ctx context.Context, volumeID string) error {
 	id, err := s.parseVolumeID(volumeID)
 	if err != nil {
-		return ignoreNotFound(err)
+		return fault.IgnoreNotFound(err)
 	}
 	// Cancel a copy that is still running for this volume.
 	s.find(id.Pool).index.cancelCopy(id)
@@ -59,13 +59,6 @@ func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
 		return err
 	}
 	return s.dropIncoming(ctx, p, id)
-}
-
-func ignoreNotFound(err error) error {
-	if fault.Kind(err) == fault.NotFound {
-		return nil
-	}
-	return err
 }
 
 // loadForDelete is like load, but accepts invalid properties and a duplicate uuid. It reads all
@@ -171,7 +164,7 @@ func (s *Service) destroy(ctx context.Context, r *record) error {
 		}
 		if !released {
 			if err := s.releaseBusy(ctx, r, ""); err != nil {
-				return fault.New(kindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
+				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
 			}
 			released = true
 		}

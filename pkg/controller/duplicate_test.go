@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -35,7 +34,7 @@ func TestDuplicateKeepsTheOriginalExported(t *testing.T) {
 		for range 2 {
 			must(t, e.Reconcile(t.Context()))
 			e.wantOpened(open(protocol, nodeA))
-			_, err := e.Publish(t.Context(), to(controller.Volume{ID: "tank/a-copy"}, nodeB))
+			_, err := e.Publish(t.Context(), to(volume.Volume{ID: "tank/a-copy"}, nodeB))
 			wantKind(t, err, fault.Precondition, "tank/a-copy and a published volume", "tarn adopt")
 			must(t, e.Unpublish(t.Context(), "tank/a-copy", "")) // the copy has no publication
 			e.wantOpened(open(protocol, nodeA))
@@ -61,7 +60,7 @@ func TestACopyThatIsPublishedFirst(t *testing.T) {
 	e := newEnv(t)
 	v := e.create(request("v", volume.NFS))
 	e.receive("v", "copy")
-	e.publish(to(controller.Volume{ID: "tank/copy"}, nodeA))
+	e.publish(to(volume.Volume{ID: "tank/copy"}, nodeA))
 	_, err := e.Publish(t.Context(), to(v, nodeB))
 	wantKind(t, err, fault.Precondition, "tank/v and a published volume", "One is a copy of the other")
 	must(t, e.Unpublish(t.Context(), v.ID, nodeB))
@@ -74,6 +73,6 @@ func TestRenamedVolumeIsNotADuplicate(t *testing.T) {
 	e.publish(to(e.create(request("v", volume.ISCSI)), nodeA))
 	must(t, e.ZFS().Rename(t.Context(), parent+"/v", parent+"/w"))
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/w", "tarn:node.worker-a"))
-	e.publish(to(controller.Volume{ID: "tank/w"}, nodeB))
+	e.publish(to(volume.Volume{ID: "tank/w"}, nodeB))
 	e.wantOpened(open(volume.ISCSI, nodeB))
 }

@@ -109,7 +109,7 @@ const gib = 1 << 30
 // request returns a request for a volume of 1 GiB.
 func request(name, protocol string) controller.CreateRequest {
 	return controller.CreateRequest{
-		Name: name, Size: controller.Range{RequiredBytes: gib},
+		Name: name, Size: volume.Range{RequiredBytes: gib},
 		Capabilities: []volume.Capability{mounted(volume.SingleNodeWriter)},
 		Parameters:   map[string]string{"protocol": protocol},
 	}
@@ -126,14 +126,14 @@ func with(r controller.CreateRequest, key, value string) controller.CreateReques
 	return r
 }
 
-func (e *env) create(r controller.CreateRequest) controller.Volume {
+func (e *env) create(r controller.CreateRequest) volume.Volume {
 	e.t.Helper()
 	v, err := e.Create(e.t.Context(), r)
 	must(e.t, err)
 	return v
 }
 
-func to(v controller.Volume, node string) controller.PublishRequest {
+func to(v volume.Volume, node string) controller.PublishRequest {
 	return controller.PublishRequest{VolumeID: v.ID, NodeID: node, Capability: mounted(volume.SingleNodeWriter)}
 }
 

@@ -41,15 +41,6 @@ func wrapParentError(err error, format string, args ...any) error {
 	return wrapZFSError(err, format, args...)
 }
 
-// kindOr returns the fault kind of err. If err has no fault kind, kindOr returns its second
-// argument.
-func kindOr(err, kind error) error {
-	if k := fault.Kind(err); k != nil {
-		return k
-	}
-	return kind
-}
-
 // protocolDisabledError returns the error for a volume whose protocol is disabled. The
 // subject argument describes the volume and starts the message.
 func protocolDisabledError(subject, protocol string) error {

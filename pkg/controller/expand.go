@@ -14,7 +14,7 @@ import (
 // ExpandRequest holds the arguments of Expand.
 type ExpandRequest struct {
 	VolumeID string
-	Size     Range
+	Size     volume.Range
 	// Capability describes how the volume is used. It is optional.
 	Capability *volume.Capability
 }
@@ -34,10 +34,10 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	if err != nil {
 		return 0, false, err
 	}
-	if err := req.Size.check(); err != nil {
+	if err := req.Size.Check(); err != nil {
 		return 0, false, err
 	}
-	if req.Size == (Range{}) {
+	if req.Size == (volume.Range{}) {
 		return 0, false, fault.New(fault.Invalid, "the capacity range is empty: set required_bytes or limit_bytes")
 	}
 	r, err := op.Get(ctx, s.change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
@@ -61,7 +61,7 @@ type expansion struct {
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
-func (s *Service) expandWithRoom(ctx context.Context, r *record, parent zfs.Dataset, size Range) (bytes int64, err error) {
+func (s *Service) expandWithRoom(ctx context.Context, r *record, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
 	id, first := r.id, true
 	err = s.withRoom(ctx, func() (err error) {
 		if !first {
@@ -86,7 +86,7 @@ func (s *Service) expandWithRoom(ctx context.Context, r *record, parent zfs.Data
 
 // expand grows a volume to satisfy the range. It also repairs the reservation of a thick
 // volume after an interrupted call.
-func (s *Service) expand(ctx context.Context, r *record, parent zfs.Dataset, size Range) (int64, error) {
+func (s *Service) expand(ctx context.Context, r *record, parent zfs.Dataset, size volume.Range) (int64, error) {
 	bytes, err := r.expandedSize(size)
 	if err != nil {
 		return 0, err
@@ -122,9 +122,9 @@ func (s *Service) expand(ctx context.Context, r *record, parent zfs.Dataset, siz
 }
 
 // expandedSize returns the size of the volume after an expansion to the given range.
-func (r *record) expandedSize(size Range) (int64, error) {
+func (r *record) expandedSize(size volume.Range) (int64, error) {
 	if size.RequiredBytes <= r.sizeBytes {
-		if size.contains(r.sizeBytes) {
+		if size.Contains(r.sizeBytes) {
 			return r.sizeBytes, nil
 		}
 		return 0, fault.New(fault.Range, "volume %s has %s, more than the limit of %s: a volume cannot shrink", r.id, volume.Size(r.sizeBytes), volume.Size(size.LimitBytes))
@@ -134,7 +134,7 @@ func (r *record) expandedSize(size Range) (int64, error) {
 	}
 	block := max(r.dataset.Bytes("volblocksize"), 1)
 	bytes := roundUp(size.RequiredBytes, block)
-	if !size.contains(bytes) {
+	if !size.Contains(bytes) {
 		return 0, fault.New(fault.Range, "the smallest possible size is %s (a multiple of the block size of %s), which is above the limit of %s", volume.Size(bytes), volume.Size(block), volume.Size(size.LimitBytes))
 	}
 	return bytes, nil

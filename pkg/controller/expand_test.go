@@ -13,7 +13,7 @@ import (
 )
 
 func larger(id string, required, limit int64) controller.ExpandRequest {
-	return controller.ExpandRequest{VolumeID: id, Size: controller.Range{RequiredBytes: required, LimitBytes: limit}}
+	return controller.ExpandRequest{VolumeID: id, Size: volume.Range{RequiredBytes: required, LimitBytes: limit}}
 }
 
 // number returns a numeric property of the volume's dataset.

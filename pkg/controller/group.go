@@ -15,14 +15,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Group describes a group snapshot.
-type Group struct {
-	ID      string
-	Created time.Time
-	// Snapshots are the members, sorted by id.
-	Snapshots []Snapshot
-}
-
 // groupRecord describes a whole group snapshot. The record is stored on every snapshot in
 // the group.
 type groupRecord struct {
@@ -50,22 +42,22 @@ func groupSnapshotID(g volume.GroupID, vol string) volume.SnapshotID {
 // It returns fault.Invalid if the volumes are in different pools or exceed the group size
 // limit, and fault.NotFound if a volume is missing. It returns fault.Exists if the existing
 // group has different source volumes.
-func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []string, parameters map[string]string) (Group, error) {
+func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []string, parameters map[string]string) (volume.Group, error) {
 	if name == "" {
-		return Group{}, fault.New(fault.Invalid, "the group snapshot name is empty")
+		return volume.Group{}, fault.New(fault.Invalid, "the group snapshot name is empty")
 	}
 	if err := checkSnapshotParameters(parameters); err != nil {
-		return Group{}, err
+		return volume.Group{}, err
 	}
 	ids, err := s.parseGroupVolumes(volumeIDs)
 	if err != nil {
-		return Group{}, err
+		return volume.Group{}, err
 	}
 	id := volume.GroupID{Pool: ids[0].Pool, Component: volume.NameComponent(name)}
-	return op.Get(ctx, s.lockGroup("CreateVolumeGroupSnapshot", id, ids), func(ctx context.Context) (Group, error) {
+	return op.Get(ctx, s.lockGroup("CreateVolumeGroupSnapshot", id, ids), func(ctx context.Context) (volume.Group, error) {
 		g, err := s.takeGroup(ctx, id, name, ids)
 		if err != nil {
-			return Group{}, s.pendingIfTaken(ctx, groupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
+			return volume.Group{}, s.pendingIfTaken(ctx, groupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
 		}
 		return g.group(), nil
 	})
@@ -111,15 +103,15 @@ type group struct {
 }
 
 // group converts g to the exported type.
-func (g *group) group() Group {
-	r := Group{ID: g.id.String(), Created: g.created}
+func (g *group) group() volume.Group {
+	r := volume.Group{ID: g.id.String(), Created: g.created}
 	for _, id := range g.members {
-		r.Snapshots = append(r.Snapshots, Snapshot{
+		r.Snapshots = append(r.Snapshots, volume.Snapshot{
 			ID: id.String(), VolumeID: id.Volume.String(), GroupID: r.ID, Created: g.created,
 			SizeBytes: g.claims.of(id.Volume.Component, g.record.Members[id.Volume.Component].Bytes),
 		})
 	}
-	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(r.Snapshots, func(a, b volume.Snapshot) int { return strings.Compare(a.ID, b.ID) })
 	return r
 }
 
@@ -316,25 +308,25 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.Gro
 
 // GetGroup returns a group, or fault.NotFound. It returns fault.Invalid if snapshotIDs is
 // not empty and differs from the group's members.
-func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (Group, error) {
+func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
 	id, err := s.parseGroup(groupID)
 	if err != nil {
-		return Group{}, err
+		return volume.Group{}, err
 	}
-	return op.Get(ctx, s.read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (Group, error) {
+	return op.Get(ctx, s.read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (volume.Group, error) {
 		p, err := s.pool(id.Pool)
 		if err != nil {
-			return Group{}, err
+			return volume.Group{}, err
 		}
 		g, err := s.readIndexedGroup(ctx, p, id, nil)
 		if err != nil {
-			return Group{}, err
+			return volume.Group{}, err
 		}
 		if g == nil {
-			return Group{}, fault.New(fault.NotFound, "group snapshot %s does not exist", id)
+			return volume.Group{}, fault.New(fault.NotFound, "group snapshot %s does not exist", id)
 		}
 		if err := g.checkMembers(snapshotIDs); err != nil {
-			return Group{}, err
+			return volume.Group{}, err
 		}
 		return g.group(), nil
 	})

@@ -17,7 +17,7 @@ import (
 func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
 	id, err := s.parseGroup(groupID)
 	if err != nil {
-		return ignoreNotFound(err)
+		return fault.IgnoreNotFound(err)
 	}
 	volumes, err := s.groupVolumes(id, snapshotIDs)
 	if err != nil || len(volumes) == 0 {

@@ -10,9 +10,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-func (e *env) group(name string, volumes ...string) controller.Group {
+func (e *env) group(name string, volumes ...string) volume.Group {
 	e.t.Helper()
 	g, err := e.CreateGroup(e.t.Context(), name, volumes, nil)
 	must(e.t, err)
@@ -20,7 +21,7 @@ func (e *env) group(name string, volumes ...string) controller.Group {
 }
 
 // ids returns the ids of a group's members.
-func ids(g controller.Group) []string {
+func ids(g volume.Group) []string {
 	var list []string
 	for _, n := range g.Snapshots {
 		list = append(list, n.ID)

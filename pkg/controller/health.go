@@ -99,7 +99,7 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 // ListHealth returns the unhealthy volumes, paginated like List. It runs two commands per
 // pool.
 func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]Health, string, error) {
-	if err := checkPage(limit, token, s.parseVolumeID); err != nil {
+	if err := volume.CheckPage(limit, token, s.parseVolumeID); err != nil {
 		return nil, "", err
 	}
 	before := s.readExportTables(ctx)
@@ -111,7 +111,7 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]He
 		}
 		all = append(all, list...)
 	}
-	list, next := page(all, func(h Health) string { return h.VolumeID }, limit, token)
+	list, next := volume.Page(all, func(h Health) string { return h.VolumeID }, limit, token)
 	return list, next, nil
 }
 

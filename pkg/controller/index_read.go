@@ -89,7 +89,7 @@ func (l listing) classify(p *pool) (indexContents, []hiddenSnapshot) {
 	}
 	var own []hiddenSnapshot
 	for _, d := range l.snapshots {
-		dataset, name, _ := cutSnapshot(d.Name)
+		dataset, name, _ := zfs.CutSnapshot(d.Name)
 		volume, ok := p.volumeOf(dataset)
 		if !ok {
 			continue

@@ -19,7 +19,7 @@ type Entry struct {
 	Dataset string `json:"dataset"`
 	UUID    string `json:"uuid"`
 	// Owner is the volume's claim or pod, if the orchestrator provided it.
-	Owner owner `json:"owner"`
+	Owner volume.Owner `json:"owner"`
 	// Ephemeral is true if the volume is created and deleted with one pod.
 	Ephemeral bool `json:"ephemeral"`
 	// KMS and KeyID identify the KMS key that wraps the key of an encrypted volume.
@@ -152,7 +152,7 @@ type descendants struct {
 func groupDescendants(list []zfs.Dataset) descendants {
 	b := descendants{datasets: map[string]zfs.Dataset{}, snapshots: map[string][]zfs.Dataset{}}
 	for _, d := range list {
-		if dataset, _, isSnapshot := cutSnapshot(d.Name); isSnapshot {
+		if dataset, _, isSnapshot := zfs.CutSnapshot(d.Name); isSnapshot {
 			b.snapshots[dataset] = append(b.snapshots[dataset], d)
 			continue
 		}
@@ -163,7 +163,7 @@ func groupDescendants(list []zfs.Dataset) descendants {
 
 // isForeignSnapshot reports whether another tool created a snapshot.
 func isForeignSnapshot(d zfs.Dataset) bool {
-	_, name, _ := cutSnapshot(d.Name)
+	_, name, _ := zfs.CutSnapshot(d.Name)
 	return !isMarked(d) && !isHiddenName(name)
 }
 
@@ -180,7 +180,7 @@ func (s *Service) entry(p *pool, r *record, found descendants, tables map[string
 	d := found.datasets[r.dataset.Name]
 	e.UsedBytes, e.SnapshotBytes = d.Bytes("used"), d.Bytes("usedbysnapshots")
 	for _, snapshot := range found.snapshots[r.dataset.Name] {
-		_, name, _ := cutSnapshot(snapshot.Name)
+		_, name, _ := zfs.CutSnapshot(snapshot.Name)
 		switch {
 		case isForeignSnapshot(snapshot):
 			e.ForeignSnapshots++

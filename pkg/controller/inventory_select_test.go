@@ -17,8 +17,8 @@ func TestSelection(t *testing.T) {
 		}
 		got := ""
 		for _, e := range selected([]Entry{
-			{ID: "a", Owner: owner{Namespace: "shop", Claim: "y"}, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: ExportOpen},
-			{ID: "b", Owner: owner{Namespace: "shop", Claim: "x"}, SizeBytes: 10, Export: ExportStray},
+			{ID: "a", Owner: volume.Owner{Namespace: "shop", Claim: "y"}, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: ExportOpen},
+			{ID: "b", Owner: volume.Owner{Namespace: "shop", Claim: "x"}, SizeBytes: 10, Export: ExportStray},
 			{ID: "c", SizeBytes: 9, UsedBytes: 1, Export: ExportNone, Conditions: make([]volume.Condition, 1)},
 		}) {
 			got += e.ID

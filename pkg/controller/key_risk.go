@@ -158,7 +158,7 @@ func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 			})
 		}
 		if fault.Kind(err) != fault.Precondition {
-			if err = ignoreNotFound(err); err != nil {
+			if err = fault.IgnoreNotFound(err); err != nil {
 				err = fmt.Errorf("cannot check the key of volume %s: %w", e.Volume, err)
 			}
 			return false, err

@@ -86,7 +86,7 @@ func (s *Service) unmount(ctx context.Context, r *record) error {
 			if last := s.cfg.Host.Unmount(ctx, dir); last == nil || ctx.Err() == nil && !errors.Is(last, zfs.ErrBusy) {
 				return wrapZFSError(last, "unmount volume %s", r.id)
 			}
-			return fault.New(kindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
+			return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
 		}
 	}
 	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -vm %s`", r.id, err, dir)

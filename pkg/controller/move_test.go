@@ -25,7 +25,7 @@ type moving struct {
 	importID atomic.Value
 	// guid replaces the command that reads the GUID.
 	guid        atomic.Pointer[func() (string, error)]
-	share, disk controller.Volume
+	share, disk volume.Volume
 	// missing and await determine how the nodes behave.
 	missing []string
 	await   func() error

@@ -92,7 +92,7 @@ func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 	o := Orphan{Kind: OrphanTombstone, Name: d.Name, Removal: RemovalKept}
 	var ours, foreign []string
 	for _, snapshot := range snapshots {
-		_, name, _ := cutSnapshot(snapshot.Name)
+		_, name, _ := zfs.CutSnapshot(snapshot.Name)
 		switch {
 		case isForeignSnapshot(snapshot):
 			foreign = append(foreign, name)
@@ -137,7 +137,7 @@ func foreignSnapshots(d zfs.Dataset, snapshots []zfs.Dataset) (Orphan, bool) {
 	var each int64
 	for _, snapshot := range snapshots {
 		if isForeignSnapshot(snapshot) {
-			_, name, _ := cutSnapshot(snapshot.Name)
+			_, name, _ := zfs.CutSnapshot(snapshot.Name)
 			names = append(names, name)
 			each += snapshot.Bytes("used")
 		}

@@ -57,7 +57,7 @@ func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed [
 func (s *Service) acquireAllPools() error {
 	for _, p := range s.all() {
 		if err := s.acquirePool(p); err != nil {
-			return fault.New(kindOr(err, fault.Unavailable), "cannot lock the pool: %w; stop the daemon and retry", err)
+			return fault.New(fault.KindOr(err, fault.Unavailable), "cannot lock the pool: %w; stop the daemon and retry", err)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func TestNoOrphans(t *testing.T) {
 		v := e.create(request("v", protocol))
 		e.publish(to(v, nodeA))
 		e.snapshot("s", v.ID)
-		e.create(from(request("c", protocol), controller.Source{SnapshotID: "tank/v@s"}))
+		e.create(from(request("c", protocol), volume.Source{SnapshotID: "tank/v@s"}))
 		e.wantOrphans()
 	})
 }
@@ -91,7 +91,7 @@ func TestStrayExportsAreRemoved(t *testing.T) {
 	e := newEnv(t)
 	nfs, block := e.create(request("n", volume.NFS)), e.create(request("b", volume.ISCSI))
 	gone := e.create(request("gone", volume.ISCSI))
-	for _, v := range []controller.Volume{nfs, block, gone} {
+	for _, v := range []volume.Volume{nfs, block, gone} {
 		e.publish(to(v, nodeA))
 	}
 	d, err := e.Pool.Get(t.Context(), parent+"/gone")

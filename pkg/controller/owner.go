@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -14,22 +15,14 @@ import (
 // Kubernetes object names.
 const maxOwner = 253
 
-// owner identifies the claim or pod that uses a volume.
-type owner struct {
-	Claim     string `json:"claim,omitempty"`
-	Pod       string `json:"pod,omitempty"`
-	Namespace string `json:"namespace,omitempty"`
-	Volume    string `json:"volume,omitempty"`
-}
-
 // ownerOf extracts the owner from the parameters of a request. external-provisioner adds the
 // owner parameters when it runs with --extra-create-metadata. For an ephemeral volume, the
 // node service adds them.
-func ownerOf(parameters map[string]string) owner {
+func ownerOf(parameters map[string]string) volume.Owner {
 	if parameters[ParamEphemeral] == "true" {
-		return owner{Pod: truncateName(parameters[ParamPodName]), Namespace: truncateName(parameters[ParamPodNamespace])}
+		return volume.Owner{Pod: truncateName(parameters[ParamPodName]), Namespace: truncateName(parameters[ParamPodNamespace])}
 	}
-	return owner{
+	return volume.Owner{
 		Claim:     truncateName(parameters["csi.storage.k8s.io/pvc/name"]),
 		Namespace: truncateName(parameters["csi.storage.k8s.io/pvc/namespace"]),
 		Volume:    truncateName(parameters["csi.storage.k8s.io/pv/name"]),
@@ -41,36 +34,23 @@ func truncateName(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), maxOwner)], "")
 }
 
-// settings returns the owner property, or nil if the owner is unknown.
-func (o owner) settings() []zfs.Setting {
+// ownerSettings returns the owner property, or nil if the owner is unknown.
+func ownerSettings(o volume.Owner) []zfs.Setting {
 	raw, err := json.Marshal(o)
-	if err != nil || o == (owner{}) { // err is always nil, because owner contains only strings
+	if err != nil || o == (volume.Owner{}) { // err is always nil, because owner contains only strings
 		return nil
 	}
 	return []zfs.Setting{{Name: volume.PropOwner, Value: string(raw)}}
 }
 
 // readOwner parses the owner property. A missing or invalid value yields the zero owner.
-func readOwner(d zfs.Dataset) owner {
-	var o owner
+func readOwner(d zfs.Dataset) volume.Owner {
+	var o volume.Owner
 	raw, _ := d.Own(volume.PropOwner)
 	if err := json.Unmarshal([]byte(raw), &o); err != nil {
-		return owner{}
+		return volume.Owner{}
 	}
 	return o
-}
-
-// String returns the name of the pod, the claim or the PersistentVolume.
-func (o owner) String() string {
-	switch {
-	case o.Pod != "":
-		return "pod " + o.Namespace + "/" + o.Pod
-	case o.Claim != "" && o.Namespace != "":
-		return o.Namespace + "/" + o.Claim
-	case o.Claim != "":
-		return o.Claim
-	}
-	return o.Volume
 }
 
 // Binding describes the claim to which a volume's PersistentVolume is bound.
@@ -83,14 +63,14 @@ func (s *Service) RecordClaim(ctx context.Context, b Binding) error {
 	if err != nil {
 		return err
 	}
-	o := owner{Claim: truncateName(b.Claim), Namespace: truncateName(b.Namespace), Volume: truncateName(b.PersistentVolume)}
+	o := volume.Owner{Claim: truncateName(b.Claim), Namespace: truncateName(b.Namespace), Volume: truncateName(b.PersistentVolume)}
 	spec := op.Spec{What: "record claim", Keys: []string{id.String()}, Detached: true, Wait: reconcileWait, Background: true}
 	return s.operation(id.Pool, spec).Do(ctx, func(ctx context.Context) error {
 		_, r, err := s.load(ctx, id, anyState)
 		if err != nil || r.uuid != b.UUID || readOwner(r.dataset) == o {
-			return ignoreNotFound(err)
+			return fault.IgnoreNotFound(err)
 		}
-		if err := s.cfg.ZFS.SetAll(ctx, r.dataset.Name, o.settings()); err != nil {
+		if err := s.cfg.ZFS.SetAll(ctx, r.dataset.Name, ownerSettings(o)); err != nil {
 			return wrapZFSError(err, "record the claim of volume %s", id)
 		}
 		s.log(id).WithField("owner", o.String()).Info("recorded the volume's new claim")

@@ -41,7 +41,7 @@ func TestPromotedVolumeAndItsOriginKeepTheirData(t *testing.T) {
 		must(t, e.Pool.Promote(t.Context(), parent+"/c"))
 		e.deleteAll(order[0])
 		e.powerCycle()
-		e.publish(to(controller.Volume{ID: "tank/" + order[1]}, nodeA))
+		e.publish(to(volume.Volume{ID: "tank/" + order[1]}, nodeA))
 		e.wantData(order[1], volume.NFS, "orders")
 	}
 }

@@ -78,7 +78,7 @@ func TestProtocolComesFromTheSource(t *testing.T) {
 		e.create(request("v", protocol))
 		e.snapshot("s", "tank/v")
 		plain := withoutParameters("c", mounted(volume.SingleNodeWriter))
-		for _, s := range []controller.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
+		for _, s := range []volume.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
 			for _, r := range []controller.CreateRequest{from(plain, s), full(plain, s)} {
 				for range 2 {
 					if c := e.create(r); c.Context["protocol"] != protocol {
@@ -105,7 +105,7 @@ func TestProtocolOfCapacityIsThatOfCreate(t *testing.T) {
 func TestContextHasTheRequestedFilesystem(t *testing.T) {
 	e := newEnv(t)
 	r := with(withoutParameters("v", formattedAs("xfs", volume.SingleNodeWriter)), "protocol", "iscsi")
-	wantXFS := func(v controller.Volume) {
+	wantXFS := func(v volume.Volume) {
 		t.Helper()
 		if v.Context["fsType"] != "xfs" {
 			t.Errorf("%s has the context %v", v.ID, v.Context)

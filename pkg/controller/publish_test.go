@@ -192,7 +192,7 @@ func TestUnknownVolumesAndNodes(t *testing.T) {
 	_, err := e.Publish(t.Context(), to(v, ""))
 	wantKind(t, err, fault.Invalid)
 	for _, id := range []string{"tank/none", "other/v", "tank/../v", "tank/.tombstones", "v", "/v", "tank/v@snap", "tank/v/w"} {
-		_, err := e.Publish(t.Context(), to(controller.Volume{ID: id}, nodeA))
+		_, err := e.Publish(t.Context(), to(volume.Volume{ID: id}, nodeA))
 		wantKind(t, err, fault.NotFound)
 		wantKind(t, e.Unpublish(t.Context(), id, nodeA), fault.NotFound)
 		must(t, e.Delete(t.Context(), id))

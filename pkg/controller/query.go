@@ -13,11 +13,11 @@ import (
 // List returns one page of volumes and the token for the next page. The listing covers all
 // pools and is sorted by id. A limit of zero means no limit. A token remains valid when
 // volumes are deleted. An invalid token results in fault.Aborted.
-func (s *Service) List(ctx context.Context, limit int, token string) ([]Volume, string, error) {
-	if err := checkPage(limit, token, s.parseVolumeID); err != nil {
+func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
+	if err := volume.CheckPage(limit, token, s.parseVolumeID); err != nil {
 		return nil, "", err
 	}
-	var all []Volume
+	var all []volume.Volume
 	for _, p := range s.all() {
 		if err := p.lastError(); err != nil {
 			return nil, "", err
@@ -30,21 +30,21 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]Volume, 
 			all = append(all, r.volume())
 		}
 	}
-	list, next := page(all, func(v Volume) string { return v.ID }, limit, token)
+	list, next := volume.Page(all, func(v volume.Volume) string { return v.ID }, limit, token)
 	return list, next, nil
 }
 
 // Get returns a volume, even if its properties are invalid. It returns fault.NotFound if the
 // volume does not exist.
-func (s *Service) Get(ctx context.Context, volumeID string) (Volume, error) {
+func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
 	id, err := s.parseVolumeID(volumeID)
 	if err != nil {
-		return Volume{}, err
+		return volume.Volume{}, err
 	}
-	return op.Get(ctx, s.read("ControllerGetVolume", id.Pool), func(ctx context.Context) (Volume, error) {
+	return op.Get(ctx, s.read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
 		_, r, err := s.load(ctx, id, anyState)
 		if err != nil {
-			return Volume{}, err
+			return volume.Volume{}, err
 		}
 		return r.volume(), nil
 	})

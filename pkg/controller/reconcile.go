@@ -344,7 +344,7 @@ func (s *Service) reconcileVolume(ctx context.Context, r *record, mounts map[str
 		if s.hasChanged(r.id) {
 			mounted = false
 			if p, r, err = s.load(ctx, r.id, usable); err != nil {
-				return ignoreNotFound(err)
+				return fault.IgnoreNotFound(err)
 			}
 		}
 		s.publications().update(r)

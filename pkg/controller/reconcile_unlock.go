@@ -114,7 +114,7 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record) {
 func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) {
 	if u.hasChanged(r.id) {
 		if _, r, err = u.load(ctx, r.id, usable); err != nil || !r.wantsKey() {
-			return ignoreNotFound(err)
+			return fault.IgnoreNotFound(err)
 		}
 	}
 	u.publications().update(r)

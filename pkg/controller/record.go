@@ -170,7 +170,7 @@ func (c creation) difference(r *record) string {
 	if !sameCaps(r.request.Capabilities, c.caps) {
 		return fmt.Sprintf("the capabilities were %s and are now %s", joinCaps(r.request.Capabilities), joinCaps(c.caps))
 	}
-	if size := c.request.Size; !size.contains(r.createdBytes) {
+	if size := c.request.Size; !size.Contains(r.createdBytes) {
 		return fmt.Sprintf("its size was %s, but the request requires %s with a limit of %s", volume.Size(r.createdBytes), volume.Size(size.RequiredBytes), volume.Size(size.LimitBytes))
 	}
 	return ""
@@ -184,8 +184,8 @@ func merge(a, b map[string]string) map[string]string {
 }
 
 // volume converts r to a Volume.
-func (r *record) volume() Volume {
-	v := Volume{ID: r.id.String(), CapacityBytes: r.sizeBytes, Context: r.params.withFilesystemOf(r.request.Capabilities).context(), Source: r.source.source()}
+func (r *record) volume() volume.Volume {
+	v := volume.Volume{ID: r.id.String(), CapacityBytes: r.sizeBytes, Context: r.params.withFilesystemOf(r.request.Capabilities).context(), Source: r.source.source()}
 	for _, node := range r.nodes() {
 		if id := r.publications[node].NodeID; id != "" { // empty if the property is damaged
 			v.Nodes = append(v.Nodes, id)

@@ -15,12 +15,12 @@ import (
 // RecoverableVolume describes a volume in enough detail to recreate a lost PersistentVolume.
 // All of its data is read from the pool.
 type RecoverableVolume struct {
-	Volume
+	volume.Volume
 	// Name is the name from the CreateVolume request.
 	Name     string
 	UUID     string
 	Protocol string
-	Owner    owner
+	Owner    volume.Owner
 	// Capabilities are the capabilities from the CreateVolume request.
 	Capabilities []volume.Capability
 }

@@ -23,10 +23,10 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 	nfs.Capabilities = []volume.Capability{mounted(volume.MultiNodeMultiWriter), mounted(volume.SingleNodeWriter)}
 	disk := request("odd Name", volume.ISCSI)
 	disk.Capabilities = []volume.Capability{{Type: volume.Mount, Mode: volume.SingleNodeWriter, FSType: "xfs", MountFlags: []string{"sentinel"}}}
-	made := []controller.Volume{e.create(nfs), e.create(disk)}
+	made := []volume.Volume{e.create(nfs), e.create(disk)}
 	s := e.snapshot("s", made[0].ID)
 	restored := with(request("w", volume.NFS), "cloneMode", "linked")
-	restored.Source = controller.Source{SnapshotID: s.ID}
+	restored.Source = volume.Source{SnapshotID: s.ID}
 	made = append(made, e.create(restored))
 	e.publish(controller.PublishRequest{VolumeID: made[0].ID, NodeID: nodeA, Capability: mounted(volume.MultiNodeMultiWriter)})
 	commands := 0
@@ -37,7 +37,7 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 		t.Fatalf("%d commands, %+v, left out %+v", commands, list, left)
 	}
 	made[0].Nodes = []string{nodeA}
-	slices.SortFunc(made, func(a, b controller.Volume) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(made, func(a, b volume.Volume) int { return strings.Compare(a.ID, b.ID) })
 	for i, v := range list {
 		if diff := cmp.Diff(made[i], v.Volume); diff != "" {
 			t.Errorf("it differs (-created +listed)\n%s", diff)

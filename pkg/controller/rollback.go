@@ -14,19 +14,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// isFinal reports whether external-provisioner treats err as a final error (see checkError
-// in its controller.go). After a final error, the provisioner assumes that no volume was
-// created and never calls DeleteVolume.
-func isFinal(err error) bool {
-	switch fault.Kind(err) {
-	case fault.Busy, fault.Aborted, fault.Unavailable:
-		return false
-	case nil:
-		return err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled)
-	}
-	return true
-}
-
 // attempt records what a CreateVolume call tried to create, so that a failed call can be
 // rolled back.
 type attempt struct {
@@ -41,9 +28,9 @@ type attempt struct {
 	resumeEvictions func()
 }
 
-// newUUID generates and records the uuid of the new volume.
+// NewUUID generates and records the uuid of the new volume.
 func (a *attempt) newUUID() string {
-	a.uuid = newUUID()
+	a.uuid = volume.NewUUID()
 	return a.uuid
 }
 
@@ -97,7 +84,7 @@ func (c creation) removeCreated(ctx context.Context, p *pool) error {
 // zfs.ErrExists if they exist, and fault.Unavailable if the lookup fails.
 func (s *Service) snapshotOrFind(ctx context.Context, spec zfs.SnapshotSpec) error {
 	err := s.cfg.ZFS.Snapshot(ctx, spec)
-	if !isFinal(err) || errors.Is(err, zfs.ErrExists) || fault.Kind(wrapZFSError(err, "take snapshot")) != nil {
+	if !fault.IsFinal(err) || errors.Is(err, zfs.ErrExists) || fault.Kind(wrapZFSError(err, "take snapshot")) != nil {
 		return err
 	}
 	_, readErr := s.cfg.ZFS.Get(ctx, spec.Names[0]) // ZFS takes all snapshots or none

@@ -266,18 +266,6 @@ func New(cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// Volume describes a volume.
-type Volume struct {
-	ID            string
-	CapacityBytes int64
-	// Context is the immutable CSI volume context.
-	Context map[string]string
-	// Source is the snapshot or volume that provided the initial data, if any.
-	Source Source
-	// Nodes contains the sorted ids of the nodes to which the volume is published.
-	Nodes []string
-}
-
 // Protocols returns the enabled protocols, sorted.
 func (s *Service) Protocols() []string {
 	var list []string

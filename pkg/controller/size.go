@@ -9,25 +9,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Range is a requested size range in bytes. A field that is zero imposes no restriction.
-type Range struct{ RequiredBytes, LimitBytes int64 }
-
-// check returns an error if the range is invalid.
-func (r Range) check() error {
-	return volume.CheckSizeRange(r.RequiredBytes, r.LimitBytes)
-}
-
-// contains reports whether a volume of that size satisfies the range.
-func (r Range) contains(bytes int64) bool {
-	return bytes >= r.RequiredBytes && (r.LimitBytes == 0 || bytes <= r.LimitBytes)
-}
-
 // sizeFor returns the size of a new volume. It raises the required size to the filesystem's
 // minimum, and rounds the result up to a multiple of the block size.
 //
 // If r has no required size, sizeFor uses the default size or r.LimitBytes, whichever is
 // smaller. It returns fault.Range if no valid size is within the limit.
-func sizeFor(p params, caps []volume.Capability, r Range) (int64, error) {
+func sizeFor(p params, caps []volume.Capability, r volume.Range) (int64, error) {
 	least, why := p.minSize(caps)
 	block := p.blockBytes()
 	if r.RequiredBytes > volume.MaxBytes {
@@ -40,7 +27,7 @@ func sizeFor(p params, caps []volume.Capability, r Range) (int64, error) {
 			size = min(size, max(r.LimitBytes/block*block, least))
 		}
 	}
-	if !r.contains(size) {
+	if !r.Contains(size) {
 		return 0, fault.New(fault.Range, "the smallest possible size is %s (the block size is %s, and at least %s is needed for %s), which is above the limit of %s",
 			volume.Size(size), volume.Size(block), volume.Size(least), why, volume.Size(r.LimitBytes))
 	}

@@ -46,7 +46,7 @@ func TestSizes(t *testing.T) {
 		t.Run(c.protocol+" "+c.name, func(t *testing.T) {
 			e := newEnv(t)
 			r := request("v", c.protocol)
-			r.Size = controller.Range{RequiredBytes: c.required, LimitBytes: c.limit}
+			r.Size = volume.Range{RequiredBytes: c.required, LimitBytes: c.limit}
 			v, err := e.Create(t.Context(), r)
 			if c.kind != nil {
 				wantKind(t, err, c.kind)
@@ -70,7 +70,7 @@ func TestSmallBlockVolume(t *testing.T) {
 	e := newEnv(t)
 	r := request("v", "iscsi")
 	r.Capabilities = []volume.Capability{asBlock(volume.SingleNodeWriter)}
-	r.Size = controller.Range{LimitBytes: 1 << 20}
+	r.Size = volume.Range{LimitBytes: 1 << 20}
 	if v := e.create(r); v.CapacityBytes != 1<<20 {
 		t.Errorf("%d bytes", v.CapacityBytes)
 	}
@@ -80,7 +80,7 @@ func TestSmallBlockVolume(t *testing.T) {
 func TestNoSpace(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 		r := with(request("v", protocol), "thin", "false")
-		r.Size = controller.Range{RequiredBytes: 2 * 64 * gib}
+		r.Size = volume.Range{RequiredBytes: 2 * 64 * gib}
 		_, err := e.Create(t.Context(), r)
 		wantKind(t, err, fault.Exhausted)
 		e.wantDatasets()
@@ -95,7 +95,7 @@ func TestSizeBelowTheFilesystemsMinimum(t *testing.T) {
 	} {
 		e := newEnv(t)
 		r := with(request("v", volume.ISCSI), "fsType", "xfs")
-		r.Size = controller.Range{RequiredBytes: c.required, LimitBytes: c.limit}
+		r.Size = volume.Range{RequiredBytes: c.required, LimitBytes: c.limit}
 		v, err := e.Create(t.Context(), r)
 		if c.want == 0 {
 			wantKind(t, err, fault.Range, "xfs")
@@ -144,9 +144,9 @@ func TestCapacityLimitsAreExact(t *testing.T) {
 				if len(e.Pool.Names()) != len(before) {
 					t.Error("GetCapacity created a dataset")
 				}
-				r.Size = controller.Range{LimitBytes: least}
+				r.Size = volume.Range{LimitBytes: least}
 				must(t, e.Delete(t.Context(), e.create(r).ID))
-				r.Size = controller.Range{RequiredBytes: most}
+				r.Size = volume.Range{RequiredBytes: most}
 				must(t, e.Delete(t.Context(), e.create(r).ID))
 				r.Size.RequiredBytes = most + 1
 				if _, err := e.Create(t.Context(), r); err == nil {

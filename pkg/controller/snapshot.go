@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -20,22 +19,22 @@ import (
 // It returns fault.NotFound if the volume does not exist, and fault.Exists if a snapshot of
 // another volume has the same name. It returns fault.Exhausted if the pool has no room for
 // both the snapshot and the volume's reserved space.
-func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, parameters map[string]string) (Snapshot, error) {
+func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, parameters map[string]string) (volume.Snapshot, error) {
 	if name == "" {
-		return Snapshot{}, fault.New(fault.Invalid, "the snapshot name is empty")
+		return volume.Snapshot{}, fault.New(fault.Invalid, "the snapshot name is empty")
 	}
 	if err := checkSnapshotParameters(parameters); err != nil {
-		return Snapshot{}, err
+		return volume.Snapshot{}, err
 	}
 	vid, err := s.parseVolumeID(volumeID)
 	if err != nil {
-		return Snapshot{}, err
+		return volume.Snapshot{}, err
 	}
 	id := volume.SnapshotID{Volume: vid, Component: volume.NameComponent(name)}
-	return op.Get(ctx, s.lockSnapshot("CreateSnapshot", id), func(ctx context.Context) (Snapshot, error) {
+	return op.Get(ctx, s.lockSnapshot("CreateSnapshot", id), func(ctx context.Context) (volume.Snapshot, error) {
 		snap, err := s.takeSnapshot(ctx, id, name)
 		if err != nil {
-			return Snapshot{}, s.pendingIfTaken(ctx, id, err)
+			return volume.Snapshot{}, s.pendingIfTaken(ctx, id, err)
 		}
 		return snap.snapshot(), nil
 	})
@@ -181,15 +180,15 @@ func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.
 }
 
 // GetSnapshot returns a snapshot, or fault.NotFound if it does not exist.
-func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (Snapshot, error) {
+func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Snapshot, error) {
 	id, err := s.parseSnapshot(snapshotID)
 	if err != nil {
-		return Snapshot{}, err
+		return volume.Snapshot{}, err
 	}
-	return op.Get(ctx, s.read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (Snapshot, error) {
+	return op.Get(ctx, s.read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (volume.Snapshot, error) {
 		snap, err := s.findSnapshot(ctx, id, false)
 		if err != nil {
-			return Snapshot{}, err
+			return volume.Snapshot{}, err
 		}
 		return snap.snapshot(), nil
 	})
@@ -293,6 +292,3 @@ func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dat
 	}
 	return snap, nil
 }
-
-// cutSnapshot splits the name of a snapshot.
-func cutSnapshot(full string) (dataset, name string, ok bool) { return strings.Cut(full, "@") }

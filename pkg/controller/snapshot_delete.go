@@ -3,9 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"strings"
-
-	"github.com/google/uuid"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -20,12 +17,12 @@ import (
 func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
 	id, err := s.parseSnapshot(snapshotID)
 	if err != nil {
-		return ignoreNotFound(err)
+		return fault.IgnoreNotFound(err)
 	}
 	return s.lockSnapshot("DeleteSnapshot", id).Do(ctx, func(ctx context.Context) error {
 		p, snap, err := s.findSnapshotToDelete(ctx, id)
 		if snap == nil || err != nil {
-			return ignoreNotFound(err)
+			return fault.IgnoreNotFound(err)
 		}
 		if snap.group != nil {
 			return fault.New(fault.Invalid, "snapshot %s is a member of group %s and cannot be deleted individually: delete the group", id, snap.groupID())
@@ -94,8 +91,8 @@ func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool, snap *snap
 // for deferred destruction. If the call is interrupted after the rename, the next reconcile
 // marks the snapshot.
 func (s *Service) hideSnapshot(ctx context.Context, p *pool, snap *snapshot) error {
-	dataset, _, _ := cutSnapshot(snap.dataset.Name)
-	uuid := newUUID()
+	dataset, _, _ := zfs.CutSnapshot(snap.dataset.Name)
+	uuid := volume.NewUUID()
 	hidden := dataset + "@" + deletedPrefix + uuid
 	if err := s.cfg.ZFS.Rename(ctx, snap.dataset.Name, hidden); err != nil {
 		return err
@@ -107,6 +104,3 @@ func (s *Service) hideSnapshot(ctx context.Context, p *pool, snap *snapshot) err
 	}
 	return err
 }
-
-// newUUID returns a random uuid in the format that volume.ValidUUID accepts.
-func newUUID() string { return strings.ReplaceAll(uuid.NewString(), "-", "") }

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // SnapshotFilter restricts a listing. Empty fields match every snapshot.
@@ -14,40 +16,40 @@ type SnapshotFilter struct{ SnapshotID, VolumeID string }
 
 // ListSnapshots returns the snapshots that match the filter, sorted by id and paginated like
 // List. An unknown id in the filter yields an empty list.
-func (s *Service) ListSnapshots(ctx context.Context, f SnapshotFilter, limit int, token string) ([]Snapshot, string, error) {
-	if err := checkPage(limit, token, s.parseSnapshot); err != nil {
+func (s *Service) ListSnapshots(ctx context.Context, f SnapshotFilter, limit int, token string) ([]volume.Snapshot, string, error) {
+	if err := volume.CheckPage(limit, token, s.parseSnapshot); err != nil {
 		return nil, "", err
 	}
 	all, err := s.filterSnapshots(ctx, f)
 	if err != nil {
 		return nil, "", err
 	}
-	list, next := page(all, func(n Snapshot) string { return n.ID }, limit, token)
+	list, next := volume.Page(all, func(n volume.Snapshot) string { return n.ID }, limit, token)
 	return list, next, nil
 }
 
 // filterSnapshots returns the snapshots that match f. If f specifies a snapshot, only that
 // snapshot is read. If f specifies a volume, only that volume's pool is listed.
-func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]Snapshot, error) {
+func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volume.Snapshot, error) {
 	if f.SnapshotID != "" {
 		n, err := s.GetSnapshot(ctx, f.SnapshotID)
 		if err != nil {
-			return nil, ignoreNotFound(err)
+			return nil, fault.IgnoreNotFound(err)
 		}
 		if f.VolumeID != "" && f.VolumeID != n.VolumeID {
 			return nil, nil
 		}
-		return []Snapshot{n}, nil
+		return []volume.Snapshot{n}, nil
 	}
 	pools := s.names()
 	if f.VolumeID != "" {
 		id, err := s.parseVolumeID(f.VolumeID)
 		if err != nil {
-			return nil, ignoreNotFound(err)
+			return nil, fault.IgnoreNotFound(err)
 		}
 		pools = []string{id.Pool}
 	}
-	var all []Snapshot
+	var all []volume.Snapshot
 	for _, name := range pools {
 		list, err := s.listSnapshots(ctx, name)
 		if err != nil {
@@ -60,8 +62,8 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]Snap
 		}
 	}
 	// A restored volume and the tombstone of its original have the same snapshots.
-	slices.SortFunc(all, func(a, b Snapshot) int { return strings.Compare(a.ID, b.ID) })
-	return slices.CompactFunc(all, func(a, b Snapshot) bool { return a.ID == b.ID }), nil
+	slices.SortFunc(all, func(a, b volume.Snapshot) int { return strings.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(all, func(a, b volume.Snapshot) bool { return a.ID == b.ID }), nil
 }
 
 // listSnapshots returns the snapshots in a pool that were created through CSI. It runs one
@@ -97,7 +99,7 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, 
 // snapshots of deleted volumes. It returns false if the snapshot has no id, as is the case
 // for the driver's internal snapshots.
 func (l Layout) snapshotID(full string) (volume.SnapshotID, bool) {
-	dataset, name, _ := cutSnapshot(full)
+	dataset, name, _ := zfs.CutSnapshot(full)
 	vol, ok := l.volumeOf(dataset)
 	if !ok || !volume.ValidComponent(name) {
 		return volume.SnapshotID{}, false

@@ -24,18 +24,6 @@ const (
 	copyPrefix = ".copy."
 )
 
-// Snapshot describes a snapshot.
-type Snapshot struct {
-	ID, VolumeID string
-	// SizeBytes is the size that was requested for the source volume. Requesting this size is
-	// enough to restore the snapshot.
-	SizeBytes int64
-	// Created is the snapshot's creation time according to this host's clock. It never changes.
-	Created time.Time
-	// GroupID is the id of the snapshot's group, or "".
-	GroupID string
-}
-
 // snapshot holds the parsed properties of a ZFS snapshot.
 type snapshot struct {
 	id      volume.SnapshotID
@@ -111,7 +99,7 @@ func (n *snapshot) claimedBytes() int64 {
 
 // locationOf returns the snapshot's index entry.
 func locationOf(n *snapshot) location {
-	dataset, _, _ := cutSnapshot(n.dataset.Name)
+	dataset, _, _ := zfs.CutSnapshot(n.dataset.Name)
 	at := location{dataset: dataset, uuid: n.uuid()}
 	if n.group != nil {
 		at.group = n.groupID().Component
@@ -124,8 +112,8 @@ func (n *snapshot) groupID() volume.GroupID {
 }
 
 // snapshot converts n to a Snapshot.
-func (n *snapshot) snapshot() Snapshot {
-	r := Snapshot{ID: n.id.String(), VolumeID: n.id.Volume.String(), SizeBytes: n.claimedBytes(), Created: n.created}
+func (n *snapshot) snapshot() volume.Snapshot {
+	r := volume.Snapshot{ID: n.id.String(), VolumeID: n.id.Volume.String(), SizeBytes: n.claimedBytes(), Created: n.created}
 	if n.group != nil {
 		r.GroupID = n.groupID().String()
 	}

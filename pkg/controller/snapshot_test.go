@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
 
-func (e *env) snapshot(name, volumeID string) controller.Snapshot {
+func (e *env) snapshot(name, volumeID string) volume.Snapshot {
 	e.t.Helper()
 	n, err := e.CreateSnapshot(e.t.Context(), name, volumeID, nil)
 	must(e.t, err)

@@ -10,10 +10,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Source names the snapshot or volume from which a volume is created. The zero value means
-// an empty volume.
-type Source struct{ SnapshotID, VolumeID string }
-
 // source is the stored form of a Source.
 type source struct {
 	// Snapshot and Volume contain the source id from the CreateVolume request. Only one of them
@@ -31,16 +27,8 @@ type source struct {
 func (s source) setting() (zfs.Setting, error) { return jsonSetting(volume.PropSource, s) }
 
 // source returns the source as the request named it.
-func (s source) source() Source { return Source{SnapshotID: s.Snapshot, VolumeID: s.Volume} }
-
-func (s Source) String() string {
-	switch {
-	case s.SnapshotID != "":
-		return "snapshot " + volume.Printable(s.SnapshotID)
-	case s.VolumeID != "":
-		return "volume " + volume.Printable(s.VolumeID)
-	}
-	return "empty"
+func (s source) source() volume.Source {
+	return volume.Source{SnapshotID: s.Snapshot, VolumeID: s.Volume}
 }
 
 // sourceID is a parsed Source.
@@ -52,7 +40,7 @@ type sourceID struct {
 
 // parseSource parses a source and checks that its pool is configured. It returns nil for the
 // zero Source.
-func (s *Service) parseSource(r Source) (*sourceID, error) {
+func (s *Service) parseSource(r volume.Source) (*sourceID, error) {
 	switch {
 	case r.SnapshotID != "" && r.VolumeID != "":
 		return nil, fault.New(fault.Invalid, "the content source must be a snapshot or a volume, not both")
@@ -99,7 +87,7 @@ const quotaSlack = 1 << 20
 // setSnapshot selects d as the snapshot to clone or copy.
 func (o *origin) setSnapshot(d zfs.Dataset) {
 	o.snapshot = d.Name
-	o.dataset, _, _ = cutSnapshot(d.Name)
+	o.dataset, _, _ = zfs.CutSnapshot(d.Name)
 	o.guid, _ = d.Value("guid")
 	o.data = d.Bytes("referenced")
 }
@@ -150,7 +138,7 @@ func (p params) inherit(from params, given map[string]string) params {
 
 // checkCompatible checks that the requested volume can be created from the source o. It
 // returns the size of the new volume. The caller must already have called inherit on p.
-func (o *origin) checkCompatible(p params, caps []volume.Capability, size Range) (int64, error) {
+func (o *origin) checkCompatible(p params, caps []volume.Capability, size volume.Range) (int64, error) {
 	switch was, is := o.params.ZFS["volblocksize"], p.ZFS["volblocksize"]; {
 	case p.Protocol != o.params.Protocol:
 		return 0, fault.New(fault.Invalid, "the request needs protocol %s, but %s has %s: a new volume must use the same protocol as its source", p.Protocol, o.label, o.params.Protocol)
@@ -190,7 +178,7 @@ func (o *origin) checkFilesystems(p params, caps []volume.Capability) error {
 //
 // The request is rejected if it asks for less than was requested for the source. As an
 // exception, it is accepted if rounding brings it up to the source's actual size.
-func (o *origin) size(p params, caps []volume.Capability, r Range) (int64, error) {
+func (o *origin) size(p params, caps []volume.Capability, r volume.Range) (int64, error) {
 	least, _ := p.minSize(caps)
 	switch {
 	case r.RequiredBytes > volume.MaxBytes:
@@ -203,7 +191,7 @@ func (o *origin) size(p params, caps []volume.Capability, r Range) (int64, error
 		needs = o.data + quotaSlack
 	}
 	bytes := roundUp(max(r.RequiredBytes, needs, volume.MinBytes), block)
-	if !r.contains(bytes) {
+	if !r.Contains(bytes) {
 		return 0, fault.New(fault.Range, "the smallest possible size is %s (%s needs %s, and the block size is %s), which is above the limit of %s",
 			volume.Size(bytes), o.label, volume.Size(needs), volume.Size(block), volume.Size(r.LimitBytes))
 	}
@@ -211,7 +199,7 @@ func (o *origin) size(p params, caps []volume.Capability, r Range) (int64, error
 }
 
 // sourceSetting returns the property that records the source of a new volume.
-func (o *origin) sourceSetting(r Source, full bool) (zfs.Setting, error) {
+func (o *origin) sourceSetting(r volume.Source, full bool) (zfs.Setting, error) {
 	m := source{Snapshot: r.SnapshotID, Volume: r.VolumeID}
 	if full {
 		m.GUID = o.guid

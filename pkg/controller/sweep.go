@@ -34,7 +34,7 @@ func isHiddenName(name string) bool {
 // isSnapshotNeeded reports whether a linked clone or an unfinished copy still depends on the
 // snapshot h. The copy can be in any pool.
 func (s *Service) isSnapshotNeeded(p *pool, h hiddenSnapshot) bool {
-	_, name, _ := cutSnapshot(h.name)
+	_, name, _ := zfs.CutSnapshot(h.name)
 	if strings.HasPrefix(name, copyPrefix) {
 		for _, other := range s.all() {
 			if other.index.isNeededByCopy(name) {

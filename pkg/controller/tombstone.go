@@ -111,7 +111,7 @@ func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record) error 
 	if !volume.ValidUUID(r.uuid) || p.index.currentDataset(r.uuid, "") == "" {
 		return nil
 	}
-	uuid := newUUID()
+	uuid := volume.NewUUID()
 	if err := s.cfg.ZFS.Set(ctx, r.dataset.Name, uuidSetting(uuid)); err != nil {
 		return wrapZFSError(err, "delete volume %s", r.id)
 	}

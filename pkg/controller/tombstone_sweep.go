@@ -54,7 +54,7 @@ func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool, below string)
 	}
 	byDataset := map[string][]zfs.Dataset{}
 	for _, d := range list {
-		dataset, _, _ := cutSnapshot(d.Name)
+		dataset, _, _ := zfs.CutSnapshot(d.Name)
 		byDataset[dataset] = append(byDataset[dataset], d)
 	}
 	return byDataset, nil
@@ -83,7 +83,7 @@ func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool, below stri
 		ours[d.Name] = !isForeignSnapshot(d)
 	}
 	return func(full string) bool {
-		_, name, _ := cutSnapshot(full)
+		_, name, _ := zfs.CutSnapshot(full)
 		return !ours[full] && !isHiddenName(name)
 	}, nil
 }

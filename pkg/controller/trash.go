@@ -130,15 +130,15 @@ func (s *Service) trashOrDestroy(ctx context.Context, p *pool, r *record) error 
 
 // TrashEntry is one row of `tarn trash list`.
 type TrashEntry struct {
-	ID        string    `json:"id"`
-	UUID      string    `json:"uuid"`
-	Dataset   string    `json:"dataset"`
-	Owner     owner     `json:"owner"`
-	Protocol  string    `json:"protocol"`
-	SizeBytes int64     `json:"sizeBytes"`
-	UsedBytes int64     `json:"usedBytes"`
-	Deleted   time.Time `json:"deleted,omitzero"`
-	Expires   time.Time `json:"expires,omitzero"`
+	ID        string       `json:"id"`
+	UUID      string       `json:"uuid"`
+	Dataset   string       `json:"dataset"`
+	Owner     volume.Owner `json:"owner"`
+	Protocol  string       `json:"protocol"`
+	SizeBytes int64        `json:"sizeBytes"`
+	UsedBytes int64        `json:"usedBytes"`
+	Deleted   time.Time    `json:"deleted,omitzero"`
+	Expires   time.Time    `json:"expires,omitzero"`
 	// Held is true if the dataset cannot be destroyed, because it has snapshots, clones or child
 	// datasets.
 	Held bool `json:"held"`

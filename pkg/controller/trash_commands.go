@@ -32,7 +32,7 @@ func (l TrashList) Err() error {
 }
 
 // refersTo reports whether a command's argument is one of the names of a volume.
-func refersTo(argument, id, uuid, dataset string, o owner) bool {
+func refersTo(argument, id, uuid, dataset string, o volume.Owner) bool {
 	_, component, _ := strings.Cut(id, "/")
 	return argument != "" && slices.Contains([]string{id, component, uuid, dataset, o.Volume, o.String()}, argument)
 }

@@ -20,7 +20,7 @@ func thickRequest(name, protocol string, bytes int64) controller.CreateRequest {
 }
 
 // fill creates a volume with the given amount of data.
-func (e *env) fill(r controller.CreateRequest, bytes int64) controller.Volume {
+func (e *env) fill(r controller.CreateRequest, bytes int64) volume.Volume {
 	e.t.Helper()
 	v := e.create(r)
 	must(e.t, e.Pool.Write(parent+"/"+r.Name, bytes))
@@ -226,7 +226,7 @@ func TestTrashAsksZFSForTheReservationOfAZvol(t *testing.T) {
 	e.trash("a", 600*mebibyte)
 	_, err := e.Create(t.Context(), thickRequest("claim", volume.ISCSI, 600*mebibyte))
 	wantKind(t, err, fault.Exhausted)
-	_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: controller.Range{RequiredBytes: 600 * mebibyte}})
+	_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 600 * mebibyte}})
 	wantKind(t, err, fault.Range)
 	e.wantTrash("a")
 }

@@ -158,10 +158,10 @@ func TestTrashYieldsToReservations(t *testing.T) {
 			t.Errorf("the capacity is %d: %v", available, err)
 		}
 		v := e.create(sized(r, 3*gib, 0))
-		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: controller.Range{RequiredBytes: 9 * gib}})
+		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 9 * gib}})
 		wantKind(t, err, fault.Range)
 		e.wantTrash("b", "c")
-		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: controller.Range{RequiredBytes: 5 * gib}})
+		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 5 * gib}})
 		must(t, err)
 		e.wantTrash("c")
 	})
@@ -188,7 +188,7 @@ func TestTrashFollowsARekey(t *testing.T) {
 	h.want(controller.RewrapKey, clone.ID, "rewrapped rewrapped")
 	h.want(controller.Rekey, clone.ID, "rekeyed rekeyed")
 	h.powerCycle()
-	for _, v := range []controller.Volume{clone, root} {
+	for _, v := range []volume.Volume{clone, root} {
 		h.restore(v.ID)
 		h.publish(to(v, nodeA))
 	}

@@ -178,7 +178,7 @@ func TestRelockFollowsTheLastUnpublish(t *testing.T) {
 		e.wantKeyLoaded("v", false)
 
 		var both sync.WaitGroup
-		for _, each := range []controller.Volume{v, c} {
+		for _, each := range []volume.Volume{v, c} {
 			both.Go(func() {
 				for range 10 {
 					_, err := e.Publish(t.Context(), to(each, nodeA))

@@ -48,10 +48,10 @@ func NewClient(socket string) (*Client, error) {
 func (c *Client) Close() error { return c.conn.Close() }
 
 // Get calls ControllerGetVolume.
-func (c *Client) Get(ctx context.Context, volumeID string) (controller.Volume, error) {
+func (c *Client) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
 	a, err := c.client.ControllerGetVolume(ctx, &csi.ControllerGetVolumeRequest{VolumeId: volumeID})
 	if err != nil {
-		return controller.Volume{}, c.fault(err)
+		return volume.Volume{}, c.fault(err)
 	}
 	v := volumeOf(a.GetVolume())
 	v.Nodes = a.GetStatus().GetPublishedNodeIds()
@@ -59,7 +59,7 @@ func (c *Client) Get(ctx context.Context, volumeID string) (controller.Volume, e
 }
 
 // Create calls CreateVolume without a content source.
-func (c *Client) Create(ctx context.Context, req controller.CreateRequest) (controller.Volume, error) {
+func (c *Client) Create(ctx context.Context, req controller.CreateRequest) (volume.Volume, error) {
 	m := &csi.CreateVolumeRequest{
 		Name:              req.Name,
 		CapacityRange:     &csi.CapacityRange{RequiredBytes: req.Size.RequiredBytes, LimitBytes: req.Size.LimitBytes},
@@ -71,7 +71,7 @@ func (c *Client) Create(ctx context.Context, req controller.CreateRequest) (cont
 	}
 	a, err := c.client.CreateVolume(ctx, m)
 	if err != nil {
-		return controller.Volume{}, c.fault(err)
+		return volume.Volume{}, c.fault(err)
 	}
 	return volumeOf(a.GetVolume()), nil
 }
@@ -99,8 +99,8 @@ func (c *Client) Delete(ctx context.Context, volumeID string) error {
 	return c.fault(err)
 }
 
-func volumeOf(m *csi.Volume) controller.Volume {
-	return controller.Volume{ID: m.GetVolumeId(), CapacityBytes: m.GetCapacityBytes(), Context: m.GetVolumeContext()}
+func volumeOf(m *csi.Volume) volume.Volume {
+	return volume.Volume{ID: m.GetVolumeId(), CapacityBytes: m.GetCapacityBytes(), Context: m.GetVolumeContext()}
 }
 
 // capabilityMessage converts a capability to its CSI message.

@@ -60,7 +60,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	}
 	v, err := s.Volumes.Create(ctx, controller.CreateRequest{
 		Name: req.GetName(),
-		Size: controller.Range{
+		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),
 			LimitBytes:    req.GetCapacityRange().GetLimitBytes(),
 		},
@@ -75,7 +75,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	return &csi.CreateVolumeResponse{Volume: volumeMessage(v)}, nil
 }
 
-func volumeMessage(v controller.Volume) *csi.Volume {
+func volumeMessage(v volume.Volume) *csi.Volume {
 	return &csi.Volume{VolumeId: v.ID, CapacityBytes: v.CapacityBytes, VolumeContext: v.Context, ContentSource: sourceMessage(v.Source)}
 }
 

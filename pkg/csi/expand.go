@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // ControllerExpandVolume grows a volume, even while it is published. For every iSCSI volume,
@@ -21,7 +22,7 @@ func (s *Controller) ControllerExpandVolume(ctx context.Context, req *csi.Contro
 	}
 	r := controller.ExpandRequest{
 		VolumeID: req.GetVolumeId(),
-		Size: controller.Range{
+		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),
 			LimitBytes:    req.GetCapacityRange().GetLimitBytes(),
 		},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // GroupController serves the csi.v1 GroupController service.
@@ -39,7 +40,7 @@ func (s *GroupController) CreateVolumeGroupSnapshot(ctx context.Context, req *cs
 	return &csi.CreateVolumeGroupSnapshotResponse{GroupSnapshot: groupMessage(g)}, nil
 }
 
-func groupMessage(g controller.Group) *csi.VolumeGroupSnapshot {
+func groupMessage(g volume.Group) *csi.VolumeGroupSnapshot {
 	m := &csi.VolumeGroupSnapshot{GroupSnapshotId: g.ID, CreationTime: timestamppb.New(g.Created), ReadyToUse: true}
 	for _, n := range g.Snapshots {
 		m.Snapshots = append(m.Snapshots, snapshotMessage(n))

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // CreateSnapshot creates a snapshot. A retry returns the existing snapshot.
@@ -28,7 +29,7 @@ func (s *Controller) CreateSnapshot(ctx context.Context, req *csi.CreateSnapshot
 
 // snapshotMessage converts a snapshot to its CSI message. ZFS snapshots are ready
 // immediately.
-func snapshotMessage(n controller.Snapshot) *csi.Snapshot {
+func snapshotMessage(n volume.Snapshot) *csi.Snapshot {
 	return &csi.Snapshot{
 		SnapshotId:      n.ID,
 		SourceVolumeId:  n.VolumeID,

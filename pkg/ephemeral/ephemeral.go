@@ -38,8 +38,8 @@ const (
 // Controller creates and exports volumes. It is either a *controller.Service in this process
 // or a client of another process's socket.
 type Controller interface {
-	Get(ctx context.Context, volumeID string) (controller.Volume, error)
-	Create(ctx context.Context, r controller.CreateRequest) (controller.Volume, error)
+	Get(ctx context.Context, volumeID string) (volume.Volume, error)
+	Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error)
 	Publish(ctx context.Context, r controller.PublishRequest) (map[string]string, error)
 	Unpublish(ctx context.Context, volumeID, nodeID string) error
 	Delete(ctx context.Context, volumeID string) error
@@ -120,7 +120,7 @@ func (s *Service) volumeID(handle string) string {
 }
 
 // isEphemeral reports whether v was created as an ephemeral volume.
-func isEphemeral(v controller.Volume) bool { return v.Context[volume.ContextEphemeral] == "true" }
+func isEphemeral(v volume.Volume) bool { return v.Context[volume.ContextEphemeral] == "true" }
 
 // isNonFinal reports whether err tells the orchestrator that the publish might be partly
 // done. After such an error, the orchestrator must call Unpublish to clean up. After any

@@ -89,7 +89,7 @@ func (s *Service) provision(ctx context.Context, req *Request, rec *record) erro
 	maps.Copy(parameters, rec.Parameters)
 	v, err := s.Controller.Create(ctx, controller.CreateRequest{
 		Name:         nameOf(rec.Handle),
-		Size:         controller.Range{RequiredBytes: rec.Bytes, LimitBytes: rec.LimitBytes},
+		Size:         volume.Range{RequiredBytes: rec.Bytes, LimitBytes: rec.LimitBytes},
 		Capabilities: []volume.Capability{req.Capability},
 		Parameters:   parameters,
 	})

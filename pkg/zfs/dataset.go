@@ -139,3 +139,6 @@ func (d Dataset) KeyMissing() bool {
 	v, _ := d.Value("keystatus")
 	return v == "unavailable"
 }
+
+// CutSnapshot splits the name of a snapshot.
+func CutSnapshot(full string) (dataset, name string, ok bool) { return strings.Cut(full, "@") }

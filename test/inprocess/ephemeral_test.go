@@ -61,16 +61,16 @@ func (g *gate) pass() error {
 	return nil
 }
 
-func (g *gate) Get(ctx context.Context, id string) (controller.Volume, error) {
+func (g *gate) Get(ctx context.Context, id string) (volume.Volume, error) {
 	if err := g.pass(); err != nil {
-		return controller.Volume{}, err
+		return volume.Volume{}, err
 	}
 	return g.Controller.Get(ctx, id)
 }
 
-func (g *gate) Create(ctx context.Context, r controller.CreateRequest) (controller.Volume, error) {
+func (g *gate) Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error) {
 	if err := g.pass(); err != nil {
-		return controller.Volume{}, err
+		return volume.Volume{}, err
 	}
 	return g.Controller.Create(ctx, r)
 }
@@ -360,11 +360,11 @@ func TestLostAnswerAboutAPodsVolume(t *testing.T) {
 // lossy creates volumes but loses the responses.
 type lossy struct{ ephemeral.Controller }
 
-func (l lossy) Create(ctx context.Context, r controller.CreateRequest) (controller.Volume, error) {
+func (l lossy) Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error) {
 	if v, err := l.Controller.Create(ctx, r); err != nil {
 		return v, err
 	}
-	return controller.Volume{}, fault.New(fault.Unavailable, "the connection is lost")
+	return volume.Volume{}, fault.New(fault.Unavailable, "the connection is lost")
 }
 
 // A rejected request must leave nothing behind, because no unpublish follows.

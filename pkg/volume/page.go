@@ -1,31 +1,30 @@
-package controller
+package volume
 
 import (
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// checkPage validates the limit and the starting token of a listing. A token is
+// CheckPage validates the limit and the starting token of a listing. A token is
 // the id of an entry, so parseID must accept it.
-func checkPage[ID any](limit int, token string, parseID func(string) (ID, error)) error {
+func CheckPage[ID any](limit int, token string, parseID func(string) (ID, error)) error {
 	if limit < 0 {
 		return fault.New(fault.Invalid, "max_entries must not be negative: %d", limit)
 	}
 	if token != "" {
 		if _, err := parseID(token); err != nil {
-			return fault.New(fault.Aborted, "starting_token %q was not issued by this driver: list again from the start", volume.Printable(token))
+			return fault.New(fault.Aborted, "starting_token %q was not issued by this driver: list again from the start", Printable(token))
 		}
 	}
 	return nil
 }
 
-// page sorts the entries by id and returns the entries whose id is greater than token. It
+// Page sorts the entries by id and returns the entries whose id is greater than token. It
 // returns at most limit entries, unless limit is zero. The second result is the token for
 // the next page.
-func page[T any](all []T, id func(T) string, limit int, token string) ([]T, string) {
+func Page[T any](all []T, id func(T) string, limit int, token string) ([]T, string) {
 	slices.SortFunc(all, func(a, b T) int { return strings.Compare(id(a), id(b)) })
 	from, found := slices.BinarySearchFunc(all, token, func(t T, token string) int { return strings.Compare(id(t), token) })
 	if found {

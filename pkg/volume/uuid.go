@@ -1,0 +1,10 @@
+package volume
+
+import (
+	"strings"
+
+	guuid "github.com/google/uuid"
+)
+
+// NewUUID returns a random uuid in the format that ValidUUID accepts.
+func NewUUID() string { return strings.ReplaceAll(guuid.NewString(), "-", "") }
