@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -96,7 +97,7 @@ type adoption struct {
 	name, to string
 	dataset  zfs.Dataset
 	// encryption and keySettings are set if the dataset has a wrapped key.
-	encryption  encryption
+	encryption  class.Encryption
 	keySettings []zfs.Setting
 	// former is nil unless the dataset was a volume, here or on another host.
 	former   *formerVolume
@@ -365,11 +366,11 @@ func (a *adoption) readBack(ctx context.Context, uuid string) (*record, error) {
 
 // volumeSettings returns the user properties of the new volume. The first element is the
 // name property.
-func (a *adoption) volumeSettings(p params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
+func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
 	if p.Encrypted && !a.encryption.Encrypted {
 		a.warn("the original of volume %s had its own key, but this dataset has no wrapped key: send encrypted volumes with `zfs send --raw --props`", a.id)
 	}
-	p.encryption = a.encryption
+	p.Encryption = a.encryption
 	list, err := volumeSettings(a.name, uuid, p, caps, bytes)
 	var kept []zfs.Setting
 	if err == nil && a.former != nil {
@@ -379,12 +380,12 @@ func (a *adoption) volumeSettings(p params, caps []string, uuid string, bytes in
 }
 
 // baseParams returns the parameters of the former volume, or else the defaults.
-func (a *adoption) baseParams() (params, error) {
-	var p params
+func (a *adoption) baseParams() (class.Params, error) {
+	var p class.Params
 	var err error
 	if a.former != nil {
 		p = a.former.params
-	} else if p, err = a.rules.parseParams(a.request.Protocol, nil); err != nil {
+	} else if p, err = a.rules.Parse(a.request.Protocol, nil); err != nil {
 		return p, err
 	}
 	p.Pool, p.Thin = a.p.Name, p.Thin && a.dataset.Bytes("refreservation") == 0

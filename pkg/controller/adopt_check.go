@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -96,7 +97,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	case bytes < volume.MinBytes || bytes > volume.MaxBytes:
 		return nil, nil, fault.New(fault.Range, "the volume size must be between %s and %s, not %s", volume.Size(volume.MinBytes), volume.Size(volume.MaxBytes), volume.Size(bytes))
 	}
-	caps := canonicalCaps(p, []volume.Capability{{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}})
+	caps := class.CanonicalCaps(p, []volume.Capability{{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}})
 	if a.former != nil {
 		caps = a.former.caps
 	}
@@ -187,8 +188,8 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if err != nil {
 		return nil, nil, err
 	}
-	p.ZFS = merge(p.ZFS, map[string]string{"volblocksize": strconv.FormatInt(d.Bytes("volblocksize"), 10)})
-	if err := p.normalizeBlocks(); err != nil {
+	p.ZFS = class.Merge(p.ZFS, map[string]string{"volblocksize": strconv.FormatInt(d.Bytes("volblocksize"), 10)})
+	if err := p.NormalizeBlocks(); err != nil {
 		return nil, nil, err
 	}
 	caps, err := a.zvolCapabilities(ctx, &p, device)
@@ -203,7 +204,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 
 // zvolCapabilities returns the stored form of a zvol's capabilities, and sets the filesystem type
 // in p. A former volume keeps both, unless the request says how the zvol is used.
-func (a *adoption) zvolCapabilities(ctx context.Context, p *params, device string) (caps []string, err error) {
+func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device string) (caps []string, err error) {
 	c := volume.Capability{Type: volume.Block, Mode: volume.SingleNodeWriter}
 	switch {
 	case a.request.Block && a.request.FSType != "":
@@ -217,7 +218,7 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *params, device strin
 			return nil, err
 		}
 	}
-	return canonicalCaps(*p, []volume.Capability{c}), nil
+	return class.CanonicalCaps(*p, []volume.Capability{c}), nil
 }
 
 // fsTypeOn returns the filesystem type on a zvol. It fails if the type is unsupported or
@@ -227,7 +228,7 @@ func (a *adoption) fsTypeOn(ctx context.Context, device string) (string, error) 
 	switch {
 	case err != nil:
 		return "", err
-	case checkFSType(fsType) != nil:
+	case class.CheckFSType(fsType) != nil:
 		return "", fault.New(fault.Precondition, "%s cannot be adopted as a filesystem: it holds %s; use --block to adopt it as a raw block volume", a.dataset.Name, what)
 	case a.request.FSType != "" && a.request.FSType != fsType:
 		return "", fault.New(fault.Precondition, "%s cannot be adopted with filesystem type %s: it holds %s", a.dataset.Name, a.request.FSType, what)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -42,7 +43,7 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 	if err := a.repairRootRecord(ctx, root, k); err != nil {
 		return err
 	}
-	a.encryption = encryption{Encrypted: true, KMS: k.Current.KMS}
+	a.encryption = class.Encryption{Encrypted: true, KMS: k.Current.KMS}
 	if former := cmp.Or(readFormerVolume(root), a.former); former != nil {
 		a.encryption.Relock = former.params.Relock
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -17,7 +18,7 @@ import (
 // publications, the source and the marks for content and trash describe only the original.
 type formerVolume struct {
 	name   string
-	params params
+	params class.Params
 	caps   []string
 	owner  volume.Owner
 	claims claims
@@ -31,12 +32,12 @@ func readFormerVolume(d zfs.Dataset) *formerVolume {
 	if raw, _ := d.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil || len(stored.Capabilities) == 0 {
 		return nil
 	}
-	p, err := fromCanonical(stored.Parameters)
+	p, err := class.FromCanonical(stored.Parameters)
 	if err != nil || datasetTypes[volume.KindOf(p.Protocol)] != d.Type() {
 		return nil
 	}
 	size, _ := d.Own(volume.PropSize)
-	v := &formerVolume{params: p, caps: stored.Capabilities, owner: readOwner(d), claims: readClaims(d), createdBytes: parseBytes(size)}
+	v := &formerVolume{params: p, caps: stored.Capabilities, owner: readOwner(d), claims: readClaims(d), createdBytes: class.ParseBytes(size)}
 	if p.Ephemeral {
 		v.params.Ephemeral, v.owner = false, volume.Owner{}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -45,11 +46,11 @@ func (c claims) of(key string, bytes int64) int64 {
 
 // ofVolume returns the size that was requested for a volume, given the volume's real size in
 // bytes. If no requested size is recorded, ofVolume returns an estimate.
-func (c claims) ofVolume(p params, bytes int64) int64 {
+func (c claims) ofVolume(p class.Params, bytes int64) int64 {
 	if key := sizeKey(bytes); c[key] > 0 {
 		return c.of(key, bytes)
 	}
-	return estimateClaim(bytes, p.blockBytes())
+	return estimateClaim(bytes, p.BlockBytes())
 }
 
 // appendTo encodes c as a ZFS property and appends the property to the list. If c is empty,
@@ -82,11 +83,11 @@ func estimateClaim(bytes, block int64) int64 {
 // newClaims returns the record of the requested size for a new volume. It returns nil if no
 // record is needed: the requested size equals the real size, and estimateClaim would guess
 // it correctly. This is typical for a whole number of gibibytes.
-func newClaims(p params, required, bytes int64) claims {
+func newClaims(p class.Params, required, bytes int64) claims {
 	if required == 0 {
 		required = bytes
 	}
-	if required == bytes && estimateClaim(bytes, p.blockBytes()) == bytes {
+	if required == bytes && estimateClaim(bytes, p.BlockBytes()) == bytes {
 		return nil
 	}
 	return claims{sizeKey(bytes): required}
@@ -120,7 +121,7 @@ func (r *record) expandedClaims(required, bytes int64) claims {
 	}
 	// An interrupted call may have resized the volume without recording the requested size. In
 	// that case, record the requested size now.
-	if required < known && required > bytes-r.params.blockBytes() {
+	if required < known && required > bytes-r.params.BlockBytes() {
 		return claims{sizeKey(bytes): required}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -19,7 +20,7 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, er
 			return v, err
 		}
 	}
-	o, err := c.loadOrigin(ctx, *c.from, !c.params.Full)
+	o, err := c.loadOrigin(ctx, *c.from, !c.Params.Full)
 	if fault.Kind(err) == fault.NotFound {
 		if v, found, errBefore := c.findExisting(ctx, p); found || errBefore != nil {
 			return v, errBefore
@@ -31,10 +32,10 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, er
 	if err := c.readSourceKMS(ctx, o); err != nil {
 		return volume.Volume{}, err
 	}
-	if c, err = c.withProtocol(o.params.Protocol).withSourceParams(o.params.withFilesystemOf(o.caps)).withSourceSize(o); err != nil {
+	if c, err = c.withProtocol(o.params.Protocol).withSourceParams(o.params.WithFilesystemOf(o.caps)).withSourceSize(o); err != nil {
 		return volume.Volume{}, err
 	}
-	if c.params.Full {
+	if c.Params.Full {
 		if c, err = c.withKMS(); err != nil {
 			return volume.Volume{}, err
 		}
@@ -46,8 +47,8 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, er
 		}
 		defer done()
 	}
-	c.attempt.demand = demand{params: c.params, bytes: c.bytes, source: o}
-	if c.params.Full {
+	c.attempt.demand = demand{params: c.Params, bytes: c.bytes, source: o}
+	if c.Params.Full {
 		return c.createFullCopy(ctx, p, o)
 	}
 	return c.createLinkedClone(ctx, p, o)
@@ -55,9 +56,9 @@ func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, er
 
 // withSourceParams returns a copy of c. In the copy, each parameter that the request omits
 // has the value of the source volume.
-func (c creation) withSourceParams(from params) creation {
-	c.params = c.params.inherit(from, c.request.Parameters)
-	c.caps = canonicalCaps(c.params, c.request.Capabilities)
+func (c creation) withSourceParams(from class.Params) creation {
+	c.Params = c.Params.Inherit(from, c.request.Parameters)
+	c.caps = class.CanonicalCaps(c.Params, c.request.Capabilities)
 	return c
 }
 
@@ -65,7 +66,7 @@ func (c creation) withSourceParams(from params) creation {
 // c in which c.bytes is the size of the new volume.
 func (c creation) withSourceSize(o *origin) (creation, error) {
 	var err error
-	c.bytes, err = o.checkCompatible(c.params, c.request.Capabilities, c.request.Size)
+	c.bytes, err = o.checkCompatible(c.Params, c.request.Capabilities, c.request.Size)
 	return c, err
 }
 
@@ -118,7 +119,7 @@ func (c creation) cloneSpec(p *pool, o *origin, uuid string) (zfs.Spec, error) {
 		return spec, err
 	}
 	spec.Properties = slices.DeleteFunc(spec.Properties, func(s zfs.Setting) bool { return s.Name == "volblocksize" })
-	mark, err := o.sourceSetting(c.request.Source, c.params.Full)
+	mark, err := o.sourceSetting(c.request.Source, c.Params.Full)
 	spec.Properties = append(spec.Properties, mark)
 	if o.unused {
 		spec.Properties = append(spec.Properties, newContent)
@@ -131,7 +132,7 @@ func (c creation) cloneSpec(p *pool, o *origin, uuid string) (zfs.Spec, error) {
 // destroy, so that ZFS removes it when the clone is destroyed. If the call is interrupted,
 // the next reconcile cleans up the snapshot.
 func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid string) error {
-	if c.params.Encrypted {
+	if c.Params.Encrypted {
 		release, err := c.addSharedKey(ctx, o, &spec)
 		if err != nil {
 			return err
@@ -192,7 +193,7 @@ func (c creation) grow(ctx context.Context, r *record) error {
 		return nil
 	}
 	bytes := max(r.sizeBytes, r.createdBytes)
-	if err := c.resize(ctx, r, sizeSettings(r.params, bytes)); err != nil {
+	if err := c.resize(ctx, r, class.SizeSettings(r.params, bytes)); err != nil {
 		return wrapZFSError(err, "grow volume %s", c.id)
 	}
 	r.sizeBytes = bytes

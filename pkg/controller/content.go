@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -51,7 +52,7 @@ type content struct {
 // to it. It also returns the properties that the caller must store together with the
 // publication.
 func (s *Service) formatRule(ctx context.Context, rec *record, node string, pub publication) (volume.Format, []zfs.Setting, error) {
-	if rec.params.kind() != volume.Disk || rec.hasUsedSource() {
+	if rec.params.Kind() != volume.Disk || rec.hasUsedSource() {
 		return volume.FormatNever, nil, nil
 	}
 	c, err := s.readContent(ctx, rec, node)
@@ -129,7 +130,7 @@ func (s *Service) readContent(ctx context.Context, r *record, node string) (cont
 	if c.BlankBytes == 0 {
 		c.BlankBytes = max(bytes, 1)
 	}
-	c.Written = bytes-c.BlankBytes >= max(r.params.blockBytes(), minWrittenBytes)
+	c.Written = bytes-c.BlankBytes >= max(r.params.BlockBytes(), minWrittenBytes)
 	return c, nil
 }
 
@@ -138,7 +139,7 @@ func (s *Service) readContent(ctx context.Context, r *record, node string) (cont
 // or copy of a used volume, whose root directory must stay unchanged.
 func (r *record) newRoot() *volume.Root {
 	root := r.params.Root
-	if root == defaultRoot || r.hasUsedSource() {
+	if root == class.DefaultRoot || r.hasUsedSource() {
 		return nil
 	}
 	return &volume.Root{UID: root.UID, GID: root.GID, Mode: root.Mode}

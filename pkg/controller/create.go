@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -34,15 +35,15 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 		return volume.Volume{}, fault.New(fault.Invalid, "the volume name is empty")
 	}
 	var err error
-	if req.Parameters, err = NormalizeParameters(req.Parameters, KnownParameters()); err != nil {
+	if req.Parameters, err = class.Normalize(req.Parameters, class.KnownParameters()); err != nil {
 		return volume.Volume{}, err
 	}
-	allowed, err := s.rules.variants(req.Parameters, req.Mutable, req.Capabilities)
+	allowed, err := s.rules.Variants(req.Parameters, req.Mutable, req.Capabilities)
 	if err != nil {
 		return volume.Volume{}, err
 	}
-	params := allowed[0].params
-	if err := checkCapabilities(params.Protocol, req.Capabilities); err != nil {
+	params := allowed[0].Params
+	if err := class.CheckCapabilities(params.Protocol, req.Capabilities); err != nil {
 		return volume.Volume{}, err
 	}
 	if err := req.Size.Check(); err != nil {
@@ -56,11 +57,11 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 		Service: s,
 		id:      volume.ID{Pool: params.Pool, Component: volume.NameComponent(req.Name)},
 		request: req,
-		variant: allowed[0],
+		Variant: allowed[0],
 		allowed: allowed,
 		attempt: &attempt{},
 		owner:   ownerOf(req.Parameters),
-		caps:    canonicalCaps(params, req.Capabilities),
+		caps:    class.CanonicalCaps(params, req.Capabilities),
 		from:    from,
 	}
 	if err := c.checkMountOptions(ctx); err != nil {
@@ -93,8 +94,8 @@ type creation struct {
 	request CreateRequest
 	// variant is the protocol and parameter set in use. It is chosen from the candidates in the
 	// "allowed" field.
-	variant
-	allowed []variant
+	class.Variant
+	allowed []class.Variant
 	attempt *attempt
 	owner   volume.Owner
 	caps    []string
@@ -105,7 +106,7 @@ type creation struct {
 }
 
 // isFullCopy reports whether the volume is a full copy of a source.
-func (c creation) isFullCopy() bool { return c.from != nil && c.params.Full }
+func (c creation) isFullCopy() bool { return c.from != nil && c.Params.Full }
 
 // run creates the volume. It undoes its changes if it fails with an error that the
 // orchestrator treats as final (see IsFinal).
@@ -120,7 +121,7 @@ func (c creation) run(ctx context.Context) (volume.Volume, error) {
 	create := c.runEmpty
 	if c.from != nil {
 		create = c.runFromSource
-	} else if c.params.Encrypted {
+	} else if c.Params.Encrypted {
 		create = c.runEncrypted
 	}
 	v, err := create(ctx, p)
@@ -134,7 +135,7 @@ func (c creation) run(ctx context.Context) (volume.Volume, error) {
 func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) {
 	var spec zfs.Spec
 	var err error
-	if c.bytes, err = sizeFor(c.params, c.request.Capabilities, c.request.Size); err == nil {
+	if c.bytes, err = class.SizeFor(c.Params, c.request.Capabilities, c.request.Size); err == nil {
 		spec, err = c.spec(p, c.attempt.newUUID())
 	}
 	if err != nil && len(c.allowed) > 1 { // an earlier call may have created the volume with another allowed protocol
@@ -158,22 +159,22 @@ func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) 
 // spec returns the name and all properties of the new dataset, so that a single zfs command
 // can create the dataset.
 func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
-	c.attempt.demand.params, c.attempt.demand.bytes = c.params, c.bytes
-	spec := sizeSpec(c.params, c.bytes)
+	c.attempt.demand.params, c.attempt.demand.bytes = c.Params, c.bytes
+	spec := class.SizeSpec(c.Params, c.bytes)
 	spec.Name = p.dataset(c.id.Component)
-	marks, err := volumeSettings(c.request.Name, uuid, c.params, c.caps, c.bytes)
+	marks, err := volumeSettings(c.request.Name, uuid, c.Params, c.caps, c.bytes)
 	if err == nil {
-		marks, err = newClaims(c.params, c.request.Size.RequiredBytes, c.bytes).appendTo(marks)
+		marks, err = newClaims(c.Params, c.request.Size.RequiredBytes, c.bytes).appendTo(marks)
 	}
 	if err != nil {
 		return spec, err
 	}
 	spec.Properties = append(spec.Properties, marks...)
 	spec.Properties = append(spec.Properties, ownerSettings(c.owner)...)
-	for name, value := range c.zfs {
+	for name, value := range c.Properties {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}
-	if c.params.kind() == volume.Disk {
+	if c.Params.Kind() == volume.Disk {
 		// Set volmode=dev, so that the storage host does not expose the partitions that a node
 		// creates on the zvol.
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: "volmode", Value: "dev"})
@@ -225,8 +226,8 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (volume
 	if c.from != nil {
 		c = c.withSourceParams(r.params)
 	}
-	if c.params.KMS == "" {
-		c.params.KMS = r.params.KMS
+	if c.Params.KMS == "" {
+		c.Params.KMS = r.params.KMS
 	}
 	if diff := c.difference(r); diff != "" {
 		return volume.Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
@@ -284,16 +285,16 @@ func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
 // finish returns the new volume. For NFS, it first mounts the dataset and sets the owner and
 // mode of its root directory.
 func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.Volume, error) {
-	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.params.withFilesystemOf(c.caps).context(), Source: c.request.Source}
-	c.warnOfIneffective(c.id, c.zfs, c.params.Encrypted)
-	if c.params.Encrypted {
+	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
+	c.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
+	if c.Params.Encrypted {
 		done, err := c.useKeyOf(ctx, c.id, dataset)
 		if err != nil {
 			return volume.Volume{}, err
 		}
 		defer done()
 	}
-	if c.params.kind() == volume.Disk {
+	if c.Params.Kind() == volume.Disk {
 		return v, nil
 	}
 	dir, err := p.mountpoint(c.id.Component)
@@ -301,16 +302,16 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.V
 		return volume.Volume{}, err
 	}
 	mount := c.cfg.Host.MountNew
-	if c.isFullCopy() || c.params.Encrypted {
+	if c.isFullCopy() || c.Params.Encrypted {
 		mount = c.cfg.Host.Mount // the dataset can still be mounted under its temporary name
 	}
-	if err := mount(ctx, dataset, dir, p.wantsAtime(c.zfs["atime"])); err != nil {
+	if err := mount(ctx, dataset, dir, p.wantsAtime(c.Properties["atime"])); err != nil {
 		return volume.Volume{}, wrapZFSError(err, "mount volume %s", c.id)
 	}
 	if c.from != nil {
 		return v, nil // keep the owner and mode of the source
 	}
-	if err := c.cfg.Host.SetRoot(ctx, dir, c.params.Root); err != nil {
+	if err := c.cfg.Host.SetRoot(ctx, dir, c.Params.Root); err != nil {
 		return volume.Volume{}, wrapZFSError(err, "set owner and mode of volume %s", c.id)
 	}
 	return v, nil
@@ -327,7 +328,7 @@ func (c creation) complete(ctx context.Context, p *pool, r *record) error {
 	if err := c.grow(ctx, r); err != nil {
 		return err
 	}
-	if r.params.kind() == volume.Disk {
+	if r.params.Kind() == volume.Disk {
 		return nil
 	}
 	dir, err := c.ensureMounted(ctx, p, r)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -25,7 +26,7 @@ func (k keyRecord) addTo(spec *zfs.Spec) error {
 // addNewKey generates a random key, and adds the key and its key record to spec.
 func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
 	spec.Key = zfs.NewKey()
-	wrapped, err := c.wrapKey(ctx, c.params.KMS, spec.Key)
+	wrapped, err := c.wrapKey(ctx, c.Params.KMS, spec.Key)
 	if err != nil {
 		return fmt.Errorf("cannot create volume %s: %w", c.id, err)
 	}
@@ -44,7 +45,7 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, err
 	if c, err = c.withKMS(); err != nil {
 		return volume.Volume{}, err
 	}
-	if c.bytes, err = sizeFor(c.params, c.request.Capabilities, c.request.Size); err != nil {
+	if c.bytes, err = class.SizeFor(c.Params, c.request.Capabilities, c.request.Size); err != nil {
 		return volume.Volume{}, err
 	}
 	spec, err := c.spec(p, c.attempt.newUUID())
@@ -99,14 +100,14 @@ func (c creation) createUnfinished(ctx context.Context, p *pool, spec zfs.Spec) 
 // addCopyKey gives an encrypted full copy its key. The key of an interrupted copy is reused if
 // possible, so that the copy can resume.
 func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
-	if !c.params.Encrypted {
+	if !c.Params.Encrypted {
 		return nil
 	}
 	d, err := c.cfg.ZFS.Get(ctx, zfs.PartialName(spec.Name))
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		return wrapZFSError(err, "read the unfinished copy of volume %s", c.id)
 	}
-	if k, err := readKeyRecord(d); err == nil && k.Current.KMS == c.params.KMS {
+	if k, err := readKeyRecord(d); err == nil && k.Current.KMS == c.Params.KMS {
 		// Reuse the record only if its key opens the unfinished copy. Otherwise the finished volume
 		// could be encrypted with one key while its record stores another.
 		err = c.tryKeys(ctx, d.Name, k, func(ctx context.Context, root string, key []byte) error {

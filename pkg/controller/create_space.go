@@ -4,13 +4,14 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // demand describes a new volume in enough detail to compute the space that its creation needs.
 type demand struct {
-	params params
+	params class.Params
 	bytes  int64
 	// source is nil for an empty volume.
 	source *origin
@@ -26,7 +27,7 @@ func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
 	}
 	if d.params.Full {
 		// The received snapshot holds the data, so the reservation does not cover the data yet.
-		needs[p] += d.source.data * max(parseBytes(d.params.ZFS["copies"]), 1)
+		needs[p] += d.source.data * max(class.ParseBytes(d.params.ZFS["copies"]), 1)
 	}
 	if d.source.snapshotBytes > 0 {
 		needs[c.find(d.source.pool)] += d.source.snapshotBytes
@@ -35,13 +36,13 @@ func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
 }
 
 // reservedBytes returns the reservation of a volume with the given size in pool p.
-func reservedBytes(ctx context.Context, host Host, p *pool, params params, bytes int64) (int64, error) {
-	if params.Thin || params.kind() != volume.Disk {
-		return params.reservation(bytes), nil
+func reservedBytes(ctx context.Context, host Host, p *pool, params class.Params, bytes int64) (int64, error) {
+	if params.Thin || params.Kind() != volume.Disk {
+		return params.Reservation(bytes), nil
 	}
 	spec := zfs.Spec{
 		Name: p.dataset(".dry-run"), VolumeBytes: bytes,
-		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.blockBytes(), 10)}},
+		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.BlockBytes(), 10)}},
 	}
 	reserved, err := host.ZvolReservation(ctx, spec)
 	return reserved, wrapZFSError(err, "compute the reservation of a zvol in pool %q", p.Name)

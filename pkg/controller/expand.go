@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -43,13 +44,13 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	r, err := op.Get(ctx, s.change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
 		rec, parent, err := s.loadWithParent(ctx, id)
 		if err == nil && req.Capability != nil {
-			err = checkCapability(rec.params.Protocol, *req.Capability)
+			err = class.CheckCapability(rec.params.Protocol, *req.Capability)
 		}
 		if err != nil {
 			return expansion{}, err
 		}
 		size, err := s.expandWithRoom(ctx, rec, parent, req.Size)
-		return expansion{size, rec.params.kind() == volume.Disk}, err
+		return expansion{size, rec.params.Kind() == volume.Disk}, err
 	})
 	return r.bytes, r.onNode, err
 }
@@ -91,7 +92,7 @@ func (s *Service) expand(ctx context.Context, r *record, parent zfs.Dataset, siz
 	if err != nil {
 		return 0, err
 	}
-	list := sizeSettings(r.params, bytes)
+	list := class.SizeSettings(r.params, bytes)
 	if bytes == r.sizeBytes {
 		list = r.missingReservation(list)
 	}
@@ -133,7 +134,7 @@ func (r *record) expandedSize(size volume.Range) (int64, error) {
 		return 0, fault.New(fault.Range, "%s exceeds the maximum volume size of %s", volume.Size(size.RequiredBytes), volume.Size(volume.MaxBytes))
 	}
 	block := max(r.dataset.Bytes("volblocksize"), 1)
-	bytes := roundUp(size.RequiredBytes, block)
+	bytes := class.RoundUp(size.RequiredBytes, block)
 	if !size.Contains(bytes) {
 		return 0, fault.New(fault.Range, "the smallest possible size is %s (a multiple of the block size of %s), which is above the limit of %s", volume.Size(bytes), volume.Size(block), volume.Size(size.LimitBytes))
 	}
@@ -146,20 +147,11 @@ func (r *record) expandedSize(size volume.Range) (int64, error) {
 func (r *record) missingReservation(list []zfs.Setting) []zfs.Setting {
 	var rest []zfs.Setting
 	for _, s := range list {
-		if s.Name == "refreservation" && r.dataset.Bytes(s.Name) != parseBytes(s.Value) {
+		if s.Name == "refreservation" && r.dataset.Bytes(s.Name) != class.ParseBytes(s.Value) {
 			rest = append(rest, s)
 		}
 	}
 	return rest
-}
-
-// parseBytes parses a byte count. It returns -1 if s is not a number.
-func parseBytes(s string) int64 {
-	n, err := strconv.ParseInt(s, 10, 64)
-	if err != nil {
-		return -1
-	}
-	return n
 }
 
 // undoExpansion handles a failed expansion. If ZFS refused the new size, undoExpansion

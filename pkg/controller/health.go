@@ -249,7 +249,7 @@ func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Co
 			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
 	}
 	published := len(rec.publications) > 0
-	if rec.params.kind() == volume.Filesystem {
+	if rec.params.Kind() == volume.Filesystem {
 		want := p.mountpointOf(rec)
 		switch dir, ok := obs.mounts[rec.dataset.Name]; {
 		case !ok && published:
@@ -284,7 +284,7 @@ func (r *record) errorText() string {
 
 // exportConditions compares the kernel's export of a volume with its publications.
 func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []volume.Condition {
-	if _, err := s.masterKey(p); err != nil && rec.params.hasCredentials() && len(rec.publications) > 0 {
+	if _, err := s.masterKey(p); err != nil && rec.params.HasCredentials() && len(rec.publications) > 0 {
 		severity := volume.Inaccessible
 		if st.Complete {
 			// The existing target still has its passwords, so nodes can log in.
@@ -299,7 +299,7 @@ func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []vol
 			closed = append(closed, name)
 			continue
 		}
-		if rec.params.hasCredentials() {
+		if rec.params.HasCredentials() {
 			if ok, err := s.addCredentials(p, rec, &g); err != nil || !ok {
 				unpaired = append(unpaired, name)
 				continue

@@ -9,48 +9,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// MutableParameters returns the sorted names of the parameters that Modify accepts for a
-// protocol. If the protocol is "", the result covers all protocols.
-func MutableParameters(protocol string) []string {
-	var list []string
-	for name, rule := range zfsProperties {
-		if rule.mutable && (protocol == "" || rule.kind == 0 || rule.kind == volume.KindOf(protocol)) {
-			list = append(list, "zfs."+name)
-		}
-	}
-	slices.Sort(list)
-	return list
-}
-
-// parseMutable validates mutable parameters for the given protocol and converts them to ZFS
-// properties. It skips the metadata keys that CSI sidecars add.
-func parseMutable(protocol string, m map[string]string) (map[string]string, error) {
-	m, err := NormalizeParameters(m, KnownParameters())
-	if err != nil {
-		return nil, err
-	}
-	p := params{Protocol: protocol, ZFS: map[string]string{}}
-	can := MutableParameters(protocol)
-	for _, key := range slices.Sorted(maps.Keys(m)) {
-		// Skip metadata keys, except fstype, which is rejected below. If fstype were skipped, the
-		// call would succeed although the filesystem type had not changed.
-		if isIgnoredKey(key) && key != "csi.storage.k8s.io/fstype" {
-			continue
-		}
-		if !slices.Contains(can, key) {
-			return nil, fault.New(fault.Invalid, "parameter %q cannot be changed on a volume of protocol %s; the mutable parameters are %s",
-				volume.Printable(key), protocol, strings.Join(can, ", "))
-		}
-		if err := p.setZFS(key, m[key]); err != nil {
-			return nil, err
-		}
-	}
-	return p.ZFS, p.normalizeBlocks()
-}
 
 // Modify sets the given mutable parameters of a volume. It is idempotent.
 //
@@ -63,21 +24,21 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		return err
 	}
 	if len(mutable) == 0 {
-		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(MutableParameters(""), ", "))
+		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(class.MutableParameters(""), ", "))
 	}
 	return s.change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		_, rec, err := s.load(ctx, id, allProperties) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err
 		}
-		want, err := parseMutable(rec.params.Protocol, mutable)
+		want, err := class.ParseMutable(rec.params.Protocol, mutable)
 		if err != nil {
 			return err
 		}
 		if err := s.modify(ctx, rec, want); err != nil {
 			return err
 		}
-		s.warnOfIneffective(id, merge(ownProperties(rec.dataset), want), rec.dataset.EncryptionRoot() != "")
+		s.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.dataset), want), rec.dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
 			return s.remount(ctx, rec, atime != "off")
 		}

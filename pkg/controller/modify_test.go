@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -178,12 +179,12 @@ func TestEveryMutableParameterCanChange(t *testing.T) {
 		"zfs.atime": "off", "zfs.checksum": "sha256", "zfs.compression": "zle", "zfs.copies": "2", "zfs.dedup": "on", "zfs.logbias": "throughput",
 		"zfs.primarycache": "metadata", "zfs.recordsize": "16K", "zfs.secondarycache": "none", "zfs.sync": "disabled",
 	}
-	if got := controller.MutableParameters(""); !slices.Equal(got, slices.Sorted(maps.Keys(values))) {
+	if got := class.MutableParameters(""); !slices.Equal(got, slices.Sorted(maps.Keys(values))) {
 		t.Errorf("mutable are %q", got)
 	}
 	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
 		v := e.create(request("v", protocol))
-		for _, key := range controller.MutableParameters(protocol) {
+		for _, key := range class.MutableParameters(protocol) {
 			must(t, e.Modify(t.Context(), v.ID, map[string]string{key: values[key]}))
 		}
 	})

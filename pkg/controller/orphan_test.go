@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -244,8 +245,8 @@ func (l fakeNodeState) Pods(context.Context) (map[string]bool, bool, error) {
 func TestOrphanedEphemeralVolumes(t *testing.T) {
 	e := newEnv(t)
 	e.create(request("v", volume.NFS))
-	pod := with(request("e", volume.NFS), controller.ParamEphemeral, "true")
-	e.create(with(with(pod, controller.ParamPodName, "web-0"), controller.ParamPodNamespace, "shop"))
+	pod := with(request("e", volume.NFS), class.ParamEphemeral, "true")
+	e.create(with(with(pod, class.ParamPodName, "web-0"), class.ParamPodNamespace, "shop"))
 	e.wantOrphans()
 	e.cfg.NodeState = fakeNodeState{}
 	e.wantOrphans() // no node keeps records here

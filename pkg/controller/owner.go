@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -19,8 +20,8 @@ const maxOwner = 253
 // owner parameters when it runs with --extra-create-metadata. For an ephemeral volume, the
 // node service adds them.
 func ownerOf(parameters map[string]string) volume.Owner {
-	if parameters[ParamEphemeral] == "true" {
-		return volume.Owner{Pod: truncateName(parameters[ParamPodName]), Namespace: truncateName(parameters[ParamPodNamespace])}
+	if parameters[class.ParamEphemeral] == "true" {
+		return volume.Owner{Pod: truncateName(parameters[class.ParamPodName]), Namespace: truncateName(parameters[class.ParamPodNamespace])}
 	}
 	return volume.Owner{
 		Claim:     truncateName(parameters["csi.storage.k8s.io/pvc/name"]),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -52,11 +53,11 @@ func TestOddOwners(t *testing.T) {
 func TestEphemeralVolumesAreMarked(t *testing.T) {
 	e := newEnv(t)
 	ephemeral := func(name string) controller.CreateRequest {
-		r := with(request(name, volume.NFS), controller.ParamEphemeral, "true")
-		return with(with(r, controller.ParamPodName, "web-0"), controller.ParamPodNamespace, "shop")
+		r := with(request(name, volume.NFS), class.ParamEphemeral, "true")
+		return with(with(r, class.ParamPodName, "web-0"), class.ParamPodNamespace, "shop")
 	}
 	e.create(request("v", volume.NFS))
-	if v := e.create(ephemeral("e")); v.Context[controller.ParamEphemeral] != "true" {
+	if v := e.create(ephemeral("e")); v.Context[class.ParamEphemeral] != "true" {
 		t.Errorf("its context is %v", v.Context)
 	}
 	e.wantOwn("e", map[string]string{"tarn:owner": `{"pod":"web-0","namespace":"shop"}`}, "tarn:owner")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -54,7 +55,7 @@ func TestSpellingsOfOneKeyMustAgree(t *testing.T) {
 
 func TestPropertyErrorsShowNoPattern(t *testing.T) {
 	e := newEnv(t)
-	for _, key := range controller.KnownParameters() {
+	for _, key := range class.KnownParameters() {
 		if !strings.HasPrefix(key, "zfs.") {
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -67,7 +67,7 @@ func TestParameters(t *testing.T) {
 			}
 		})
 	}
-	for _, key := range controller.KnownParameters() {
+	for _, key := range class.KnownParameters() {
 		if !seen[key] {
 			t.Errorf("parameter %s is in no case", key)
 		}
@@ -117,8 +117,8 @@ func TestRefusedParameters(t *testing.T) {
 func TestUnknownParameterNamesTheKnown(t *testing.T) {
 	e := newEnv(t)
 	_, err := e.Create(t.Context(), with(request("v", "nfs"), "fstyp", "ext4"))
-	wantKind(t, err, fault.Invalid, controller.KnownParameters()...)
-	if !slices.IsSorted(controller.KnownParameters()) {
+	wantKind(t, err, fault.Invalid, class.KnownParameters()...)
+	if !slices.IsSorted(class.KnownParameters()) {
 		t.Error("they are not sorted")
 	}
 }

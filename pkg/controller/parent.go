@@ -51,7 +51,7 @@ func (c creation) checkParent(ctx context.Context, p *pool) error {
 		return fault.New(fault.Unavailable, "%w", err)
 	case in.ReadOnly:
 		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has readonly=on; run `zfs set readonly=off %s`", c.id, p.Parent)
-	case in.Zoned && c.params.kind() == volume.Filesystem:
+	case in.Zoned && c.Params.Kind() == volume.Filesystem:
 		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has zoned=on; run `zfs set zoned=off %s`", c.id, p.Parent)
 	}
 	return nil

@@ -137,7 +137,7 @@ func (p *publicationCache) has(uuid string) bool {
 
 // update stores the publications of a volume.
 func (p *publicationCache) update(r *record) {
-	u := publishedVolume{volume: r.id, filesystem: r.params.kind() == volume.Filesystem}
+	u := publishedVolume{volume: r.id, filesystem: r.params.Kind() == volume.Filesystem}
 	for _, pub := range r.publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
 			u.addresses = append(u.addresses, node.Addresses...)

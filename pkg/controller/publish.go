@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -66,7 +67,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if exporter == nil {
 		return nil, protocolDisabledError("volume "+rec.id.String(), protocol)
 	}
-	if err := checkCapability(protocol, req.Capability); err != nil {
+	if err := class.CheckCapability(protocol, req.Capability); err != nil {
 		return nil, err
 	}
 	wanted := publication{NodeID: node.String(), Mode: req.Capability.Mode, Type: req.Capability.Type, ReadOnly: req.ReadOnly}
@@ -94,10 +95,10 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	defer done()
 	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
 	// iSCSI publication as proof that the pool has already used a master key.
-	if _, err := s.masterKey(p); err != nil && rec.params.hasCredentials() {
+	if _, err := s.masterKey(p); err != nil && rec.params.HasCredentials() {
 		return nil, err
 	}
-	if rec.params.hasCredentials() && p.CHAP == chap.Secrets {
+	if rec.params.HasCredentials() && p.CHAP == chap.Secrets {
 		c, err := chap.FromSecrets(req.Secrets)
 		if err != nil {
 			return nil, err
@@ -166,7 +167,7 @@ func (r *record) checkPublication(node string, wanted publication) error {
 			return fault.New(fault.Precondition, "volume %s is published to node %s for writing (%s): publish it read-only, or unpublish it there first", r.id, other, have.Mode)
 		}
 		// A disk filesystem cannot be shared while any node writes to it.
-		if r.params.kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.isReadOnly() && have.isReadOnly()) {
+		if r.params.Kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.isReadOnly() && have.isReadOnly()) {
 			return fault.New(fault.Precondition, "volume %s is published to node %s: nodes can share a filesystem over %s only if all of them use it read-only", r.id, other, r.params.Protocol)
 		}
 	}
@@ -175,7 +176,7 @@ func (r *record) checkPublication(node string, wanted publication) error {
 
 // mountAndExport mounts the volume if it uses NFS, and then calls ensureExport.
 func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record, e export.Exporter) error {
-	if r.params.kind() == volume.Filesystem {
+	if r.params.Kind() == volume.Filesystem {
 		if _, err := s.ensureMounted(ctx, p, r); err != nil {
 			return err
 		}
@@ -204,7 +205,7 @@ func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
 		if err != nil {
 			return nil, err
 		}
-		if r.params.hasCredentials() {
+		if r.params.HasCredentials() {
 			ok, err := s.addCredentials(p, r, &g)
 			if err != nil {
 				return nil, err
@@ -247,7 +248,7 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 // server addresses come from the current configuration.
 func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
 	c := volume.PublishContext{Protocol: r.params.Protocol, ReadOnly: pub.isReadOnly(), Mode: pub.Mode}
-	if r.params.kind() == volume.Filesystem {
+	if r.params.Kind() == volume.Filesystem {
 		c.Server = p.Addresses[0].String()
 		c.Share = share
 		return c.Map()
@@ -350,7 +351,7 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
 	}
-	if r.params.kind() == volume.Disk && r.dataset.KeyMissing() {
+	if r.params.Kind() == volume.Disk && r.dataset.KeyMissing() {
 		// The zvol cannot be opened without its encryption key, so remove the export for all nodes.
 		// After the key is loaded, a reconcile restores access for the nodes that still have a
 		// publication.

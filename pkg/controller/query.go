@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -107,9 +108,9 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 		if err != nil {
 			return "", err
 		}
-		err = checkCapabilities(rec.params.Protocol, caps)
+		err = class.CheckCapabilities(rec.params.Protocol, caps)
 		if err == nil {
-			_, err = parseMutable(rec.params.Protocol, mutable)
+			_, err = class.ParseMutable(rec.params.Protocol, mutable)
 		}
 		if err != nil {
 			return err.Error(), nil //nolint:nilerr // the explanation is the result
@@ -123,14 +124,14 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 // from the parameters if caps specifies no type. For thick volumes, the maximum is limited
 // by the available space. The space that the trash can free counts as available.
 func (s *Service) Capacity(ctx context.Context, parameters map[string]string, caps []volume.Capability) (available, least, most int64, err error) {
-	if parameters, err = NormalizeParameters(parameters, KnownParameters()); err != nil {
+	if parameters, err = class.Normalize(parameters, class.KnownParameters()); err != nil {
 		return 0, 0, 0, err
 	}
-	allowed, err := s.rules.variants(parameters, nil, caps)
+	allowed, err := s.rules.Variants(parameters, nil, caps)
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	params := allowed[0].params
+	params := allowed[0].Params
 	p, err := s.pool(params.Pool)
 	if err != nil {
 		return 0, 0, 0, err
@@ -146,6 +147,6 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 	if len(caps) == 0 {
 		caps = []volume.Capability{{Type: volume.Mount}}
 	}
-	least, _ = params.minSize(caps)
-	return bytes, least, params.maxSize(bytes), nil
+	least, _ = params.MinSize(caps)
+	return bytes, least, params.MaxSize(bytes), nil
 }

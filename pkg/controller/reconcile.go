@@ -298,7 +298,7 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record, state
 		holder, _ := s.publications().holder(rec.uuid)
 		switch _, mounted := mounts[rec.dataset.Name]; {
 		case len(rec.publications) == 0 && holder != rec.id:
-		case rec.params.kind() == volume.Filesystem && mounted && !state.before[rec.params.Protocol].byUUID[rec.uuid].Complete:
+		case rec.params.Kind() == volume.Filesystem && mounted && !state.before[rec.params.Protocol].byUUID[rec.uuid].Complete:
 			shared = append(shared, rec)
 		default:
 			alone = append(alone, rec)

@@ -122,7 +122,7 @@ func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) 
 		return r.unlockError(err)
 	}
 	u.state.setLocked(r, false)
-	if r.params.kind() == volume.Filesystem && len(r.publications) > 0 {
+	if r.params.Kind() == volume.Filesystem && len(r.publications) > 0 {
 		_, err = u.ensureMounted(ctx, u.p, r)
 	}
 	return err

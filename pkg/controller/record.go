@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -29,7 +30,7 @@ type record struct {
 	name    string
 	uuid    string
 	request request
-	params  params
+	params  class.Params
 	source  source
 	// createdBytes is the volume's original size, and sizeBytes is its current size. A repeated
 	// CreateVolume request is compared with the original size.
@@ -70,7 +71,7 @@ func hasPublications(d zfs.Dataset) bool { return len(d.OwnPropertyNames(volume.
 // readRecord parses a volume from its dataset. It returns false if the dataset lacks the
 // name property that marks this driver's volumes.
 func readRecord(id volume.ID, d zfs.Dataset) (*record, bool) {
-	r := &record{id: id, dataset: d, sizeBytes: sizeOf(d), publications: map[string]publication{}}
+	r := &record{id: id, dataset: d, sizeBytes: class.SizeOf(d), publications: map[string]publication{}}
 	var marked bool
 	if r.name, marked = d.Own(volume.PropName); !marked {
 		return nil, false
@@ -111,7 +112,7 @@ func (r *record) parse() error {
 	if err = json.Unmarshal([]byte(raw), &r.request); err != nil {
 		return broken(volume.PropRequest, err)
 	}
-	if r.params, err = fromCanonical(r.request.Parameters); err != nil {
+	if r.params, err = class.FromCanonical(r.request.Parameters); err != nil {
 		return broken(volume.PropRequest, err)
 	}
 	if raw, made := r.dataset.Own(volume.PropSource); made {
@@ -130,8 +131,8 @@ func encodeName(name string) string {
 
 // volumeSettings returns the ZFS user properties of a new volume. The list starts with
 // volume.PropName.
-func volumeSettings(name, uuid string, p params, caps []string, bytes int64) ([]zfs.Setting, error) {
-	raw, err := json.Marshal(request{Parameters: p.canonical(), Capabilities: caps})
+func volumeSettings(name, uuid string, p class.Params, caps []string, bytes int64) ([]zfs.Setting, error) {
+	raw, err := json.Marshal(request{Parameters: p.Canonical(), Capabilities: caps})
 	if err != nil {
 		return nil, err
 	}
@@ -159,16 +160,16 @@ func (c creation) difference(r *record) string {
 	if was, is := r.source.source(), c.request.Source; was != is {
 		return fmt.Sprintf("the content source was %s and is now %s", was, is)
 	}
-	want := c.params.canonical()
+	want := c.Params.Canonical()
 	// Compare the protocol first. If the protocols differ, their default parameters also differ,
 	// and the error would otherwise mention a parameter that the user never set.
-	for _, key := range append([]string{"protocol"}, slices.Sorted(maps.Keys(merge(want, r.request.Parameters)))...) {
-		if was, is := r.request.Parameters[key], want[key]; normalizeValue(key, was) != normalizeValue(key, is) {
+	for _, key := range append([]string{"protocol"}, slices.Sorted(maps.Keys(class.Merge(want, r.request.Parameters)))...) {
+		if was, is := r.request.Parameters[key], want[key]; class.NormalizeValue(key, was) != class.NormalizeValue(key, is) {
 			return fmt.Sprintf("parameter %s was %q and is now %q", key, was, is)
 		}
 	}
-	if !sameCaps(r.request.Capabilities, c.caps) {
-		return fmt.Sprintf("the capabilities were %s and are now %s", joinCaps(r.request.Capabilities), joinCaps(c.caps))
+	if !class.SameCaps(r.request.Capabilities, c.caps) {
+		return fmt.Sprintf("the capabilities were %s and are now %s", class.JoinCaps(r.request.Capabilities), class.JoinCaps(c.caps))
 	}
 	if size := c.request.Size; !size.Contains(r.createdBytes) {
 		return fmt.Sprintf("its size was %s, but the request requires %s with a limit of %s", volume.Size(r.createdBytes), volume.Size(size.RequiredBytes), volume.Size(size.LimitBytes))
@@ -176,16 +177,9 @@ func (c creation) difference(r *record) string {
 	return ""
 }
 
-func merge(a, b map[string]string) map[string]string {
-	m := map[string]string{}
-	maps.Copy(m, a)
-	maps.Copy(m, b)
-	return m
-}
-
 // volume converts r to a Volume.
 func (r *record) volume() volume.Volume {
-	v := volume.Volume{ID: r.id.String(), CapacityBytes: r.sizeBytes, Context: r.params.withFilesystemOf(r.request.Capabilities).context(), Source: r.source.source()}
+	v := volume.Volume{ID: r.id.String(), CapacityBytes: r.sizeBytes, Context: r.params.WithFilesystemOf(r.request.Capabilities).VolumeContext(), Source: r.source.source()}
 	for _, node := range r.nodes() {
 		if id := r.publications[node].NodeID; id != "" { // empty if the property is damaged
 			v.Nodes = append(v.Nodes, id)

@@ -44,7 +44,7 @@ func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
 	if c.attempt.uuid != "" && fault.Kind(cause) != fault.Exists {
 		err = c.removeCreated(ctx, p)
 	}
-	if err == nil && (c.isFullCopy() || c.params.Encrypted) {
+	if err == nil && (c.isFullCopy() || c.Params.Encrypted) {
 		err = c.deleteCopy(ctx, c.id)
 	}
 	if err != nil {

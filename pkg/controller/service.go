@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -204,7 +205,7 @@ type Service struct {
 	ops   *op.Table
 	pools map[string]*pool
 	order []string
-	rules rules
+	rules class.Rules
 
 	// onOpen is called with the parent dataset whenever a pool is opened.
 	onOpen func(ctx context.Context, p *pool, parent zfs.Dataset)
@@ -256,7 +257,7 @@ func New(cfg Config) (*Service, error) {
 		s.pools[p.Name] = newPool(p)
 		s.order, s.trashes[s.pools[p.Name]] = append(s.order, p.Name), &trashState{}
 	}
-	s.rules = newRules(s.order, s.Protocols(), cfg.DefaultProtocol)
+	s.rules = class.NewRules(s.order, s.Protocols(), cfg.DefaultProtocol)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.SetMasterKey(cfg.MasterKey)
 	}

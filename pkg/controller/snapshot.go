@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -56,7 +57,7 @@ func (s *Service) pendingIfTaken(ctx context.Context, id volume.SnapshotID, err 
 // checkSnapshotParameters rejects all parameters except those meant for the sidecars.
 func checkSnapshotParameters(m map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		if !isIgnoredKey(key) {
+		if !class.IsIgnoredKey(key) {
 			return fault.New(fault.Invalid, "parameter %q is unknown: snapshots have no parameters", volume.Printable(key))
 		}
 	}

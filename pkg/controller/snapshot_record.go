@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -155,12 +156,12 @@ func (n *snapshot) needsAdminKey() bool {
 }
 
 // request returns the parameters and capabilities that the snapshot inherits from its volume.
-func (n *snapshot) request() (params, []string, error) {
+func (n *snapshot) request() (class.Params, []string, error) {
 	var req request
 	raw, _ := n.dataset.Value(volume.PropRequest)
 	if err := json.Unmarshal([]byte(raw), &req); err != nil {
-		return params{}, nil, err
+		return class.Params{}, nil, err
 	}
-	p, err := fromCanonical(req.Parameters)
+	p, err := class.FromCanonical(req.Parameters)
 	return p, req.Capabilities, err
 }

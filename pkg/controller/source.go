@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -64,7 +65,7 @@ type origin struct {
 	// the full ZFS name of the source snapshot, or "" if the source is a volume.
 	dataset, snapshot string
 	guid, uuid        string
-	params            params
+	params            class.Params
 	caps              []string
 	// The bytes field is the capacity of the source. The data field is the amount of data in the
 	// source (the ZFS property "referenced").
@@ -119,30 +120,13 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 	return o, nil
 }
 
-// inherit copies the encryption, the block size and the filesystem type of the source to p,
-// because a clone must have the same values as its source. It does not overwrite a value
-// that the request sets explicitly.
-func (p params) inherit(from params, given map[string]string) params {
-	p.inheritEncryption(from.encryption, given)
-	if p.kind() != volume.Disk || from.kind() != volume.Disk {
-		return p
-	}
-	if given["zfs.volblocksize"] == "" {
-		p.ZFS = merge(p.ZFS, map[string]string{"volblocksize": from.ZFS["volblocksize"]})
-	}
-	if given["fsType"] == "" {
-		p.FSType = from.FSType
-	}
-	return p
-}
-
 // checkCompatible checks that the requested volume can be created from the source o. It
 // returns the size of the new volume. The caller must already have called inherit on p.
-func (o *origin) checkCompatible(p params, caps []volume.Capability, size volume.Range) (int64, error) {
+func (o *origin) checkCompatible(p class.Params, caps []volume.Capability, size volume.Range) (int64, error) {
 	switch was, is := o.params.ZFS["volblocksize"], p.ZFS["volblocksize"]; {
 	case p.Protocol != o.params.Protocol:
 		return 0, fault.New(fault.Invalid, "the request needs protocol %s, but %s has %s: a new volume must use the same protocol as its source", p.Protocol, o.label, o.params.Protocol)
-	case o.params.blockBytes() == 0:
+	case o.params.BlockBytes() == 0:
 		return 0, fault.New(fault.Precondition, "%s: property %s on %s has no valid zfs.volblocksize: correct it with `zfs set`", o.label, volume.PropRequest, o.dataset)
 	case was != is:
 		return 0, fault.New(fault.Invalid, "parameter zfs.volblocksize is %s, but %s has %s: remove the parameter, because a clone must use the block size of its source", is, o.label, was)
@@ -150,7 +134,7 @@ func (o *origin) checkCompatible(p params, caps []volume.Capability, size volume
 		return 0, fault.New(fault.Invalid, "%s is in pool %s, so a linked clone cannot be created in pool %s: use parameter cloneMode full to copy the data",
 			o.label, o.pool, p.Pool)
 	}
-	if err := o.checkSharedKey(p.encryption); err != nil && !p.Full {
+	if err := o.checkSharedKey(p.Encryption); err != nil && !p.Full {
 		return 0, err
 	}
 	if err := o.checkFilesystems(p, caps); err != nil {
@@ -160,13 +144,13 @@ func (o *origin) checkCompatible(p params, caps []volume.Capability, size volume
 }
 
 // checkFilesystems returns an error if the requested filesystem differs from the source's.
-func (o *origin) checkFilesystems(p params, caps []volume.Capability) error {
-	if p.kind() != volume.Disk {
+func (o *origin) checkFilesystems(p class.Params, caps []volume.Capability) error {
+	if p.Kind() != volume.Disk {
 		return nil
 	}
-	has := filesystems(o.caps)
+	has := class.Filesystems(o.caps)
 	for _, c := range caps {
-		if want := p.fsTypeOf(c); c.Type == volume.Mount && len(has) > 0 && !slices.Contains(has, want) {
+		if want := p.FSTypeOf(c); c.Type == volume.Mount && len(has) > 0 && !slices.Contains(has, want) {
 			return fault.New(fault.Invalid, "filesystem type %s was requested, but %s has %s: a new volume must use the same filesystem as its source", want, o.label, strings.Join(has, ", "))
 		}
 	}
@@ -178,19 +162,19 @@ func (o *origin) checkFilesystems(p params, caps []volume.Capability) error {
 //
 // The request is rejected if it asks for less than was requested for the source. As an
 // exception, it is accepted if rounding brings it up to the source's actual size.
-func (o *origin) size(p params, caps []volume.Capability, r volume.Range) (int64, error) {
-	least, _ := p.minSize(caps)
+func (o *origin) size(p class.Params, caps []volume.Capability, r volume.Range) (int64, error) {
+	least, _ := p.MinSize(caps)
 	switch {
 	case r.RequiredBytes > volume.MaxBytes:
 		return 0, fault.New(fault.Range, "the requested %s exceeds the maximum volume size of %s", volume.Size(r.RequiredBytes), volume.Size(volume.MaxBytes))
-	case r.RequiredBytes > 0 && r.RequiredBytes < o.claimed && roundUp(max(r.RequiredBytes, least), p.blockBytes()) < o.bytes:
+	case r.RequiredBytes > 0 && r.RequiredBytes < o.claimed && class.RoundUp(max(r.RequiredBytes, least), p.BlockBytes()) < o.bytes:
 		return 0, fault.New(fault.Range, "the requested size of %s is too small: %s needs %s", volume.Size(r.RequiredBytes), o.label, volume.Size(o.claimed))
 	}
-	block, needs := p.blockBytes(), o.bytes
-	if p.kind() == volume.Filesystem && o.data > o.bytes {
+	block, needs := p.BlockBytes(), o.bytes
+	if p.Kind() == volume.Filesystem && o.data > o.bytes {
 		needs = o.data + quotaSlack
 	}
-	bytes := roundUp(max(r.RequiredBytes, needs, volume.MinBytes), block)
+	bytes := class.RoundUp(max(r.RequiredBytes, needs, volume.MinBytes), block)
 	if !r.Contains(bytes) {
 		return 0, fault.New(fault.Range, "the smallest possible size is %s (%s needs %s, and the block size is %s), which is above the limit of %s",
 			volume.Size(bytes), o.label, volume.Size(needs), volume.Size(block), volume.Size(r.LimitBytes))

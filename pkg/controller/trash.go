@@ -5,34 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"path"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-const maxKeepDeleted = 3650 * 24 * time.Hour
-
-// unclearDuration matches values such as 7 and 1M. The user probably means days and months, but
-// input.Duration would read seconds and minutes.
-var unclearDuration = regexp.MustCompile(`^[\d.]*[1-9][\d.]*$|M$`)
-
-func parseKeepDeleted(value string, to *time.Duration) error {
-	if on, isBool := input.Bool(value); isBool && !on {
-		value = "0"
-	}
-	d, ok := input.Duration(value)
-	if !ok || d < 0 || d > maxKeepDeleted || unclearDuration.MatchString(strings.TrimSpace(value)) {
-		return invalidParam("keepDeleted", value, "0, or a duration with a unit such as 30m, 12h or 7d, of at most 3650d")
-	}
-	*to = d
-	return nil
-}
 
 // retention returns how long the volume must stay in the trash after its deletion. The second
 // result is false if the stored request is too damaged to show that. retention reads the request
@@ -45,13 +26,13 @@ func (r *record) retention() (time.Duration, bool) {
 	if raw, _ := r.dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
 		return 0, false
 	}
-	if stored.Parameters[ParamEphemeral] == "true" {
+	if stored.Parameters[class.ParamEphemeral] == "true" {
 		return 0, true
 	}
 	if d, _ := input.Duration(stored.Parameters["keepDeleted"]); d > 0 {
 		return d, true
 	}
-	p, err := fromCanonical(stored.Parameters)
+	p, err := class.FromCanonical(stored.Parameters)
 	return 0, err == nil && p.Protocol != ""
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -213,7 +214,7 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, er
 // reserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
 // warning with the command for the dataset's final name.
 func (s *Service) reserveAgain(ctx context.Context, r *record, finalName string) (warning string, err error) {
-	for _, reserve := range r.missingReservation(sizeSettings(r.params, r.sizeBytes)) {
+	for _, reserve := range r.missingReservation(class.SizeSettings(r.params, r.sizeBytes)) {
 		if err := s.resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
 			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
 				r.id, reserve.Name, reserve.Value, finalName), nil

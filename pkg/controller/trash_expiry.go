@@ -1,6 +1,10 @@
 package controller
 
-import "time"
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+)
 
 // maxOverdue is how long after its expiry a volume may first be seen without raising doubts about
 // the clock. It covers a restart of the daemon or the host.
@@ -59,9 +63,9 @@ func (c *expiryClock) check(list []TrashEntry, now instant) (expired, postponed 
 func remainingTime(e TrashEntry, wall time.Time) time.Duration {
 	left := e.Expires.Sub(wall)
 	if e.Deleted.IsZero() { // an administrator wrote the mark
-		return min(left, maxKeepDeleted)
+		return min(left, class.MaxKeepDeleted)
 	}
-	period := min(e.Expires.Sub(e.Deleted).Abs(), maxKeepDeleted)
+	period := min(e.Expires.Sub(e.Deleted).Abs(), class.MaxKeepDeleted)
 	if left < -maxOverdue {
 		return period
 	}

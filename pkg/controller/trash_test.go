@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -219,7 +220,7 @@ func TestTrashTakesNoFailedOrEphemeralVolumes(t *testing.T) {
 		_, err := e.Create(t.Context(), with(r, "keepDeleted", value))
 		wantKind(t, err, fault.Invalid, "keepDeleted", "7d")
 	}
-	must(t, e.Delete(t.Context(), e.create(with(keptFor7d(r), controller.ParamEphemeral, "true")).ID))
+	must(t, e.Delete(t.Context(), e.create(with(keptFor7d(r), class.ParamEphemeral, "true")).ID))
 	e.create(r)
 	must(t, e.Delete(t.Context(), e.create(with(r, "keepDeleted", "0")).ID))
 	must(t, e.Delete(t.Context(), e.create(with(r, "keepDeleted", "Off")).ID))

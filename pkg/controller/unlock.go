@@ -235,7 +235,7 @@ func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 		case states[other.dataset.Name].Root != key.Root:
 		case other.wantsKey():
 			return false, nil
-		case other.params.kind() == volume.Filesystem:
+		case other.params.Kind() == volume.Filesystem:
 			filesystems = append(filesystems, other)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -85,7 +85,7 @@ func KnownAttributes() []string {
 // normalize converts volume attributes to their canonical spelling, so that they can be
 // validated and compared.
 func normalize(given map[string]string) (map[string]string, error) {
-	m, err := controller.NormalizeParameters(given, KnownAttributes())
+	m, err := class.Normalize(given, KnownAttributes())
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "volumeAttributes: %w", err)
 	}
@@ -119,8 +119,8 @@ func (r *Request) userAttributes() map[string]string {
 // podParameters returns the parameters that mark a volume as ephemeral and identify the pod
 // that uses it.
 func (r *Request) podParameters() map[string]string {
-	m := map[string]string{controller.ParamEphemeral: "true"}
-	for _, key := range []string{controller.ParamPodName, controller.ParamPodNamespace} {
+	m := map[string]string{class.ParamEphemeral: "true"}
+	for _, key := range []string{class.ParamPodName, class.ParamPodNamespace} {
 		m[key] = r.VolumeContext[key]
 	}
 	return m
@@ -138,7 +138,7 @@ func (s *Service) newRecord(r *Request) (*record, error) {
 	}
 	rec := &record{
 		Handle: r.Handle, VolumeID: s.volumeID(r.Handle), TargetPath: r.TargetPath, NodeID: s.Node.ID(),
-		Pod:        volume.Printable(r.VolumeContext[controller.ParamPodNamespace] + "/" + r.VolumeContext[controller.ParamPodName]),
+		Pod:        volume.Printable(r.VolumeContext[class.ParamPodNamespace] + "/" + r.VolumeContext[class.ParamPodName]),
 		Attributes: r.userAttributes(), Parameters: map[string]string{"pool": s.Pool},
 		Bytes: s.DefaultBytes, LimitBytes: s.MaxBytes, State: statePending,
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/command/check"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/test/docs/markdown"
 )
@@ -63,7 +63,7 @@ func wantTable(t *testing.T, page string, keys []string) {
 }
 
 func TestParametersAreListed(t *testing.T) {
-	wantTable(t, "docs/storage-classes.md", controller.KnownParameters())
+	wantTable(t, "docs/storage-classes.md", class.KnownParameters())
 }
 
 func TestEphemeralAttributesAreListed(t *testing.T) {
@@ -71,7 +71,7 @@ func TestEphemeralAttributesAreListed(t *testing.T) {
 }
 
 func TestMutableParametersAreListed(t *testing.T) {
-	wantTable(t, "docs/storage-classes.md", controller.MutableParameters(""))
+	wantTable(t, "docs/storage-classes.md", class.MutableParameters(""))
 }
 
 func TestJSONFieldsOfCheckAreListed(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -155,7 +156,7 @@ func (o *storageClass) wrong() error {
 
 func (o *attributesClass) wrong() error {
 	for key := range o.Parameters {
-		if err := oneOf("a parameter that may change", key, controller.MutableParameters("")...); err != nil {
+		if err := oneOf("a parameter that may change", key, class.MutableParameters("")...); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package controller
+package class
 
 import (
 	"slices"
@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-func checkFSType(fsType string) error {
+func CheckFSType(fsType string) error {
 	if volume.IsNFSFilesystem(fsType) {
 		return fault.New(fault.Invalid, "filesystem type %q needs protocol nfs: for iscsi, use ext4, ext3 or xfs", fsType)
 	}
@@ -18,8 +18,8 @@ func checkFSType(fsType string) error {
 	return nil
 }
 
-// checkCapability returns an error if the protocol does not support the capability.
-func checkCapability(protocol string, c volume.Capability) error {
+// CheckCapability returns an error if the protocol does not support the capability.
+func CheckCapability(protocol string, c volume.Capability) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func checkCapability(protocol string, c volume.Capability) error {
 	}
 	if c.Type == volume.Mount {
 		if c.FSType != "" {
-			if err := checkFSType(c.FSType); err != nil {
+			if err := CheckFSType(c.FSType); err != nil {
 				return err
 			}
 		}
@@ -50,27 +50,27 @@ func checkCapability(protocol string, c volume.Capability) error {
 	return nil
 }
 
-func checkCapabilities(protocol string, caps []volume.Capability) error {
+func CheckCapabilities(protocol string, caps []volume.Capability) error {
 	if len(caps) == 0 {
 		return fault.New(fault.Invalid, "no volume capability is given")
 	}
 	for _, c := range caps {
-		if err := checkCapability(protocol, c); err != nil {
+		if err := CheckCapability(protocol, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// canonicalCaps returns capabilities in the form used for storage and comparison. The list
+// CanonicalCaps returns capabilities in the form used for storage and comparison. The list
 // is sorted, has no duplicates and omits mount flags, which may be sensitive.
-func canonicalCaps(p params, caps []volume.Capability) []string {
+func CanonicalCaps(p Params, caps []volume.Capability) []string {
 	var list []string
 	for _, c := range caps {
-		if p.kind() == volume.Filesystem {
+		if p.Kind() == volume.Filesystem {
 			c.FSType = ""
 		} else if c.Type == volume.Mount {
-			c.FSType = p.fsTypeOf(c)
+			c.FSType = p.FSTypeOf(c)
 		}
 		list = append(list, c.String())
 	}
@@ -78,8 +78,8 @@ func canonicalCaps(p params, caps []volume.Capability) []string {
 	return slices.Compact(list)
 }
 
-// sameCaps reports whether two results of canonicalCaps are equivalent.
-func sameCaps(a, b []string) bool { return slices.Equal(withCanonicalModes(a), withCanonicalModes(b)) }
+// SameCaps reports whether two results of CanonicalCaps are equivalent.
+func SameCaps(a, b []string) bool { return slices.Equal(withCanonicalModes(a), withCanonicalModes(b)) }
 
 func withCanonicalModes(caps []string) []string {
 	list := slices.Clone(caps)
@@ -93,4 +93,4 @@ func withCanonicalModes(caps []string) []string {
 	return slices.Compact(list)
 }
 
-func joinCaps(list []string) string { return strings.Join(list, ", ") }
+func JoinCaps(list []string) string { return strings.Join(list, ", ") }

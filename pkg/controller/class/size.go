@@ -1,4 +1,4 @@
-package controller
+package class
 
 import (
 	"sort"
@@ -9,18 +9,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// sizeFor returns the size of a new volume. It raises the required size to the filesystem's
+// SizeFor returns the size of a new volume. It raises the required size to the filesystem's
 // minimum, and rounds the result up to a multiple of the block size.
 //
-// If r has no required size, sizeFor uses the default size or r.LimitBytes, whichever is
+// If r has no required size, SizeFor uses the default size or r.LimitBytes, whichever is
 // smaller. It returns fault.Range if no valid size is within the limit.
-func sizeFor(p params, caps []volume.Capability, r volume.Range) (int64, error) {
-	least, why := p.minSize(caps)
-	block := p.blockBytes()
+func SizeFor(p Params, caps []volume.Capability, r volume.Range) (int64, error) {
+	least, why := p.MinSize(caps)
+	block := p.BlockBytes()
 	if r.RequiredBytes > volume.MaxBytes {
 		return 0, fault.New(fault.Range, "the requested %s exceeds the maximum volume size of %s", volume.Size(r.RequiredBytes), volume.Size(volume.MaxBytes))
 	}
-	size := roundUp(max(r.RequiredBytes, least), block)
+	size := RoundUp(max(r.RequiredBytes, least), block)
 	if r.RequiredBytes == 0 {
 		size = max(size, volume.DefaultBytes)
 		if r.LimitBytes > 0 {
@@ -34,50 +34,50 @@ func sizeFor(p params, caps []volume.Capability, r volume.Range) (int64, error) 
 	return size, nil
 }
 
-// minSize returns the minimum volume size, rounded up to a multiple of the block size. The
+// MinSize returns the minimum volume size, rounded up to a multiple of the block size. The
 // second result is for error messages. It says what requires this minimum, for example
 // "xfs".
-func (p params) minSize(caps []volume.Capability) (int64, string) {
+func (p Params) MinSize(caps []volume.Capability) (int64, string) {
 	least, why := volume.MinBytes, "a volume"
-	if p.kind() == volume.Disk {
+	if p.Kind() == volume.Disk {
 		for _, c := range caps {
 			if c.Type != volume.Mount {
 				continue
 			}
-			if n, _ := volume.MinFilesystemBytes(p.fsTypeOf(c)); n > least {
-				least, why = n, p.fsTypeOf(c)
+			if n, _ := volume.MinFilesystemBytes(p.FSTypeOf(c)); n > least {
+				least, why = n, p.FSTypeOf(c)
 			}
 		}
 	}
-	return roundUp(least, p.blockBytes()), why
+	return RoundUp(least, p.BlockBytes()), why
 }
 
-// maxSize returns the size of the largest volume that can be created. A thick volume must
+// MaxSize returns the size of the largest volume that can be created. A thick volume must
 // fit in the available space, but a thin volume can be larger.
-func (p params) maxSize(available int64) int64 {
+func (p Params) MaxSize(available int64) int64 {
 	switch {
 	case p.Thin:
 		return volume.MaxBytes
-	case p.kind() == volume.Filesystem:
+	case p.Kind() == volume.Filesystem:
 		return min(available, volume.MaxBytes)
 	}
-	block := p.blockBytes()
+	block := p.BlockBytes()
 	// Find the largest number of blocks whose reservation fits.
 	blocks := sort.Search(int(min(available, volume.MaxBytes)/block), func(n int) bool {
-		return p.reservation(int64(n+1)*block) > available
+		return p.Reservation(int64(n+1)*block) > available
 	})
 	return int64(blocks) * block
 }
 
-// reservation returns the space that a volume of the given size reserves.
-func (p params) reservation(bytes int64) int64 {
+// Reservation returns the space that a volume of the given size reserves.
+func (p Params) Reservation(bytes int64) int64 {
 	switch {
 	case p.Thin:
 		return 0
-	case p.kind() == volume.Filesystem:
+	case p.Kind() == volume.Filesystem:
 		return bytes
 	}
-	return zvolReservation(bytes, max(p.blockBytes(), 1), max(parseBytes(p.ZFS["copies"]), 1))
+	return zvolReservation(bytes, max(p.BlockBytes(), 1), max(ParseBytes(p.ZFS["copies"]), 1))
 }
 
 // zvolReservation returns the space that ZFS reserves for the data and metadata of a thick
@@ -98,43 +98,43 @@ func zvolReservation(bytes, block, copies int64) int64 {
 	return bytes*copies + metadata*indirectBytes*min(copies+1, maxCopies)
 }
 
-// fsTypeOf returns the capability's filesystem type, or else the fsType parameter.
-func (p params) fsTypeOf(c volume.Capability) string {
+// FSTypeOf returns the capability's filesystem type, or else the fsType parameter.
+func (p Params) FSTypeOf(c volume.Capability) string {
 	if c.FSType != "" {
 		return c.FSType
 	}
 	return p.FSType
 }
 
-// blockBytes returns the granularity of the volume size. A volsize must be a multiple of
+// BlockBytes returns the granularity of the volume size. A volsize must be a multiple of
 // volblocksize, but a quota can have any value.
-func (p params) blockBytes() int64 {
-	if p.kind() == volume.Disk {
+func (p Params) BlockBytes() int64 {
+	if p.Kind() == volume.Disk {
 		return parseBlockSize(p.ZFS["volblocksize"])
 	}
 	return 1
 }
 
-func roundUp(n, block int64) int64 { return (n + block - 1) / block * block }
+func RoundUp(n, block int64) int64 { return (n + block - 1) / block * block }
 
-// sizeSpec returns the size and reservation for a new dataset.
-func sizeSpec(p params, bytes int64) zfs.Spec {
-	if p.kind() == volume.Disk {
+// SizeSpec returns the size and reservation for a new dataset.
+func SizeSpec(p Params, bytes int64) zfs.Spec {
+	if p.Kind() == volume.Disk {
 		return zfs.Spec{VolumeBytes: bytes, Thin: p.Thin}
 	}
-	return zfs.Spec{Properties: sizeSettings(p, bytes)}
+	return zfs.Spec{Properties: SizeSettings(p, bytes)}
 }
 
-// sizeSettings returns the properties that set the size and reservation of an existing
+// SizeSettings returns the properties that set the size and reservation of an existing
 // dataset. The size is set before the reservation, because ZFS refuses a reservation that
 // exceeds the quota.
 //
 // A thick zvol gets refreservation=auto, which makes ZFS also reserve space for metadata
 // (zfsprops(7)). Setting volsize alone is not enough: ZFS would adjust the reservation only
 // if it already had the automatic value.
-func sizeSettings(p params, bytes int64) []zfs.Setting {
+func SizeSettings(p Params, bytes int64) []zfs.Setting {
 	n := strconv.FormatInt(bytes, 10)
-	if p.kind() == volume.Disk {
+	if p.Kind() == volume.Disk {
 		list := []zfs.Setting{{Name: "volsize", Value: n}}
 		if !p.Thin {
 			list = append(list, zfs.Setting{Name: "refreservation", Value: "auto"})
@@ -148,10 +148,19 @@ func sizeSettings(p params, bytes int64) []zfs.Setting {
 	return list
 }
 
-// sizeOf returns the current size of a volume's dataset.
-func sizeOf(d zfs.Dataset) int64 {
+// SizeOf returns the current size of a volume's dataset.
+func SizeOf(d zfs.Dataset) int64 {
 	if d.Type() == zfs.Volume {
 		return d.Bytes("volsize")
 	}
 	return d.Bytes("refquota")
+}
+
+// ParseBytes parses a byte count. It returns -1 if s is not a number.
+func ParseBytes(s string) int64 {
+	n, err := strconv.ParseInt(s, 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
 }

@@ -1,4 +1,4 @@
-package controller
+package class
 
 import (
 	"maps"
@@ -15,9 +15,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// params are the StorageClass parameters of a volume, checked and with their
+// Params are the StorageClass parameters of a volume, checked and with their
 // defaults filled in.
-type params struct {
+type Params struct {
 	Pool     string
 	Protocol string
 	// FSType is the filesystem type of an iSCSI volume. A type in a volume capability overrides
@@ -39,13 +39,13 @@ type params struct {
 	MountOptions string
 	// KeepDeleted is how long the volume stays in the trash after its deletion.
 	KeepDeleted time.Duration
-	encryption
+	Encryption
 }
 
-func (p params) kind() volume.Kind { return volume.KindOf(p.Protocol) }
+func (p Params) Kind() volume.Kind { return volume.KindOf(p.Protocol) }
 
-// hasCredentials reports whether each node needs a password for the volume.
-func (p params) hasCredentials() bool { return volume.ProtocolNamed(p.Protocol).Credentials }
+// HasCredentials reports whether each node needs a password for the volume.
+func (p Params) HasCredentials() bool { return volume.ProtocolNamed(p.Protocol).Credentials }
 
 // orList names the protocols of a kind in a message.
 func orList(k volume.Kind) string { return strings.Join(k.Protocols(), " or ") }
@@ -58,8 +58,8 @@ const (
 	maxMountOptions     = 1 << 10
 )
 
-// defaultRoot is the owner and mode that ZFS and mkfs give a new root directory.
-var defaultRoot = zfs.Root{Mode: 0o755}
+// DefaultRoot is the owner and mode that ZFS and mkfs give a new root directory.
+var DefaultRoot = zfs.Root{Mode: 0o755}
 
 // The values of parameter cloneMode.
 const (
@@ -122,9 +122,9 @@ func KnownParameters() []string {
 	return list
 }
 
-// isIgnoredKey reports whether a parameter is meant for the sidecars. This covers the
+// IsIgnoredKey reports whether a parameter is meant for the sidecars. This covers the
 // csi.storage.k8s.io/ prefix and the secret references of CSI 0.2.
-func isIgnoredKey(key string) bool {
+func IsIgnoredKey(key string) bool {
 	if strings.HasPrefix(key, "csi.storage.k8s.io/") {
 		return true
 	}
@@ -139,40 +139,40 @@ func isIgnoredKey(key string) bool {
 	return false
 }
 
-// parseParams parses and validates the normalized parameters in m. If m specifies no pool,
+// Parse parses and validates the normalized parameters in m. If m specifies no pool,
 // the first configured pool is used. If m specifies no protocol, the protocol argument is
 // used.
-func (r rules) parseParams(protocol string, m map[string]string) (params, error) {
-	p := params{
+func (r Rules) Parse(protocol string, m map[string]string) (Params, error) {
+	p := Params{
 		Pool:     r.pools[0],
 		Protocol: protocol,
 		FSType:   volume.DefaultFilesystem,
 		Thin:     true,
 		ZFS:      map[string]string{},
 		Squash:   "none", AnonUID: defaultAnonID, AnonGID: defaultAnonID,
-		Root: defaultRoot,
+		Root: DefaultRoot,
 	}
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		if isIgnoredKey(key) && key != ParamEphemeral {
+		if IsIgnoredKey(key) && key != ParamEphemeral {
 			continue
 		}
 		if err := p.set(key, m[key]); err != nil {
-			return params{}, err
+			return Params{}, err
 		}
 	}
 	if !slices.Contains(r.pools, p.Pool) {
-		return params{}, fault.New(fault.Invalid, "parameter pool: no pool %q is configured; the pools are %s", volume.Printable(p.Pool), strings.Join(r.pools, ", "))
+		return Params{}, fault.New(fault.Invalid, "parameter pool: no pool %q is configured; the pools are %s", volume.Printable(p.Pool), strings.Join(r.pools, ", "))
 	}
 	if !slices.Contains(r.protocols, p.Protocol) {
-		return params{}, fault.New(fault.Invalid, "parameter protocol is %q; the enabled protocols are %s", volume.Printable(p.Protocol), strings.Join(slices.Sorted(slices.Values(r.protocols)), ", "))
+		return Params{}, fault.New(fault.Invalid, "parameter protocol is %q; the enabled protocols are %s", volume.Printable(p.Protocol), strings.Join(slices.Sorted(slices.Values(r.protocols)), ", "))
 	}
 	if err := p.checkEncryption(); err != nil {
-		return params{}, err
+		return Params{}, err
 	}
 	return p, p.checkProtocol(m)
 }
 
-func (p *params) set(key, value string) error {
+func (p *Params) set(key, value string) error {
 	switch key {
 	case "pool":
 		p.Pool = value
@@ -184,7 +184,7 @@ func (p *params) set(key, value string) error {
 		return parseBool(key, value, &p.Thin)
 	case "cloneMode":
 		if value != cloneLinked && value != cloneFull {
-			return invalidParam(key, value, "linked or full")
+			return InvalidParam(key, value, "linked or full")
 		}
 		p.Full = value == cloneFull
 	case "encryption", "kms", "relock":
@@ -193,7 +193,7 @@ func (p *params) set(key, value string) error {
 		return parseKeepDeleted(value, &p.KeepDeleted)
 	case "squash":
 		if value != "none" && value != "root" && value != "all" {
-			return invalidParam(key, value, "none, root or all")
+			return InvalidParam(key, value, "none, root or all")
 		}
 		p.Squash = value
 	case "anonuid":
@@ -207,7 +207,7 @@ func (p *params) set(key, value string) error {
 	case "mode":
 		n, err := strconv.ParseUint(value, 8, 32)
 		if err != nil || n > 0o7777 {
-			return invalidParam(key, value, input.WantMode)
+			return InvalidParam(key, value, input.WantMode)
 		}
 		p.Root.Mode = uint32(n)
 	case ParamEphemeral:
@@ -223,14 +223,14 @@ func (p *params) set(key, value string) error {
 	return nil
 }
 
-func (p *params) setZFS(key, value string) error {
+func (p *Params) setZFS(key, value string) error {
 	name, ok := strings.CutPrefix(key, "zfs.")
 	pattern, listed := zfsPatterns()[name]
 	if !ok || !listed {
 		return unknownParameter(key)
 	}
 	if !pattern.MatchString(value) {
-		return invalidParam(key, value, propertyValues(name))
+		return InvalidParam(key, value, propertyValues(name))
 	}
 	p.ZFS[name] = value
 	return nil
@@ -239,14 +239,14 @@ func (p *params) setZFS(key, value string) error {
 // checkProtocol applies the defaults of the volume's protocol. It rejects parameters that do
 // not apply to this protocol, because ignoring them would hide a mistake in the
 // StorageClass.
-func (p *params) checkProtocol(given map[string]string) error {
+func (p *Params) checkProtocol(given map[string]string) error {
 	for name := range p.ZFS {
-		if only := zfsProperties[name].kind; only != 0 && only != p.kind() {
+		if only := zfsProperties[name].kind; only != 0 && only != p.Kind() {
 			return fault.New(fault.Invalid, "parameter zfs.%s is for protocol %s, but this volume uses %s", name, orList(only), p.Protocol)
 		}
 	}
 	var foreign []string
-	if p.kind() == volume.Filesystem {
+	if p.Kind() == volume.Filesystem {
 		if !volume.IsNFSFilesystem(p.FSType) && !volume.IsDiskFilesystem(p.FSType) { // a disk filesystem type such as ext4 is ignored for NFS
 			foreign = []string{"fsType"}
 		}
@@ -254,7 +254,7 @@ func (p *params) checkProtocol(given map[string]string) error {
 	} else {
 		foreign = []string{"squash", "anonuid", "anongid"}
 		p.Squash, p.AnonUID, p.AnonGID = "", 0, 0
-		if err := checkFSType(p.FSType); err != nil {
+		if err := CheckFSType(p.FSType); err != nil {
 			return fault.New(fault.Invalid, "parameter fsType: %w", err)
 		}
 		if _, ok := p.ZFS["volblocksize"]; !ok {
@@ -266,12 +266,12 @@ func (p *params) checkProtocol(given map[string]string) error {
 			return fault.New(fault.Invalid, "parameter %s does not apply to protocol %s: remove it", key, p.Protocol)
 		}
 	}
-	return p.normalizeBlocks()
+	return p.NormalizeBlocks()
 }
 
-// normalizeBlocks validates the block sizes and converts them to bytes, which is the unit
+// NormalizeBlocks validates the block sizes and converts them to bytes, which is the unit
 // that ZFS reports.
-func (p *params) normalizeBlocks() error {
+func (p *Params) NormalizeBlocks() error {
 	for _, name := range []string{"recordsize", "volblocksize"} {
 		if v, ok := p.ZFS[name]; ok {
 			n, limit := parseBlockSize(v), int64(1<<20)
@@ -279,7 +279,7 @@ func (p *params) normalizeBlocks() error {
 				limit = 128 << 10
 			}
 			if n < 512 || n > limit || n&(n-1) != 0 {
-				return invalidParam("zfs."+name, v, propertyValues(name))
+				return InvalidParam("zfs."+name, v, propertyValues(name))
 			}
 			p.ZFS[name] = strconv.FormatInt(n, 10)
 		}
@@ -295,7 +295,7 @@ func parseBlockSize(s string) int64 {
 	return 0
 }
 
-func invalidParam(key, value, want string) error {
+func InvalidParam(key, value, want string) error {
 	return fault.New(fault.Invalid, "parameter %s is %q; it must be %s", key, volume.Printable(value), want)
 }
 
@@ -306,7 +306,7 @@ func parseBool(key, value string, to *bool) error {
 	case "false":
 		*to = false
 	default:
-		return invalidParam(key, value, input.WantBool)
+		return InvalidParam(key, value, input.WantBool)
 	}
 	return nil
 }
@@ -314,14 +314,14 @@ func parseBool(key, value string, to *bool) error {
 func parseID(key, value string, to *uint32) error {
 	n, err := strconv.ParseUint(value, 10, 32)
 	if err != nil || n == 1<<32-1 { // (uid_t)-1 means "no change" to chown(2)
-		return invalidParam(key, value, "a numeric id such as 1000")
+		return InvalidParam(key, value, "a numeric id such as 1000")
 	}
 	*to = uint32(n)
 	return nil
 }
 
-// canonical returns the parameters in the form used for storage and comparison.
-func (p params) canonical() map[string]string {
+// Canonical returns the parameters in the form used for storage and comparison.
+func (p Params) Canonical() map[string]string {
 	m := map[string]string{"pool": p.Pool, "protocol": p.Protocol, "thin": strconv.FormatBool(p.Thin)}
 	if p.MountOptions != "" {
 		m["mountOptions"] = p.MountOptions
@@ -343,12 +343,12 @@ func (p params) canonical() map[string]string {
 	}
 	// For iSCSI, store uid, gid and mode only if they differ from the defaults. Older iSCSI
 	// volumes were stored without these keys, and they must still match a repeated request.
-	if p.kind() != volume.Disk || p.Root != defaultRoot {
+	if p.Kind() != volume.Disk || p.Root != DefaultRoot {
 		m["uid"] = strconv.FormatUint(uint64(p.Root.UID), 10)
 		m["gid"] = strconv.FormatUint(uint64(p.Root.GID), 10)
 		m["mode"] = strconv.FormatUint(uint64(p.Root.Mode), 8)
 	}
-	if p.kind() == volume.Disk {
+	if p.Kind() == volume.Disk {
 		m["fsType"] = p.FSType
 		return m
 	}
@@ -358,21 +358,21 @@ func (p params) canonical() map[string]string {
 	return m
 }
 
-// fromCanonical is the inverse of canonical.
-func fromCanonical(m map[string]string) (params, error) {
-	p := params{ZFS: map[string]string{}, Root: defaultRoot}
+// FromCanonical is the inverse of canonical.
+func FromCanonical(m map[string]string) (Params, error) {
+	p := Params{ZFS: map[string]string{}, Root: DefaultRoot}
 	for key, value := range m {
 		if err := p.set(key, value); err != nil {
-			return params{}, err
+			return Params{}, err
 		}
 	}
 	return p, nil
 }
 
-// context returns the CSI volume context, which the orchestrator passes to later calls.
-func (p params) context() map[string]string {
+// VolumeContext returns the CSI volume context, which the orchestrator passes to later calls.
+func (p Params) VolumeContext() map[string]string {
 	m := map[string]string{volume.ContextProtocol: p.Protocol}
-	if p.kind() == volume.Disk {
+	if p.Kind() == volume.Disk {
 		m[volume.ContextFSType] = p.FSType
 	}
 	if p.MountOptions != "" {
@@ -381,5 +381,12 @@ func (p params) context() map[string]string {
 	if p.Ephemeral {
 		m[volume.ContextEphemeral] = "true"
 	}
+	return m
+}
+
+func Merge(a, b map[string]string) map[string]string {
+	m := map[string]string{}
+	maps.Copy(m, a)
+	maps.Copy(m, b)
 	return m
 }
