@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -91,8 +92,8 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 }
 
 // printPersistentVolume prints the manifest of one volume to stdout, and its warnings to stderr.
-func printPersistentVolume(c *cobra.Command, driver string, v controller.RecoverableVolume, classes kube.Classes) error {
-	objects, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, classes)
+func printPersistentVolume(c *cobra.Command, driver string, v record.Recoverable, classes kube.Classes) error {
+	objects, warnings := kube.PersistentVolumes(driver, []record.Recoverable{v}, classes)
 	if spec := objects[0].Spec; spec.ClaimRef != nil && spec.StorageClass == "" {
 		warnings = append(warnings, "the PersistentVolume has no storage class: set its storageClassName to that of the claim")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -100,7 +101,7 @@ type adoption struct {
 	encryption  class.Encryption
 	keySettings []zfs.Setting
 	// former is nil unless the dataset was a volume, here or on another host.
-	former   *formerVolume
+	former   *record.Former
 	warnings []string
 }
 
@@ -156,12 +157,12 @@ func (a *adoption) choosePool() error {
 
 // completeRequest fills in the name and the protocol from the dataset.
 func (a *adoption) completeRequest() error {
-	if a.former = readFormerVolume(a.dataset); a.former != nil && a.request.Protocol == "" {
-		a.request.Protocol = a.former.params.Protocol
+	if a.former = record.ReadFormer(a.dataset); a.former != nil && a.request.Protocol == "" {
+		a.request.Protocol = a.former.Params.Protocol
 	}
 	a.name = cmp.Or(a.request.Name, defaultName(a.dataset.Name, a.former))
 	a.id = volume.ID{Pool: a.p.Name, Component: volume.NameComponent(a.name)}
-	a.to = a.p.dataset(a.id.Component)
+	a.to = a.p.Dataset(a.id.Component)
 	return a.checkProtocol()
 }
 
@@ -190,7 +191,7 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 		return volume.Volume{}, err
 	}
 	if a.needsCloneMove() {
-		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.destroy(ctx, &record{id: a.id, dataset: old}) })
+		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.destroy(ctx, &record.Volume{ID: a.id, Dataset: old}) })
 		if errors.Is(err, errChangedDuringMove) {
 			a.warn("%s was kept, because %v", a.dataset.Name, err)
 		} else if err != nil {
@@ -205,7 +206,7 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 		a.tidyReplica(ctx, r)
 	}
 	a.warnAboutOrigin(r)
-	return r.volume(), nil
+	return r.Describe(), nil
 }
 
 // makeVolume checks the dataset and turns it into a volume with the given UUID.
@@ -236,7 +237,7 @@ func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
 // change its parent.
 func (a *adoption) needsCloneMove() bool {
 	d := a.dataset
-	return path.Dir(d.Name) != a.p.Parent && !a.p.canMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
+	return path.Dir(d.Name) != a.p.Parent && !a.p.CanMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
 }
 
 func (a *adoption) cloneMove() cloneMove { return cloneMove{a.cfg.ZFS, a.dataset.Name, a.to} }
@@ -255,9 +256,9 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 		return "", wrapZFSError(err, "read %s", a.to)
 	}
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
-		return "", wrapZFSError(a.destroy(ctx, &record{id: a.id, dataset: d}), "replace the unfinished clone %s", d.Name)
+		return "", wrapZFSError(a.destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
-	return uuidOf(d), nil
+	return record.UUIDOf(d), nil
 }
 
 func (a *adoption) readDataset(ctx context.Context) error {
@@ -283,7 +284,7 @@ func (a *adoption) convert(ctx context.Context, marks, native []zfs.Setting) err
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		if undo := a.restoreProperties(ctx, &record{dataset: a.dataset}, set); undo != nil {
+		if undo := a.restoreProperties(ctx, &record.Volume{Dataset: a.dataset}, set); undo != nil {
 			return fault.New(fault.KindOr(err, fault.Precondition), "%w; cannot restore the previous properties: %v", err, undo)
 		}
 		return err
@@ -349,32 +350,32 @@ func (a *adoption) hasNoMountpoint() bool {
 }
 
 // readBack verifies that the dataset is now a usable volume with the given uuid.
-func (a *adoption) readBack(ctx context.Context, uuid string) (*record, error) {
+func (a *adoption) readBack(ctx context.Context, uuid string) (*record.Volume, error) {
 	d, err := a.cfg.ZFS.Get(ctx, a.to)
 	if err != nil {
 		return nil, wrapZFSError(err, "read volume %s", a.id)
 	}
-	r, err := parseUsable(a.id, d)
+	r, err := record.ParseUsable(a.id, d)
 	if err != nil {
 		return nil, err
 	}
-	if r.uuid != uuid {
+	if r.UUID != uuid {
 		return nil, fault.New(fault.Aborted, "another process changed %s during the adoption: see `tarn volumes`", a.to)
 	}
 	return r, nil
 }
 
-// volumeSettings returns the user properties of the new volume. The first element is the
+// VolumeSettings returns the user properties of the new volume. The first element is the
 // name property.
 func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
 	if p.Encrypted && !a.encryption.Encrypted {
 		a.warn("the original of volume %s had its own key, but this dataset has no wrapped key: send encrypted volumes with `zfs send --raw --props`", a.id)
 	}
 	p.Encryption = a.encryption
-	list, err := volumeSettings(a.name, uuid, p, caps, bytes)
+	list, err := record.VolumeSettings(a.name, uuid, p, caps, bytes)
 	var kept []zfs.Setting
 	if err == nil && a.former != nil {
-		kept, err = a.former.settings(a.name)
+		kept, err = a.former.Settings(a.name)
 	}
 	return slices.Concat(list, kept, a.keySettings), err
 }
@@ -384,7 +385,7 @@ func (a *adoption) baseParams() (class.Params, error) {
 	var p class.Params
 	var err error
 	if a.former != nil {
-		p = a.former.params
+		p = a.former.Params
 	} else if p, err = a.rules.Parse(a.request.Protocol, nil); err != nil {
 		return p, err
 	}
@@ -392,7 +393,7 @@ func (a *adoption) baseParams() (class.Params, error) {
 	return p, nil
 }
 
-// changedSettings returns only the settings that differ from the dataset's own values. An
+// ChangedSettings returns only the settings that differ from the dataset's own values. An
 // inherited value would change with the parent. Unchanged settings must be skipped, because ZFS
 // briefly removes the zvol's device whenever volmode is set.
 func (a *adoption) changedSettings(list []zfs.Setting) []zfs.Setting {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -34,14 +35,14 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if v, _ := d.Value("readonly"); v == "on" {
 		return refuse("it is read-only, and nodes would not be able to write; run `zfs set readonly=off %s`", d.Name)
 	}
-	if want := datasetTypes[volume.KindOf(a.request.Protocol)]; d.Type() != want {
+	if want := record.DatasetTypes[volume.KindOf(a.request.Protocol)]; d.Type() != want {
 		return refuse("protocol %s needs a %s, but the dataset is a %s", a.request.Protocol, want, d.Type())
 	}
 	parent, err := a.cfg.ZFS.Get(ctx, a.p.Parent)
 	if err != nil {
 		return wrapZFSError(err, "read parent %s", a.p.Parent)
 	}
-	if mark := readDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
+	if mark := record.ReadDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
 		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.Parent)
 	}
 	children, err := a.cfg.ZFS.Inventory(ctx, d.Name)
@@ -86,7 +87,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	}
 	if a.former != nil && a.request.SizeBytes == 0 && bytes < used {
 		// ZFS lets the last write exceed the quota, but refuses to set that quota on a replica.
-		bytes = max(used+quotaSlack, a.former.createdBytes)
+		bytes = max(used+quotaSlack, a.former.CreatedBytes)
 	}
 	if bytes == 0 {
 		bytes = min(used+d.Bytes("available"), volume.MaxBytes)
@@ -99,7 +100,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	}
 	caps := class.CanonicalCaps(p, []volume.Capability{{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}})
 	if a.former != nil {
-		caps = a.former.caps
+		caps = a.former.Caps
 	}
 	if marks, err = a.volumeSettings(p, caps, uuid, bytes); err != nil {
 		return nil, nil, err
@@ -211,7 +212,7 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device
 		return nil, fault.New(fault.Invalid, "a block volume has no filesystem type")
 	case a.request.Block:
 	case a.former != nil && a.request.FSType == "":
-		return a.former.caps, nil
+		return a.former.Caps, nil
 	default:
 		c.Type = volume.Mount
 		if p.FSType, err = a.fsTypeOn(ctx, device); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -44,11 +45,11 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 		return err
 	}
 	a.encryption = class.Encryption{Encrypted: true, KMS: k.Current.KMS}
-	if former := cmp.Or(readFormerVolume(root), a.former); former != nil {
-		a.encryption.Relock = former.params.Relock
+	if former := cmp.Or(record.ReadFormer(root), a.former); former != nil {
+		a.encryption.Relock = former.Params.Relock
 	}
 	var spec zfs.Spec
-	if err := k.addTo(&spec); err != nil {
+	if err := k.AddTo(&spec); err != nil {
 		return err
 	}
 	a.keySettings = spec.Properties
@@ -81,7 +82,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return nil, wrapZFSError(err, "read %s", name)
 		}
-		if hasKeyRecord(other) {
+		if record.HasKey(other) {
 			holders = append(holders, other)
 		}
 	}
@@ -91,7 +92,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 // sharedKeyID returns the ID of the first readable key record, or "".
 func sharedKeyID(holders []zfs.Dataset) string {
 	for _, d := range holders {
-		if k, err := readKeyRecord(d); err == nil {
+		if k, err := record.ReadKey(d); err == nil {
 			return k.ID
 		}
 	}
@@ -99,7 +100,7 @@ func sharedKeyID(holders []zfs.Dataset) string {
 }
 
 // findKeyRecord returns the first record that opens the encryption root, and loads the key.
-func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders []zfs.Dataset) (keyRecord, error) {
+func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders []zfs.Dataset) (record.Key, error) {
 	try := a.cfg.ZFS.CheckKey
 	if root.KeyMissing() {
 		try = a.cfg.ZFS.LoadKey
@@ -107,8 +108,8 @@ func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders 
 	var first error
 	tried := map[string]bool{}
 	for _, d := range holders {
-		stored := fmt.Sprint(keyProperties(d))
-		k, err := readKeyRecord(d)
+		stored := fmt.Sprint(record.KeyProperties(d))
+		k, err := record.ReadKey(d)
 		if err == nil && !tried[stored] {
 			tried[stored] = true
 			if err = a.tryKeys(ctx, root.Name, k, try); err == nil {
@@ -116,20 +117,20 @@ func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders 
 			}
 		}
 		if err != nil && fault.Kind(err) != fault.Precondition {
-			return keyRecord{}, err
+			return record.Key{}, err
 		}
 		first = cmp.Or(first, err)
 	}
-	return keyRecord{}, first
+	return record.Key{}, first
 }
 
 // repairRootRecord stores k on another dataset that is the encryption root, unless the root's own
 // record works. The root would otherwise lose its key when the new volume is deleted.
-func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k keyRecord) error {
+func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k record.Key) error {
 	if root.Name == a.dataset.Name {
 		return nil
 	}
-	own, err := readKeyRecord(root)
+	own, err := record.ReadKey(root)
 	if err == nil {
 		err = a.tryKeys(ctx, root.Name, own, a.cfg.ZFS.CheckKey)
 	}

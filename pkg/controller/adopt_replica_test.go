@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
@@ -38,7 +39,7 @@ func (e *env) adopt(dataset, name string) (v volume.Volume, warnings string) {
 	return v, warnings
 }
 
-func (e *env) recoverable(id string) controller.RecoverableVolume {
+func (e *env) recoverable(id string) record.Recoverable {
 	e.t.Helper()
 	v, err := e.look().Recoverable(e.t.Context(), id)
 	must(e.t, err)

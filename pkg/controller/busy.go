@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -32,6 +33,6 @@ func retryBusy(ctx context.Context, id volume.ID, change func() error) error {
 }
 
 // resize sets the size properties of a volume. It retries while the dataset is busy.
-func (s *Service) resize(ctx context.Context, r *record, list []zfs.Setting) error {
-	return retryBusy(ctx, r.id, func() error { return s.cfg.ZFS.SetAll(ctx, r.dataset.Name, list) })
+func (s *Service) resize(ctx context.Context, r *record.Volume, list []zfs.Setting) error {
+	return retryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -73,14 +74,14 @@ func (c creation) withSourceSize(o *origin) (creation, error) {
 // findExisting looks for a volume that an earlier call to Create has already created. The
 // boolean result reports whether the volume was found.
 func (c creation) findExisting(ctx context.Context, p *pool) (volume.Volume, bool, error) {
-	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
+	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return volume.Volume{}, false, nil
 	}
 	if err != nil {
 		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
-	r, ours := readRecord(c.id, d)
+	r, ours := record.Read(c.id, d)
 	if !ours {
 		return volume.Volume{}, false, nil
 	}
@@ -122,7 +123,7 @@ func (c creation) cloneSpec(p *pool, o *origin, uuid string) (zfs.Spec, error) {
 	mark, err := o.sourceSetting(c.request.Source, c.Params.Full)
 	spec.Properties = append(spec.Properties, mark)
 	if o.unused {
-		spec.Properties = append(spec.Properties, newContent)
+		spec.Properties = append(spec.Properties, record.NewContent)
 	}
 	return spec, err
 }
@@ -142,8 +143,8 @@ func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid stri
 	if o.snapshot != "" {
 		return c.cfg.ZFS.Clone(ctx, o.snapshot, spec)
 	}
-	hidden := o.dataset + "@" + clonePrefix + uuid
-	if err := c.cfg.ZFS.Snapshot(ctx, hiddenSnapshotSpec(hidden)); err != nil {
+	hidden := o.dataset + "@" + record.ClonePrefix + uuid
+	if err := c.cfg.ZFS.Snapshot(ctx, record.HiddenSnapshotSpec(hidden)); err != nil {
 		return err
 	}
 	err := c.cfg.ZFS.Clone(ctx, hidden, spec)
@@ -158,11 +159,11 @@ func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid stri
 // because of a power loss, the function destroys it and returns true. The caller must then
 // clone again.
 func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) (volume.Volume, bool, error) {
-	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
+	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if err != nil {
 		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
-	if r, ours := readRecord(c.id, d); ours {
+	if r, ours := record.Read(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
 		return v, false, err
 	}
@@ -178,7 +179,7 @@ func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) 
 func (o *origin) isPartialClone(d zfs.Dataset) bool {
 	from, _ := d.Value("origin")
 	_, name, _ := zfs.CutSnapshot(from)
-	if from != o.snapshot && !strings.HasPrefix(from, o.dataset+"@"+clonePrefix) || name == "" || !d.HasNoUserProperties() {
+	if from != o.snapshot && !strings.HasPrefix(from, o.dataset+"@"+record.ClonePrefix) || name == "" || !d.HasNoUserProperties() {
 		return false
 	}
 	return d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes
@@ -186,16 +187,16 @@ func (o *origin) isPartialClone(d zfs.Dataset) bool {
 
 // grow sets the intended size and reservation of a clone or copy whose creation was
 // interrupted.
-func (c creation) grow(ctx context.Context, r *record) error {
-	short := r.sizeBytes < r.createdBytes
-	unreserved := !r.params.Thin && r.dataset.Bytes("refreservation") == 0
+func (c creation) grow(ctx context.Context, r *record.Volume) error {
+	short := r.SizeBytes < r.CreatedBytes
+	unreserved := !r.Params.Thin && r.Dataset.Bytes("refreservation") == 0
 	if c.from == nil || !short && !unreserved {
 		return nil
 	}
-	bytes := max(r.sizeBytes, r.createdBytes)
-	if err := c.resize(ctx, r, class.SizeSettings(r.params, bytes)); err != nil {
+	bytes := max(r.SizeBytes, r.CreatedBytes)
+	if err := c.resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
 		return wrapZFSError(err, "grow volume %s", c.id)
 	}
-	r.sizeBytes = bytes
+	r.SizeBytes = bytes
 	return nil
 }

@@ -2,36 +2,18 @@ package controller
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// incomingDir is the name of a hidden child of the pool's parent dataset. Full copies and
-// encrypted volumes are stored below it until they are finished.
-const incomingDir = ".incoming"
-
 // copyTimeout limits a full copy, whose duration depends on the amount of data.
 const copyTimeout = 7 * 24 * time.Hour
-
-// incoming returns the dataset that receives the copy for a volume. The name is derived from
-// id, so that a retry finds an interrupted copy.
-func (l Layout) incoming(id volume.ID) string {
-	return l.dataset(incomingDir) + "/" + id.Component
-}
-
-// copyName returns the name of the temporary snapshot from which the given volume is copied.
-// The name depends only on the volume id, so that a retry finds the snapshot.
-func copyName(id volume.ID) string {
-	sum := sha256.Sum256([]byte(id.String()))
-	return copyPrefix + hex.EncodeToString(sum[:16])
-}
 
 // createFullCopy creates a volume that contains an independent copy of the source's data.
 // Copying can take hours, and a retry resumes an interrupted copy. The dataset is renamed
@@ -60,7 +42,7 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volum
 	if c, err = c.withSourceSize(o); err != nil {
 		return volume.Volume{}, err
 	}
-	from, to := p.incoming(c.id), p.dataset(c.id.Component)
+	from, to := p.Incoming(c.id), p.Dataset(c.id.Component)
 	_, name, _ := zfs.CutSnapshot(o.snapshot)
 	if err := c.cfg.ZFS.Destroy(ctx, from+"@"+name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return volume.Volume{}, wrapZFSError(err, "destroy the received snapshot of copy %s", from)
@@ -73,7 +55,7 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volum
 	return c.finish(ctx, p, to)
 }
 
-// transfer copies the source into incomingDir. It is canceled if the service stops or the
+// transfer copies the source into IncomingDir. It is canceled if the service stops or the
 // new volume is deleted.
 func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -106,14 +88,14 @@ func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 // resolveCopyConflict returns the volume and true if it already exists. Otherwise it ensures
 // that the dataset name is free.
 func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (volume.Volume, bool, error) {
-	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
+	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return volume.Volume{}, false, nil
 	}
 	if err != nil {
 		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
 	}
-	if r, ours := readRecord(c.id, d); ours {
+	if r, ours := record.Read(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
 		return v, true, err
 	}
@@ -134,8 +116,8 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 		if err != nil {
 			return err
 		}
-		o.bytes, o.claimed = rec.sizeBytes, rec.claimedBytes() // the source may have been expanded before it was locked
-		full := rec.dataset.Name + "@" + copyName(c.id)
+		o.bytes, o.claimed = rec.SizeBytes, rec.ClaimedBytes() // the source may have been expanded before it was locked
+		full := rec.Dataset.Name + "@" + record.CopyName(c.id)
 		d, err := c.cfg.ZFS.Get(ctx, full)
 		if err == nil {
 			begun, err := c.hasStartedCopy(ctx, p)
@@ -152,7 +134,7 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 		} else if !errors.Is(err, zfs.ErrNotExist) {
 			return wrapZFSError(err, "read snapshot %s", full)
 		}
-		if err := c.cfg.ZFS.Snapshot(ctx, hiddenSnapshotSpec(full)); err != nil {
+		if err := c.cfg.ZFS.Snapshot(ctx, record.HiddenSnapshotSpec(full)); err != nil {
 			return wrapZFSError(err, "take the snapshot %s", full)
 		}
 		if d, err = c.cfg.ZFS.Get(ctx, full); err != nil {
@@ -163,10 +145,10 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 	})
 }
 
-// hasStartedCopy reports whether incomingDir holds a partial or complete copy for this
+// hasStartedCopy reports whether IncomingDir holds a partial or complete copy for this
 // volume.
 func (c creation) hasStartedCopy(ctx context.Context, p *pool) (bool, error) {
-	whole := p.incoming(c.id)
+	whole := p.Incoming(c.id)
 	for _, name := range []string{whole, zfs.PartialName(whole)} {
 		_, err := c.cfg.ZFS.Get(ctx, name)
 		if err == nil {
@@ -185,7 +167,7 @@ func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
 	if err != nil {
 		return err
 	}
-	spec.Name = p.incoming(c.id)
+	spec.Name = p.Incoming(c.id)
 	err = c.addCopyKey(ctx, &spec)
 	defer clear(spec.Key)
 	if err != nil {
@@ -193,7 +175,7 @@ func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
 	}
 	err = c.cfg.ZFS.Copy(ctx, o.snapshot, spec)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := c.createContainer(ctx, p.dataset(incomingDir)); err != nil {
+		if err := c.createContainer(ctx, p.Dataset(record.IncomingDir)); err != nil {
 			return err
 		}
 		err = c.cfg.ZFS.Copy(ctx, o.snapshot, spec)
@@ -211,24 +193,24 @@ func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
 	return wrapZFSError(err, "copy %s to volume %s", o.label, c.id)
 }
 
-// hasMatchingCopy reports whether the existing copy in incomingDir matches this request. The
+// hasMatchingCopy reports whether the existing copy in IncomingDir matches this request. The
 // copy was made by an earlier call.
 func (c creation) hasMatchingCopy(ctx context.Context, p *pool, o *origin) (bool, error) {
-	d, err := c.cfg.ZFS.Get(ctx, p.incoming(c.id))
+	d, err := c.cfg.ZFS.Get(ctx, p.Incoming(c.id))
 	if err != nil {
-		return false, wrapZFSError(err, "read the copy %s", p.incoming(c.id))
+		return false, wrapZFSError(err, "read the copy %s", p.Incoming(c.id))
 	}
-	r, ours := readRecord(c.id, d)
-	same := ours && r.err == nil && c.difference(r) == "" && r.source.GUID == o.guid
+	r, ours := record.Read(c.id, d)
+	same := ours && r.Err == nil && c.difference(r) == "" && r.Source.GUID == o.guid
 	if same {
-		c.attempt.uuid = r.uuid // this call takes over the existing copy, including its uuid
+		c.attempt.uuid = r.UUID // this call takes over the existing copy, including its uuid
 	}
 	return same, nil
 }
 
-// dropIncoming destroys the volume's partial or complete copy in incomingDir.
+// dropIncoming destroys the volume's partial or complete copy in IncomingDir.
 func (s *Service) dropIncoming(ctx context.Context, p *pool, id volume.ID) error {
-	whole := p.incoming(id)
+	whole := p.Incoming(id)
 	err := s.cfg.ZFS.DropCopy(ctx, whole)
 	if errors.Is(err, zfs.ErrNotExist) {
 		// DropCopy only destroys partial copies. If a complete copy exists, give it the name of a
@@ -254,7 +236,7 @@ func (c creation) destroyCopySnapshot(ctx context.Context) {
 	}
 	c.attempt.copySource = nil
 	source := c.find(o.pool)
-	full := source.index.currentDataset(o.uuid, o.dataset) + "@" + copyName(c.id)
+	full := source.index.currentDataset(o.uuid, o.dataset) + "@" + record.CopyName(c.id)
 	if err := c.cfg.ZFS.DestroyDeferred(ctx, full); err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		c.log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")
 		return

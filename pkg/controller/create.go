@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -60,7 +61,7 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 		Variant: allowed[0],
 		allowed: allowed,
 		attempt: &attempt{},
-		owner:   ownerOf(req.Parameters),
+		owner:   record.OwnerOf(req.Parameters),
 		caps:    class.CanonicalCaps(params, req.Capabilities),
 		from:    from,
 	}
@@ -161,16 +162,16 @@ func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) 
 func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 	c.attempt.demand.params, c.attempt.demand.bytes = c.Params, c.bytes
 	spec := class.SizeSpec(c.Params, c.bytes)
-	spec.Name = p.dataset(c.id.Component)
-	marks, err := volumeSettings(c.request.Name, uuid, c.Params, c.caps, c.bytes)
+	spec.Name = p.Dataset(c.id.Component)
+	marks, err := record.VolumeSettings(c.request.Name, uuid, c.Params, c.caps, c.bytes)
 	if err == nil {
-		marks, err = newClaims(c.Params, c.request.Size.RequiredBytes, c.bytes).appendTo(marks)
+		marks, err = record.NewClaims(c.Params, c.request.Size.RequiredBytes, c.bytes).AppendTo(marks)
 	}
 	if err != nil {
 		return spec, err
 	}
 	spec.Properties = append(spec.Properties, marks...)
-	spec.Properties = append(spec.Properties, ownerSettings(c.owner)...)
+	spec.Properties = append(spec.Properties, record.OwnerSettings(c.owner)...)
 	for name, value := range c.Properties {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}
@@ -179,7 +180,7 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 		// creates on the zvol.
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: "volmode", Value: "dev"})
 		if c.from == nil {
-			spec.Properties = append(spec.Properties, newContent)
+			spec.Properties = append(spec.Properties, record.NewContent)
 		}
 		return spec, nil
 	}
@@ -209,7 +210,7 @@ func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (
 	if err != nil {
 		return volume.Volume{}, wrapZFSError(err, "read volume %s", c.id)
 	}
-	r, ours := readRecord(c.id, d)
+	r, ours := record.Read(c.id, d)
 	if !ours {
 		return c.recreatePartial(ctx, p, d, spec)
 	}
@@ -218,22 +219,22 @@ func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (
 
 // reuseExisting returns an existing volume if it matches the request. If the creation of the
 // volume was interrupted, reuseExisting first performs the remaining steps.
-func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (volume.Volume, error) {
-	if r.err != nil {
-		return volume.Volume{}, r.err
+func (c creation) reuseExisting(ctx context.Context, p *pool, r *record.Volume) (volume.Volume, error) {
+	if r.Err != nil {
+		return volume.Volume{}, r.Err
 	}
-	c = c.withProtocol(r.params.Protocol)
+	c = c.withProtocol(r.Params.Protocol)
 	if c.from != nil {
-		c = c.withSourceParams(r.params)
+		c = c.withSourceParams(r.Params)
 	}
 	if c.Params.KMS == "" {
-		c.Params.KMS = r.params.KMS
+		c.Params.KMS = r.Params.KMS
 	}
 	if diff := c.difference(r); diff != "" {
 		return volume.Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
 	}
-	if r.needsAdminKey() {
-		return volume.Volume{}, r.adminKeyError()
+	if r.NeedsAdminKey() {
+		return volume.Volume{}, r.AdminKeyError()
 	}
 	if err := c.complete(ctx, p, r); err != nil {
 		// Convert a final error into a retryable error. After a final error, the orchestrator would
@@ -243,7 +244,7 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record) (volume
 		}
 		return volume.Volume{}, err
 	}
-	return r.volume(), nil
+	return r.Describe(), nil
 }
 
 // recreatePartial destroys an unfinished dataset and creates it again. A dataset is
@@ -318,7 +319,7 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.V
 }
 
 // complete performs the remaining steps of an interrupted creation.
-func (c creation) complete(ctx context.Context, p *pool, r *record) error {
+func (c creation) complete(ctx context.Context, p *pool, r *record.Volume) error {
 	done, err := c.useKey(ctx, r)
 	if err != nil {
 		// The volume exists, so return an error that makes the orchestrator retry.
@@ -328,12 +329,12 @@ func (c creation) complete(ctx context.Context, p *pool, r *record) error {
 	if err := c.grow(ctx, r); err != nil {
 		return err
 	}
-	if r.params.Kind() == volume.Disk {
+	if r.Params.Kind() == volume.Disk {
 		return nil
 	}
 	dir, err := c.ensureMounted(ctx, p, r)
 	if err != nil || c.from != nil {
 		return err
 	}
-	return wrapZFSError(c.cfg.Host.SetRoot(ctx, dir, r.params.Root), "set owner and mode of volume %s", c.id)
+	return wrapZFSError(c.cfg.Host.SetRoot(ctx, dir, r.Params.Root), "set owner and mode of volume %s", c.id)
 }

@@ -8,20 +8,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// noAutoUnlock keeps systemd from asking for the key on the console at boot
-// (zfs-mount-generator(8)).
-var noAutoUnlock = zfs.Setting{Name: "org.openzfs.systemd:ignore", Value: "on"}
-
-// addTo adds the record to the properties of a new dataset.
-func (k keyRecord) addTo(spec *zfs.Spec) error {
-	list, err := k.settings()
-	spec.Properties = append(slices.Concat(spec.Properties, list), noAutoUnlock)
-	return err
-}
 
 // addNewKey generates a random key, and adds the key and its key record to spec.
 func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
@@ -30,12 +20,12 @@ func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
 	if err != nil {
 		return fmt.Errorf("cannot create volume %s: %w", c.id, err)
 	}
-	return keyRecord{ID: volume.NewUUID(), Current: wrapped}.addTo(spec)
+	return record.Key{ID: volume.NewUUID(), Current: wrapped}.AddTo(spec)
 }
 
 // runEncrypted creates an empty encrypted volume. The kernel creates a dataset and sets its
 // properties in two steps, so a crash could leave a dataset without its key record. The dataset
-// is therefore created in incomingDir, like an unfinished copy. It gets the volume's name only
+// is therefore created in IncomingDir, like an unfinished copy. It gets the volume's name only
 // after its key record has been read back.
 func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, error) {
 	v, found, err := c.resolveCopyConflict(ctx, p)
@@ -57,7 +47,7 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, err
 		return volume.Volume{}, err
 	}
 	final := spec.Name
-	spec.Name = zfs.PartialName(p.incoming(c.id))
+	spec.Name = zfs.PartialName(p.Incoming(c.id))
 	p.index.beginCopy(c.id, func() {})
 	defer p.index.endCopy(c.id)
 	if err = c.createUnfinished(ctx, p, spec); err == nil {
@@ -70,15 +60,15 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, err
 	return c.finish(ctx, p, final)
 }
 
-// createUnfinished creates a dataset in incomingDir and verifies its key record. If an
+// createUnfinished creates a dataset in IncomingDir and verifies its key record. If an
 // interrupted call left a dataset with this name, that dataset is destroyed first.
 func (c creation) createUnfinished(ctx context.Context, p *pool, spec zfs.Spec) error {
 	err := c.cfg.ZFS.Create(ctx, spec)
 	if exists := errors.Is(err, zfs.ErrExists); exists || errors.Is(err, zfs.ErrNoParent) {
 		if exists {
-			err = c.cfg.ZFS.DropCopy(ctx, p.incoming(c.id))
+			err = c.cfg.ZFS.DropCopy(ctx, p.Incoming(c.id))
 		} else {
-			err = c.createContainer(ctx, p.dataset(incomingDir))
+			err = c.createContainer(ctx, p.Dataset(record.IncomingDir))
 		}
 		if err == nil {
 			err = c.cfg.ZFS.Create(ctx, spec)
@@ -91,7 +81,7 @@ func (c creation) createUnfinished(ctx context.Context, p *pool, spec zfs.Spec) 
 	if err != nil {
 		return err
 	}
-	if _, err := readKeyRecord(d); err != nil {
+	if _, err := record.ReadKey(d); err != nil {
 		return fmt.Errorf("ZFS did not store the property %s", volume.PropKey)
 	}
 	return nil
@@ -107,7 +97,7 @@ func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		return wrapZFSError(err, "read the unfinished copy of volume %s", c.id)
 	}
-	if k, err := readKeyRecord(d); err == nil && k.Current.KMS == c.Params.KMS {
+	if k, err := record.ReadKey(d); err == nil && k.Current.KMS == c.Params.KMS {
 		// Reuse the record only if its key opens the unfinished copy. Otherwise the finished volume
 		// could be encrypted with one key while its record stores another.
 		err = c.tryKeys(ctx, d.Name, k, func(ctx context.Context, root string, key []byte) error {
@@ -115,7 +105,7 @@ func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
 			return c.cfg.ZFS.CheckKey(ctx, root, key)
 		})
 		if err == nil {
-			return k.addTo(spec)
+			return k.AddTo(spec)
 		}
 		if fault.Kind(err) != fault.Precondition {
 			return err
@@ -135,7 +125,7 @@ func (s *Service) useKeyOf(ctx context.Context, id volume.ID, dataset string) (d
 	if err != nil {
 		return nil, wrapZFSError(err, "read volume %s", id)
 	}
-	r, err := parseUsable(id, d)
+	r, err := record.ParseUsable(id, d)
 	if err != nil {
 		return nil, err
 	}
@@ -146,12 +136,12 @@ func (s *Service) useKeyOf(ctx context.Context, id volume.ID, dataset string) (d
 // the key's lock in shared mode, because a concurrent rekey would leave the clone with an
 // outdated record. The caller must call release after it has created the clone.
 func (c creation) addSharedKey(ctx context.Context, o *origin, spec *zfs.Spec) (release func(), err error) {
-	read := func() (keyRecord, error) {
+	read := func() (record.Key, error) {
 		d, err := c.cfg.ZFS.Lookup(ctx, o.dataset)
 		if err != nil {
-			return keyRecord{}, err
+			return record.Key{}, err
 		}
-		return readKeyRecord(d)
+		return record.ReadKey(d)
 	}
 	k, err := read()
 	if err != nil {
@@ -161,7 +151,7 @@ func (c creation) addSharedKey(ctx context.Context, o *origin, spec *zfs.Spec) (
 		return nil, err
 	}
 	if k, err = read(); err == nil {
-		err = k.addTo(spec)
+		err = k.AddTo(spec)
 	}
 	if err != nil {
 		release()
@@ -181,7 +171,7 @@ func (c creation) readSourceKMS(ctx context.Context, o *origin) error {
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil // useKeyOf reports that the source is being deleted
 	}
-	if k, damage := readKeyRecord(d); damage == nil {
+	if k, damage := record.ReadKey(d); damage == nil {
 		o.params.KMS = k.Current.KMS
 	}
 	return wrapZFSError(err, "read %s", o.label)

@@ -41,7 +41,7 @@ func reservedBytes(ctx context.Context, host Host, p *pool, params class.Params,
 		return params.Reservation(bytes), nil
 	}
 	spec := zfs.Spec{
-		Name: p.dataset(".dry-run"), VolumeBytes: bytes,
+		Name: p.Dataset(".dry-run"), VolumeBytes: bytes,
 		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.BlockBytes(), 10)}},
 	}
 	reserved, err := host.ZvolReservation(ctx, spec)

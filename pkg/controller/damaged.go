@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -11,13 +12,13 @@ import (
 // exportedAs returns the uuids of a volume's exports. It is used when the volume's tarn:uuid
 // property is damaged. If the uuid is not cached, exportedAs searches the exports for the
 // volume's device or mount point.
-func (s *Service) exportedAs(ctx context.Context, r *record) ([]string, error) {
-	if uuid, known := s.publications().uuid(r.id); known {
+func (s *Service) exportedAs(ctx context.Context, r *record.Volume) ([]string, error) {
+	if uuid, known := s.publications().uuid(r.ID); known {
 		return []string{uuid}, nil
 	}
-	e, source := s.cfg.Exporters[volume.ISCSI], r.device()
-	if r.dataset.Type() == zfs.Filesystem {
-		dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.dataset.Name)
+	e, source := s.cfg.Exporters[volume.ISCSI], r.Device()
+	if r.Dataset.Type() == zfs.Filesystem {
+		dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 		if err != nil || !mounted {
 			return nil, err
 		}
@@ -39,14 +40,14 @@ func (s *Service) exportedAs(ctx context.Context, r *record) ([]string, error) {
 // claimDamaged prevents the reconcile from removing the exports of published volumes whose
 // uuid property is damaged. It finds each such export and adds an entry to the "known" map,
 // from the export's uuid to the volume.
-func (s *Service) claimDamaged(ctx context.Context, records []*record, known map[string]*record) error {
+func (s *Service) claimDamaged(ctx context.Context, records []*record.Volume, known map[string]*record.Volume) error {
 	for _, r := range records {
-		if volume.ValidUUID(r.uuid) || len(r.publications) == 0 {
+		if volume.ValidUUID(r.UUID) || len(r.Publications) == 0 {
 			continue
 		}
 		uuids, err := s.exportedAs(ctx, r)
 		if err != nil {
-			return wrapZFSError(err, "find the export of volume %s", r.id)
+			return wrapZFSError(err, "find the export of volume %s", r.ID)
 		}
 		for _, uuid := range uuids {
 			known[uuid] = r
@@ -70,7 +71,7 @@ func (s *Service) damagedAt(ctx context.Context, source string) (string, error) 
 	if err != nil {
 		return "", wrapZFSError(err, "read %s", name)
 	}
-	if r, ours := readRecord(volume.ID{}, d); !ours || volume.ValidUUID(r.uuid) || len(r.publications) == 0 {
+	if r, ours := record.Read(volume.ID{}, d); !ours || volume.ValidUUID(r.UUID) || len(r.Publications) == 0 {
 		return "", nil
 	}
 	return name, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -42,7 +43,7 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 		if err != nil {
 			return err
 		}
-		if nodes := r.nodes(); len(nodes) > 0 {
+		if nodes := r.Nodes(); len(nodes) > 0 {
 			return fault.New(fault.Precondition, "volume %s is published to %s: unpublish it first", id, strings.Join(nodes, ", "))
 		}
 		if err := s.remove(ctx, p, r); err != nil {
@@ -63,7 +64,7 @@ func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
 
 // loadForDelete is like load, but accepts invalid properties and a duplicate uuid. It reads all
 // properties only of such a volume.
-func (s *Service) loadForDelete(ctx context.Context, id volume.ID) (*pool, *record, error) {
+func (s *Service) loadForDelete(ctx context.Context, id volume.ID) (*pool, *record.Volume, error) {
 	p, r, err := s.load(ctx, id, usable)
 	if fault.Kind(err) == fault.Precondition {
 		if p, damaged, again := s.load(ctx, id, allProperties|allowDamaged); again == nil {
@@ -74,26 +75,26 @@ func (s *Service) loadForDelete(ctx context.Context, id volume.ID) (*pool, *reco
 }
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.
-func (s *Service) remove(ctx context.Context, p *pool, r *record) error {
+func (s *Service) remove(ctx context.Context, p *pool, r *record.Volume) error {
 	if err := s.unexport(ctx, p, r); err != nil {
 		return err
 	}
-	if keep, known := r.retention(); keep > 0 || !known {
+	if keep, known := r.Retention(); keep > 0 || !known {
 		return s.removeDataset(ctx, p, r, s.trashOrDestroy)
 	}
 	return s.withRoom(ctx, func() error { return s.removeDataset(ctx, p, r, s.destroyOrHide) }, needsBytes(p, 0))
 }
 
 // removeDataset unmounts a volume that has no export, and passes the volume to dispose.
-func (s *Service) removeDataset(ctx context.Context, p *pool, r *record, dispose func(context.Context, *pool, *record) error) error {
-	if r.isEncrypted() {
-		release, err := s.lockKey(ctx, r.keyLockID())
+func (s *Service) removeDataset(ctx context.Context, p *pool, r *record.Volume, dispose func(context.Context, *pool, *record.Volume) error) error {
+	if r.IsEncrypted() {
+		release, err := s.lockKey(ctx, r.KeyLockID())
 		if err != nil {
 			return err
 		}
 		defer release()
 	}
-	if r.dataset.Type() == zfs.Filesystem {
+	if r.Dataset.Type() == zfs.Filesystem {
 		if err := s.unmount(ctx, r); err != nil {
 			return err
 		}
@@ -102,32 +103,32 @@ func (s *Service) removeDataset(ctx context.Context, p *pool, r *record, dispose
 }
 
 // destroyOrHide destroys an unmounted volume. A volume with dependents becomes a tombstone.
-func (s *Service) destroyOrHide(ctx context.Context, p *pool, r *record) error {
+func (s *Service) destroyOrHide(ctx context.Context, p *pool, r *record.Volume) error {
 	err := s.destroy(ctx, r)
 	if errors.Is(err, zfs.ErrDependents) {
 		return s.moveToTombstones(ctx, p, r)
 	}
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
-		return wrapZFSError(err, "delete volume %s", r.id)
+		return wrapZFSError(err, "delete volume %s", r.ID)
 	}
 	s.destroyUnusedTombstones(ctx, p, p.index.removeVolume(r))
 	return nil
 }
 
 // unexport removes the volume's export for all nodes.
-func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
+func (s *Service) unexport(ctx context.Context, p *pool, rec *record.Volume) error {
 	if other, err := s.otherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
 		return err // if another volume has this uuid, it owns the export, so do not remove the export
 	}
 	protocol := volume.ISCSI
-	if rec.dataset.Type() == zfs.Filesystem {
+	if rec.Dataset.Type() == zfs.Filesystem {
 		protocol = volume.NFS
 	}
 	e := s.cfg.Exporters[protocol]
 	if e == nil {
-		return protocolDisabledError("volume "+rec.id.String(), protocol)
+		return protocolDisabledError("volume "+rec.ID.String(), protocol)
 	}
-	if !volume.ValidUUID(rec.uuid) {
+	if !volume.ValidUUID(rec.UUID) {
 		// The volume may have been exported before its uuid was damaged. Find such exports by device
 		// or mount point, and remove them.
 		uuids, err := s.exportedAs(ctx, rec)
@@ -138,7 +139,7 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
 			if err := e.Remove(ctx, uuid); err != nil {
 				return err
 			}
-			s.publications().drop(uuid, rec.id)
+			s.publications().drop(uuid, rec.ID)
 		}
 		return nil
 	}
@@ -149,46 +150,46 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record) error {
 
 // destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
-func (s *Service) destroy(ctx context.Context, r *record) error {
+func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
-	if err := s.passKeyToRoot(ctx, r.dataset); err != nil {
+	if err := s.passKeyToRoot(ctx, r.Dataset); err != nil {
 		return err
 	}
 	released := false
 	var err error
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		err = s.cfg.ZFS.Destroy(ctx, r.dataset.Name)
+		err = s.cfg.ZFS.Destroy(ctx, r.Dataset.Name)
 		if !errors.Is(err, zfs.ErrBusy) {
 			return err
 		}
 		if !released {
 			if err := s.releaseBusy(ctx, r, ""); err != nil {
-				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
+				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)
 			}
 			released = true
 		}
 	}
-	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.id, err, r.device())
+	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.ID, err, r.Device())
 }
 
 // passKeyToRoot copies the key record of a dataset to its encryption root, if the root has none.
 // `zfs promote` makes an administrator's clone the root of a volume, and that clone would
 // become unreadable with the destruction of the last record.
 func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
-	if !hasKeyRecord(d) {
+	if !record.HasKey(d) {
 		return nil
 	}
 	d, err := s.cfg.ZFS.Lookup(ctx, d.Name) // the index has outdated copies of tombstones
 	if err != nil {
 		return err
 	}
-	k, damage := readKeyRecord(d)
+	k, damage := record.ReadKey(d)
 	if damage != nil || d.EncryptionRoot() == "" || strings.HasPrefix(d.Name+"/", d.EncryptionRoot()+"/") {
 		return nil //nolint:nilerr // a damaged record is of no use to the root, and must not block the deletion
 	}
 	root, err := s.cfg.ZFS.Lookup(ctx, d.EncryptionRoot())
-	if err == nil && !hasKeyRecord(root) {
+	if err == nil && !record.HasKey(root) {
 		err = s.writeKeyRecord(ctx, root, k)
 	}
 	if err != nil {
@@ -200,9 +201,9 @@ func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
 
 // releaseBusy drops the stale state that keeps a volume busy on the storage host. dir
 // is the volume's mount point, or "" if it is not mounted.
-func (s *Service) releaseBusy(ctx context.Context, r *record, dir string) error {
-	if r.dataset.Type() == zfs.Volume {
-		return s.cfg.Host.ReleaseDevice(ctx, r.device())
+func (s *Service) releaseBusy(ctx context.Context, r *record.Volume, dir string) error {
+	if r.Dataset.Type() == zfs.Volume {
+		return s.cfg.Host.ReleaseDevice(ctx, r.Device())
 	}
 	alive, err := s.liveClients(ctx)
 	if err != nil {
@@ -246,6 +247,3 @@ func (s *Service) nfsClients(ctx context.Context) ([]netip.Addr, error) {
 	}
 	return list, nil
 }
-
-// device returns the path of the zvol's device on this host.
-func (r *record) device() string { return zfs.DevicePath(r.dataset.Name) }

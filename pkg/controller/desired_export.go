@@ -2,6 +2,7 @@ package controller
 
 import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -27,7 +28,7 @@ func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datase
 	var list []DesiredExport
 	var broken []error
 	for _, d := range datasets {
-		r, ours := p.readChild(d)
+		r, ours := p.ReadChild(d)
 		if !ours {
 			continue
 		}
@@ -41,12 +42,12 @@ func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datase
 	return list, broken
 }
 
-func desiredExport(p *pool, r *record, naming volume.IQNScheme) (DesiredExport, error) {
-	if r.err != nil {
-		return DesiredExport{}, r.err
+func desiredExport(p *pool, r *record.Volume, naming volume.IQNScheme) (DesiredExport, error) {
+	if r.Err != nil {
+		return DesiredExport{}, r.Err
 	}
-	w := DesiredExport{Dataset: r.dataset.Name, Protocol: r.params.Protocol, Export: exportOf(p, r)}
-	for _, name := range r.nodes() {
+	w := DesiredExport{Dataset: r.Dataset.Name, Protocol: r.Params.Protocol, Export: exportOf(p, r)}
+	for _, name := range r.Nodes() {
 		g, err := grantOf(r, name, naming)
 		if err != nil {
 			return DesiredExport{}, err
@@ -58,26 +59,26 @@ func desiredExport(p *pool, r *record, naming volume.IQNScheme) (DesiredExport, 
 
 // exportOf returns the desired export of the volume. The Grants field, which lists the nodes
 // that have access, is left empty.
-func exportOf(p *pool, r *record) export.Volume {
-	v := export.Volume{ID: r.id.String(), UUID: r.uuid, SizeBytes: r.sizeBytes}
-	if r.dataset.Type() == zfs.Volume {
-		v.Source = r.device()
-		v.Portals = p.endpoints(r.params.Protocol)
+func exportOf(p *pool, r *record.Volume) export.Volume {
+	v := export.Volume{ID: r.ID.String(), UUID: r.UUID, SizeBytes: r.SizeBytes}
+	if r.Dataset.Type() == zfs.Volume {
+		v.Source = r.Device()
+		v.Portals = p.endpoints(r.Params.Protocol)
 		return v
 	}
 	v.Source = p.mountpointOf(r)
-	v.Squash = export.Squash{Mode: r.params.Squash, AnonUID: r.params.AnonUID, AnonGID: r.params.AnonGID}
+	v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}
 	return v
 }
 
 // grantOf describes the access that the given node should have to the volume. The result
 // contains no CHAP credentials.
-func grantOf(r *record, name string, naming volume.IQNScheme) (export.Grant, error) {
-	pub := r.publications[name]
+func grantOf(r *record.Volume, name string, naming volume.IQNScheme) (export.Grant, error) {
+	pub := r.Publications[name]
 	node, err := volume.ParseNodeID(pub.NodeID)
 	if err != nil {
 		return export.Grant{}, fault.New(fault.Precondition, "volume %s: property %s%s has the invalid node id %q: unpublish the volume from that node",
-			r.id, volume.PropNode, name, volume.Printable(pub.NodeID))
+			r.ID, volume.PropNode, name, volume.Printable(pub.NodeID))
 	}
-	return export.Grant{Node: name, Addresses: node.Addresses, Initiator: naming.Initiator(name), ReadOnly: pub.isReadOnly()}, nil
+	return export.Grant{Node: name, Addresses: node.Addresses, Initiator: naming.Initiator(name), ReadOnly: pub.IsReadOnly()}, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -157,9 +158,9 @@ func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool, force boo
 
 // quiesce waits for the running calls of the pools, marks the pools as drained, and waits for
 // the nodes to pause their I/O. It returns the volumes of the pools.
-func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult, nodes Followers, progress func(string)) ([]*record, error) {
+func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult, nodes Followers, progress func(string)) ([]*record.Volume, error) {
 	progress("waiting for running calls")
-	var records []*record
+	var records []*record.Volume
 	for _, name := range found.Pools {
 		list, err := s.closePool(ctx, s.find(name), r.Timeout)
 		if err != nil {
@@ -169,7 +170,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 	}
 	var users []string
 	for _, rec := range records {
-		users = append(users, rec.nodes()...)
+		users = append(users, rec.Nodes()...)
 	}
 	users = slices.Compact(slices.Sorted(slices.Values(users)))
 	if missing := nodes.Missing(users); len(missing) > 0 {
@@ -198,7 +199,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 }
 
 // closePool refuses new calls, waits for the running calls and lists the volumes.
-func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration) ([]*record, error) {
+func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration) ([]*record.Volume, error) {
 	if err := p.lastError(); err != nil && !p.currentImportState().drained {
 		return nil, err
 	}
@@ -267,23 +268,23 @@ func (s *Service) admitCalls(pools []*pool) error {
 
 // release removes the exports and mounts that keep the ZFS pool busy. The publications stay
 // recorded, so that the next host creates the same exports.
-func (s *Service) release(ctx context.Context, pools []*pool, records []*record) error {
+func (s *Service) release(ctx context.Context, pools []*pool, records []*record.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, maxListFactor*s.cfg.Operation)
 	defer cancel()
 	mounts, err := s.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return err
 	}
-	dirs, sources, uuids := map[*record]string{}, map[string]bool{}, map[string]bool{}
+	dirs, sources, uuids := map[*record.Volume]string{}, map[string]bool{}, map[string]bool{}
 	for _, r := range records {
-		if dir, mounted := mounts[r.dataset.Name]; mounted {
+		if dir, mounted := mounts[r.Dataset.Name]; mounted {
 			dirs[r], sources[dir] = dir, true
 		}
-		sources[r.device()] = true
+		sources[r.Device()] = true
 		// A damaged or unpublished volume can have the same UUID as a volume in another pool. Ignore
 		// such a UUID, so that the other volume keeps its export.
-		if r.err == nil && len(r.publications) > 0 {
-			uuids[r.uuid] = true
+		if r.Err == nil && len(r.Publications) > 0 {
+			uuids[r.UUID] = true
 		}
 	}
 	for _, p := range pools {
@@ -316,7 +317,7 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record)
 	var group errgroup.Group
 	group.SetLimit(reconcileWorkers)
 	for _, r := range records {
-		if r.dataset.Type() == zfs.Volume {
+		if r.Dataset.Type() == zfs.Volume {
 			group.Go(func() error { return s.releaseZvol(ctx, r) })
 		} else if dirs[r] != "" {
 			group.Go(func() error { return s.unmount(ctx, r) })
@@ -327,14 +328,14 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record)
 
 // releaseZvol waits until nothing on this host uses a zvol. udev opens a zvol briefly after
 // the target has closed it.
-func (s *Service) releaseZvol(ctx context.Context, r *record) error {
+func (s *Service) releaseZvol(ctx context.Context, r *record.Volume) error {
 	wait, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err = s.cfg.Host.ReleaseDevice(ctx, r.device()); err == nil {
+		if err = s.cfg.Host.ReleaseDevice(ctx, r.Device()); err == nil {
 			return nil
 		}
 	}
-	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w", r.id, err)
+	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w", r.ID, err)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -17,13 +18,13 @@ var errDuplicateUUID = errors.New("two volumes have the same uuid")
 // otherWithUUID looks for a different volume that is published and has the same uuid as r.
 // It returns the zero id if no such volume exists. A cached match is confirmed by reading
 // ZFS, because the dataset may have been renamed by hand.
-func (s *Service) otherWithUUID(ctx context.Context, r *record) (volume.ID, error) {
-	holder, published := s.published.holder(r.uuid)
-	if !published || holder == r.id || len(r.publications) > 0 {
+func (s *Service) otherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
+	holder, published := s.published.holder(r.UUID)
+	if !published || holder == r.ID || len(r.Publications) > 0 {
 		return volume.ID{}, nil
 	}
 	_, other, err := s.load(ctx, holder, anyState)
-	if fault.Kind(err) == fault.NotFound || err == nil && other.uuid != r.uuid {
+	if fault.Kind(err) == fault.NotFound || err == nil && other.UUID != r.UUID {
 		return volume.ID{}, nil
 	}
 	return holder, err
@@ -31,7 +32,7 @@ func (s *Service) otherWithUUID(ctx context.Context, r *record) (volume.ID, erro
 
 // checkUniqueUUID returns errDuplicateUUID if a different volume is published and has the
 // same uuid as r.
-func (s *Service) checkUniqueUUID(ctx context.Context, r *record) error {
+func (s *Service) checkUniqueUUID(ctx context.Context, r *record.Volume) error {
 	holder, err := s.otherWithUUID(ctx, r)
 	if err != nil || holder == (volume.ID{}) {
 		return err
@@ -42,28 +43,28 @@ func (s *Service) checkUniqueUUID(ctx context.Context, r *record) error {
 // duplicateUUIDError wraps errDuplicateUUID with advice. The message does not say which of
 // the two volumes is the copy, because the driver cannot tell. The message omits the id of
 // the published volume, because that volume might belong to another tenant.
-func duplicateUUIDError(r *record) error {
+func duplicateUUIDError(r *record.Volume) error {
 	return fault.New(fault.Precondition, "%w: %s and a published volume. One is a copy of the other, for example from `zfs send`. Find both with `zfs get tarn:uuid`. Run `tarn adopt` on the copy. If that fails, first move the copy out of the parent dataset",
-		errDuplicateUUID, r.id)
+		errDuplicateUUID, r.ID)
 }
 
 // markDuplicateUUIDs sets err on each record that has the uuid of another, published volume. Both
 // can be published if a backup tool has set the properties of a copy locally. The export then stays
 // as it is, because a reconcile would otherwise switch it between the two datasets.
-func (s *Service) markDuplicateUUIDs(ctx context.Context, list []*record) {
+func (s *Service) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) {
 	published := map[string]int{}
 	for _, r := range list {
-		if len(r.publications) > 0 {
-			published[r.uuid]++
+		if len(r.Publications) > 0 {
+			published[r.UUID]++
 		}
 	}
 	for _, r := range list {
-		switch others := published[r.uuid] - min(len(r.publications), 1); {
-		case r.err != nil:
+		switch others := published[r.UUID] - min(len(r.Publications), 1); {
+		case r.Err != nil:
 		case others > 0:
-			r.err = duplicateUUIDError(r)
+			r.Err = duplicateUUIDError(r)
 		default:
-			r.err = s.checkUniqueUUID(ctx, r)
+			r.Err = s.checkUniqueUUID(ctx, r)
 		}
 	}
 }

@@ -46,11 +46,3 @@ func wrapParentError(err error, format string, args ...any) error {
 func protocolDisabledError(subject, protocol string) error {
 	return fault.New(fault.Precondition, "%s needs protocol %s, which is disabled: start tarn with --protocols %s", subject, protocol, protocol)
 }
-
-// keyMissingError reports that the encryption key of a dataset is not loaded. Its value is
-// the dataset name.
-type keyMissingError string
-
-func (e keyMissingError) Error() string {
-	return fmt.Sprintf("the encryption key of %s is not loaded: run `zfs load-key`", string(e))
-}

@@ -10,10 +10,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// FindVolume returns the id of the live volume to which a command's argument refers; see refersTo.
+// FindVolume returns the id of the live volume to which a command's argument refers; see RefersTo.
 // The id of an existing volume takes precedence over a claim with the same spelling.
 func (s *Service) FindVolume(ctx context.Context, argument string) (string, error) {
 	pools := s.names()
@@ -23,7 +24,7 @@ func (s *Service) FindVolume(ctx context.Context, argument string) (string, erro
 	matches := map[string]bool{}
 	var unreadable error
 	for _, name := range pools {
-		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, s.find(name)) })
+		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record.Volume, error) { return s.listRecords(ctx, s.find(name)) })
 		if err != nil {
 			if strings.HasPrefix(argument, name+"/") {
 				return "", err
@@ -32,11 +33,11 @@ func (s *Service) FindVolume(ctx context.Context, argument string) (string, erro
 			continue
 		}
 		for _, r := range records {
-			if r.id.String() == argument {
+			if r.ID.String() == argument {
 				return argument, nil
 			}
-			if refersTo(argument, r.id.String(), r.uuid, r.dataset.Name, readOwner(r.dataset)) {
-				matches[r.id.String()] = true
+			if record.RefersTo(argument, r.ID.String(), r.UUID, r.Dataset.Name, record.ReadOwner(r.Dataset)) {
+				matches[r.ID.String()] = true
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -11,30 +10,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// groupRecord describes a whole group snapshot. The record is stored on every snapshot in
-// the group.
-type groupRecord struct {
-	// Name is the name that the orchestrator gave.
-	Name string `json:"name"`
-	// Members describes the source volumes. The map key is the Component field of the volume id.
-	Members map[string]groupMember `json:"members"`
-}
-
-// groupMember describes a source volume at the time of the group snapshot.
-type groupMember struct {
-	UUID  string `json:"uuid"`
-	Bytes int64  `json:"bytes"`
-}
-
-// groupSnapshotID returns the id of one snapshot in group g. The vol argument is the
-// Component field of the source volume's id.
-func groupSnapshotID(g volume.GroupID, vol string) volume.SnapshotID {
-	return volume.SnapshotID{Volume: volume.ID{Pool: g.Pool, Component: vol}, Component: g.Member()}
-}
 
 // CreateGroup atomically snapshots several volumes of one pool. If an earlier call has
 // already created a group with this name, CreateGroup returns that group.
@@ -57,7 +36,7 @@ func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []stri
 	return op.Get(ctx, s.lockGroup("CreateVolumeGroupSnapshot", id, ids), func(ctx context.Context) (volume.Group, error) {
 		g, err := s.takeGroup(ctx, id, name, ids)
 		if err != nil {
-			return volume.Group{}, s.pendingIfTaken(ctx, groupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
+			return volume.Group{}, s.pendingIfTaken(ctx, record.GroupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
 		}
 		return g.group(), nil
 	})
@@ -95,8 +74,8 @@ func (s *Service) lockGroup(what string, id volume.GroupID, volumes []volume.ID)
 // group is the stored state of a group snapshot.
 type group struct {
 	id      volume.GroupID
-	record  groupRecord
-	claims  claims
+	record  record.Group
+	claims  record.Claims
 	created time.Time
 	// members are the snapshots that still exist.
 	members []volume.SnapshotID
@@ -108,7 +87,7 @@ func (g *group) group() volume.Group {
 	for _, id := range g.members {
 		r.Snapshots = append(r.Snapshots, volume.Snapshot{
 			ID: id.String(), VolumeID: id.Volume.String(), GroupID: r.ID, Created: g.created,
-			SizeBytes: g.claims.of(id.Volume.Component, g.record.Members[id.Volume.Component].Bytes),
+			SizeBytes: g.claims.Of(id.Volume.Component, g.record.Members[id.Volume.Component].Bytes),
 		})
 	}
 	slices.SortFunc(r.Snapshots, func(a, b volume.Snapshot) int { return strings.Compare(a.ID, b.ID) })
@@ -118,7 +97,7 @@ func (g *group) group() volume.Group {
 // missingMember returns the first member that no longer exists, if any.
 func (g *group) missingMember() (volume.SnapshotID, bool) {
 	for _, volume := range slices.Sorted(maps.Keys(g.record.Members)) {
-		if id := groupSnapshotID(g.id, volume); !slices.Contains(g.members, id) {
+		if id := record.GroupSnapshotID(g.id, volume); !slices.Contains(g.members, id) {
 			return id, true
 		}
 	}
@@ -140,7 +119,7 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 	if g != nil {
 		return g, s.checkSameGroup(ctx, p, g, volumes)
 	}
-	records := make([]*record, len(volumes))
+	records := make([]*record.Volume, len(volumes))
 	for i, v := range volumes {
 		if _, records[i], err = s.load(ctx, v, usable); err != nil {
 			return nil, err
@@ -150,17 +129,17 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 }
 
 // newGroup takes the snapshots atomically.
-func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name string, records []*record) (*group, error) {
-	g := &group{id: id, record: groupRecord{Name: name, Members: map[string]groupMember{}}, claims: claims{}, created: time.Now().UTC()}
+func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name string, records []*record.Volume) (*group, error) {
+	g := &group{id: id, record: record.Group{Name: name, Members: map[string]record.GroupMember{}}, claims: record.Claims{}, created: time.Now().UTC()}
 	var names []string
 	var needed int64
 	for _, rec := range records {
-		needed += snapshotBytes(rec.dataset)
-		g.record.Members[rec.id.Component] = groupMember{UUID: rec.uuid, Bytes: rec.sizeBytes}
-		g.claims.addClaim(rec.id.Component, rec)
-		names = append(names, rec.dataset.Name+"@"+id.Member())
+		needed += snapshotBytes(rec.Dataset)
+		g.record.Members[rec.ID.Component] = record.GroupMember{UUID: rec.UUID, Bytes: rec.SizeBytes}
+		g.claims.AddClaim(rec.ID.Component, rec)
+		names = append(names, rec.Dataset.Name+"@"+id.Member())
 	}
-	marks, err := g.record.settings(g.created, g.claims)
+	marks, err := g.record.Settings(g.created, g.claims)
 	if err != nil {
 		return nil, err
 	}
@@ -173,33 +152,11 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 		return nil, wrapZFSError(err, "take group snapshot %s", id)
 	}
 	for _, rec := range records {
-		member := groupSnapshotID(id, rec.id.Component)
-		p.index.addSnapshot(member, location{dataset: rec.dataset.Name, uuid: rec.uuid, group: id.Component})
+		member := record.GroupSnapshotID(id, rec.ID.Component)
+		p.index.addSnapshot(member, location{dataset: rec.Dataset.Name, uuid: rec.UUID, group: id.Component})
 		g.members = append(g.members, member)
 	}
 	return g, nil
-}
-
-// settings returns the properties of the member snapshots. They are identical for all
-// members, because one command creates them.
-func (g groupRecord) settings(created time.Time, c claims) ([]zfs.Setting, error) {
-	name, err := json.Marshal(g.Name)
-	if err != nil {
-		return nil, err
-	}
-	raw, err := json.Marshal(g)
-	if err != nil {
-		return nil, err
-	}
-	if len(raw) > maxProperty {
-		return nil, fault.New(fault.Invalid, "a group of %d volumes is too large: its member list needs %d bytes and the limit is %d bytes; split the volumes into several groups",
-			len(g.Members), len(raw), maxProperty)
-	}
-	return c.appendTo([]zfs.Setting{
-		{Name: volume.PropName, Value: string(name)},
-		{Name: volume.PropCreated, Value: created.Format(time.RFC3339Nano)},
-		{Name: volume.PropGroup, Value: string(raw)},
-	})
 }
 
 // checkGroupNameFree returns an error if a group in another pool has the same name.
@@ -236,11 +193,11 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 		return fault.New(fault.Exists, "group snapshot %s exists, but its member snapshot %s is missing: delete the group", g.id, id)
 	}
 	for _, v := range volumes {
-		at, _, err := p.index.snapshot(p.Name, groupSnapshotID(g.id, v.Component))
+		at, _, err := p.index.snapshot(p.Name, record.GroupSnapshotID(g.id, v.Component))
 		if err != nil {
 			return err
 		}
-		if at.dataset == p.dataset(v.Component) {
+		if at.dataset == p.Dataset(v.Component) {
 			continue
 		}
 		if _, _, err := s.load(ctx, v, usable); err == nil {
@@ -269,11 +226,11 @@ func (s *Service) readIndexedGroup(ctx context.Context, p *pool, id volume.Group
 			delete(members, member)
 			continue
 		}
-		if n.err != nil {
-			return nil, n.err
+		if n.Err != nil {
+			return nil, n.Err
 		}
-		if n.group != nil && n.groupID() == id {
-			return &group{id: id, record: *n.group, claims: readClaims(n.dataset), created: n.created, members: slices.Collect(maps.Keys(members))}, nil
+		if n.Group != nil && n.GroupID() == id {
+			return &group{id: id, record: *n.Group, claims: record.ReadClaims(n.Dataset), created: n.Created, members: slices.Collect(maps.Keys(members))}, nil
 		}
 	}
 	return nil, nil
@@ -283,12 +240,12 @@ func bySnapshotID(a, b volume.SnapshotID) int { return strings.Compare(a.String(
 
 // indexExistingGroup indexes and returns a group that exists in ZFS but not in the index,
 // for example after an interrupted call.
-func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.GroupID, records []*record) (*group, error) {
+func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.GroupID, records []*record.Volume) (*group, error) {
 	var volumes []volume.ID
 	for _, r := range records {
-		volumes = append(volumes, r.id)
-		member := groupSnapshotID(id, r.id.Component)
-		n, err := s.readAt(ctx, p, member, r.dataset.Name)
+		volumes = append(volumes, r.ID)
+		member := record.GroupSnapshotID(id, r.ID.Component)
+		n, err := s.readAt(ctx, p, member, r.Dataset.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -349,7 +306,7 @@ func (g *group) checkMembers(snapshotIDs []string) error {
 	}
 	var have []string
 	for volume := range g.record.Members {
-		have = append(have, groupSnapshotID(g.id, volume).String())
+		have = append(have, record.GroupSnapshotID(g.id, volume).String())
 	}
 	slices.Sort(have)
 	if want := slices.Sorted(slices.Values(snapshotIDs)); !slices.Equal(have, want) {

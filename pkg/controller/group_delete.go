@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -61,7 +62,7 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 	}
 	for _, raw := range snapshotIDs {
 		n, err := volume.ParseSnapshotID(raw)
-		if err == nil && n == groupSnapshotID(id, n.Volume.Component) {
+		if err == nil && n == record.GroupSnapshotID(id, n.Volume.Component) {
 			members[n] = location{}
 		}
 	}
@@ -75,7 +76,7 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 // removeGroup deletes the members one by one. A retry completes an interrupted deletion.
 func (s *Service) removeGroup(ctx context.Context, p *pool, id volume.GroupID, volumes []volume.ID) error {
 	for _, v := range volumes {
-		_, n, err := s.findSnapshotToDelete(ctx, groupSnapshotID(id, v.Component))
+		_, n, err := s.findSnapshotToDelete(ctx, record.GroupSnapshotID(id, v.Component))
 		if fault.Kind(err) == fault.NotFound {
 			continue
 		}
@@ -85,7 +86,7 @@ func (s *Service) removeGroup(ctx context.Context, p *pool, id volume.GroupID, v
 		if err := s.removeSnapshot(ctx, p, n); err != nil {
 			return err
 		}
-		s.destroyUnusedTombstones(ctx, p, n.uuid())
+		s.destroyUnusedTombstones(ctx, p, n.UUID())
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -73,23 +74,23 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 		return []volume.Condition{*outage}, nil
 	}
 	return op.Get(ctx, s.read("ControllerGetVolumeHealth", id.Pool), func(ctx context.Context) ([]volume.Condition, error) {
-		d, err := s.cfg.ZFS.Get(ctx, p.dataset(id.Component))
+		d, err := s.cfg.ZFS.Get(ctx, p.Dataset(id.Component))
 		if err != nil {
 			return nil, wrapZFSError(err, "read volume %s", id)
 		}
-		rec, ours := readRecord(id, d)
+		rec, ours := record.Read(id, d)
 		if !ours {
-			return nil, foreignDatasetError(id, d)
+			return nil, record.ForeignDatasetError(id, d)
 		}
-		if rec.err == nil {
-			rec.err = s.checkUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
+		if rec.Err == nil {
+			rec.Err = s.checkUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
 		}
 		obs.keyMissing = func(string) bool { return d.KeyMissing() }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
 			return nil, err
 		}
 		obs.export = func(protocol string) (export.Status, bool, error) {
-			return s.cfg.Exporters[protocol].Status(ctx, rec.uuid)
+			return s.cfg.Exporters[protocol].Status(ctx, rec.UUID)
 		}
 		obs.ready = func(protocol string) error { return s.cfg.Exporters[protocol].Ready(ctx) }
 		return s.conditions(p, rec, obs)
@@ -155,7 +156,7 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 				return nil, err
 			}
 			if len(list) > 0 {
-				all = append(all, Health{VolumeID: rec.id.String(), Conditions: list})
+				all = append(all, Health{VolumeID: rec.ID.String(), Conditions: list})
 			}
 		}
 		return all, nil
@@ -165,10 +166,10 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 // confirmedConditions checks a volume against two readings of the kernel's exports, one from
 // before and one from after the volume was read. It returns conditions only if both checks
 // find a problem. This prevents false alarms during a concurrent publish or unpublish.
-func (s *Service) confirmedConditions(p *pool, r *record, obs observation, before, after map[string]exportTable) ([]volume.Condition, error) {
-	list, err := s.conditions(p, r, obs.with(before, r.uuid))
+func (s *Service) confirmedConditions(p *pool, r *record.Volume, obs observation, before, after map[string]exportTable) ([]volume.Condition, error) {
+	list, err := s.conditions(p, r, obs.with(before, r.UUID))
 	if err == nil && len(list) > 0 {
-		list, err = s.conditions(p, r, obs.with(after, r.uuid))
+		list, err = s.conditions(p, r, obs.with(after, r.UUID))
 	}
 	return list, err
 }
@@ -227,7 +228,7 @@ func (s *Service) observePool(ctx context.Context, p *pool) (obs observation, ou
 
 // conditions returns the problems of one volume. It omits problems that are caused by
 // another reported problem.
-func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Condition, error) {
+func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]volume.Condition, error) {
 	var list []volume.Condition
 	if obs.pool != nil {
 		list = append(list, *obs.pool)
@@ -235,56 +236,48 @@ func (s *Service) conditions(p *pool, rec *record, obs observation) ([]volume.Co
 	lost := func(reason, format string, args ...any) []volume.Condition {
 		return append(list, volume.Condition{Severity: volume.Inaccessible, Reason: reason, Message: fmt.Sprintf(format, args...)})
 	}
-	if why := rec.errorText(); why != "" {
+	if why := rec.ErrorText(); why != "" {
 		return lost(PropertiesUnreadable, "%s", why), nil
 	}
-	if obs.keyMissing(rec.dataset.Name) && rec.wantsKey() {
+	if obs.keyMissing(rec.Dataset.Name) && rec.WantsKey() {
 		return lost(EncryptionKeyMissing, "%s", s.lockedMessage(rec)), nil
 	}
 	if err := s.keyRisk(rec); err != nil {
-		if obs.keyMissing(rec.dataset.Name) {
+		if obs.keyMissing(rec.Dataset.Name) {
 			return lost(WrappedKeyUnusable, "%s", s.lockedMessage(rec)), nil
 		}
 		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: WrappedKeyUnusable,
 			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
 	}
-	published := len(rec.publications) > 0
-	if rec.params.Kind() == volume.Filesystem {
+	published := len(rec.Publications) > 0
+	if rec.Params.Kind() == volume.Filesystem {
 		want := p.mountpointOf(rec)
-		switch dir, ok := obs.mounts[rec.dataset.Name]; {
+		switch dir, ok := obs.mounts[rec.Dataset.Name]; {
 		case !ok && published:
-			list = lost(NotMounted, "dataset %s is not mounted on the storage host", rec.dataset.Name)
+			list = lost(NotMounted, "dataset %s is not mounted on the storage host", rec.Dataset.Name)
 		case ok && want != "" && dir != want:
-			list = lost(MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.dataset.Name, dir, want)
+			list = lost(MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.Dataset.Name, dir, want)
 		}
 	}
 	if !published {
 		return list, nil
 	}
-	if s.cfg.Exporters[rec.params.Protocol] == nil {
-		return lost(ServerUnavailable, "%v", protocolDisabledError("the volume", rec.params.Protocol)), nil
+	if s.cfg.Exporters[rec.Params.Protocol] == nil {
+		return lost(ServerUnavailable, "%v", protocolDisabledError("the volume", rec.Params.Protocol)), nil
 	}
-	if err := obs.ready(rec.params.Protocol); err != nil {
+	if err := obs.ready(rec.Params.Protocol); err != nil {
 		return lost(ServerUnavailable, "%v", err), nil
 	}
-	st, _, err := obs.export(rec.params.Protocol)
+	st, _, err := obs.export(rec.Params.Protocol)
 	if err != nil {
 		return nil, err
 	}
 	return append(list, s.exportConditions(p, rec, st)...), nil
 }
 
-// errorText returns the text of r.err, or "" for a valid volume.
-func (r *record) errorText() string {
-	if r.err == nil {
-		return ""
-	}
-	return r.err.Error()
-}
-
 // exportConditions compares the kernel's export of a volume with its publications.
-func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []volume.Condition {
-	if _, err := s.masterKey(p); err != nil && rec.params.HasCredentials() && len(rec.publications) > 0 {
+func (s *Service) exportConditions(p *pool, rec *record.Volume, st export.Status) []volume.Condition {
+	if _, err := s.masterKey(p); err != nil && rec.Params.HasCredentials() && len(rec.Publications) > 0 {
 		severity := volume.Inaccessible
 		if st.Complete {
 			// The existing target still has its passwords, so nodes can log in.
@@ -293,26 +286,26 @@ func (s *Service) exportConditions(p *pool, rec *record, st export.Status) []vol
 		return []volume.Condition{{Severity: severity, Reason: CHAPPairMissing, Message: err.Error()}}
 	}
 	var unpaired, closed []string
-	for _, name := range rec.nodes() {
+	for _, name := range rec.Nodes() {
 		g, err := grantOf(rec, name, s.cfg.Naming)
 		if err != nil {
 			closed = append(closed, name)
 			continue
 		}
-		if rec.params.HasCredentials() {
+		if rec.Params.HasCredentials() {
 			if ok, err := s.addCredentials(p, rec, &g); err != nil || !ok {
 				unpaired = append(unpaired, name)
 				continue
 			}
 		}
-		if !st.Admits(rec.params.Protocol, g) {
+		if !st.Admits(rec.Params.Protocol, g) {
 			closed = append(closed, name)
 		}
 	}
 	// If some nodes still have access, report the volume as degraded. If no node has access,
 	// report it as inaccessible.
 	severity := func(nodes []string) volume.Severity {
-		if len(nodes) < len(rec.publications) {
+		if len(nodes) < len(rec.Publications) {
 			return volume.Degraded
 		}
 		return volume.Inaccessible

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -23,7 +24,7 @@ type index struct {
 	// The tombstones map contains the deleted volumes, indexed by record.key. The origins map
 	// leads from the uuid of a linked clone to the uuid of its source volume. A deleted clone
 	// appears in both maps.
-	tombstones trackedMap[string, *record]
+	tombstones trackedMap[string, *record.Volume]
 	origins    trackedMap[string, string]
 	// copies is the set of volumes that were created from a snapshot or another volume. Create
 	// uses the set to recognize a retried request, and so avoids cloning or copying twice.
@@ -93,7 +94,7 @@ func (m *trackedMap[K, V]) replace(listed map[K]V) {
 type indexContents struct {
 	snapshots  map[volume.SnapshotID]location
 	names      map[string]volume.SnapshotID
-	tombstones map[string]*record
+	tombstones map[string]*record.Volume
 	origins    map[string]string
 	copies     map[volume.ID]bool
 	incoming   map[volume.ID]bool
@@ -159,7 +160,7 @@ func (x *index) snapshotsByDataset() map[string]int {
 	return counts
 }
 
-func (x *index) listTombstones() []*record {
+func (x *index) listTombstones() []*record.Volume {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Values(x.tombstones.entries))
@@ -226,7 +227,7 @@ func (x *index) beginCopy(id volume.ID, cancel func()) {
 	x.incoming.set(id, true)
 }
 
-// endCopy records that a copy has stopped. Its data may remain in incomingDir.
+// endCopy records that a copy has stopped. Its data may remain in IncomingDir.
 func (x *index) endCopy(id volume.ID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -271,12 +272,12 @@ func (x *index) isNeededByCopy(name string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for id := range x.incoming.entries {
-		if copyName(id) == name {
+		if record.CopyName(id) == name {
 			return true
 		}
 	}
 	for id := range x.copying {
-		if copyName(id) == name {
+		if record.CopyName(id) == name {
 			return true
 		}
 	}
@@ -290,7 +291,7 @@ func (x *index) currentDataset(uuid, was string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if r := x.tombstones.entries[uuid]; r != nil {
-		return r.dataset.Name
+		return r.Dataset.Name
 	}
 	return was
 }
@@ -304,33 +305,33 @@ func (x *index) isCopy(id volume.ID) bool {
 
 // addTombstone records that a volume was renamed to the tombstone r, and updates the
 // locations of its snapshots.
-func (x *index) addTombstone(from string, r *record) {
+func (x *index) addTombstone(from string, r *record.Volume) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.moveSnapshots(from, r.dataset.Name, r.key())
-	x.tombstones.set(r.key(), r)
-	x.copies.drop(r.id)
+	x.moveSnapshots(from, r.Dataset.Name, r.IndexKey())
+	x.tombstones.set(r.IndexKey(), r)
+	x.copies.drop(r.ID)
 }
 
 // restoreTombstone records that the tombstone r was renamed to a volume.
-func (x *index) restoreTombstone(r *record, to string) {
+func (x *index) restoreTombstone(r *record.Volume, to string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.moveSnapshots(r.dataset.Name, to, r.key())
-	x.tombstones.drop(r.key())
+	x.moveSnapshots(r.Dataset.Name, to, r.IndexKey())
+	x.tombstones.drop(r.IndexKey())
 	// A listing that runs during the rename can miss both the old and the new name.
-	x.origins.markChanged(r.key())
-	if r.source != (source{}) {
-		x.copies.set(r.id, true)
+	x.origins.markChanged(r.IndexKey())
+	if r.Source != (record.Source{}) {
+		x.copies.set(r.ID, true)
 	}
 }
 
 // unmarkTombstone records that r is now an ordinary tombstone, outside the trash.
-func (x *index) unmarkTombstone(r record) {
+func (x *index) unmarkTombstone(r record.Volume) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.trash = nil
-	x.tombstones.set(r.key(), &r)
+	r.Trash = nil
+	x.tombstones.set(r.IndexKey(), &r)
 }
 
 // moveSnapshots updates the snapshots of a renamed dataset. The caller must hold x.mu.
@@ -345,11 +346,11 @@ func (x *index) moveSnapshots(from, to, key string) {
 
 // removeVolume removes a destroyed volume. It returns the uuid of the source if the volume
 // was a linked clone, and otherwise "".
-func (x *index) removeVolume(r *record) string {
+func (x *index) removeVolume(r *record.Volume) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.copies.drop(r.id)
-	return x.remove(r.key())
+	x.copies.drop(r.ID)
+	return x.remove(r.IndexKey())
 }
 
 // removeTombstone removes a destroyed tombstone from the index, and returns the same result
@@ -372,11 +373,11 @@ func (x *index) remove(key string) string {
 
 // unusedTombstone returns the tombstone with the given uuid. The boolean is true only if the
 // tombstone exists outside the trash and the index contains no snapshot or clone of it.
-func (x *index) unusedTombstone(uuid string) (*record, bool) {
+func (x *index) unusedTombstone(uuid string) (*record.Volume, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r, ok := x.tombstones.entries[uuid]
-	return r, ok && r.trash == nil && !x.hasDependents(uuid)
+	return r, ok && r.Trash == nil && !x.hasDependents(uuid)
 }
 
 // unusedTombstones returns the tombstones for which unusedTombstone returns true. The
@@ -386,8 +387,8 @@ func (x *index) unusedTombstones() map[string]string {
 	defer x.mu.Unlock()
 	free := map[string]string{}
 	for key, r := range x.tombstones.entries {
-		if r.trash == nil && !x.hasDependents(key) {
-			free[key] = r.dataset.Name
+		if r.Trash == nil && !x.hasDependents(key) {
+			free[key] = r.Dataset.Name
 		}
 	}
 	return free

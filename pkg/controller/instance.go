@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -61,7 +62,7 @@ func (s *Service) checkAbandoned(ctx context.Context, st export.Status) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the exported dataset: %w", err)
 	}
-	if uuidOf(d) != st.UUID || !hasPublications(d) {
+	if record.UUIDOf(d) != st.UUID || !record.HasPublications(d) {
 		return nil
 	}
 	return fault.New(fault.Precondition, "dataset %s is published but is outside the pools of this daemon: give each daemon its own `instance`, or add the pool to this daemon", name)

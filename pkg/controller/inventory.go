@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -97,12 +98,12 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 		if err != nil {
 			return nil, wrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
-		found := groupDescendants(below)
-		if slices.ContainsFunc(records, (*record).isEncrypted) {
+		found := record.GroupDescendants(below)
+		if slices.ContainsFunc(records, (*record.Volume).IsEncrypted) {
 			s.refreshKMS(ctx)
 			s.probeKeys(ctx, records)
 		}
-		v.keyMissing = func(dataset string) bool { return found.datasets[dataset].KeyMissing() }
+		v.keyMissing = func(dataset string) bool { return found.Datasets[dataset].KeyMissing() }
 		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
 			return nil, err
 		}
@@ -114,7 +115,7 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 				return nil, err
 			}
 			e := s.entry(p, r, found, after)
-			e.Locked = r.isEncrypted() && v.keyMissing(r.dataset.Name)
+			e.Locked = r.IsEncrypted() && v.keyMissing(r.Dataset.Name)
 			e.Conditions = append(e.Conditions, conditions...)
 			all = append(all, e)
 		}
@@ -142,64 +143,39 @@ func (s *Service) loadParentMountpoint(ctx context.Context, p *pool) error {
 	return nil
 }
 
-// descendants holds all datasets and snapshots below a parent.
-type descendants struct {
-	datasets map[string]zfs.Dataset
-	// snapshots is keyed by dataset name.
-	snapshots map[string][]zfs.Dataset
-}
-
-func groupDescendants(list []zfs.Dataset) descendants {
-	b := descendants{datasets: map[string]zfs.Dataset{}, snapshots: map[string][]zfs.Dataset{}}
-	for _, d := range list {
-		if dataset, _, isSnapshot := zfs.CutSnapshot(d.Name); isSnapshot {
-			b.snapshots[dataset] = append(b.snapshots[dataset], d)
-			continue
-		}
-		b.datasets[d.Name] = d
-	}
-	return b
-}
-
-// isForeignSnapshot reports whether another tool created a snapshot.
-func isForeignSnapshot(d zfs.Dataset) bool {
-	_, name, _ := zfs.CutSnapshot(d.Name)
-	return !isMarked(d) && !isHiddenName(name)
-}
-
 // entry returns the Entry of a volume, without its conditions.
-func (s *Service) entry(p *pool, r *record, found descendants, tables map[string]exportTable) Entry {
+func (s *Service) entry(p *pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) Entry {
 	e := Entry{
-		ID: r.id.String(), Dataset: r.dataset.Name, UUID: r.uuid, Owner: readOwner(r.dataset), Ephemeral: r.params.Ephemeral,
-		SizeBytes: r.sizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
+		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
+		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
-	e.Protocol = protocolOf(r.dataset)
-	if k, err := readKeyRecord(r.dataset); err == nil {
+	e.Protocol = record.ProtocolOf(r.Dataset)
+	if k, err := record.ReadKey(r.Dataset); err == nil {
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID
 	}
-	d := found.datasets[r.dataset.Name]
+	d := found.Datasets[r.Dataset.Name]
 	e.UsedBytes, e.SnapshotBytes = d.Bytes("used"), d.Bytes("usedbysnapshots")
-	for _, snapshot := range found.snapshots[r.dataset.Name] {
+	for _, snapshot := range found.Snapshots[r.Dataset.Name] {
 		_, name, _ := zfs.CutSnapshot(snapshot.Name)
 		switch {
-		case isForeignSnapshot(snapshot):
+		case record.IsForeignSnapshot(snapshot):
 			e.ForeignSnapshots++
-		case !isHiddenName(name):
+		case !record.IsHiddenName(name):
 			e.Snapshots++
 		}
 	}
-	e.PublishedTo = append(e.PublishedTo, r.volume().Nodes...)
-	st, there := tables[e.Protocol].byUUID[r.uuid]
+	e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
+	st, there := tables[e.Protocol].byUUID[r.UUID]
 	e.Clients = append(e.Clients, st.Clients...)
 	e.Export = s.exportState(p, r, tables[e.Protocol], st, there)
 	return e
 }
 
 // exportState returns the value of Entry.Export for a volume.
-func (s *Service) exportState(p *pool, r *record, table exportTable, st export.Status, there bool) string {
-	published := len(r.publications) > 0
+func (s *Service) exportState(p *pool, r *record.Volume, table exportTable, st export.Status, there bool) string {
+	published := len(r.Publications) > 0
 	switch {
-	case r.err != nil || published && (table.err != nil || s.cfg.Exporters[r.params.Protocol] == nil):
+	case r.Err != nil || published && (table.err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):
 		return ExportUnknown
 	case !published && there:
 		return ExportStray

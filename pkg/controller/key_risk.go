@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -24,7 +25,7 @@ const rescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys 
 
 // probeKeys asks each KMS whether it still has the keys that the volumes need. keyRisk then
 // reports the answers.
-func (s *Service) probeKeys(ctx context.Context, records []*record) {
+func (s *Service) probeKeys(ctx context.Context, records []*record.Volume) {
 	byKMS := wrappedKeysByKMS(records)
 	ctx, cancel := context.WithTimeout(ctx, min(reconcileTimeout, s.cfg.Operation))
 	defer cancel()
@@ -35,14 +36,14 @@ func (s *Service) probeKeys(ctx context.Context, records []*record) {
 	all.Wait()
 }
 
-func wrappedKeysByKMS(records []*record) map[string][]kms.Wrapped {
+func wrappedKeysByKMS(records []*record.Volume) map[string][]kms.Wrapped {
 	byKMS := map[string][]kms.Wrapped{}
 	for _, r := range records {
-		if !hasKeyRecord(r.dataset) {
+		if !record.HasKey(r.Dataset) {
 			continue
 		}
-		if k, damage := readKeyRecord(r.dataset); damage == nil {
-			for _, w := range k.wrappedKeys() {
+		if k, damage := record.ReadKey(r.Dataset); damage == nil {
+			for _, w := range k.WrappedKeys() {
 				byKMS[w.KMS] = append(byKMS[w.KMS], forKMS(w))
 			}
 		}
@@ -51,9 +52,9 @@ func wrappedKeysByKMS(records []*record) map[string][]kms.Wrapped {
 }
 
 // refusal returns an error if the last probe found that no key of the record can be unwrapped.
-func refusal(k keyRecord, clients kms.Clients) error {
+func refusal(k record.Key, clients kms.Clients) error {
 	var err error
-	for _, w := range slices.Backward(k.wrappedKeys()) {
+	for _, w := range slices.Backward(k.WrappedKeys()) {
 		c := clients.Find(w.KMS)
 		if c == nil {
 			return nil
@@ -67,11 +68,11 @@ func refusal(k keyRecord, clients kms.Clients) error {
 
 // keyRisk returns the reason why an encrypted volume could not be unlocked, as far as that is
 // known without calling a KMS. An unavailable KMS is not such a reason.
-func (s *Service) keyRisk(r *record) error {
-	if !r.isEncrypted() {
+func (s *Service) keyRisk(r *record.Volume) error {
+	if !r.IsEncrypted() {
 		return nil
 	}
-	k, err := readKeyRecord(r.dataset)
+	k, err := record.ReadKey(r.Dataset)
 	if err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
 	if err != nil {
 		return wrapZFSError(err, "read %s", dataset)
 	}
-	k, err := readKeyRecord(d)
+	k, err := record.ReadKey(d)
 	if err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (s *Service) lastKeyCopies(ctx context.Context, p *pool) ([]string, error) 
 
 // hasLastCopy reports whether a key is loaded although none of its records could load it again.
 func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
-	if f[0].Locked || f[0].EncryptionRoot == "" || f[0].pool.inheritsKey(f[0].EncryptionRoot) {
+	if f[0].Locked || f[0].EncryptionRoot == "" || f[0].pool.InheritsKey(f[0].EncryptionRoot) {
 		return false, nil
 	}
 	for _, e := range f {

@@ -97,7 +97,7 @@ func (s *Service) keySharers(ctx context.Context, p *pool, dataset string) ([]zf
 	}
 	var others []string
 	for name, state := range states {
-		if _, ok := p.volumeOf(name); ok && state.Root == root && name != root {
+		if _, ok := p.VolumeOf(name); ok && state.Root == root && name != root {
 			others = append(others, name)
 		}
 	}

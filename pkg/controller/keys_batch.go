@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
 // KeyAction is a subcommand of `tarn keys` that calls the KMS for each selected key.
@@ -148,7 +149,7 @@ func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error)
 	}
 	list, unreadable := s.listKeys(ctx)
 	list = slices.DeleteFunc(list, func(e KeyEntry) bool {
-		return !refersTo(r.Volume, e.Volume, e.UUID, e.Dataset, readOwner(e.record.dataset))
+		return !record.RefersTo(r.Volume, e.Volume, e.UUID, e.Dataset, record.ReadOwner(e.record.Dataset))
 	})
 	if slices.ContainsFunc(list, func(e KeyEntry) bool { return !e.Deleted }) {
 		list = slices.DeleteFunc(list, func(e KeyEntry) bool { return e.Deleted })
@@ -280,7 +281,7 @@ func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sh
 		}
 		err = s.rotateKey(ctx, r, e)
 		release()
-		if !e.record.wantsKey() {
+		if !e.record.WantsKey() {
 			// A rekey loads the key. Unload it again if the volume should stay locked.
 			if _, failed := s.relock(ctx, e.record); failed != nil {
 				err = errors.Join(err, fmt.Errorf("cannot lock volume %s again: %w", e.Volume, failed))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -57,8 +58,8 @@ func (s *Service) importKey(ctx context.Context, e KeyEntry, candidates []zfs.Da
 	if err != nil {
 		return err
 	}
-	stored, _ := readKeyRecord(sharers[0]) // keep the key of an interrupted rekey; see nextKey
-	return s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: wrapped, Pending: stored.Pending})
+	stored, _ := record.ReadKey(sharers[0]) // keep the key of an interrupted rekey; see nextKey
+	return s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: wrapped, Pending: stored.Pending})
 }
 
 // dataset returns a dataset that has only the exported properties.

@@ -11,6 +11,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -32,16 +33,16 @@ func (s *Service) verifyKey(ctx context.Context, e KeyEntry) error {
 // acceptedKey unwraps the keys in the records of the datasets, and returns the first key that
 // opens the encryption root. The second result is the wrapped form of that key. The error is
 // fault.Precondition only if every key is certainly unusable.
-func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.Dataset) ([]byte, wrappedKey, error) {
+func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.Dataset) ([]byte, record.WrappedKey, error) {
 	var first, undecided error
 	tried := map[string]bool{}
 	for _, d := range datasets {
-		k, err := readKeyRecord(d)
+		k, err := record.ReadKey(d)
 		if err != nil {
 			first = cmp.Or(first, err)
 			continue
 		}
-		for _, w := range k.wrappedKeys() {
+		for _, w := range k.WrappedKeys() {
 			if tried[string(w.Ciphertext)] {
 				continue
 			}
@@ -63,7 +64,7 @@ func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.
 			}
 		}
 	}
-	return nil, wrappedKey{}, cmp.Or(undecided, first, fault.New(fault.Precondition,
+	return nil, record.WrappedKey{}, cmp.Or(undecided, first, fault.New(fault.Precondition,
 		"ZFS rejects the unwrapped key of %s; check the KMS plugin, or restore the wrapped key from the newest export with `tarn keys import`", datasets[0].Name))
 }
 
@@ -95,7 +96,7 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 		return err
 	}
 	defer clear(key)
-	next, err := s.wrapKey(ctx, cmp.Or(r.To, current.KMS, e.record.params.KMS), key)
+	next, err := s.wrapKey(ctx, cmp.Or(r.To, current.KMS, e.record.Params.KMS), key)
 	if err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 		current = next // a damaged record has no key to keep
 	}
 	if !bytes.Equal(key, old) {
-		if err := s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: current, Pending: &next}); err != nil {
+		if err := s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: current, Pending: &next}); err != nil {
 			return err
 		}
 		if err := s.replaceZFSKey(ctx, root, old, key); err != nil {
@@ -116,7 +117,7 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 			return err
 		}
 	}
-	if err := s.writeKeyRecords(ctx, sharers, keyRecord{ID: e.key.ID, Current: next}); err != nil {
+	if err := s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: next}); err != nil {
 		return err
 	}
 	s.cfg.Log.WithFields(logrus.Fields{"volume": e.Volume, "datasets": len(sharers), "kms": next.KMS, "key_id": next.KeyID}).Info("volume " + keyResults[r.Action])
@@ -126,9 +127,9 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 // canRescue reports whether Tarn may replace the loaded key of an encryption root without knowing
 // that key. The key of any dataset but a volume or tombstone belongs to the administrator.
 func canRescue(p *pool, root zfs.Dataset) bool {
-	id, valid := p.volumeOf(root.Name)
-	r, ours := readRecord(id, root)
-	return valid && ours && r.isEncrypted() && !root.KeyMissing()
+	id, valid := p.VolumeOf(root.Name)
+	r, ours := record.Read(id, root)
+	return valid && ours && r.IsEncrypted() && !root.KeyMissing()
 }
 
 // nextKey returns the ZFS key that root must have after the action.
@@ -137,7 +138,7 @@ func canRescue(p *pool, root zfs.Dataset) bool {
 // `zfs change-key` that the killed process started can still succeed later. Dropping the
 // pending key could therefore make the data unreadable.
 func (s *Service) nextKey(ctx context.Context, action KeyAction, root zfs.Dataset, old []byte) ([]byte, error) {
-	if k, damage := readKeyRecord(root); damage == nil && k.Pending != nil {
+	if k, damage := record.ReadKey(root); damage == nil && k.Pending != nil {
 		switch pending, err := s.unwrapKey(ctx, *k.Pending); {
 		case errors.Is(err, fault.Precondition): // The KMS has lost that key, so keeping it is useless.
 		case err != nil, !bytes.Equal(pending, old):
@@ -158,8 +159,8 @@ func (s *Service) nextKey(ctx context.Context, action KeyAction, root zfs.Datase
 func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset, error) {
 	sharers, err := s.keySharers(ctx, e.pool, e.Dataset)
 	if err == nil && !slices.ContainsFunc(sharers, func(d zfs.Dataset) bool {
-		k, err := readKeyRecord(d)
-		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && uuidOf(d) == e.UUID
+		k, err := record.ReadKey(d)
+		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && record.UUIDOf(d) == e.UUID
 	}) {
 		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran; repeat the command", e.Volume)
 	}
@@ -168,7 +169,7 @@ func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset,
 
 // writeKeyRecords stores a record on each dataset. It skips clones that no longer exist,
 // because tombstones are destroyed without the key's lock.
-func (s *Service) writeKeyRecords(ctx context.Context, sharers []zfs.Dataset, k keyRecord) error {
+func (s *Service) writeKeyRecords(ctx context.Context, sharers []zfs.Dataset, k record.Key) error {
 	for i, d := range sharers {
 		if err := s.writeKeyRecord(ctx, d, k); err != nil && (i == 0 || !errors.Is(err, zfs.ErrNotExist)) {
 			return err

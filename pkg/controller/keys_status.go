@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -32,8 +33,8 @@ type KeyEntry struct {
 	State          string `json:"state"`
 
 	pool   *pool
-	record *record
-	key    keyRecord
+	record *record.Volume
+	key    record.Key
 	err    error // set if the key record is unreadable
 }
 
@@ -104,7 +105,7 @@ func (s *Service) refreshKMS(ctx context.Context) []KMSEntry {
 func (s *Service) KeyStatus(ctx context.Context) (KeyStatus, error) {
 	plugins := s.refreshKMS(ctx)
 	list, err := s.listKeys(ctx)
-	var records []*record
+	var records []*record.Volume
 	for _, e := range list {
 		records = append(records, e.record)
 	}
@@ -125,7 +126,7 @@ func (s *Service) ExportKeys(ctx context.Context) ([]KeyBackup, error) {
 			err = errors.Join(err, e.err)
 			continue
 		}
-		backups = append(backups, KeyBackup{KeyHolder: e.KeyHolder, Properties: keyProperties(e.record.dataset)})
+		backups = append(backups, KeyBackup{KeyHolder: e.KeyHolder, Properties: record.KeyProperties(e.record.Dataset)})
 	}
 	return backups, err
 }
@@ -151,7 +152,7 @@ func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
 		if err != nil {
 			return nil, wrapParentError(err, "list pool %q", p.Name)
 		}
-		tombstones, err := s.hiddenChildren(ctx, p, tombstoneDir)
+		tombstones, err := s.hiddenChildren(ctx, p, record.TombstoneDir)
 		if err != nil {
 			return nil, err
 		}
@@ -169,16 +170,16 @@ func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
 
 // keyEntry describes the key of a dataset. It returns false if Tarn does not manage that key.
 func (s *Service) keyEntry(p *pool, d zfs.Dataset, state zfs.KeyState) (KeyEntry, bool) {
-	id, valid := p.volumeOf(d.Name)
-	r, ours := readRecord(id, d)
-	if !valid || !ours || !r.isEncrypted() {
+	id, valid := p.VolumeOf(d.Name)
+	r, ours := record.Read(id, d)
+	if !valid || !ours || !r.IsEncrypted() {
 		return KeyEntry{}, false
 	}
 	e := KeyEntry{
-		KeyHolder:      KeyHolder{Volume: id.String(), Dataset: d.Name, UUID: r.uuid, Deleted: d.Name != p.dataset(id.Component)},
+		KeyHolder:      KeyHolder{Volume: id.String(), Dataset: d.Name, UUID: r.UUID, Deleted: d.Name != p.Dataset(id.Component)},
 		EncryptionRoot: state.Root, Locked: state.Root != "" && !state.Loaded, pool: p, record: r,
 	}
-	e.key, e.err = readKeyRecord(d)
+	e.key, e.err = record.ReadKey(d)
 	e.KMS, e.KeyID = e.key.Current.KMS, e.key.Current.KeyID
 	e.State = s.keyState(e)
 	return e, true
@@ -213,13 +214,13 @@ type ManagedKey struct {
 }
 
 // ManagedKeys returns the wrapped keys of the given children of a pool's parent dataset.
-func ManagedKeys(p Layout, datasets []zfs.Dataset) []ManagedKey {
+func ManagedKeys(p record.Layout, datasets []zfs.Dataset) []ManagedKey {
 	var list []ManagedKey
 	for _, d := range datasets {
-		id, valid := p.volumeOf(d.Name)
-		if r, ours := readRecord(id, d); valid && ours && r.isEncrypted() {
-			k, err := readKeyRecord(d)
-			key := ManagedKey{Dataset: d.Name, KMS: k.Current.KMS, Needed: r.wantsKey() && d.Name == p.dataset(id.Component), Err: err}
+		id, valid := p.VolumeOf(d.Name)
+		if r, ours := record.Read(id, d); valid && ours && r.IsEncrypted() {
+			k, err := record.ReadKey(d)
+			key := ManagedKey{Dataset: d.Name, KMS: k.Current.KMS, Needed: r.WantsKey() && d.Name == p.Dataset(id.Component), Err: err}
 			if k.Pending == nil {
 				key.Wrapped = forKMS(k.Current)
 			}

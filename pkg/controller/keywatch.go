@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -16,13 +17,13 @@ const keyInterval = 2 * time.Second
 
 // recordMissingKeys records the datasets that a reconcile could not mount because their key
 // is not loaded.
-func (r *reconcileState) recordMissingKeys(p *pool, records []*record) {
+func (r *reconcileState) recordMissingKeys(p *pool, records []*record.Volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var locked []string
 	for _, rec := range records {
-		if errors.Is(r.exportErrs[rec.uuid], zfs.ErrNoKey) {
-			locked = append(locked, rec.dataset.Name)
+		if errors.Is(r.exportErrs[rec.UUID], zfs.ErrNoKey) {
+			locked = append(locked, rec.Dataset.Name)
 		}
 	}
 	p.setLocked(locked)

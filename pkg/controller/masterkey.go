@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -89,7 +90,7 @@ func (s *Service) admitMasterKey(ctx context.Context, p *pool, parent zfs.Datase
 // different fingerprint only if no iSCSI volume is published. To rotate the key, an
 // administrator therefore first unpublishes these volumes.
 func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dataset, fingerprint string) error {
-	old, recorded := readFingerprint(parent)
+	old, recorded := record.ReadFingerprint(parent)
 	if old == fingerprint {
 		return nil
 	}
@@ -102,7 +103,7 @@ func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dat
 			return fault.New(fault.Precondition, "the iSCSI volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
 		}
 	}
-	if err := s.cfg.ZFS.Set(ctx, p.Parent, fingerprintSetting(fingerprint)); err != nil {
+	if err := s.cfg.ZFS.Set(ctx, p.Parent, record.FingerprintSetting(fingerprint)); err != nil {
 		return wrapZFSError(err, "record the master key's fingerprint on %s", p.Parent)
 	}
 	return nil
@@ -112,8 +113,8 @@ func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dat
 // counts as published, because its publications are unknown.
 func (s *Service) publishesISCSI(ctx context.Context, p *pool) (bool, error) {
 	records, err := s.listRecords(ctx, p)
-	return slices.ContainsFunc(records, func(r *record) bool {
-		return r.dataset.Type() != zfs.Filesystem && (r.err != nil || len(r.publications) > 0)
+	return slices.ContainsFunc(records, func(r *record.Volume) bool {
+		return r.Dataset.Type() != zfs.Filesystem && (r.Err != nil || len(r.Publications) > 0)
 	}), err
 }
 
@@ -128,7 +129,7 @@ func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 		}
 		used, err := op.Get(ctx, s.read("read fingerprint", p.Name), func(ctx context.Context) (bool, error) {
 			parent, err := s.readParent(ctx, p)
-			if _, recorded := readFingerprint(parent); recorded || err != nil {
+			if _, recorded := record.ReadFingerprint(parent); recorded || err != nil {
 				return recorded, err
 			}
 			return s.publishesISCSI(ctx, p) // older versions recorded no fingerprint

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -31,14 +32,14 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		if err != nil {
 			return err
 		}
-		want, err := class.ParseMutable(rec.params.Protocol, mutable)
+		want, err := class.ParseMutable(rec.Params.Protocol, mutable)
 		if err != nil {
 			return err
 		}
 		if err := s.modify(ctx, rec, want); err != nil {
 			return err
 		}
-		s.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.dataset), want), rec.dataset.EncryptionRoot() != "")
+		s.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.Dataset), want), rec.Dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
 			return s.remount(ctx, rec, atime != "off")
 		}
@@ -49,31 +50,31 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 // remount applies the atime property to a mounted volume. Modify calls it even if the
 // property is unchanged, because an interrupted call may have set the property without
 // remounting.
-func (s *Service) remount(ctx context.Context, r *record, atime bool) error {
-	dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.dataset.Name)
+func (s *Service) remount(ctx context.Context, r *record.Volume, atime bool) error {
+	dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 	if err != nil || !mounted {
 		return err
 	}
-	return wrapZFSError(s.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.id)
+	return wrapZFSError(s.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.ID)
 }
 
 // modify sets the given ZFS properties on the volume. It skips properties that already have
 // the desired value.
-func (s *Service) modify(ctx context.Context, r *record, want map[string]string) error {
+func (s *Service) modify(ctx context.Context, r *record.Volume, want map[string]string) error {
 	var list []zfs.Setting
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		if have, _ := r.dataset.Own(name); have != want[name] {
+		if have, _ := r.Dataset.Own(name); have != want[name] {
 			list = append(list, zfs.Setting{Name: name, Value: want[name]})
 		}
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	err := s.cfg.ZFS.SetAll(ctx, r.dataset.Name, list)
+	err := s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
 	if err == nil {
 		return nil
 	}
-	refused := wrapZFSError(err, "modify volume %s", r.id)
+	refused := wrapZFSError(err, "modify volume %s", r.ID)
 	if fault.Kind(refused) == fault.NotFound || fault.Kind(refused) == fault.Unavailable {
 		return refused
 	}
@@ -89,11 +90,11 @@ var notInherited = map[string]string{"refquota": "none", "refreservation": "none
 // restoreProperties resets the listed properties to the state that is recorded in r. A
 // property that was inherited becomes inherited again. A value that came from `zfs receive`
 // is restored as a local value.
-func (s *Service) restoreProperties(ctx context.Context, r *record, list []zfs.Setting) error {
+func (s *Service) restoreProperties(ctx context.Context, r *record.Volume, list []zfs.Setting) error {
 	var before []zfs.Setting
 	var errs []error
 	for _, set := range list {
-		if have, own := r.dataset.Own(set.Name); own {
+		if have, own := r.Dataset.Own(set.Name); own {
 			before = append(before, zfs.Setting{Name: set.Name, Value: have})
 			continue
 		}
@@ -101,10 +102,10 @@ func (s *Service) restoreProperties(ctx context.Context, r *record, list []zfs.S
 			before = append(before, zfs.Setting{Name: set.Name, Value: value})
 			continue
 		}
-		errs = append(errs, s.cfg.ZFS.Inherit(ctx, r.dataset.Name, set.Name))
+		errs = append(errs, s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, set.Name))
 	}
 	if len(before) > 0 {
-		errs = append(errs, s.cfg.ZFS.SetAll(ctx, r.dataset.Name, before))
+		errs = append(errs, s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, before))
 	}
 	return errors.Join(errs...)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -13,11 +14,11 @@ import (
 // mountpointOf returns the mount point of an NFS volume on this host. If the volume inherits
 // its mountpoint property, the path is computed from the parent dataset's mount point,
 // because volume listings omit inherited properties.
-func (p *pool) mountpointOf(r *record) string {
-	if own, ok := r.dataset.Own("mountpoint"); ok {
+func (p *pool) mountpointOf(r *record.Volume) string {
+	if own, ok := r.Dataset.Own("mountpoint"); ok {
 		return own
 	}
-	dir, err := p.mountpoint(r.id.Component)
+	dir, err := p.mountpoint(r.ID.Component)
 	if err != nil {
 		return ""
 	}
@@ -37,29 +38,29 @@ func checkSharePath(dir string) error {
 }
 
 // ensureMounted mounts an NFS volume on this host if necessary, and returns the mount point.
-func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string, error) {
+func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record.Volume) (string, error) {
 	want := p.mountpointOf(r)
 	if !strings.HasPrefix(want, "/") {
-		return "", fault.New(fault.Precondition, "volume %s: dataset %s has mountpoint %q: set it to a path", r.id, r.dataset.Name, want)
+		return "", fault.New(fault.Precondition, "volume %s: dataset %s has mountpoint %q: set it to a path", r.ID, r.Dataset.Name, want)
 	}
-	dir, ok, err := s.cfg.Host.MountedAt(ctx, r.dataset.Name)
+	dir, ok, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 	if err != nil {
 		return "", err
 	}
 	if ok {
 		if dir != want {
-			return "", fault.New(fault.Precondition, "volume %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", r.id, dir, want)
+			return "", fault.New(fault.Precondition, "volume %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", r.ID, dir, want)
 		}
 		return dir, nil
 	}
-	if hasReceivedKey(r.dataset) {
-		if err := s.cfg.Host.FinishAccounting(ctx, r.dataset.Name); err != nil {
-			return "", wrapZFSError(err, "mount volume %s", r.id)
+	if record.HasReceivedKey(r.Dataset) {
+		if err := s.cfg.Host.FinishAccounting(ctx, r.Dataset.Name); err != nil {
+			return "", wrapZFSError(err, "mount volume %s", r.ID)
 		}
 	}
-	atime, _ := r.dataset.Own("atime")
-	if err := s.cfg.Host.Mount(ctx, r.dataset.Name, want, p.wantsAtime(atime)); err != nil {
-		return "", wrapZFSError(err, "mount volume %s", r.id)
+	atime, _ := r.Dataset.Own("atime")
+	if err := s.cfg.Host.Mount(ctx, r.Dataset.Name, want, p.wantsAtime(atime)); err != nil {
+		return "", wrapZFSError(err, "mount volume %s", r.ID)
 	}
 	return want, nil
 }
@@ -67,8 +68,8 @@ func (s *Service) ensureMounted(ctx context.Context, p *pool, r *record) (string
 // unmount unmounts an NFS volume from this host. While the filesystem is busy, unmount drops
 // stale NFS client state and retries. Retrying helps because some kernel references, such as
 // a cached export, disappear quickly.
-func (s *Service) unmount(ctx context.Context, r *record) error {
-	dir, ok, err := s.cfg.Host.MountedAt(ctx, r.dataset.Name)
+func (s *Service) unmount(ctx context.Context, r *record.Volume) error {
+	dir, ok, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 	if err != nil || !ok {
 		return err
 	}
@@ -77,17 +78,17 @@ func (s *Service) unmount(ctx context.Context, r *record) error {
 	for range zfs.BusyBackoff.Attempts(ctx) {
 		err = s.cfg.Host.Unmount(ctx, dir)
 		if !errors.Is(err, zfs.ErrBusy) {
-			return wrapZFSError(err, "unmount volume %s", r.id)
+			return wrapZFSError(err, "unmount volume %s", r.ID)
 		}
 		if err := s.releaseBusy(ctx, r, dir); err != nil {
 			// releaseBusy can wrongly report that the volume is in use. It searches the kernel's list of
 			// NFS state, and a user's file name in that list can look like a match. Try to unmount once
 			// more before giving up.
 			if last := s.cfg.Host.Unmount(ctx, dir); last == nil || ctx.Err() == nil && !errors.Is(last, zfs.ErrBusy) {
-				return wrapZFSError(last, "unmount volume %s", r.id)
+				return wrapZFSError(last, "unmount volume %s", r.ID)
 			}
-			return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.id, err)
+			return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)
 		}
 	}
-	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -vm %s`", r.id, err, dir)
+	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -vm %s`", r.ID, err, dir)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -192,7 +193,7 @@ func (s *Service) readGUID(ctx context.Context, p *pool) {
 
 // recordRestored records which protocols had their exports restored by a reconcile. The
 // argument before is the pool's state when that reconcile began.
-func (s *Service) recordRestored(ctx context.Context, p *pool, before importState, records []*record, state *reconcileState) {
+func (s *Service) recordRestored(ctx context.Context, p *pool, before importState, records []*record.Volume, state *reconcileState) {
 	if s.cfg.Movable == nil {
 		return
 	}
@@ -205,12 +206,12 @@ func (s *Service) recordRestored(ctx context.Context, p *pool, before importStat
 	state.mu.Lock()
 	for _, r := range records {
 		switch {
-		case len(r.publications) == 0:
+		case len(r.Publications) == 0:
 			// Ignore an unpublished volume even if unlocking it failed, because no node waits for it.
-		case state.exportErrs[r.uuid] != nil:
-			failed[r.params.Protocol]++
+		case state.exportErrs[r.UUID] != nil:
+			failed[r.Params.Protocol]++
 		default:
-			served[r.params.Protocol]++
+			served[r.Params.Protocol]++
 		}
 	}
 	state.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -27,10 +28,10 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 	if err != nil {
 		return nil, err
 	}
-	found := groupDescendants(list)
+	found := record.GroupDescendants(list)
 	var all []Orphan
-	for _, d := range found.datasets {
-		if uuid := uuidOf(d); uuid != "" {
+	for _, d := range found.Datasets {
+		if uuid := record.UUIDOf(d); uuid != "" {
 			uuids[uuid] = true
 		}
 		if o, orphan := classify(p, d, found); orphan {
@@ -39,7 +40,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 		} else {
 			ids[p.Name+strings.TrimPrefix(d.Name, p.Parent)] = true
 		}
-		if o, some := foreignSnapshots(d, found.snapshots[d.Name]); some {
+		if o, some := foreignSnapshots(d, found.Snapshots[d.Name]); some {
 			all = append(all, o)
 		}
 	}
@@ -47,19 +48,19 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 }
 
 // classify decides from a dataset's location and properties whether the dataset is an orphan.
-// It returns false for a volume, and for the driver's own datasets tombstoneDir and
-// incomingDir.
-func classify(p *pool, d zfs.Dataset, found descendants) (Orphan, bool) {
+// It returns false for a volume, and for the driver's own datasets TombstoneDir and
+// IncomingDir.
+func classify(p *pool, d zfs.Dataset, found record.Descendants) (Orphan, bool) {
 	rest := strings.TrimPrefix(d.Name, p.Parent+"/")
 	dir, name, nested := strings.Cut(rest, "/")
-	marked := isMarked(d)
+	marked := record.IsMarked(d)
 	_, partial := zfs.ParsePartialName(d.Name)
 	switch {
-	case rest == tombstoneDir || rest == incomingDir:
+	case rest == record.TombstoneDir || rest == record.IncomingDir:
 		return Orphan{}, false
-	case dir == tombstoneDir && marked && !strings.Contains(name, "/"), !nested && marked && strings.HasPrefix(dir, tombstonePrefix):
-		return tombstoneOrphan(d, found.snapshots[d.Name]), true
-	case dir == incomingDir && (marked || partial) && !strings.Contains(name, "/"):
+	case dir == record.TombstoneDir && marked && !strings.Contains(name, "/"), !nested && marked && strings.HasPrefix(dir, record.TombstonePrefix):
+		return tombstoneOrphan(d, found.Snapshots[d.Name]), true
+	case dir == record.IncomingDir && (marked || partial) && !strings.Contains(name, "/"):
 		return copyOrphan(p, d)
 	case !nested && zfs.IsProbeName(dir):
 		return Orphan{Kind: OrphanDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true
@@ -94,16 +95,16 @@ func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 	for _, snapshot := range snapshots {
 		_, name, _ := zfs.CutSnapshot(snapshot.Name)
 		switch {
-		case isForeignSnapshot(snapshot):
+		case record.IsForeignSnapshot(snapshot):
 			foreign = append(foreign, name)
-		case isHiddenName(name):
+		case record.IsHiddenName(name):
 			ours = append(ours, "clones "+strings.Join(snapshot.Clones(), ", "))
 		default:
 			ours = append(ours, "snapshot "+name)
 		}
 	}
 	switch {
-	case readTrashMark(d) != nil:
+	case record.ReadTrashMark(d) != nil:
 		o.Why = "a deleted volume in the trash: see `tarn trash list`"
 	case len(ours) > 0:
 		o.Why = "a deleted volume that is kept for " + joinNames(ours)
@@ -122,7 +123,7 @@ func copyOrphan(p *pool, d zfs.Dataset) (Orphan, bool) {
 		whole = d.Name
 	}
 	o := Orphan{Kind: OrphanCopy, Name: d.Name, Removal: RemovalStopped,
-		volume: volume.ID{Pool: p.Name, Component: strings.TrimPrefix(whole, p.dataset(incomingDir)+"/")}}
+		volume: volume.ID{Pool: p.Name, Component: strings.TrimPrefix(whole, p.Dataset(record.IncomingDir)+"/")}}
 	o.Why = fmt.Sprintf("an unfinished copy: CreateVolume of %s resumes it, DeleteVolume removes it", o.volume)
 	if _, err := volume.ParseID(o.volume.String()); err != nil {
 		o.Removal, o.Why = RemovalForeign, "it is among the unfinished copies, but its name is not a valid volume name"
@@ -136,7 +137,7 @@ func foreignSnapshots(d zfs.Dataset, snapshots []zfs.Dataset) (Orphan, bool) {
 	var names []string
 	var each int64
 	for _, snapshot := range snapshots {
-		if isForeignSnapshot(snapshot) {
+		if record.IsForeignSnapshot(snapshot) {
 			_, name, _ := zfs.CutSnapshot(snapshot.Name)
 			names = append(names, name)
 			each += snapshot.Bytes("used")

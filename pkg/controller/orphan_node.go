@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -96,10 +97,10 @@ func (s *Service) ephemeralVolumes(ctx context.Context, p *pool) ([]Orphan, erro
 		}
 		var all []Orphan
 		for _, r := range records {
-			if r.params.Ephemeral {
-				all = append(all, Orphan{Kind: OrphanPod, Name: r.dataset.Name, Removal: RemovalKept, volume: r.id,
+			if r.Params.Ephemeral {
+				all = append(all, Orphan{Kind: OrphanPod, Name: r.Dataset.Name, Removal: RemovalKept, volume: r.ID,
 					Why: fmt.Sprintf("the node service on this host has no record of the ephemeral volume of %s: if the pod is gone, run `tarn unpublish %s NODE` and `zfs destroy %s`",
-						readOwner(r.dataset), r.id, r.dataset.Name)})
+						record.ReadOwner(r.Dataset), r.ID, r.Dataset.Name)})
 			}
 		}
 		return all, nil

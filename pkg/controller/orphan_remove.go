@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -77,7 +78,7 @@ func (s *Service) removeOrphan(ctx context.Context, o Orphan) error {
 	if err != nil {
 		return wrapZFSError(err, "read %s", o.Name)
 	}
-	err = s.destroy(ctx, &record{id: o.volume, dataset: d})
+	err = s.destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}

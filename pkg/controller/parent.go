@@ -6,6 +6,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -59,14 +60,14 @@ func (c creation) checkParent(ctx context.Context, p *pool) error {
 
 // checkParentForPublish returns an error if a new publication is writable and the volume inherits
 // readonly=on. It also refreshes the mount point that the volume inherits.
-func (s *Service) checkParentForPublish(ctx context.Context, p *pool, r *record, newWriter bool) error {
+func (s *Service) checkParentForPublish(ctx context.Context, p *pool, r *record.Volume, newWriter bool) error {
 	in, err := s.readInherited(ctx, p)
 	if err != nil || !in.ReadOnly || !newWriter {
 		return err
 	}
-	d, err := s.cfg.ZFS.Get(ctx, r.dataset.Name) // Lookup omits readonly
+	d, err := s.cfg.ZFS.Get(ctx, r.Dataset.Name) // Lookup omits readonly
 	if _, own := d.Own("readonly"); err != nil || own {
-		return wrapZFSError(err, "read volume %s", r.id)
+		return wrapZFSError(err, "read volume %s", r.ID)
 	}
-	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.id, p.Parent)
+	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.ID, p.Parent)
 }

@@ -21,13 +21,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // pool is a configured pool and its last known state.
 type pool struct {
-	Layout
+	record.Layout
 	// Addresses and CHAP are the fields of PoolConfig. Like the other exported fields, they never change.
 	Addresses []netip.Addr
 	CHAP      chap.Mode
@@ -60,7 +61,7 @@ type pool struct {
 // newPool returns a pool that has not been opened.
 func newPool(c PoolConfig) *pool {
 	return &pool{
-		Layout: Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, index: &index{}, ports: c.Ports,
+		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, index: &index{}, ports: c.Ports,
 		err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
 	}
 }
@@ -114,7 +115,7 @@ func (p *pool) setLocked(datasets []string) {
 func (p *pool) lockedDatasets() (parent bool, volumes []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return errors.As(p.err, new(keyMissingError)), p.locked
+	return errors.As(p.err, new(record.KeyMissingError)), p.locked
 }
 
 // lastError returns the reason why the pool is unusable, or nil.
@@ -126,15 +127,6 @@ func (p *pool) lastError() error {
 	defer p.mu.Unlock()
 	return p.err
 }
-
-// Layout derives the names of a pool's datasets, and finds the volume that a name belongs to.
-type Layout struct {
-	// Name is the pool's name in volume ids, and Parent is the dataset below which its volumes are.
-	Name, Parent string
-}
-
-// dataset returns the name of a child of the parent.
-func (l Layout) dataset(component string) string { return l.Parent + "/" + component }
 
 // mountpoint returns the mount point that an NFS volume inherits from the parent.
 func (p *pool) mountpoint(component string) (string, error) {
@@ -192,15 +184,15 @@ func (s *Service) claim(ctx context.Context, p *pool) error {
 	if err != nil {
 		return err
 	}
-	if !readDriverMark(d).isLocal() {
-		if err := s.cfg.ZFS.Set(ctx, p.Parent, driverSetting(s.cfg.Driver)); err != nil {
+	if !record.ReadDriverMark(d).IsLocal() {
+		if err := s.cfg.ZFS.Set(ctx, p.Parent, record.DriverSetting(s.cfg.Driver)); err != nil {
 			return wrapZFSError(err, "mark parent dataset %s as owned by this driver", p.Parent)
 		}
 		// Create the container datasets for tombstones and incoming copies now. Otherwise a later
 		// RPC would have to create them, and each reconcile would try to list datasets that do not
 		// exist.
-		for _, dir := range []string{tombstoneDir, incomingDir} {
-			if err := s.createContainer(ctx, p.dataset(dir)); err != nil {
+		for _, dir := range []string{record.TombstoneDir, record.IncomingDir} {
+			if err := s.createContainer(ctx, p.Dataset(dir)); err != nil {
 				return err
 			}
 		}
@@ -243,9 +235,9 @@ func (s *Service) readParent(ctx context.Context, p *pool) (d zfs.Dataset, err e
 		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.Name, p.Parent)
 	}
 	if d.KeyMissing() {
-		return d, fault.New(fault.Unavailable, "pool %q: %w", p.Name, keyMissingError(p.Parent))
+		return d, fault.New(fault.Unavailable, "pool %q: %w", p.Name, record.KeyMissingError(p.Parent))
 	}
-	if mark := readDriverMark(d); mark.Own && mark.Driver != s.cfg.Driver {
+	if mark := record.ReadDriverMark(d); mark.Own && mark.Driver != s.cfg.Driver {
 		return d, fault.New(fault.Precondition, "pool %q: parent %s belongs to driver %q, not %q: use another parent, or start with --driver-name %s",
 			p.Name, p.Parent, mark.Driver, s.cfg.Driver, mark.Driver)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -136,14 +137,14 @@ func (p *publicationCache) has(uuid string) bool {
 }
 
 // update stores the publications of a volume.
-func (p *publicationCache) update(r *record) {
-	u := publishedVolume{volume: r.id, filesystem: r.params.Kind() == volume.Filesystem}
-	for _, pub := range r.publications {
+func (p *publicationCache) update(r *record.Volume) {
+	u := publishedVolume{volume: r.ID, filesystem: r.Params.Kind() == volume.Filesystem}
+	for _, pub := range r.Publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
 			u.addresses = append(u.addresses, node.Addresses...)
 		}
 	}
-	p.set(r.uuid, u)
+	p.set(r.UUID, u)
 }
 
 // publications returns the cache of the published volumes of all pools.

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -61,24 +62,24 @@ func (s *Service) parseNode(id string) (volume.NodeID, error) {
 	return node, nil
 }
 
-func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume.NodeID, req PublishRequest) (map[string]string, error) {
-	protocol := rec.params.Protocol
+func (s *Service) publish(ctx context.Context, p *pool, rec *record.Volume, node volume.NodeID, req PublishRequest) (map[string]string, error) {
+	protocol := rec.Params.Protocol
 	exporter := s.cfg.Exporters[protocol]
 	if exporter == nil {
-		return nil, protocolDisabledError("volume "+rec.id.String(), protocol)
+		return nil, protocolDisabledError("volume "+rec.ID.String(), protocol)
 	}
 	if err := class.CheckCapability(protocol, req.Capability); err != nil {
 		return nil, err
 	}
-	wanted := publication{NodeID: node.String(), Mode: req.Capability.Mode, Type: req.Capability.Type, ReadOnly: req.ReadOnly}
-	if have := rec.publications[node.Name].Mode; have.Canonical() == wanted.Mode.Canonical() {
+	wanted := record.Publication{NodeID: node.String(), Mode: req.Capability.Mode, Type: req.Capability.Type, ReadOnly: req.ReadOnly}
+	if have := rec.Publications[node.Name].Mode; have.Canonical() == wanted.Mode.Canonical() {
 		wanted.Mode = have // use the stored mode, so that a repeated request returns the same publish context
 	}
-	if err := rec.checkPublication(node.Name, wanted); err != nil {
+	if err := rec.CheckPublication(node.Name, wanted); err != nil {
 		return nil, err
 	}
-	_, repeated := rec.publications[node.Name]
-	if err := s.checkParentForPublish(ctx, p, rec, !repeated && !wanted.isReadOnly()); err != nil {
+	_, repeated := rec.Publications[node.Name]
+	if err := s.checkParentForPublish(ctx, p, rec, !repeated && !wanted.IsReadOnly()); err != nil {
 		return nil, err
 	}
 	var share string
@@ -95,15 +96,15 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	defer done()
 	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
 	// iSCSI publication as proof that the pool has already used a master key.
-	if _, err := s.masterKey(p); err != nil && rec.params.HasCredentials() {
+	if _, err := s.masterKey(p); err != nil && rec.Params.HasCredentials() {
 		return nil, err
 	}
-	if rec.params.HasCredentials() && p.CHAP == chap.Secrets {
+	if rec.Params.HasCredentials() && p.CHAP == chap.Secrets {
 		c, err := chap.FromSecrets(req.Secrets)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.cfg.Secrets.Put(rec.uuid, node.Name, c); err != nil {
+		if err := s.cfg.Secrets.Put(rec.UUID, node.Name, c); err != nil {
 			return nil, err
 		}
 	}
@@ -111,15 +112,15 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 	if err != nil {
 		return nil, err
 	}
-	if rec.publications[node.Name] != wanted {
-		setting, err := wanted.setting(node.Name)
+	if rec.Publications[node.Name] != wanted {
+		setting, err := wanted.Setting(node.Name)
 		if err != nil {
 			return nil, err
 		}
 		if err := s.storePublication(ctx, rec, setting, learned); err != nil {
-			return nil, wrapZFSError(err, "publish volume %s to %s", rec.id, node.Name)
+			return nil, wrapZFSError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
-		rec.publications[node.Name] = wanted
+		rec.Publications[node.Name] = wanted
 	}
 	if err := s.mountAndExport(ctx, p, rec, exporter); err != nil {
 		return nil, err
@@ -133,50 +134,19 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record, node volume
 // A clone is created with canmount=noauto, because zfs-clone(8) would otherwise mount it.
 // storePublication changes the value to canmount=on, so that a published volume is mounted
 // at boot before the NFS server starts.
-func (s *Service) storePublication(ctx context.Context, r *record, publication zfs.Setting, others []zfs.Setting) error {
-	if v, _ := r.dataset.Own("canmount"); v == "noauto" {
+func (s *Service) storePublication(ctx context.Context, r *record.Volume, publication zfs.Setting, others []zfs.Setting) error {
+	if v, _ := r.Dataset.Own("canmount"); v == "noauto" {
 		others = append(others, zfs.Setting{Name: "canmount", Value: "on"})
 	}
 	if len(others) == 0 {
-		return s.cfg.ZFS.Set(ctx, r.dataset.Name, publication)
+		return s.cfg.ZFS.Set(ctx, r.Dataset.Name, publication)
 	}
-	return s.cfg.ZFS.SetAll(ctx, r.dataset.Name, append(others, publication))
-}
-
-// checkPublication returns an error if a new publication conflicts with an existing one.
-func (r *record) checkPublication(node string, wanted publication) error {
-	if have, ok := r.publications[node]; ok {
-		switch {
-		case have.Mode != wanted.Mode:
-			return fault.New(fault.Exists, "volume %s is published to %s with access mode %s, but the request has %s: unpublish it first", r.id, node, have.Mode, wanted.Mode)
-		case have.Type != wanted.Type:
-			return fault.New(fault.Exists, "volume %s is published to %s with access type %s, but the request has %s: unpublish it first", r.id, node, have.Type, wanted.Type)
-		case have.ReadOnly != wanted.ReadOnly:
-			return fault.New(fault.Exists, "volume %s is published to %s with readonly=%t, but the request has readonly=%t: unpublish it first", r.id, node, have.ReadOnly, wanted.ReadOnly)
-		}
-	}
-	for _, other := range r.nodes() {
-		if other == node {
-			continue
-		}
-		have := r.publications[other]
-		if !have.Mode.MultiNode() || !wanted.Mode.MultiNode() {
-			return fault.New(fault.Precondition, "volume %s is published to node %s (%s): unpublish it there first", r.id, other, have.Mode)
-		}
-		if !wanted.isReadOnly() && !have.isReadOnly() && (wanted.Mode == volume.MultiNodeSingleWriter || have.Mode == volume.MultiNodeSingleWriter) {
-			return fault.New(fault.Precondition, "volume %s is published to node %s for writing (%s): publish it read-only, or unpublish it there first", r.id, other, have.Mode)
-		}
-		// A disk filesystem cannot be shared while any node writes to it.
-		if r.params.Kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.isReadOnly() && have.isReadOnly()) {
-			return fault.New(fault.Precondition, "volume %s is published to node %s: nodes can share a filesystem over %s only if all of them use it read-only", r.id, other, r.params.Protocol)
-		}
-	}
-	return nil
+	return s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, append(others, publication))
 }
 
 // mountAndExport mounts the volume if it uses NFS, and then calls ensureExport.
-func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record, e export.Exporter) error {
-	if r.params.Kind() == volume.Filesystem {
+func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record.Volume, e export.Exporter) error {
+	if r.Params.Kind() == volume.Filesystem {
 		if _, err := s.ensureMounted(ctx, p, r); err != nil {
 			return err
 		}
@@ -186,7 +156,7 @@ func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record, e expo
 
 // ensureExport updates the volume's export to match its publications. An NFS volume must
 // already be mounted.
-func (s *Service) ensureExport(ctx context.Context, p *pool, r *record, e export.Exporter) error {
+func (s *Service) ensureExport(ctx context.Context, p *pool, r *record.Volume, e export.Exporter) error {
 	v := exportOf(p, r)
 	var err error
 	if v.Grants, err = s.grants(p, r); err != nil {
@@ -198,20 +168,20 @@ func (s *Service) ensureExport(ctx context.Context, p *pool, r *record, e export
 
 // grants returns an export.Grant for each node to which the volume is published. If a node's
 // CHAP credentials are missing, the node is omitted and gets no access.
-func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
+func (s *Service) grants(p *pool, r *record.Volume) ([]export.Grant, error) {
 	var list []export.Grant
-	for _, name := range r.nodes() {
+	for _, name := range r.Nodes() {
 		g, err := grantOf(r, name, s.cfg.Naming)
 		if err != nil {
 			return nil, err
 		}
-		if r.params.HasCredentials() {
+		if r.Params.HasCredentials() {
 			ok, err := s.addCredentials(p, r, &g)
 			if err != nil {
 				return nil, err
 			}
 			if !ok {
-				s.cfg.Log.WithField("volume", r.id.String()).WithField("node", name).
+				s.cfg.Log.WithField("volume", r.ID.String()).WithField("node", name).
 					Error("CHAP credentials are missing: the node has no access until the volume is published again")
 				continue
 			}
@@ -223,12 +193,12 @@ func (s *Service) grants(p *pool, r *record) ([]export.Grant, error) {
 
 // addCredentials sets the CHAP credentials of a grant. It returns false if the pool uses
 // CHAP mode "secrets" and the credentials are not stored on this host.
-func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, error) {
+func (s *Service) addCredentials(p *pool, r *record.Volume, g *export.Grant) (bool, error) {
 	switch p.CHAP {
 	case chap.None:
 		return true, nil
 	case chap.Secrets:
-		c, ok, err := s.cfg.Secrets.Get(r.uuid, g.Node)
+		c, ok, err := s.cfg.Secrets.Get(r.UUID, g.Node)
 		if err != nil || !ok {
 			return false, err
 		}
@@ -238,7 +208,7 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 		if err != nil {
 			return false, err
 		}
-		c := chap.Derive(chap.NodeKey(master, g.Node), g.Node, r.uuid)
+		c := chap.Derive(chap.NodeKey(master, g.Node), g.Node, r.UUID)
 		g.CHAP = &c
 	}
 	return true, nil
@@ -246,22 +216,22 @@ func (s *Service) addCredentials(p *pool, r *record, g *export.Grant) (bool, err
 
 // publishContext returns the details that the node needs to connect to the volume. The
 // server addresses come from the current configuration.
-func (s *Service) publishContext(p *pool, r *record, node, share string, pub publication, format volume.Format) map[string]string {
-	c := volume.PublishContext{Protocol: r.params.Protocol, ReadOnly: pub.isReadOnly(), Mode: pub.Mode}
-	if r.params.Kind() == volume.Filesystem {
+func (s *Service) publishContext(p *pool, r *record.Volume, node, share string, pub record.Publication, format volume.Format) map[string]string {
+	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
+	if r.Params.Kind() == volume.Filesystem {
 		c.Server = p.Addresses[0].String()
 		c.Share = share
 		return c.Map()
 	}
-	c.IQN = s.cfg.Naming.Target(r.uuid)
+	c.IQN = s.cfg.Naming.Target(r.UUID)
 	for _, a := range p.endpoints(c.Protocol) {
 		c.Portals = append(c.Portals, a.String())
 	}
 	c.LUN = volume.LUN
-	c.Serial = r.uuid
+	c.Serial = r.UUID
 	c.Initiator = s.cfg.Naming.Initiator(node)
 	c.CHAP = p.CHAP
-	c.Format, c.Root = format, r.newRoot()
+	c.Format, c.Root = format, r.NewRoot()
 	return c.Map()
 }
 
@@ -292,7 +262,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 		if err != nil {
 			return err
 		}
-		nodes := rec.nodes()
+		nodes := rec.Nodes()
 		if nodeID != "" {
 			nodes = []string{node.Name}
 		}
@@ -315,11 +285,11 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 	if err != nil {
 		return err
 	}
-	nodes := r.nodes()
+	nodes := r.Nodes()
 	if node != "" && slices.ContainsFunc(nodes, func(n string) bool { return n != node }) {
 		return why
 	}
-	if _, known := s.publications().uuid(id); !known && !volume.ValidUUID(r.uuid) && !s.wereAllRead() {
+	if _, known := s.publications().uuid(id); !known && !volume.ValidUUID(r.UUID) && !s.wereAllRead() {
 		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
 		// an export, but only after it has read every pool. Return an error until that has happened.
 		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)
@@ -327,23 +297,23 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 	if err := s.unexport(ctx, p, r); err != nil {
 		return err
 	}
-	clear(r.publications)
+	clear(r.Publications)
 	return s.removePublications(ctx, p, r, nodes, nodes)
 }
 
 // unpublish first revokes the nodes' access, and then removes the ZFS properties that record
 // the publications. If the call is interrupted between these steps, the properties still
 // exist, so a retry can finish the work.
-func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []string) error {
-	exporter := s.cfg.Exporters[r.params.Protocol]
+func (s *Service) unpublish(ctx context.Context, p *pool, r *record.Volume, nodes []string) error {
+	exporter := s.cfg.Exporters[r.Params.Protocol]
 	if exporter == nil {
-		return protocolDisabledError("volume "+r.id.String(), r.params.Protocol)
+		return protocolDisabledError("volume "+r.ID.String(), r.Params.Protocol)
 	}
 	var gone []string
 	for _, n := range nodes {
-		if _, ok := r.publications[n]; ok {
+		if _, ok := r.Publications[n]; ok {
 			gone = append(gone, n)
-			delete(r.publications, n)
+			delete(r.Publications, n)
 		}
 	}
 	v := exportOf(p, r)
@@ -351,7 +321,7 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
 	}
-	if r.params.Kind() == volume.Disk && r.dataset.KeyMissing() {
+	if r.Params.Kind() == volume.Disk && r.Dataset.KeyMissing() {
 		// The zvol cannot be opened without its encryption key, so remove the export for all nodes.
 		// After the key is loaded, a reconcile restores access for the nodes that still have a
 		// publication.
@@ -366,15 +336,15 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record, nodes []str
 // removePublications cleans up after access to a volume has been revoked. It removes the
 // publication property of each node in the list "gone". It removes the stored CHAP
 // credentials of each node in the list "nodes".
-func (s *Service) removePublications(ctx context.Context, p *pool, r *record, gone, nodes []string) error {
+func (s *Service) removePublications(ctx context.Context, p *pool, r *record.Volume, gone, nodes []string) error {
 	for _, n := range gone {
-		if err := s.cfg.ZFS.Inherit(ctx, r.dataset.Name, publicationName(n)); err != nil {
-			return wrapZFSError(err, "unpublish volume %s from %s", r.id, n)
+		if err := s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, record.PublicationName(n)); err != nil {
+			return wrapZFSError(err, "unpublish volume %s from %s", r.ID, n)
 		}
 	}
-	if p.CHAP == chap.Secrets && volume.ValidUUID(r.uuid) {
+	if p.CHAP == chap.Secrets && volume.ValidUUID(r.UUID) {
 		for _, n := range nodes {
-			if err := s.cfg.Secrets.Remove(r.uuid, n); err != nil {
+			if err := s.cfg.Secrets.Remove(r.UUID, n); err != nil {
 				return err
 			}
 		}

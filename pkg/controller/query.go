@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -23,12 +24,12 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.V
 		if err := p.lastError(); err != nil {
 			return nil, "", err
 		}
-		records, err := op.Get(ctx, s.read("list", p.Name), func(ctx context.Context) ([]*record, error) { return s.listRecords(ctx, p) })
+		records, err := op.Get(ctx, s.read("list", p.Name), func(ctx context.Context) ([]*record.Volume, error) { return s.listRecords(ctx, p) })
 		if err != nil {
 			return nil, "", err
 		}
 		for _, r := range records {
-			all = append(all, r.volume())
+			all = append(all, r.Describe())
 		}
 	}
 	list, next := volume.Page(all, func(v volume.Volume) string { return v.ID }, limit, token)
@@ -47,7 +48,7 @@ func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, erro
 		if err != nil {
 			return volume.Volume{}, err
 		}
-		return r.volume(), nil
+		return r.Describe(), nil
 	})
 }
 
@@ -55,13 +56,13 @@ func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, erro
 type childrenReader func(ctx context.Context, parent string) ([]zfs.Dataset, error)
 
 // listRecords reads all volumes of a pool. It must be called from within an operation.
-func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record, error) {
+func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record.Volume, error) {
 	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)
 	return l.volumes, err
 }
 
 // listChildren reads the volumes of a pool. It also returns the tombstones that are directly
-// below the parent dataset; see tombstonePrefix.
+// below the parent dataset; see TombstonePrefix.
 func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader) (listing, error) {
 	datasets, err := read(ctx, p.Parent)
 	if err != nil {
@@ -70,26 +71,17 @@ func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader
 	var l listing
 	ids := []volume.ID{}
 	for _, d := range datasets {
-		if strings.HasPrefix(d.Name, p.dataset(tombstonePrefix)) {
+		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {
 			l.tombstones = append(l.tombstones, d)
 		}
-		if r, ours := p.readChild(d); ours {
+		if r, ours := p.ReadChild(d); ours {
 			l.volumes = append(l.volumes, r)
-			ids = append(ids, r.id)
+			ids = append(ids, r.ID)
 		}
 	}
 	p.setKnownVolumes(ids)
 	s.markDuplicateUUIDs(ctx, l.volumes)
 	return l, nil
-}
-
-// readChild parses a child of the pool's parent dataset. It returns false unless d is a volume.
-func (l Layout) readChild(d zfs.Dataset) (*record, bool) {
-	id := volume.ID{Pool: l.Name, Component: strings.TrimPrefix(d.Name, l.Parent+"/")}
-	if _, err := volume.ParseID(id.String()); err != nil {
-		return nil, false
-	}
-	return readRecord(id, d)
 }
 
 // Validate checks whether a volume supports the given capabilities and mutable parameters.
@@ -108,9 +100,9 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 		if err != nil {
 			return "", err
 		}
-		err = class.CheckCapabilities(rec.params.Protocol, caps)
+		err = class.CheckCapabilities(rec.Params.Protocol, caps)
 		if err == nil {
-			_, err = class.ParseMutable(rec.params.Protocol, mutable)
+			_, err = class.ParseMutable(rec.Params.Protocol, mutable)
 		}
 		if err != nil {
 			return err.Error(), nil //nolint:nilerr // the explanation is the result

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -188,7 +189,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.servers = none
 	s.mu.Unlock()
 	defer s.trackChanges()()
-	known, listed := map[string]*record{}, map[volume.ID]bool{}
+	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
 	complete := true
 	var mu sync.Mutex
 	var group sync.WaitGroup
@@ -210,7 +211,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 				complete = false
 			}
 			for _, rec := range records {
-				known[rec.uuid], listed[rec.id] = rec, true
+				known[rec.UUID], listed[rec.ID] = rec, true
 			}
 		})
 	}
@@ -221,7 +222,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.removeStray(ctx, state, known, complete)
 	s.reportForeign(ctx)
 	s.heartbeat.Beat()
-	var holders []*record
+	var holders []*record.Volume
 	for _, p := range s.all() {
 		holders = slices.Concat(holders, state.records[p.Name], p.index.listTombstones())
 	}
@@ -239,7 +240,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 //
 // The operation timeout applies to opening the pool. The listing timeout, which can be
 // longer, applies to each listing.
-func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileState) ([]*record, error) {
+func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileState) ([]*record.Volume, error) {
 	before := p.currentImportState()
 	one, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
@@ -278,27 +279,27 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 
 // reconcileVolumes exports the published volumes of a pool. It logs and skips damaged
 // volumes.
-func (s *Service) reconcileVolumes(ctx context.Context, records []*record, state *reconcileState) error {
+func (s *Service) reconcileVolumes(ctx context.Context, records []*record.Volume, state *reconcileState) error {
 	// Read the mount table once. Reading it for each volume would take quadratic time.
 	mounts, err := s.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return err
 	}
-	var alone, shared []*record
+	var alone, shared []*record.Volume
 	for _, rec := range records {
-		if rec.err != nil {
-			if s.logOnce.IsNewError(rec.id.String(), rec.err) {
-				s.log(rec.id).WithError(rec.err).Error("volume is not usable")
+		if rec.Err != nil {
+			if s.logOnce.IsNewError(rec.ID.String(), rec.Err) {
+				s.log(rec.ID).WithError(rec.Err).Error("volume is not usable")
 			}
 			continue
 		}
 		// Skip a volume without publications, unless the cache says that it is published. In that
 		// case, someone removed the publications by hand, or an RPC is adding one right now.
 		// reconcileVolume locks the volume and handles both cases.
-		holder, _ := s.publications().holder(rec.uuid)
-		switch _, mounted := mounts[rec.dataset.Name]; {
-		case len(rec.publications) == 0 && holder != rec.id:
-		case rec.params.Kind() == volume.Filesystem && mounted && !state.before[rec.params.Protocol].byUUID[rec.uuid].Complete:
+		holder, _ := s.publications().holder(rec.UUID)
+		switch _, mounted := mounts[rec.Dataset.Name]; {
+		case len(rec.Publications) == 0 && holder != rec.ID:
+		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].byUUID[rec.UUID].Complete:
 			shared = append(shared, rec)
 		default:
 			alone = append(alone, rec)
@@ -311,7 +312,7 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record, state
 	return nil
 }
 
-func (s *Service) reconcileEach(ctx context.Context, list []*record, workers int, mounts map[string]string, state *reconcileState) {
+func (s *Service) reconcileEach(ctx context.Context, list []*record.Volume, workers int, mounts map[string]string, state *reconcileState) {
 	var group errgroup.Group
 	group.SetLimit(workers)
 	for _, r := range list {
@@ -324,35 +325,35 @@ func (s *Service) reconcileEach(ctx context.Context, list []*record, workers int
 }
 
 // recordExport stores the result of reconcileVolume, and logs an error once.
-func (s *Service) recordExport(state *reconcileState, r *record, err error) {
-	state.recordExportError(r.uuid, err)
-	if s.logOnce.IsNewError(r.id.String(), err) {
-		s.log(r.id).WithError(err).Error("cannot export published volume")
+func (s *Service) recordExport(state *reconcileState, r *record.Volume, err error) {
+	state.recordExportError(r.UUID, err)
+	if s.logOnce.IsNewError(r.ID.String(), err) {
+		s.log(r.ID).WithError(err).Error("cannot export published volume")
 	}
 }
 
 // reconcileVolume updates a volume's export to match the volume's ZFS properties. The
 // arguments r and mounts were read when the pool was listed. If an RPC has changed the
 // volume since then, reconcileVolume reads the current state instead.
-func (s *Service) reconcileVolume(ctx context.Context, r *record, mounts map[string]string, exporters map[string]export.Exporter) error {
-	return s.background("reconcile", r.id.Pool, r.id.String()).Do(ctx, func(ctx context.Context) error {
-		p, err := s.pool(r.id.Pool)
+func (s *Service) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter) error {
+	return s.background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {
+		p, err := s.pool(r.ID.Pool)
 		if err != nil {
 			return err
 		}
-		where, mounted := mounts[r.dataset.Name]
-		if s.hasChanged(r.id) {
+		where, mounted := mounts[r.Dataset.Name]
+		if s.hasChanged(r.ID) {
 			mounted = false
-			if p, r, err = s.load(ctx, r.id, usable); err != nil {
+			if p, r, err = s.load(ctx, r.ID, usable); err != nil {
 				return fault.IgnoreNotFound(err)
 			}
 		}
 		s.publications().update(r)
-		e := exporters[r.params.Protocol]
+		e := exporters[r.Params.Protocol]
 		if e == nil {
 			return nil
 		}
-		if mounted && where == p.mountpointOf(r) || !r.wantsKey() {
+		if mounted && where == p.mountpointOf(r) || !r.WantsKey() {
 			return s.ensureExport(ctx, p, r, e)
 		}
 		return s.mountAndExport(ctx, p, r, e)
@@ -380,7 +381,7 @@ func (s *Service) background(what, pool, key string) op.Runner {
 // The argument complete reports whether every pool was read. If it is false, the export of
 // an unknown volume is not removed, because the volume could be in a pool that is not
 // imported.
-func (s *Service) removeStray(ctx context.Context, state *reconcileState, known map[string]*record, complete bool) {
+func (s *Service) removeStray(ctx context.Context, state *reconcileState, known map[string]*record.Volume, complete bool) {
 	state.after = map[string]exportTable{}
 	for _, protocol := range s.Protocols() {
 		e := s.cfg.Exporters[protocol]
@@ -401,7 +402,7 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
-			if s.publications().has(st.UUID) || rec == nil && !complete || rec != nil && (rec.err != nil || len(rec.publications) > 0) {
+			if s.publications().has(st.UUID) || rec == nil && !complete || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
 				continue
 			}
 			entry := s.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
@@ -422,11 +423,11 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 
 // removeExport removes a stray export. If the exported volume still exists, the volume is
 // locked during the removal.
-func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export.Status, known map[string]*record) error {
+func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export.Status, known map[string]*record.Volume) error {
 	uuid := st.UUID
 	key := "export " + uuid
 	if r := known[uuid]; r != nil {
-		key = r.id.String()
+		key = r.ID.String()
 	}
 	return s.background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
 		if s.publications().has(uuid) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -28,7 +29,7 @@ type earlyTargets struct {
 	// running and call start after finish.
 	ended   bool
 	started map[string]bool // by dataset
-	written []*record
+	written []*record.Volume
 }
 
 // earlyExporter has the methods of *lio.Exporter that earlyTargets needs.
@@ -77,13 +78,13 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 	if d.Type() != zfs.Volume {
 		return false
 	}
-	r, ours := e.p.readChild(d)
-	if !ours || r.err != nil || len(r.publications) == 0 || r.isEncrypted() {
+	r, ours := e.p.ReadChild(d)
+	if !ours || r.Err != nil || len(r.Publications) == 0 || r.IsEncrypted() {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, exists := e.state.before[volume.ISCSI].byUUID[r.uuid]; exists || e.ended || e.started[d.Name] {
+	if _, exists := e.state.before[volume.ISCSI].byUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
 		return false
 	}
 	e.started[d.Name] = true
@@ -104,10 +105,10 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 }
 
 // others returns the records that e does not restore.
-func (e *earlyTargets) others(records []*record) []*record {
+func (e *earlyTargets) others(records []*record.Volume) []*record.Volume {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(records), func(r *record) bool { return e.started[r.dataset.Name] })
+	return slices.DeleteFunc(slices.Clone(records), func(r *record.Volume) bool { return e.started[r.Dataset.Name] })
 }
 
 // finish waits for the writers. It then reads their targets back and repairs any difference.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -120,23 +121,23 @@ type reconcileState struct {
 	before, after map[string]exportTable
 
 	mu         sync.Mutex
-	records    map[string][]*record // by pool
-	errs       map[string]error     // by pool
-	exportErrs map[string]error     // by uuid
-	locked     map[string]bool      // by dataset
+	records    map[string][]*record.Volume // by pool
+	errs       map[string]error            // by pool
+	exportErrs map[string]error            // by uuid
+	locked     map[string]bool             // by dataset
 	repairs    map[Repair]uint64
 	lost       map[string]bool // uuids of published volumes that have disappeared
 }
 
 func newReconcileState(before map[string]exportTable) *reconcileState {
 	return &reconcileState{
-		began: time.Now(), before: before, records: map[string][]*record{}, errs: map[string]error{},
+		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
 		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[Repair]uint64{},
 	}
 }
 
 // recordPool stores the result of reconcilePool.
-func (r *reconcileState) recordPool(name string, records []*record, err error) {
+func (r *reconcileState) recordPool(name string, records []*record.Volume, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.records[name], r.errs[name] = records, err
@@ -249,7 +250,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	now.Volumes, now.Snapshots = make([]VolumeResult, 0, len(records)), map[string]int{}
 	for _, rec := range records {
 		seen := s.volumeResult(ctx, r, p, rec, v)
-		seen.Snapshots = snapshots[rec.dataset.Name]
+		seen.Snapshots = snapshots[rec.Dataset.Name]
 		now.Snapshots[seen.Protocol] += seen.Snapshots
 		now.Volumes = append(now.Volumes, seen)
 	}
@@ -257,10 +258,10 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	tombstones := p.index.listTombstones()
 	now.Deleted = 0
 	for _, g := range tombstones {
-		if g.trash == nil {
+		if g.Trash == nil {
 			now.Deleted++
 		}
-		now.Snapshots[g.params.Protocol] += snapshots[g.dataset.Name]
+		now.Snapshots[g.Params.Protocol] += snapshots[g.Dataset.Name]
 	}
 	return now
 }
@@ -277,19 +278,19 @@ func withConditions(list []VolumeResult, conditions ...volume.Condition) []Volum
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool, rec *record, v observation) VolumeResult {
-	e := VolumeResult{Entry: s.entry(p, rec, descendants{}, state.after)}
-	e.Locked = state.isLocked(rec.dataset.Name)
-	if err := state.exportErrs[rec.uuid]; err != nil {
+func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool, rec *record.Volume, v observation) VolumeResult {
+	e := VolumeResult{Entry: s.entry(p, rec, record.Descendants{}, state.after)}
+	e.Locked = state.isLocked(rec.Dataset.Name)
+	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()
 	}
 	if e.Protocol == volume.ISCSI && e.Published() {
-		e.Sessions = s.sessions(ctx, rec.uuid)
+		e.Sessions = s.sessions(ctx, rec.UUID)
 	}
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
-	if s.hasChanged(rec.id) || s.isLocked(rec.id) {
+	if s.hasChanged(rec.ID) || s.isLocked(rec.ID) {
 		e.Export = ExportNone
 		if e.Published() {
 			e.Export = ExportOpen
@@ -302,7 +303,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	}
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
-		before, there := state.before[e.Protocol].byUUID[rec.uuid]
+		before, there := state.before[e.Protocol].byUUID[rec.UUID]
 		if s.exportState(p, rec, state.before[e.Protocol], before, there) != ExportOpen {
 			state.countRepair(RepairedExport)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -20,16 +21,16 @@ const unlockWorkers = 8
 
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
-func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*record, state *reconcileState) error {
+func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*record.Volume, state *reconcileState) error {
 	keys, err := s.readKeyStates(ctx, p, records)
-	var ready []*record
-	byKMS := map[string][]*record{}
+	var ready []*record.Volume
+	byKMS := map[string][]*record.Volume{}
 	for _, r := range records {
-		key, listed := keys[r.dataset.Name]
-		locked := listed && !key.Loaded && r.isEncrypted()
+		key, listed := keys[r.Dataset.Name]
+		locked := listed && !key.Loaded && r.IsEncrypted()
 		state.setLocked(r, locked)
-		if locked && r.err == nil && r.wantsKey() {
-			name := r.kmsName()
+		if locked && r.Err == nil && r.WantsKey() {
+			name := r.KMSName()
 			byKMS[name] = append(byKMS[name], r)
 		} else {
 			ready = append(ready, r)
@@ -50,8 +51,8 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*recor
 
 // readKeyStates calls keyStates with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
-func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record) (map[string]zfs.KeyState, error) {
-	if !slices.ContainsFunc(slices.Concat(records, p.index.listTombstones()), (*record).isEncrypted) {
+func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
+	if !slices.ContainsFunc(slices.Concat(records, p.index.listTombstones()), (*record.Volume).IsEncrypted) {
 		return nil, nil
 	}
 	defer s.heartbeat.Beat()
@@ -78,30 +79,30 @@ type unlockPass struct {
 
 // run unlocks the given volumes. Published volumes are unlocked and exported first, because
 // their nodes are waiting.
-func (u *unlockPass) run(ctx context.Context, list []*record) error {
-	var published, idle []*record
+func (u *unlockPass) run(ctx context.Context, list []*record.Volume) error {
+	var published, idle []*record.Volume
 	for _, r := range list {
-		if len(r.publications) > 0 {
+		if len(r.Publications) > 0 {
 			published = append(published, r)
 		} else {
 			idle = append(idle, r)
 		}
 	}
 	u.unlockEach(ctx, published)
-	err := u.reconcileVolumes(ctx, slices.DeleteFunc(published, func(r *record) bool { return u.state.isLocked(r.dataset.Name) }), u.state)
+	err := u.reconcileVolumes(ctx, slices.DeleteFunc(published, func(r *record.Volume) bool { return u.state.isLocked(r.Dataset.Name) }), u.state)
 	u.unlockEach(ctx, idle)
 	return err
 }
 
-func (u *unlockPass) unlockEach(ctx context.Context, list []*record) {
+func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 	var group errgroup.Group
 	group.SetLimit(unlockWorkers)
 	for _, r := range list {
 		group.Go(func() error {
-			err := u.background("unlock", r.id.Pool, r.id.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
-			u.state.recordExportError(r.uuid, err)
-			if u.logOnce.IsNewError("unlock "+r.uuid, err) {
-				u.log(r.id).WithError(err).Error("cannot unlock volume, will retry")
+			err := u.background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
+			u.state.recordExportError(r.UUID, err)
+			if u.logOnce.IsNewError("unlock "+r.UUID, err) {
+				u.log(r.ID).WithError(err).Error("cannot unlock volume, will retry")
 			}
 			return nil
 		})
@@ -111,18 +112,18 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record) {
 
 // unlockAndMount unlocks a volume, and mounts it if it is published over NFS. Mounting early
 // lets a single edit of etab export all of these volumes.
-func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) {
-	if u.hasChanged(r.id) {
-		if _, r, err = u.load(ctx, r.id, usable); err != nil || !r.wantsKey() {
+func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err error) {
+	if u.hasChanged(r.ID) {
+		if _, r, err = u.load(ctx, r.ID, usable); err != nil || !r.WantsKey() {
 			return fault.IgnoreNotFound(err)
 		}
 	}
 	u.publications().update(r)
 	if err := u.unlock(ctx, r); err != nil {
-		return r.unlockError(err)
+		return r.UnlockError(err)
 	}
 	u.state.setLocked(r, false)
-	if r.params.Kind() == volume.Filesystem && len(r.publications) > 0 {
+	if r.Params.Kind() == volume.Filesystem && len(r.Publications) > 0 {
 		_, err = u.ensureMounted(ctx, u.p, r)
 	}
 	return err
@@ -131,25 +132,25 @@ func (u *unlockPass) unlockAndMount(ctx context.Context, r *record) (err error) 
 // unlock loads the key of a volume. The first attempt uses the key record from the pool's
 // listing, which avoids another read. That record can be outdated, so a second attempt reads
 // the dataset again.
-func (u *unlockPass) unlock(ctx context.Context, r *record) error {
-	release, err := u.lockKey(ctx, r.keyLockID())
+func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
+	release, err := u.lockKey(ctx, r.KeyLockID())
 	if err != nil {
 		return err
 	}
 	defer release()
-	root := u.keys[r.dataset.Name].Root
+	root := u.keys[r.Dataset.Name].Root
 	if _, done := u.loaded.Load(root); done {
 		return nil
 	}
-	k, err := readKeyRecord(r.dataset)
+	k, err := record.ReadKey(r.Dataset)
 	if outage := u.outage.Load(); outage != nil {
-		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.kmsName(), k.Current.KeyID, *outage)
+		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.KMSName(), k.Current.KeyID, *outage)
 	}
 	if err == nil {
 		err = u.tryKeys(ctx, root, k, u.cfg.ZFS.LoadKey)
 	}
 	if err != nil && fault.Kind(err) != fault.Unavailable {
-		err = u.unlockDataset(ctx, r.dataset.Name)
+		err = u.unlockDataset(ctx, r.Dataset.Name)
 	}
 	if err == nil {
 		u.loaded.Store(root, true)
@@ -183,15 +184,15 @@ func (s *Service) hasKMSReturned() (returned bool) {
 
 // relockIdle unloads the keys of unpublished volumes that have the parameter relock. Such a
 // key can still be loaded after a crash or a failed relock.
-func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record, keys map[string]zfs.KeyState, state *reconcileState) {
-	byRoot := map[string][]*record{}
+func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record.Volume, keys map[string]zfs.KeyState, state *reconcileState) {
+	byRoot := map[string][]*record.Volume{}
 	for _, r := range slices.Concat(records, p.index.listTombstones()) {
-		if key := keys[r.dataset.Name]; key.Loaded {
+		if key := keys[r.Dataset.Name]; key.Loaded {
 			byRoot[key.Root] = append(byRoot[key.Root], r)
 		}
 	}
 	for root, sharers := range byRoot {
-		if slices.ContainsFunc(sharers, (*record).wantsKey) {
+		if slices.ContainsFunc(sharers, (*record.Volume).WantsKey) {
 			continue
 		}
 		s.logRelockError(sharers[0], s.background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
@@ -204,10 +205,10 @@ func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record, ke
 	}
 }
 
-func (r *reconcileState) setLocked(rec *record, locked bool) {
+func (r *reconcileState) setLocked(rec *record.Volume, locked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.locked[rec.dataset.Name] = locked
+	r.locked[rec.Dataset.Name] = locked
 }
 
 // isLocked reports whether the dataset has a wrapped key that is not loaded.

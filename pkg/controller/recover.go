@@ -2,28 +2,14 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
-
-// RecoverableVolume describes a volume in enough detail to recreate a lost PersistentVolume.
-// All of its data is read from the pool.
-type RecoverableVolume struct {
-	volume.Volume
-	// Name is the name from the CreateVolume request.
-	Name     string
-	UUID     string
-	Protocol string
-	Owner    volume.Owner
-	// Capabilities are the capabilities from the CreateVolume request.
-	Capabilities []volume.Capability
-}
 
 // Skipped identifies a dataset that belongs to this driver but cannot be recovered as a
 // volume. The field Why gives the reason.
@@ -34,36 +20,36 @@ type Skipped struct{ Dataset, Why string }
 //
 // ListRecoverable changes nothing and runs three commands per pool. If a pool cannot be
 // read, it returns an error together with the results from the other pools.
-func (s *Service) ListRecoverable(ctx context.Context) ([]RecoverableVolume, []Skipped, error) {
-	var all []RecoverableVolume
+func (s *Service) ListRecoverable(ctx context.Context) ([]record.Recoverable, []Skipped, error) {
+	var all []record.Recoverable
 	var skipped []Skipped
 	var errs []error
 	for _, p := range s.all() {
 		found, err := s.poolRecoverable(ctx, p)
 		all, skipped, errs = append(all, found.volumes...), append(skipped, found.skipped...), append(errs, err)
 	}
-	slices.SortFunc(all, func(a, b RecoverableVolume) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b record.Recoverable) int { return strings.Compare(a.ID, b.ID) })
 	slices.SortFunc(skipped, func(a, b Skipped) int { return strings.Compare(a.Dataset, b.Dataset) })
 	return all, skipped, errors.Join(errs...)
 }
 
 // Recoverable describes one volume. Like ListRecoverable, it needs no open pool.
-func (s *Service) Recoverable(ctx context.Context, volumeID string) (RecoverableVolume, error) {
+func (s *Service) Recoverable(ctx context.Context, volumeID string) (record.Recoverable, error) {
 	id, err := s.parseVolumeID(volumeID)
 	if err != nil {
-		return RecoverableVolume{}, err
+		return record.Recoverable{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	d, err := s.cfg.ZFS.Get(ctx, s.find(id.Pool).dataset(id.Component))
+	d, err := s.cfg.ZFS.Get(ctx, s.find(id.Pool).Dataset(id.Component))
 	if err != nil {
-		return RecoverableVolume{}, wrapZFSError(err, "read volume %s", id)
+		return record.Recoverable{}, wrapZFSError(err, "read volume %s", id)
 	}
-	r, ours := readRecord(id, d)
+	r, ours := record.Read(id, d)
 	if !ours {
-		return RecoverableVolume{}, foreignDatasetError(id, d)
+		return record.Recoverable{}, record.ForeignDatasetError(id, d)
 	}
-	v, why := r.recoverable()
+	v, why := r.Recoverable()
 	if why != "" {
 		return v, fault.New(fault.Precondition, "cannot describe volume %s: %s", id, why)
 	}
@@ -72,7 +58,7 @@ func (s *Service) Recoverable(ctx context.Context, volumeID string) (Recoverable
 
 // recovery holds the results of ListRecoverable for one pool.
 type recovery struct {
-	volumes []RecoverableVolume
+	volumes []record.Recoverable
 	skipped []Skipped
 }
 
@@ -93,22 +79,22 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 			return found, wrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		for _, rec := range records {
-			if v, why := rec.recoverable(); why != "" {
-				found.skipped = append(found.skipped, Skipped{rec.dataset.Name, why})
+			if v, why := rec.Recoverable(); why != "" {
+				found.skipped = append(found.skipped, Skipped{rec.Dataset.Name, why})
 			} else {
 				found.volumes = append(found.volumes, v)
 			}
 		}
-		found.skipped = append(found.skipped, skippedDatasets(p, groupDescendants(list))...)
+		found.skipped = append(found.skipped, skippedDatasets(p, record.GroupDescendants(list))...)
 		return found, nil
 	})
 }
 
 // skippedDatasets returns the datasets that have a volume's ZFS properties but cannot be
 // used as volumes. An example is the dataset of a deleted volume.
-func skippedDatasets(p *pool, found descendants) (skipped []Skipped) {
-	for _, d := range found.datasets {
-		if !isMarked(d) {
+func skippedDatasets(p *pool, found record.Descendants) (skipped []Skipped) {
+	for _, d := range found.Datasets {
+		if !record.IsMarked(d) {
 			continue
 		}
 		if o, orphan := classify(p, d, found); orphan {
@@ -116,33 +102,4 @@ func skippedDatasets(p *pool, found descendants) (skipped []Skipped) {
 		}
 	}
 	return skipped
-}
-
-// recoverable converts r to a RecoverableVolume. If the volume cannot be recovered, the
-// second result gives the reason.
-func (r *record) recoverable() (RecoverableVolume, string) {
-	if r.err != nil {
-		return RecoverableVolume{}, r.err.Error()
-	}
-	if r.params.Ephemeral {
-		return RecoverableVolume{}, "the volume is ephemeral: it was created for " + orDash(readOwner(r.dataset).String()) + ", and the node deletes it when the pod ends"
-	}
-	v := RecoverableVolume{Volume: r.volume(), UUID: r.uuid, Protocol: r.params.Protocol, Owner: readOwner(r.dataset)}
-	if err := json.Unmarshal([]byte(r.name), &v.Name); err != nil {
-		return RecoverableVolume{}, "property " + volume.PropName + " is invalid: " + err.Error()
-	}
-	for _, text := range r.request.Capabilities {
-		c, ok := volume.ParseCapability(text)
-		if !ok {
-			return RecoverableVolume{}, "property " + volume.PropRequest + " has an invalid capability: correct it with `zfs set` or delete the volume"
-		}
-		v.Capabilities = append(v.Capabilities, c)
-	}
-	switch {
-	case len(v.Capabilities) == 0:
-		return RecoverableVolume{}, "property " + volume.PropRequest + " has no capabilities: correct it with `zfs set` or delete the volume"
-	case v.CapacityBytes <= 0:
-		return RecoverableVolume{}, "the volume's size cannot be read: set the refquota property of the dataset to the intended size"
-	}
-	return v, ""
 }

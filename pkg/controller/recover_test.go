@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -46,8 +47,8 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 			t.Errorf("%s has uuid %s", v.ID, v.UUID)
 		}
 	}
-	at := func(id string) controller.RecoverableVolume {
-		return list[slices.IndexFunc(list, func(v controller.RecoverableVolume) bool { return v.ID == id })]
+	at := func(id string) record.Recoverable {
+		return list[slices.IndexFunc(list, func(v record.Recoverable) bool { return v.ID == id })]
 	}
 	if v := at("tank/v"); v.Protocol != volume.NFS || v.Owner.String() != "shop/data" || v.Owner.Volume != "pvc-1" || len(v.Capabilities) != 2 {
 		t.Errorf("%+v", v)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -63,14 +64,14 @@ func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
 // export to remove: the volume has been locked since its creation, so it cannot have been
 // published.
 func (c creation) removeCreated(ctx context.Context, p *pool) error {
-	d, err := c.cfg.ZFS.Get(ctx, p.dataset(c.id.Component))
+	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrBadValue) { // ErrBadValue means that the name is invalid, so the dataset cannot exist
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if r, ours := readRecord(c.id, d); ours && r.uuid == c.attempt.uuid {
+	if r, ours := record.Read(c.id, d); ours && r.UUID == c.attempt.uuid {
 		return c.removeDataset(ctx, p, r, c.destroyOrHide)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -357,7 +358,7 @@ const (
 // load reads a volume. It returns fault.NotFound if this driver has no such volume, and
 // fault.Precondition if the options do not accept the volume's state. A locked volume with a
 // wrapped key counts as usable, because the keyring can unlock it.
-func (s *Service) load(ctx context.Context, id volume.ID, options loadOption) (*pool, *record, error) {
+func (s *Service) load(ctx context.Context, id volume.ID, options loadOption) (*pool, *record.Volume, error) {
 	p, err := s.pool(id.Pool)
 	if err != nil {
 		return nil, nil, err
@@ -366,18 +367,18 @@ func (s *Service) load(ctx context.Context, id volume.ID, options loadOption) (*
 	if options&allProperties != 0 {
 		read = s.cfg.ZFS.Get
 	}
-	d, err := read(ctx, p.dataset(id.Component))
+	d, err := read(ctx, p.Dataset(id.Component))
 	if err != nil {
 		return nil, nil, wrapZFSError(err, "read volume %s", id)
 	}
-	r, ours := readRecord(id, d)
+	r, ours := record.Read(id, d)
 	switch strict := options&allowDamaged == 0; {
 	case !ours:
-		err = foreignDatasetError(id, d)
-	case strict && r.err != nil:
-		err = r.err
-	case options&allowLocked == 0 && r.needsAdminKey():
-		err = r.adminKeyError()
+		err = record.ForeignDatasetError(id, d)
+	case strict && r.Err != nil:
+		err = r.Err
+	case options&allowLocked == 0 && r.NeedsAdminKey():
+		err = r.AdminKeyError()
 	case strict:
 		err = s.checkUniqueUUID(ctx, r)
 	}
@@ -389,38 +390,17 @@ func (s *Service) load(ctx context.Context, id volume.ID, options loadOption) (*
 
 // loadWithParent reads a volume and its parent dataset. Unlike load, it does not check
 // that the volume's uuid is unique.
-func (s *Service) loadWithParent(ctx context.Context, id volume.ID) (*record, zfs.Dataset, error) {
+func (s *Service) loadWithParent(ctx context.Context, id volume.ID) (*record.Volume, zfs.Dataset, error) {
 	p, err := s.pool(id.Pool)
 	if err != nil {
 		return nil, zfs.Dataset{}, err
 	}
-	d, above, err := s.cfg.ZFS.GetWithParent(ctx, p.dataset(id.Component))
+	d, above, err := s.cfg.ZFS.GetWithParent(ctx, p.Dataset(id.Component))
 	if err != nil {
 		return nil, zfs.Dataset{}, wrapZFSError(err, "read volume %s", id)
 	}
-	r, err := parseUsable(id, d)
+	r, err := record.ParseUsable(id, d)
 	return r, above, err
-}
-
-// parseUsable parses a volume's dataset. It fails if this driver did not create the dataset, if
-// the properties are invalid, or if an administrator must first load the encryption key. It
-// accepts a locked volume that has a wrapped key, because useKey can unlock that volume.
-func parseUsable(id volume.ID, d zfs.Dataset) (*record, error) {
-	r, ok := readRecord(id, d)
-	if !ok {
-		return nil, foreignDatasetError(id, d)
-	}
-	if r.err != nil {
-		return nil, r.err
-	}
-	if r.needsAdminKey() {
-		return nil, r.adminKeyError()
-	}
-	return r, nil
-}
-
-func foreignDatasetError(id volume.ID, d zfs.Dataset) error {
-	return fault.New(fault.NotFound, "volume %s does not exist: dataset %s was not created by this driver", id, d.Name)
 }
 
 // parseVolumeID parses a volume id and checks that its pool is configured.

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // shareFor returns the path that a node must mount for an NFS volume. It fails if a setting of the
 // NFS server would make that mount fail.
-func shareFor(ctx context.Context, p *pool, r *record, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
+func shareFor(ctx context.Context, p *pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
 	dir := p.mountpointOf(r)
 	if err := checkSharePath(dir); err != nil {
 		return "", err
@@ -21,7 +22,7 @@ func shareFor(ctx context.Context, p *pool, r *record, e export.Exporter, node v
 	}
 	options := c.MountFlags
 	if len(options) == 0 {
-		options = []string{r.params.MountOptions}
+		options = []string{r.Params.MountOptions}
 	}
 	return sharer.Share(ctx, export.Mount{Source: dir, Server: p.Addresses[0], Addresses: node.Addresses, Options: input.MountOptions(options...)})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -37,7 +38,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, par
 		if err != nil {
 			return volume.Snapshot{}, s.pendingIfTaken(ctx, id, err)
 		}
-		return snap.snapshot(), nil
+		return snap.Describe(), nil
 	})
 }
 
@@ -70,7 +71,7 @@ func (s *Service) lockSnapshot(what string, id volume.SnapshotID) op.Runner {
 	return s.change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume)
 }
 
-func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string) (*snapshot, error) {
+func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string) (*record.Snapshot, error) {
 	p, err := s.pool(id.Volume.Pool)
 	if err != nil {
 		return nil, err
@@ -83,22 +84,22 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 	if err != nil {
 		return nil, err
 	}
-	marks, err := snapshotSettings(name, rec, time.Now())
+	marks, err := record.SnapshotSettings(name, rec, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	full := rec.dataset.Name + "@" + id.Component
+	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.withRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, needsBytes(p, snapshotBytes(rec.dataset)))
+	err = s.withRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, needsBytes(p, snapshotBytes(rec.Dataset)))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
 	if err != nil {
 		return nil, wrapZFSError(err, "take snapshot %s", id)
 	}
-	snap, _ = readSnapshot(id, newSnapshotDataset(full, marks, rec.uuid))
+	snap, _ = record.ReadSnapshot(id, record.NewSnapshotDataset(full, marks, rec.UUID))
 	p.index.addSnapshot(id, locationOf(snap))
-	return snap, snap.err
+	return snap, snap.Err
 }
 
 // snapshotBytes returns the space that a new snapshot takes from the pool. A thick volume must
@@ -107,20 +108,10 @@ func snapshotBytes(d zfs.Dataset) int64 {
 	return d.Bytes("refreservation") - d.Bytes("usedbyrefreservation")
 }
 
-// newSnapshotDataset builds the zfs.Dataset value for a snapshot that was just created. This
-// avoids reading the snapshot's properties back from ZFS.
-func newSnapshotDataset(name string, marks []zfs.Setting, uuid string) zfs.Dataset {
-	properties := map[string]zfs.Property{volume.PropUUID: {Value: uuid, Source: "inherited"}}
-	for _, m := range marks {
-		properties[m.Name] = zfs.Property{Value: m.Value, Source: "local"}
-	}
-	return zfs.NewDataset(name, properties)
-}
-
 // findExistingSnapshot looks up the requested snapshot name in the index. It returns nil if
 // no snapshot has that name, and fault.Exists if the snapshot belongs to a different volume.
 // A deleted volume is treated as different from a new volume that reuses its name.
-func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID) (*snapshot, error) {
+func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID) (*record.Snapshot, error) {
 	snap, err := s.readIndexed(ctx, p, id, true)
 	if err != nil {
 		return nil, err
@@ -128,10 +119,10 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 	if snap == nil { // look at other volumes only now, because a replica has its original's snapshots
 		return nil, s.checkSnapshotNameFree(ctx, id)
 	}
-	if snap.err != nil {
-		return nil, snap.err
+	if snap.Err != nil {
+		return nil, snap.Err
 	}
-	if locationOf(snap).dataset == p.dataset(id.Volume.Component) {
+	if locationOf(snap).dataset == p.Dataset(id.Volume.Component) {
 		return snap, nil
 	}
 	_, rec, err := s.load(ctx, id.Volume, usable)
@@ -141,7 +132,7 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 	if err != nil {
 		return nil, err
 	}
-	if rec.uuid != snap.uuid() {
+	if rec.UUID != snap.UUID() {
 		return nil, fault.New(fault.Exists, "snapshot %s exists for a deleted volume of the same name: choose another name for the new snapshot, or delete the old snapshot first", id)
 	}
 	return snap, nil
@@ -167,17 +158,17 @@ func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotI
 
 // indexExistingSnapshot indexes and returns a snapshot that exists in ZFS but not in the
 // index, for example after an interrupted call.
-func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID, full string) (*snapshot, error) {
+func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID, full string) (*record.Snapshot, error) {
 	d, err := s.cfg.ZFS.Get(ctx, full)
 	if err != nil {
 		return nil, wrapZFSError(err, "read snapshot %s", id)
 	}
-	snap, ours := readSnapshot(id, d)
+	snap, ours := record.ReadSnapshot(id, d)
 	if !ours {
 		return nil, fault.New(fault.Exists, "snapshot %s exists and was not created by this driver: rename it, or choose another name", full)
 	}
 	p.index.addSnapshot(id, locationOf(snap))
-	return snap, snap.err
+	return snap, snap.Err
 }
 
 // GetSnapshot returns a snapshot, or fault.NotFound if it does not exist.
@@ -191,7 +182,7 @@ func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Sn
 		if err != nil {
 			return volume.Snapshot{}, err
 		}
-		return snap.snapshot(), nil
+		return snap.Describe(), nil
 	})
 }
 
@@ -207,7 +198,7 @@ func (s *Service) parseSnapshot(id string) (volume.SnapshotID, error) {
 // findSnapshot reads a snapshot and checks that it is usable. It also finds snapshots of
 // deleted volumes. It returns fault.NotFound if the snapshot does not exist. The argument
 // locked must be true if the caller has locked the volume.
-func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked bool) (*snapshot, error) {
+func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	p, err := s.pool(id.Volume.Pool)
 	if err != nil {
 		return nil, err
@@ -221,11 +212,11 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 			return nil, err
 		}
 	}
-	if snap.err != nil {
-		return nil, snap.err
+	if snap.Err != nil {
+		return nil, snap.Err
 	}
-	if snap.needsAdminKey() {
-		return nil, fault.New(fault.Precondition, "snapshot %s: %w", id, keyMissingError(snap.dataset.Name))
+	if snap.NeedsAdminKey() {
+		return nil, fault.New(fault.Precondition, "snapshot %s: %w", id, record.KeyMissingError(snap.Dataset.Name))
 	}
 	return snap, nil
 }
@@ -236,7 +227,7 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 // If the caller has not locked the volume, a concurrent Delete can rename the dataset during
 // the read. If that Delete is still running, readIndexed returns fault.Busy. Otherwise
 // readIndexed retries with the new dataset name.
-func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID, locked bool) (*snapshot, error) {
+func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	for {
 		at, ok, err := p.index.snapshot(p.Name, id)
 		if err != nil || !ok {
@@ -261,8 +252,8 @@ func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID
 
 // readUnindexed reads a snapshot without using the index. It derives the dataset name from
 // the volume id.
-func (s *Service) readUnindexed(ctx context.Context, p *pool, id volume.SnapshotID) (*snapshot, error) {
-	snap, err := s.readAt(ctx, p, id, p.dataset(id.Volume.Component))
+func (s *Service) readUnindexed(ctx context.Context, p *pool, id volume.SnapshotID) (*record.Snapshot, error) {
+	snap, err := s.readAt(ctx, p, id, p.Dataset(id.Volume.Component))
 	if err == nil && snap == nil {
 		err = fault.New(fault.NotFound, "snapshot %s does not exist", id)
 	}
@@ -271,7 +262,7 @@ func (s *Service) readUnindexed(ctx context.Context, p *pool, id volume.Snapshot
 
 // readAt reads a snapshot of the given dataset. It returns nil if the snapshot does not
 // exist or was not created by this driver.
-func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dataset string) (*snapshot, error) {
+func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dataset string) (*record.Snapshot, error) {
 	d, err := s.cfg.ZFS.Lookup(ctx, dataset+"@"+id.Component)
 	if errors.Is(err, zfs.ErrNoParent) {
 		// The volume's dataset was not found. This also happens when the whole pool is unavailable,
@@ -287,7 +278,7 @@ func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dat
 	if err != nil {
 		return nil, wrapZFSError(err, "read snapshot %s", id)
 	}
-	snap, ours := readSnapshot(id, d)
+	snap, ours := record.ReadSnapshot(id, d)
 	if !ours {
 		return nil, nil
 	}

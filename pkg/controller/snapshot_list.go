@@ -7,8 +7,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // SnapshotFilter restricts a listing. Empty fields match every snapshot.
@@ -56,8 +56,8 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volu
 			return nil, err
 		}
 		for _, n := range list {
-			if f.VolumeID == "" || f.VolumeID == n.id.Volume.String() {
-				all = append(all, n.snapshot())
+			if f.VolumeID == "" || f.VolumeID == n.ID.Volume.String() {
+				all = append(all, n.Describe())
 			}
 		}
 	}
@@ -68,54 +68,29 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volu
 
 // listSnapshots returns the snapshots in a pool that were created through CSI. It runs one
 // zfs command.
-func (s *Service) listSnapshots(ctx context.Context, name string) ([]*snapshot, error) {
+func (s *Service) listSnapshots(ctx context.Context, name string) ([]*record.Snapshot, error) {
 	p, err := s.pool(name)
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("ListSnapshots", name), func(ctx context.Context) ([]*snapshot, error) {
+	return op.Get(ctx, s.read("ListSnapshots", name), func(ctx context.Context) ([]*record.Snapshot, error) {
 		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.Parent)
 		if err != nil {
 			return nil, wrapParentError(err, "list the snapshots of pool %q", name)
 		}
-		var list []*snapshot
+		var list []*record.Snapshot
 		for _, d := range datasets {
-			id, ok := p.snapshotID(d.Name)
+			id, ok := p.SnapshotID(d.Name)
 			if !ok {
 				continue
 			}
-			if n, ours := readSnapshot(id, d); ours {
-				if n.err != nil {
-					s.log(id.Volume).WithError(n.err).Error("snapshot is not usable")
+			if n, ours := record.ReadSnapshot(id, d); ours {
+				if n.Err != nil {
+					s.log(id.Volume).WithError(n.Err).Error("snapshot is not usable")
 				}
 				list = append(list, n)
 			}
 		}
 		return list, nil
 	})
-}
-
-// snapshotID converts the full ZFS name of a snapshot to its CSI id. This also works for
-// snapshots of deleted volumes. It returns false if the snapshot has no id, as is the case
-// for the driver's internal snapshots.
-func (l Layout) snapshotID(full string) (volume.SnapshotID, bool) {
-	dataset, name, _ := zfs.CutSnapshot(full)
-	vol, ok := l.volumeOf(dataset)
-	if !ok || !volume.ValidComponent(name) {
-		return volume.SnapshotID{}, false
-	}
-	return volume.SnapshotID{Volume: vol, Component: name}, true
-}
-
-// volumeOf returns the volume id that corresponds to a dataset name. For the dataset of a
-// deleted volume (a tombstone), it returns the id that the volume had. It returns false for
-// all other datasets.
-func (l Layout) volumeOf(dataset string) (volume.ID, bool) {
-	component := strings.TrimPrefix(dataset, l.Parent+"/")
-	for _, prefix := range []string{tombstoneDir + "/", tombstonePrefix} {
-		if name, isTombstone := strings.CutPrefix(dataset, l.dataset(prefix)); isTombstone {
-			component = originalName(name)
-		}
-	}
-	return volume.ID{Pool: l.Name, Component: component}, volume.ValidComponent(component)
 }

@@ -7,30 +7,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// source is the stored form of a Source.
-type source struct {
-	// Snapshot and Volume contain the source id from the CreateVolume request. Only one of them
-	// is set.
-	Snapshot string `json:"snapshot,omitempty"`
-	Volume   string `json:"volume,omitempty"`
-	// Origin is the uuid of the source volume. It is set only for a linked clone, which shares
-	// blocks with its source.
-	Origin string `json:"origin,omitempty"`
-	// GUID identifies the ZFS snapshot from which a full copy was made.
-	GUID string `json:"guid,omitempty"`
-}
-
-// setting returns the property that stores s.
-func (s source) setting() (zfs.Setting, error) { return jsonSetting(volume.PropSource, s) }
-
-// source returns the source as the request named it.
-func (s source) source() volume.Source {
-	return volume.Source{SnapshotID: s.Snapshot, VolumeID: s.Volume}
-}
 
 // sourceID is a parsed Source.
 type sourceID struct {
@@ -103,18 +83,18 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 			return nil, err
 		}
 		return &origin{
-			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.dataset.Name, uuid: rec.uuid,
-			params: rec.params, caps: rec.request.Capabilities, bytes: rec.sizeBytes, claimed: rec.claimedBytes(), data: rec.dataset.Bytes("referenced"),
-			unused: isUnused(rec.dataset), snapshotBytes: snapshotBytes(rec.dataset),
+			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
+			params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
+			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshotBytes(rec.Dataset),
 		}, nil
 	}
 	n, err := s.findSnapshot(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
 	if err != nil {
 		return nil, err
 	}
-	o := &origin{label: "snapshot " + n.id.String(), pool: id.volume.Pool, uuid: n.uuid(), bytes: n.bytes, claimed: n.claimedBytes(), unused: isUnused(n.dataset)}
-	o.setSnapshot(n.dataset)
-	if o.params, o.caps, err = n.request(); err != nil {
+	o := &origin{label: "snapshot " + n.ID.String(), pool: id.volume.Pool, uuid: n.UUID(), bytes: n.Bytes, claimed: n.ClaimedBytes(), unused: record.IsUnused(n.Dataset)}
+	o.setSnapshot(n.Dataset)
+	if o.params, o.caps, err = n.Request(); err != nil {
 		return nil, fault.New(fault.Precondition, "%s: invalid property %s on %s (%v): correct it with `zfs set`", o.label, volume.PropRequest, o.dataset, err)
 	}
 	return o, nil
@@ -184,11 +164,11 @@ func (o *origin) size(p class.Params, caps []volume.Capability, r volume.Range) 
 
 // sourceSetting returns the property that records the source of a new volume.
 func (o *origin) sourceSetting(r volume.Source, full bool) (zfs.Setting, error) {
-	m := source{Snapshot: r.SnapshotID, Volume: r.VolumeID}
+	m := record.Source{Snapshot: r.SnapshotID, Volume: r.VolumeID}
 	if full {
 		m.GUID = o.guid
 	} else {
 		m.Origin = o.uuid
 	}
-	return m.setting()
+	return m.Setting()
 }

@@ -4,91 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// tombstoneDir is the name of the dataset that contains a pool's tombstones. A tombstone is
-// a deleted volume that cannot be destroyed yet, because it has snapshots or clones. The
-// leading dot prevents collisions with volume names.
-const tombstoneDir = ".tombstones"
-
-// tombstonePrefix is the name prefix of a tombstone that stays directly below the parent
-// dataset. A clone that shares the key of its origin needs such a tombstone, because ZFS
-// refuses to move the clone into tombstoneDir (dsl_dir_rename_crypt_check).
-const tombstonePrefix = ".tombstone."
-
-// inheritsKey reports whether volumes with the given encryption root inherit their key from the
-// pool. That is the case if root is the parent dataset or one of its ancestors.
-func (l Layout) inheritsKey(root string) bool { return strings.HasPrefix(l.Parent+"/", root+"/") }
-
-// canMove reports whether ZFS allows moving a volume into tombstoneDir.
-func (l Layout) canMove(d zfs.Dataset) bool {
-	root := d.EncryptionRoot()
-	return root == "" || root == d.Name || l.inheritsKey(root)
-}
-
-// commonAncestor returns the nearest dataset that contains all of the given tombstones.
-func (l Layout) commonAncestor(tombstones []string) string {
-	for _, name := range tombstones {
-		if strings.HasPrefix(name, l.dataset(tombstonePrefix)) {
-			return l.Parent
-		}
-	}
-	return l.dataset(tombstoneDir)
-}
-
-// tombstone returns the dataset name of a volume's tombstone. The uuid distinguishes deleted
-// volumes that had the same name.
-func (l Layout) tombstone(r *record) string {
-	name := l.dataset(tombstoneDir) + "/" + r.id.Component
-	if !l.canMove(r.dataset) {
-		name = l.dataset(tombstonePrefix + r.id.Component)
-	}
-	if volume.ValidUUID(r.uuid) {
-		name += "." + r.uuid
-	}
-	return name
-}
-
-// originalName removes the uuid suffix from the name of a tombstone. The result is the name
-// that the volume had before it was deleted.
-func originalName(name string) string {
-	if i := strings.LastIndexByte(name, '.'); i >= 0 && volume.ValidUUID(name[i+1:]) {
-		return name[:i]
-	}
-	return name
-}
-
-// key returns the volume's key in the index: its uuid or, if that is invalid, its dataset
-// name.
-func (r *record) key() string {
-	if volume.ValidUUID(r.uuid) {
-		return r.uuid
-	}
-	return r.dataset.Name
-}
-
-// moveToTombstones moves a deleted volume into tombstoneDir. It is used if the volume still
+// moveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
 // has snapshots or clones. The volume's name can then be reused, and the ids of its
 // snapshots remain valid.
-func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record) error {
+func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record.Volume) error {
 	if err := s.renewTakenUUID(ctx, p, r); err != nil {
 		return err
 	}
-	from, to := r.dataset.Name, p.tombstone(r)
-	if canmount, _ := r.dataset.Value("canmount"); canmount == "on" && !p.canMove(r.dataset) {
+	from, to := r.Dataset.Name, p.Tombstone(r)
+	if canmount, _ := r.Dataset.Value("canmount"); canmount == "on" && !p.CanMove(r.Dataset) {
 		// This tombstone still inherits a mount point, so `zfs mount -a` would mount it.
 		if err := s.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
-			return wrapZFSError(err, "delete volume %s", r.id)
+			return wrapZFSError(err, "delete volume %s", r.ID)
 		}
 	}
 	err := s.cfg.ZFS.Rename(ctx, from, to)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := s.createContainer(ctx, p.dataset(tombstoneDir)); err != nil {
+		if err := s.createContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
 			return err
 		}
 		err = s.cfg.ZFS.Rename(ctx, from, to)
@@ -97,25 +36,25 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record) erro
 		if errors.Is(err, zfs.ErrNoSpace) {
 			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.Parent)
 		}
-		return wrapZFSError(err, "move volume %s to the .tombstones dataset to preserve its snapshots or clones", r.id)
+		return wrapZFSError(err, "move volume %s to the .tombstones dataset to preserve its snapshots or clones", r.ID)
 	}
 	moved := *r
-	moved.dataset.Name = to
+	moved.Dataset.Name = to
 	p.index.addTombstone(from, &moved)
 	return nil
 }
 
 // renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
 // with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
-func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record) error {
-	if !volume.ValidUUID(r.uuid) || p.index.currentDataset(r.uuid, "") == "" {
+func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record.Volume) error {
+	if !volume.ValidUUID(r.UUID) || p.index.currentDataset(r.UUID, "") == "" {
 		return nil
 	}
 	uuid := volume.NewUUID()
-	if err := s.cfg.ZFS.Set(ctx, r.dataset.Name, uuidSetting(uuid)); err != nil {
-		return wrapZFSError(err, "delete volume %s", r.id)
+	if err := s.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
+		return wrapZFSError(err, "delete volume %s", r.ID)
 	}
-	r.uuid = uuid
+	r.UUID = uuid
 	return nil
 }
 
@@ -158,7 +97,7 @@ func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool, key stri
 		case errors.Is(err, zfs.ErrDependents):
 			return
 		case err != nil && !errors.Is(err, zfs.ErrNotExist):
-			s.log(r.id).WithError(err).WithField("dataset", r.dataset.Name).Warn("cannot destroy tombstone, will retry")
+			s.log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
 			return
 		}
 		key = p.index.removeTombstone(key)

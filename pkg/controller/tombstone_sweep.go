@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -18,7 +19,7 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 	if len(free) == 0 {
 		return nil
 	}
-	below := p.commonAncestor(slices.Collect(maps.Values(free)))
+	below := p.CommonAncestor(slices.Collect(maps.Values(free)))
 	uses, err := s.tombstoneSnapshots(ctx, p, below)
 	if err != nil {
 		return err
@@ -80,11 +81,11 @@ func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool, below stri
 	}
 	ours := map[string]bool{}
 	for _, d := range marked {
-		ours[d.Name] = !isForeignSnapshot(d)
+		ours[d.Name] = !record.IsForeignSnapshot(d)
 	}
 	return func(full string) bool {
 		_, name, _ := zfs.CutSnapshot(full)
-		return !ours[full] && !isHiddenName(name)
+		return !ours[full] && !record.IsHiddenName(name)
 	}, nil
 }
 

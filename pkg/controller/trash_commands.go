@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -32,19 +32,13 @@ func (l TrashList) Err() error {
 	return fault.New(fault.Unavailable, "%s", strings.Join(l.Unreadable, "; "))
 }
 
-// refersTo reports whether a command's argument is one of the names of a volume.
-func refersTo(argument, id, uuid, dataset string, o volume.Owner) bool {
-	_, component, _ := strings.Cut(id, "/")
-	return argument != "" && slices.Contains([]string{id, component, uuid, dataset, o.Volume, o.String()}, argument)
-}
-
 // Find returns the one entry that has the given id, uuid, PersistentVolume or claim.
 func (l TrashList) Find(name string) (TrashEntry, error) {
 	name = strings.TrimSpace(name)
 	var found TrashEntry
 	var uuids []string
 	for _, e := range l.Entries {
-		if refersTo(name, e.ID, e.UUID, e.Dataset, e.Owner) {
+		if record.RefersTo(name, e.ID, e.UUID, e.Dataset, e.Owner) {
 			found, uuids = e, append(uuids, e.UUID+" (deleted "+printTime(e.Deleted)+")")
 		}
 	}
@@ -83,14 +77,14 @@ func (s *Service) poolTrash(ctx context.Context, p *pool) ([]TrashEntry, error) 
 	if err != nil {
 		return nil, err
 	}
-	moved, err := s.hiddenChildren(ctx, p, tombstoneDir)
+	moved, err := s.hiddenChildren(ctx, p, record.TombstoneDir)
 	if err != nil {
 		return nil, err
 	}
-	var records []*record
+	var records []*record.Volume
 	for _, d := range append(moved, l.tombstones...) {
-		id, valid := p.volumeOf(d.Name)
-		if r, ours := readRecord(id, d); valid && ours {
+		id, valid := p.VolumeOf(d.Name)
+		if r, ours := record.Read(id, d); valid && ours {
 			records = append(records, r)
 		}
 	}
@@ -105,20 +99,20 @@ func (s *Service) lockTrashed(what string, e TrashEntry) (*pool, op.Runner, erro
 		return nil, nil, err
 	}
 	p := s.find(id.Pool)
-	if of, _ := p.volumeOf(e.Dataset); of != id || e.Dataset == p.dataset(id.Component) {
+	if of, _ := p.VolumeOf(e.Dataset); of != id || e.Dataset == p.Dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
 	return p, s.change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), s.acquirePool(p)
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
-func (s *Service) readTrashed(ctx context.Context, p *pool, e TrashEntry) (*record, error) {
+func (s *Service) readTrashed(ctx context.Context, p *pool, e TrashEntry) (*record.Volume, error) {
 	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return nil, wrapZFSError(err, "read %s", e.Dataset)
 	}
-	id, _ := p.volumeOf(e.Dataset)
-	if r, ours := readRecord(id, d); ours && r.trash != nil {
+	id, _ := p.VolumeOf(e.Dataset)
+	if r, ours := record.Read(id, d); ours && r.Trash != nil {
 		return r, nil
 	}
 	return nil, nil
@@ -135,22 +129,22 @@ func (s *Service) Discard(ctx context.Context, e TrashEntry) error {
 		if r == nil {
 			return err
 		}
-		list, err := s.readTrash(ctx, p, []*record{r})
+		list, err := s.readTrash(ctx, p, []*record.Volume{r})
 		if err != nil || len(list) == 0 {
 			return err
 		}
 		if err := s.discard(ctx, p, list[0]); err != nil {
 			return err
 		}
-		s.log(r.id).Info("removed volume from the trash on request")
+		s.log(r.ID).Info("removed volume from the trash on request")
 		return nil
 	})
 }
 
 // Restored is the result of Restore.
 type Restored struct {
-	Volume   RecoverableVolume `json:"volume"`
-	Warnings []string          `json:"warnings"`
+	Volume   record.Recoverable `json:"volume"`
+	Warnings []string           `json:"warnings"`
 }
 
 // Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
@@ -171,27 +165,27 @@ func (s *Service) Restore(ctx context.Context, e TrashEntry) (Restored, error) {
 
 // restore gives the tombstone r its original name. After an interruption, the volume is either
 // still in the trash or usable.
-func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, error) {
-	v, why := r.recoverable()
+func (s *Service) restore(ctx context.Context, p *pool, r *record.Volume) (Restored, error) {
+	v, why := r.Recoverable()
 	if why != "" {
-		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.id, why)
+		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.ID, why)
 	}
-	result, to := Restored{Volume: v}, p.dataset(r.id.Component)
+	result, to := Restored{Volume: v}, p.Dataset(r.ID.Component)
 	if _, err := s.cfg.ZFS.Get(ctx, to); err == nil {
-		return result, fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.id)
+		return result, fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.ID)
 	} else if !errors.Is(err, zfs.ErrNotExist) {
-		return result, wrapZFSError(err, "restore volume %s", r.id)
+		return result, wrapZFSError(err, "restore volume %s", r.ID)
 	}
-	if r.isEncrypted() {
-		release, err := s.lockKey(ctx, r.keyLockID())
+	if r.IsEncrypted() {
+		release, err := s.lockKey(ctx, r.KeyLockID())
 		if err != nil {
 			return result, err
 		}
 		defer release()
 	}
-	if d := r.dataset; !p.canMove(d) && path.Dir(d.Name) != p.Parent {
+	if d := r.Dataset; !p.CanMove(d) && path.Dir(d.Name) != p.Parent {
 		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
-			r.id, d.EncryptionRoot(), d.Name)
+			r.ID, d.EncryptionRoot(), d.Name)
 	}
 	warning, err := s.reserveAgain(ctx, r, to)
 	if err != nil {
@@ -200,26 +194,26 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record) (Restored, er
 	if warning != "" {
 		result.Warnings = append(result.Warnings, warning)
 	}
-	if err := s.cfg.ZFS.Rename(ctx, r.dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
-		return result, wrapZFSError(err, "restore volume %s", r.id)
+	if err := s.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
+		return result, wrapZFSError(err, "restore volume %s", r.ID)
 	}
 	p.index.restoreTombstone(r, to)
-	s.log(r.id).Info("restored volume from the trash")
+	s.log(r.ID).Info("restored volume from the trash")
 	if err := s.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
-		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.id, volume.PropDeleted, err))
+		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.ID, volume.PropDeleted, err))
 	}
 	return result, nil
 }
 
 // reserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
 // warning with the command for the dataset's final name.
-func (s *Service) reserveAgain(ctx context.Context, r *record, finalName string) (warning string, err error) {
-	for _, reserve := range r.missingReservation(class.SizeSettings(r.params, r.sizeBytes)) {
+func (s *Service) reserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
+	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
 		if err := s.resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
 			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
-				r.id, reserve.Name, reserve.Value, finalName), nil
+				r.ID, reserve.Name, reserve.Value, finalName), nil
 		} else if err != nil {
-			return "", wrapZFSError(err, "reserve the space of volume %s", r.id)
+			return "", wrapZFSError(err, "reserve the space of volume %s", r.ID)
 		}
 	}
 	return "", nil

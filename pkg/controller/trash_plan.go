@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -21,7 +22,7 @@ type trashGraph struct {
 
 // tombstoneNode is a tombstone that only its clones keep.
 type tombstoneNode struct {
-	record *record
+	record *record.Volume
 	// entry is nil if the tombstone is not in the trash.
 	entry     *TrashEntry
 	bytes     int64
@@ -39,26 +40,26 @@ type eviction struct {
 
 // newTrashGraph builds the graph of the tombstones that are listed in found. The snapshots of
 // other tools keep their tombstone unless deleteForeign is true.
-func newTrashGraph(tombstones []*record, trash []TrashEntry, found descendants, deleteForeign bool) trashGraph {
+func newTrashGraph(tombstones []*record.Volume, trash []TrashEntry, found record.Descendants, deleteForeign bool) trashGraph {
 	g := trashGraph{nodes: map[string]*tombstoneNode{}, origins: map[string]zfs.Dataset{}, destroyed: map[string]bool{}}
-	hasChild, isTombstone := found.parents(), map[string]bool{}
+	hasChild, isTombstone := found.Parents(), map[string]bool{}
 	keeps := func(snapshot zfs.Dataset) bool {
-		return !endsWithClones(snapshot) && (!deleteForeign || !isForeignSnapshot(snapshot) || snapshot.Bytes("userrefs") > 0)
+		return !endsWithClones(snapshot) && (!deleteForeign || !record.IsForeignSnapshot(snapshot) || snapshot.Bytes("userrefs") > 0)
 	}
 	for _, r := range tombstones {
-		name := r.dataset.Name
+		name := r.Dataset.Name
 		isTombstone[name] = true
-		d, listed := found.datasets[name]
-		if !listed || hasChild[name] || slices.ContainsFunc(found.snapshots[name], keeps) {
+		d, listed := found.Datasets[name]
+		if !listed || hasChild[name] || slices.ContainsFunc(found.Snapshots[name], keeps) {
 			continue
 		}
-		n := &tombstoneNode{record: r, bytes: d.Bytes("used"), snapshots: found.snapshots[name]}
+		n := &tombstoneNode{record: r, bytes: d.Bytes("used"), snapshots: found.Snapshots[name]}
 		for _, snapshot := range n.snapshots {
 			n.clones = append(n.clones, snapshot.Clones()...)
 		}
 		g.nodes[name] = n
 	}
-	for dataset, snapshots := range found.snapshots {
+	for dataset, snapshots := range found.Snapshots {
 		for _, snapshot := range snapshots {
 			for _, clone := range snapshot.Clones() {
 				if n := g.nodes[clone]; n != nil {
@@ -107,7 +108,7 @@ func (g trashGraph) steps(evicted []TrashEntry) (list []eviction) {
 	remains := func(dataset string) bool { return !gone[dataset] && !g.destroyed[dataset] }
 	for _, e := range evicted {
 		for n := g.nodes[e.Dataset]; n != nil; n = n.origin {
-			name := n.record.dataset.Name
+			name := n.record.Dataset.Name
 			if gone[name] || g.nodes[name] == nil || n.entry != nil && !allowed[name] || slices.ContainsFunc(n.clones, remains) {
 				break
 			}

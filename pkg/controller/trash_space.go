@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -57,7 +58,7 @@ func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
 	if d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0 {
 		// These properties change the available space of the parent itself, but not that of the
 		// volumes below it. Read the available space of a child instead.
-		available, err = s.cfg.Host.Available(ctx, p.dataset(tombstoneDir))
+		available, err = s.cfg.Host.Available(ctx, p.Dataset(record.TombstoneDir))
 	}
 	if quota := d.Bytes("quota"); quota > 0 {
 		available = min(available, quota-d.Bytes("used"))
@@ -73,7 +74,7 @@ func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []Tras
 		return trashGraph{}, nil, nil
 	}
 	tombstones := p.index.listTombstones()
-	below := p.commonAncestor(datasetNames(tombstones))
+	below := p.CommonAncestor(datasetNames(tombstones))
 	if hasLiveOrigin(tombstones) {
 		below = p.Parent
 	}
@@ -88,12 +89,12 @@ func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []Tras
 }
 
 // hasLiveOrigin reports whether one of the tombstones is a linked clone of a live volume.
-func hasLiveOrigin(tombstones []*record) bool {
+func hasLiveOrigin(tombstones []*record.Volume) bool {
 	deleted := map[string]bool{}
 	for _, r := range tombstones {
-		deleted[r.uuid] = true
+		deleted[r.UUID] = true
 	}
-	return slices.ContainsFunc(tombstones, func(r *record) bool { return r.source.Origin != "" && !deleted[r.source.Origin] })
+	return slices.ContainsFunc(tombstones, func(r *record.Volume) bool { return r.Source.Origin != "" && !deleted[r.Source.Origin] })
 }
 
 // evict frees the given number of bytes, and reports whether it did. It destroys nothing if even
@@ -107,7 +108,7 @@ func (s *Service) evict(ctx context.Context, p *pool, g trashGraph, bytes int64)
 			return false, failures
 		}
 		for _, step := range steps {
-			name := step.record.dataset.Name
+			name := step.record.Dataset.Name
 			if err := s.destroyEvicted(ctx, p, step.tombstoneNode); err != nil {
 				failures = errors.Join(failures, wrapZFSError(err, "evict %s", name))
 				g.keep(name)
@@ -133,7 +134,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 	if err := s.destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return err
 	}
-	p.index.removeTombstone(n.record.key())
+	p.index.removeTombstone(n.record.IndexKey())
 	if n.entry != nil {
 		s.reportEviction(p, *n.entry)
 	}
@@ -178,7 +179,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 		}
 		expired, postponed := s.trashes[p].expiry.check(list, currentInstant())
 		for _, e := range postponed {
-			s.log(e.record.id).WithField("expired", e.Expires.Format(time.RFC3339)).
+			s.log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")
 		}
 		for _, e := range expired {
@@ -186,7 +187,7 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 				failures = errors.Join(failures, err)
 				continue
 			}
-			s.log(e.record.id).Info("removed expired volume from the trash")
+			s.log(e.record.ID).Info("removed expired volume from the trash")
 		}
 		return errors.Join(failures, s.restoreHeadroom(ctx, p))
 	}))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -67,12 +68,12 @@ func (t *trashState) setSizes(trash []TrashEntry, freeable map[string]int64) {
 
 // size returns the space that the given volumes can free. The second result is false if one of
 // them has not been measured.
-func (t *trashState) size(trash []*record) (bytes int64, complete bool) {
+func (t *trashState) size(trash []*record.Volume) (bytes int64, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	complete = true
 	for _, r := range trash {
-		n, measured := t.freeable[r.dataset.Name]
+		n, measured := t.freeable[r.Dataset.Name]
 		bytes, complete = bytes+n, complete && measured
 	}
 	return bytes, complete
@@ -96,7 +97,7 @@ func (s *Service) trashResult(p *pool) TrashResult {
 }
 
 func (s *Service) reportEviction(p *pool, e TrashEntry) {
-	s.log(e.record.id).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
+	s.log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
 	t := s.trashes[p]
 	t.mu.Lock()

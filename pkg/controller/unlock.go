@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,39 +9,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// isEncrypted reports whether the driver manages the volume's key. It checks both the stored
-// request and the key record, because one of them might be damaged.
-func (r *record) isEncrypted() bool { return r.params.Encrypted || hasKeyRecord(r.dataset) }
-
-// needsAdminKey reports whether the volume waits for a key that only an administrator can load.
-func (r *record) needsAdminKey() bool { return r.dataset.KeyMissing() && !r.isEncrypted() }
-
-// adminKeyError returns the error for a volume for which needsAdminKey is true.
-func (r *record) adminKeyError() error {
-	return fault.New(fault.Precondition, "volume %s: %w", r.id, keyMissingError(r.dataset.Name))
-}
-
-// wantsKey reports whether the volume's key should stay loaded.
-func (r *record) wantsKey() bool { return !r.params.Relock || len(r.publications) > 0 }
-
-// keyLockID returns the ID to pass to lockKey for this volume. The ID is empty if the key
-// record is damaged, so all such volumes share one lock.
-func (r *record) keyLockID() string {
-	k, _ := readKeyRecord(r.dataset)
-	return k.ID
-}
-
-// kmsName returns the KMS that wraps the volume's key. After `tarn keys rewrap --to`, it differs
-// from the KMS of the stored request.
-func (r *record) kmsName() string {
-	k, _ := readKeyRecord(r.dataset)
-	return cmp.Or(k.Current.KMS, r.params.KMS)
-}
 
 func (s *Service) kmsClient(name string) (*kms.Client, error) {
 	if c := s.cfg.KMS.Find(name); c != nil {
@@ -52,17 +23,17 @@ func (s *Service) kmsClient(name string) (*kms.Client, error) {
 }
 
 // wrapKey encrypts a key with the named KMS, and verifies that the KMS can decrypt the result.
-func (s *Service) wrapKey(ctx context.Context, name string, key []byte) (wrappedKey, error) {
+func (s *Service) wrapKey(ctx context.Context, name string, key []byte) (record.WrappedKey, error) {
 	c, err := s.kmsClient(name)
 	if err != nil {
-		return wrappedKey{}, err
+		return record.WrappedKey{}, err
 	}
 	w, err := c.Wrap(ctx, key)
-	return wrappedKey{KMS: name, KeyID: w.KeyID, Ciphertext: w.Ciphertext, Annotations: w.Annotations}, err
+	return record.WrappedKey{KMS: name, KeyID: w.KeyID, Ciphertext: w.Ciphertext, Annotations: w.Annotations}, err
 }
 
 // unwrapKey decrypts a key. The caller should clear the result after use.
-func (s *Service) unwrapKey(ctx context.Context, w wrappedKey) ([]byte, error) {
+func (s *Service) unwrapKey(ctx context.Context, w record.WrappedKey) ([]byte, error) {
 	c, err := s.kmsClient(w.KMS)
 	if err != nil {
 		return nil, err
@@ -70,28 +41,24 @@ func (s *Service) unwrapKey(ctx context.Context, w wrappedKey) ([]byte, error) {
 	key, err := c.Unwrap(ctx, forKMS(w))
 	if err == nil && len(key) != zfs.KeyBytes {
 		clear(key)
-		return nil, w.wrongKeyError()
+		return nil, w.WrongKeyError()
 	}
 	return key, err
 }
 
-func (w wrappedKey) wrongKeyError() error {
-	return fault.New(fault.Precondition, "KMS %q (key id %q) returned a different key than the dataset has: check the plugin, and check whether someone ran `zfs change-key`", w.KMS, w.KeyID)
-}
-
 // tryKeys unwraps the current key and passes it to try, which is ZFS.LoadKey or ZFS.CheckKey.
 // If the current key is unusable, tryKeys continues with the pending key.
-func (s *Service) tryKeys(ctx context.Context, root string, k keyRecord, try func(context.Context, string, []byte) error) error {
+func (s *Service) tryKeys(ctx context.Context, root string, k record.Key, try func(context.Context, string, []byte) error) error {
 	key, err := s.unwrapKey(ctx, k.Current)
 	defer clear(key)
 	if err == nil {
 		err = try(ctx, root, key)
 	}
 	if errors.Is(err, zfs.ErrWrongKey) {
-		err = k.Current.wrongKeyError()
+		err = k.Current.WrongKeyError()
 	}
 	if k.Pending != nil && fault.Kind(err) == fault.Precondition {
-		return s.tryKeys(ctx, root, keyRecord{Current: *k.Pending}, try)
+		return s.tryKeys(ctx, root, record.Key{Current: *k.Pending}, try)
 	}
 	return wrapZFSError(err, "load the key of %s", root)
 }
@@ -104,7 +71,7 @@ func (s *Service) unlockDataset(ctx context.Context, name string) error {
 	if err != nil || !d.KeyMissing() {
 		return wrapZFSError(err, "read %s", name)
 	}
-	own, err := readKeyRecord(d)
+	own, err := record.ReadKey(d)
 	if err == nil {
 		err = s.tryKeys(ctx, d.EncryptionRoot(), own, s.cfg.ZFS.LoadKey)
 	}
@@ -115,7 +82,7 @@ func (s *Service) unlockDataset(ctx context.Context, name string) error {
 	if readErr != nil {
 		return errors.Join(err, readErr)
 	}
-	if other, damage := readKeyRecord(root); damage == nil && !reflect.DeepEqual(own, other) {
+	if other, damage := record.ReadKey(root); damage == nil && !reflect.DeepEqual(own, other) {
 		return s.tryKeys(ctx, root.Name, other, s.cfg.ZFS.LoadKey)
 	}
 	return err
@@ -146,18 +113,18 @@ func (u *keyUsers) has(id string) bool {
 
 // useKey unlocks an encrypted volume or tombstone. The key stays loaded at least until the
 // caller calls done.
-func (s *Service) useKey(ctx context.Context, r *record) (done func(), err error) {
-	if !r.isEncrypted() || !r.params.Relock && !r.dataset.KeyMissing() {
+func (s *Service) useKey(ctx context.Context, r *record.Volume) (done func(), err error) {
+	if !r.IsEncrypted() || !r.Params.Relock && !r.Dataset.KeyMissing() {
 		return func() {}, nil
 	}
-	id := r.keyLockID()
+	id := r.KeyLockID()
 	release, err := s.lockKey(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	if err := s.unlockDataset(ctx, s.currentName(ctx, r)); err != nil {
-		return nil, r.unlockError(err)
+		return nil, r.UnlockError(err)
 	}
 	s.keyUsers.add(id, 1)
 	return func() {
@@ -166,21 +133,17 @@ func (s *Service) useKey(ctx context.Context, r *record) (done func(), err error
 	}, nil
 }
 
-func (r *record) unlockError(cause error) error {
-	return fmt.Errorf("cannot unlock volume %s: %w", r.id, cause)
-}
-
 // currentName returns the current name of r's dataset. The name differs from r.dataset.Name if
 // the volume has become a tombstone since r was read.
-func (s *Service) currentName(ctx context.Context, r *record) string {
-	name := s.find(r.id.Pool).index.currentDataset(r.uuid, r.dataset.Name)
-	if name == r.dataset.Name {
+func (s *Service) currentName(ctx context.Context, r *record.Volume) string {
+	name := s.find(r.ID.Pool).index.currentDataset(r.UUID, r.Dataset.Name)
+	if name == r.Dataset.Name {
 		return name
 	}
 	// A volume that was received from a backup has the same uuid as the tombstone of the
 	// original. Use the tombstone only if the volume is really gone.
-	d, err := s.cfg.ZFS.Lookup(ctx, r.dataset.Name)
-	if err == nil && uuidOf(d) == r.uuid {
+	d, err := s.cfg.ZFS.Lookup(ctx, r.Dataset.Name)
+	if err == nil && record.UUIDOf(d) == r.UUID {
 		return d.Name
 	}
 	return name
@@ -189,8 +152,8 @@ func (s *Service) currentName(ctx context.Context, r *record) string {
 // relockOrLog calls relock if the volume is unpublished and has the parameter relock. A
 // failure is only logged, because an error would keep the volume attached to its node. The
 // next reconcile tries again.
-func (s *Service) relockOrLog(ctx context.Context, r *record) {
-	if !r.params.Relock || s.publications().has(r.uuid) {
+func (s *Service) relockOrLog(ctx context.Context, r *record.Volume) {
+	if !r.Params.Relock || s.publications().has(r.UUID) {
 		// The check uses s.published, because r.publications can be outdated after a long copy.
 		return
 	}
@@ -200,17 +163,17 @@ func (s *Service) relockOrLog(ctx context.Context, r *record) {
 	s.logRelockError(r, err)
 }
 
-func (s *Service) logRelockError(r *record, err error) {
-	if s.logOnce.IsNewError("relock "+r.uuid, err) {
-		s.log(r.id).WithError(err).Warn("cannot unload the volume's key, will retry")
+func (s *Service) logRelockError(r *record.Volume, err error) {
+	if s.logOnce.IsNewError("relock "+r.UUID, err) {
+		s.log(r.ID).WithError(err).Warn("cannot unload the volume's key, will retry")
 	}
 }
 
 // relock unmounts the volumes that share r's key and unloads the key. It does nothing while one
 // of the volumes is published or an operation needs the key. It fails if the key could not be
 // loaded again. The result reports whether the key is now unloaded.
-func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
-	p, id := s.find(r.id.Pool), r.keyLockID()
+func (s *Service) relock(ctx context.Context, r *record.Volume) (bool, error) {
+	p, id := s.find(r.ID.Pool), r.KeyLockID()
 	release, err := s.lockKey(ctx, id)
 	if err != nil {
 		return false, err
@@ -222,20 +185,20 @@ func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 	states, err := s.keyStates(ctx, p)
 	name := s.currentName(ctx, r)
 	key := states[name]
-	if err != nil || !key.Loaded || p.inheritsKey(key.Root) {
+	if err != nil || !key.Loaded || p.InheritsKey(key.Root) {
 		return err == nil && !key.Loaded, err
 	}
 	records, err := s.listRecords(ctx, p)
 	if err != nil {
 		return false, err
 	}
-	var filesystems []*record
+	var filesystems []*record.Volume
 	for _, other := range records {
 		switch {
-		case states[other.dataset.Name].Root != key.Root:
-		case other.wantsKey():
+		case states[other.Dataset.Name].Root != key.Root:
+		case other.WantsKey():
 			return false, nil
-		case other.params.Kind() == volume.Filesystem:
+		case other.Params.Kind() == volume.Filesystem:
 			filesystems = append(filesystems, other)
 		}
 	}
@@ -247,18 +210,18 @@ func (s *Service) relock(ctx context.Context, r *record) (bool, error) {
 			return false, err
 		}
 	}
-	err = retryBusy(ctx, r.id, func() error { return s.cfg.ZFS.UnloadKey(ctx, key.Root) })
+	err = retryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.UnloadKey(ctx, key.Root) })
 	return err == nil, err
 }
 
 // lockedMessage explains why the key of a volume is not loaded, without calling a KMS.
-func (s *Service) lockedMessage(r *record) string {
-	if !r.isEncrypted() {
-		return keyMissingError(r.dataset.Name).Error()
+func (s *Service) lockedMessage(r *record.Volume) string {
+	if !r.IsEncrypted() {
+		return record.KeyMissingError(r.Dataset.Name).Error()
 	}
 	if err := s.keyRisk(r); err != nil {
 		return "the volume is locked: " + err.Error()
 	}
-	k, _ := readKeyRecord(r.dataset) // keyRisk has reported any damage
+	k, _ := record.ReadKey(r.Dataset) // keyRisk has reported any damage
 	return fmt.Sprintf("the volume is locked until KMS %q unwraps its key (key id %q): run `tarn keys verify` to see the cause", k.Current.KMS, k.Current.KeyID)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -126,9 +127,9 @@ func TestTrackerWithoutPermission(t *testing.T) {
 
 func TestNoClaimRefForATemporaryClaim(t *testing.T) {
 	for claim, reserved := range map[string]bool{primeClaim: false, "prime-numbers": true} {
-		v := controller.RecoverableVolume{Volume: volume.Volume{ID: "tank/pvc-1"}, Name: "pvc-1", Protocol: volume.NFS}
+		v := record.Recoverable{Volume: volume.Volume{ID: "tank/pvc-1"}, Name: "pvc-1", Protocol: volume.NFS}
 		v.Owner.Namespace, v.Owner.Claim = "populator", claim
-		list, warnings := PersistentVolumes(driver, []controller.RecoverableVolume{v}, Classes{volume.NFS: "tarn-nfs"})
+		list, warnings := PersistentVolumes(driver, []record.Recoverable{v}, Classes{volume.NFS: "tarn-nfs"})
 		if spec := list[0].Spec; (spec.ClaimRef != nil) != reserved || (spec.StorageClass != "") != reserved || (len(warnings) == 0) != reserved {
 			t.Errorf("%s: %+v, %q", claim, spec, warnings)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -135,7 +135,7 @@ func (c Classes) lookup(protocol string, o PersistentVolume) string {
 // storage class, so that unrelated claims of that class cannot bind to the existing data.
 //
 // Each PV gets its original name, unless that name is invalid or not unique.
-func PersistentVolumes(driver string, list []controller.RecoverableVolume, classes Classes) ([]PersistentVolume, []string) {
+func PersistentVolumes(driver string, list []record.Recoverable, classes Classes) ([]PersistentVolume, []string) {
 	names, claims := map[string]int{}, map[[2]string][]string{}
 	for _, v := range list {
 		names[originalName(v)]++
@@ -166,14 +166,14 @@ func PersistentVolumes(driver string, list []controller.RecoverableVolume, class
 }
 
 // claimOf returns the namespace and name of the claim that a volume was created for.
-func claimOf(v controller.RecoverableVolume) [2]string {
+func claimOf(v record.Recoverable) [2]string {
 	return [2]string{v.Owner.Namespace, v.Owner.Claim}
 }
 
 // originalName returns the name that the volume's PersistentVolume had. If no valid name was
 // recorded, it falls back to the CSI volume name, because external-provisioner names each
 // volume after its PersistentVolume. It returns "" if neither name is valid.
-func originalName(v controller.RecoverableVolume) string {
+func originalName(v record.Recoverable) string {
 	for _, name := range []string{v.Owner.Volume, v.Name} {
 		if volume.ValidSubdomain(name) {
 			return name
@@ -183,7 +183,7 @@ func originalName(v controller.RecoverableVolume) string {
 }
 
 // newPersistentVolume returns the object for a volume, without claimRef and storage class.
-func newPersistentVolume(driver string, v controller.RecoverableVolume) PersistentVolume {
+func newPersistentVolume(driver string, v record.Recoverable) PersistentVolume {
 	o := PersistentVolume{APIVersion: "v1", Kind: "PersistentVolume"}
 	o.Metadata = PersistentVolumeMeta{
 		Name: originalName(v),

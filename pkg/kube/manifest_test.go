@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -22,8 +22,8 @@ const (
 
 var subdomain = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$`)
 
-func lasting(id, name, protocol string, bytes int64, caps ...volume.Capability) controller.RecoverableVolume {
-	v := controller.RecoverableVolume{Name: name, UUID: strings.Repeat(id[len(id)-1:], 32), Protocol: protocol, Capabilities: caps}
+func lasting(id, name, protocol string, bytes int64, caps ...volume.Capability) record.Recoverable {
+	v := record.Recoverable{Name: name, UUID: strings.Repeat(id[len(id)-1:], 32), Protocol: protocol, Capabilities: caps}
 	v.ID, v.CapacityBytes, v.Context = id, bytes, map[string]string{"protocol": protocol}
 	return v
 }
@@ -32,7 +32,7 @@ func mount(m volume.AccessMode, fsType string) volume.Capability {
 	return volume.Capability{Type: volume.Mount, Mode: m, FSType: fsType}
 }
 
-func owned(v controller.RecoverableVolume, namespace, claim, object string) controller.RecoverableVolume {
+func owned(v record.Recoverable, namespace, claim, object string) record.Recoverable {
 	v.Owner.Namespace, v.Owner.Claim, v.Owner.Volume = namespace, claim, object
 	return v
 }
@@ -63,7 +63,7 @@ func TestManifestsMatchGoldenFile(t *testing.T) {
 	xfs.Context["fsType"], xfs.Context["mountOptions"] = "xfs", "noatime,discard"
 	block := lasting("tank/c", "pvc-c", volume.ISCSI, 10*gib, volume.Capability{Type: volume.Block, Mode: volume.MultiNodeMultiWriter})
 	block.Context["fsType"] = "ext4"
-	list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{
+	list, warnings := kube.PersistentVolumes(driver, []record.Recoverable{
 		owned(lasting("tank/a", "pvc-a", volume.NFS, 5*gib, mount(volume.MultiNodeMultiWriter, ""), mount(volume.MultiNodeReaderOnly, "")), "shop", "data", "pvc-a"),
 		owned(xfs, "shop", "db", "pvc-b"),
 		block,
@@ -102,13 +102,13 @@ func TestAccessModes(t *testing.T) {
 		// A PersistentVolume has only one volume mode.
 		{append(all(volume.SingleNodeWriter), volume.Capability{Type: volume.Block, Mode: volume.MultiNodeMultiWriter}), "ReadWriteOnce"},
 	} {
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", volume.NFS, gib, c.caps...)}, nil)
+		list, _ := kube.PersistentVolumes(driver, []record.Recoverable{lasting("tank/a", "a", volume.NFS, gib, c.caps...)}, nil)
 		if got := strings.Join(list[0].Spec.AccessModes, " "); got != c.want || list[0].Spec.VolumeMode != "Filesystem" {
 			t.Errorf("%v: %s, want %s", c.caps, got, c.want)
 		}
 	}
 	for m := volume.SingleNodeWriter; m.Known(); m++ {
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{lasting("tank/a", "a", volume.NFS, gib, mount(m, ""))}, nil)
+		list, _ := kube.PersistentVolumes(driver, []record.Recoverable{lasting("tank/a", "a", volume.NFS, gib, mount(m, ""))}, nil)
 		if modes := list[0].Spec.AccessModes; len(modes) != 1 || modes[0] == "" {
 			t.Errorf("%s: %q", m, modes)
 		}
@@ -122,7 +122,7 @@ func TestHostileNames(t *testing.T) {
 		"", "x\"\n---\nkind: Secret", `"},{"`, "a: b", "- a", "{a", "*a", "&a", "!!str a", "# a", "a #b", "%YAML", "@", "`", "\x00", "\u2028", "\u00fc", "A", "_a", "a_b", "-a", "a-", "a..b", ".a", "../x", "a/b", strings.Repeat("a", 254), "a\n", "<script>",
 	} {
 		v := owned(lasting("tank/a", name, volume.NFS, gib, mount(volume.SingleNodeWriter, "")), name, name, name)
-		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: "c"})
+		list, warnings := kube.PersistentVolumes(driver, []record.Recoverable{v}, kube.Classes{volume.NFS: "c"})
 		text := write(t, list)
 		if strings.Count(text, "kind:") != 1 || list[0].Metadata.Name != "tarn-"+v.UUID || list[0].Spec.ClaimRef != nil || list[0].Spec.StorageClass != "" {
 			t.Errorf("%q:\n%s", name, text)
@@ -137,7 +137,7 @@ func TestHostileNames(t *testing.T) {
 func TestANamespaceIsALabel(t *testing.T) {
 	for _, namespace := range []string{"", "a.b", "A", strings.Repeat("a", 64)} {
 		v := owned(lasting("tank/a", "a", volume.NFS, gib, mount(volume.SingleNodeWriter, "")), namespace, "data", "")
-		list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: "fast"})
+		list, warnings := kube.PersistentVolumes(driver, []record.Recoverable{v}, kube.Classes{volume.NFS: "fast"})
 		if list[0].Spec.ClaimRef != nil || list[0].Spec.StorageClass != "" || len(warnings) != 1 {
 			t.Errorf("%q: %+v, warnings %q", namespace, list[0].Spec, warnings)
 		}
@@ -148,7 +148,7 @@ func TestANamespaceIsALabel(t *testing.T) {
 func TestNamesThatLookLikeOtherValues(t *testing.T) {
 	for _, name := range []string{"true", "no", "on", "y", "null", "0", "0123", "0o17", "0x1f", "0b1", "1e3", "1.5", "12e03", "2026-11-30", "190"} {
 		v := owned(lasting("tank/a", "a", volume.NFS, gib, mount(volume.SingleNodeWriter, "")), "shop", name, name)
-		list, _ := kube.PersistentVolumes(driver, []controller.RecoverableVolume{v}, kube.Classes{volume.NFS: name})
+		list, _ := kube.PersistentVolumes(driver, []record.Recoverable{v}, kube.Classes{volume.NFS: name})
 		text := write(t, list)
 		if n := strings.Count(text, `name: "`+name+"\"\n"); n != 2 || !strings.Contains(text, `storageClassName: "`+name+`"`) {
 			t.Errorf("%s is not quoted:\n%s", name, text)
@@ -159,7 +159,7 @@ func TestNamesThatLookLikeOtherValues(t *testing.T) {
 // If two volumes record the same claim, the operator must choose between them.
 func TestAClaimOfTwoVolumesGetsNeither(t *testing.T) {
 	rw := mount(volume.SingleNodeWriter, "")
-	list, warnings := kube.PersistentVolumes(driver, []controller.RecoverableVolume{
+	list, warnings := kube.PersistentVolumes(driver, []record.Recoverable{
 		owned(lasting("tank/a", "a", volume.NFS, gib, rw), "shop", "data", "pvc-1"),
 		owned(lasting("tank/b", "b", volume.NFS, gib, rw), "shop", "data", "pvc-2"),
 		owned(lasting("tank/c", "c", volume.NFS, gib, rw), "bank", "data", "pvc-2"),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -78,7 +79,7 @@ func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.P
 	if err != nil {
 		return fail(what, "see `zfs get keystatus "+p.Parent+"`", "cannot read the key status of the volumes: %v", err)
 	}
-	keys := controller.ManagedKeys(controller.Layout{Name: p.Name, Parent: p.Parent}, datasets)
+	keys := controller.ManagedKeys(record.Layout{Name: p.Name, Parent: p.Parent}, datasets)
 	var locked []string
 	for _, k := range keys {
 		switch {

@@ -1,4 +1,4 @@
-package controller
+package record
 
 import (
 	"fmt"
@@ -16,11 +16,11 @@ func TestGroupsAreBounded(t *testing.T) {
 		volumes int
 		fits    bool
 	}{{1, true}, {60, true}, {100, false}} {
-		g := &group{id: volume.GroupID{Pool: "tank", Component: "g"}, created: time.Now(), record: groupRecord{Name: "g", Members: map[string]groupMember{}}}
+		g := Group{Name: "g", Members: map[string]GroupMember{}}
 		for i := range c.volumes {
-			g.record.Members[fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", i)] = groupMember{UUID: strings.Repeat("0", 32), Bytes: volume.MaxBytes}
+			g.Members[fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", i)] = GroupMember{UUID: strings.Repeat("0", 32), Bytes: volume.MaxBytes}
 		}
-		marks, err := g.record.settings(g.created, g.claims)
+		marks, err := g.Settings(time.Now(), nil)
 		if c.fits {
 			if err != nil {
 				t.Errorf("%d volumes: %v", c.volumes, err)

@@ -1,4 +1,4 @@
-package controller
+package record
 
 import (
 	"encoding/json"
@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// claims records the sizes that users requested for volumes. A requested size can be smaller
+// Claims records the sizes that users requested for volumes. A requested size can be smaller
 // than the real size of the volume.
 //
 // The driver reports the requested size as the size of a snapshot. If it reported the real
@@ -20,13 +20,13 @@ import (
 // For a group snapshot, the map key identifies a member volume. In all other cases, the map
 // key is the real size in bytes. An entry therefore applies to one real size only, and stays
 // correct if a resize fails or is done outside the driver.
-type claims map[string]int64
+type Claims map[string]int64
 
-// readClaims returns the requested sizes that are stored on a dataset. It returns nil if the
+// ReadClaims returns the requested sizes that are stored on a dataset. It returns nil if the
 // property is missing or damaged. That is safe, because callers can fall back on the real
 // size.
-func readClaims(d zfs.Dataset) claims {
-	var c claims
+func ReadClaims(d zfs.Dataset) Claims {
+	var c Claims
 	if raw, ok := d.Own(volume.PropClaimed); !ok || json.Unmarshal([]byte(raw), &c) != nil {
 		return nil
 	}
@@ -35,9 +35,9 @@ func readClaims(d zfs.Dataset) claims {
 
 func sizeKey(bytes int64) string { return strconv.FormatInt(bytes, 10) }
 
-// of returns the requested size that is stored in c[key]. If there is no valid entry, it
+// Of returns the requested size that is stored in c[key]. If there is no valid entry, it
 // returns the bytes argument, which is the real size.
-func (c claims) of(key string, bytes int64) int64 {
+func (c Claims) Of(key string, bytes int64) int64 {
 	if n := c[key]; n > 0 {
 		return min(n, bytes)
 	}
@@ -46,16 +46,16 @@ func (c claims) of(key string, bytes int64) int64 {
 
 // ofVolume returns the size that was requested for a volume, given the volume's real size in
 // bytes. If no requested size is recorded, ofVolume returns an estimate.
-func (c claims) ofVolume(p class.Params, bytes int64) int64 {
+func (c Claims) ofVolume(p class.Params, bytes int64) int64 {
 	if key := sizeKey(bytes); c[key] > 0 {
-		return c.of(key, bytes)
+		return c.Of(key, bytes)
 	}
 	return estimateClaim(bytes, p.BlockBytes())
 }
 
-// appendTo encodes c as a ZFS property and appends the property to the list. If c is empty,
+// AppendTo encodes c as a ZFS property and appends the property to the list. If c is empty,
 // the list is returned unchanged.
-func (c claims) appendTo(list []zfs.Setting) ([]zfs.Setting, error) {
+func (c Claims) AppendTo(list []zfs.Setting) ([]zfs.Setting, error) {
 	if len(c) == 0 {
 		return list, nil
 	}
@@ -80,49 +80,49 @@ func estimateClaim(bytes, block int64) int64 {
 	return bytes - block + 1
 }
 
-// newClaims returns the record of the requested size for a new volume. It returns nil if no
+// NewClaims returns the record of the requested size for a new volume. It returns nil if no
 // record is needed: the requested size equals the real size, and estimateClaim would guess
 // it correctly. This is typical for a whole number of gibibytes.
-func newClaims(p class.Params, required, bytes int64) claims {
+func NewClaims(p class.Params, required, bytes int64) Claims {
 	if required == 0 {
 		required = bytes
 	}
 	if required == bytes && estimateClaim(bytes, p.BlockBytes()) == bytes {
 		return nil
 	}
-	return claims{sizeKey(bytes): required}
+	return Claims{sizeKey(bytes): required}
 }
 
-// claimedBytes returns the size that was requested for the volume.
-func (r *record) claimedBytes() int64 {
-	return readClaims(r.dataset).ofVolume(r.params, r.sizeBytes)
+// ClaimedBytes returns the size that was requested for the volume.
+func (r *Volume) ClaimedBytes() int64 {
+	return ReadClaims(r.Dataset).ofVolume(r.Params, r.SizeBytes)
 }
 
-// addClaim stores the requested size of volume r in c, for use by a snapshot. No entry is
+// AddClaim stores the requested size of volume r in c, for use by a snapshot. No entry is
 // needed if the requested size equals the real size.
-func (c claims) addClaim(key string, r *record) {
-	if n := r.claimedBytes(); n < r.sizeBytes {
+func (c Claims) AddClaim(key string, r *Volume) {
+	if n := r.ClaimedBytes(); n < r.SizeBytes {
 		c[key] = n
 	}
 }
 
-// expandedClaims returns the requested sizes to store when the volume is expanded. It
+// ExpandedClaims returns the requested sizes to store when the volume is expanded. It
 // returns nil if the stored values are already correct.
 //
 // When the volume grows, the result has entries for the old and the new size. The old entry
 // is needed because `zfs set` can store the entries and then fail to resize.
-func (r *record) expandedClaims(required, bytes int64) claims {
-	known := readClaims(r.dataset).ofVolume(r.params, bytes)
+func (r *Volume) ExpandedClaims(required, bytes int64) Claims {
+	known := ReadClaims(r.Dataset).ofVolume(r.Params, bytes)
 	if required == known {
 		return nil
 	}
-	if bytes > r.sizeBytes {
-		return claims{sizeKey(r.sizeBytes): r.claimedBytes(), sizeKey(bytes): required}
+	if bytes > r.SizeBytes {
+		return Claims{sizeKey(r.SizeBytes): r.ClaimedBytes(), sizeKey(bytes): required}
 	}
 	// An interrupted call may have resized the volume without recording the requested size. In
 	// that case, record the requested size now.
-	if required < known && required > bytes-r.params.BlockBytes() {
-		return claims{sizeKey(bytes): required}
+	if required < known && required > bytes-r.Params.BlockBytes() {
+		return Claims{sizeKey(bytes): required}
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package controller
+package record
 
 import (
 	"bytes"
@@ -21,14 +21,14 @@ func datasetWith(list ...zfs.Setting) zfs.Dataset {
 }
 
 func TestKeyRecordRoundTrip(t *testing.T) {
-	wrapped := rapid.Custom(func(t *rapid.T) wrappedKey {
+	wrapped := rapid.Custom(func(t *rapid.T) WrappedKey {
 		annotation := bytes.Repeat([]byte{0xff}, rapid.IntRange(1, 32<<10).Draw(t, "annotation"))
-		return wrappedKey{KMS: "a", KeyID: rapid.String().Draw(t, "id"), Ciphertext: rapid.SliceOfN(rapid.Byte(), 1, 1024).Draw(t, "ciphertext"),
+		return WrappedKey{KMS: "a", KeyID: rapid.String().Draw(t, "id"), Ciphertext: rapid.SliceOfN(rapid.Byte(), 1, 1024).Draw(t, "ciphertext"),
 			Annotations: map[string][]byte{"example.com": annotation}}
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		want := keyRecord{ID: "id", Current: wrapped.Draw(t, "current"), Pending: rapid.Ptr(wrapped, true).Draw(t, "pending")}
-		list, err := want.settings()
+		want := Key{ID: "id", Current: wrapped.Draw(t, "current"), Pending: rapid.Ptr(wrapped, true).Draw(t, "pending")}
+		list, err := want.Settings()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,12 +37,12 @@ func TestKeyRecordRoundTrip(t *testing.T) {
 				t.Fatalf("%s has %d bytes", s.Name, len(s.Value))
 			}
 		}
-		if got, err := readKeyRecord(datasetWith(list...)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := ReadKey(datasetWith(list...)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("read %v, %v", got, err)
 		}
 		list[0].Value = list[0].Value[4:]
 		for _, damaged := range [][]zfs.Setting{list, list[1:]} {
-			if _, err := readKeyRecord(datasetWith(damaged...)); fault.Kind(err) != fault.Precondition {
+			if _, err := ReadKey(datasetWith(damaged...)); fault.Kind(err) != fault.Precondition {
 				t.Fatalf("a damaged record gives %v", err)
 			}
 		}
@@ -54,7 +54,7 @@ func FuzzKeyRecord(f *testing.F) {
 	f.Add(`{"parts":1,"sha256":"a"}`, "e30=")
 	f.Add(`{"parts":-1}`, "")
 	f.Fuzz(func(t *testing.T, head, part string) {
-		k, err := readKeyRecord(datasetWith(zfs.Setting{Name: volume.PropKey, Value: head}, zfs.Setting{Name: volume.PropKey + ".a.0", Value: part}))
+		k, err := ReadKey(datasetWith(zfs.Setting{Name: volume.PropKey, Value: head}, zfs.Setting{Name: volume.PropKey + ".a.0", Value: part}))
 		if (err == nil) != (len(k.Current.Ciphertext) > 0) {
 			t.Errorf("read %v, %v", k, err)
 		}

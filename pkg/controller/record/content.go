@@ -1,0 +1,87 @@
+package record
+
+import (
+	"encoding/json"
+
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+const (
+	// MaxBlankBytes is a generous upper bound for the metadata size of an unwritten zvol. A zvol
+	// that uses more space must contain data.
+	MaxBlankBytes = 4 << 20
+	// MinWrittenBytes is the smallest growth of a zvol that is interpreted as a write. Smaller
+	// growth is ignored, because the metadata of an unwritten zvol varies in size.
+	MinWrittenBytes = 4 << 10
+)
+
+// NewContent marks a zvol that has never been published.
+var NewContent = zfs.Setting{Name: volume.PropContent, Value: "{}"}
+
+// IsUnused reports whether d is a zvol that has never been published, or a snapshot of such
+// a zvol.
+func IsUnused(d zfs.Dataset) bool {
+	value, _ := d.Value(volume.PropContent)
+	return value == NewContent.Value
+}
+
+// HasUsedSource reports whether the volume was created from a source that might have had a
+// filesystem. Such a volume is never formatted, so it has no content property.
+func (r *Volume) HasUsedSource() bool {
+	_, tracked := r.Dataset.Own(volume.PropContent)
+	return r.Source != (Source{}) && !tracked
+}
+
+// Content records whether a zvol has been written, and by which node.
+type Content struct {
+	// BlankBytes is the value of the ZFS property logicalreferenced before the first write. It
+	// has to be stored, because it varies with the pool's sector size.
+	BlankBytes int64 `json:"blankBytes,omitempty"`
+	// Written stays true once data was seen, even if the data is discarded later.
+	Written bool `json:"written,omitempty"`
+	// Formatter is the node that is allowed to resume an interrupted mkfs. It is set if only one
+	// node can have written to the zvol, and that node used the zvol as a filesystem. Otherwise
+	// Formatter is empty.
+	Formatter string `json:"formatter,omitempty"`
+}
+
+// StoredContent returns the content property of d. It returns false if the property is missing or
+// invalid, or if it was received and can therefore be older than the data.
+func StoredContent(d zfs.Dataset) (c Content, ok bool) {
+	stored, _ := d.Own(volume.PropContent)
+	ok = json.Unmarshal([]byte(stored), &c) == nil && (c.Written || !d.IsReceived(volume.PropContent))
+	return c, ok
+}
+
+// ChangedSettings returns the property that stores c, or nil if d already has that value.
+func (c Content) ChangedSettings(d zfs.Dataset) ([]zfs.Setting, error) {
+	s, err := jsonSetting(volume.PropContent, c)
+	if stored, _ := d.Own(s.Name); err != nil || stored == s.Value {
+		return nil, err
+	}
+	return []zfs.Setting{s}, nil
+}
+
+// Format returns whether a node may format the zvol.
+func (c Content) Format(node string) volume.Format {
+	switch {
+	case !c.Written:
+		return volume.FormatIfBlank
+	case c.Formatter == node:
+		return volume.FormatResume
+	}
+	return volume.FormatNever
+}
+
+// NewRoot returns the owner and mode that the node must set on the root directory after
+// formatting the zvol. It returns nil if the defaults apply. It also returns nil for a clone
+// or copy of a used volume, whose root directory must stay unchanged.
+func (r *Volume) NewRoot() *volume.Root {
+	root := r.Params.Root
+	if root == class.DefaultRoot || r.HasUsedSource() {
+		return nil
+	}
+	return &volume.Root{UID: root.UID, GID: root.GID, Mode: root.Mode}
+}

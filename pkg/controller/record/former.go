@@ -1,0 +1,59 @@
+package record
+
+import (
+	"encoding/json"
+
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Former holds the facts about a volume that remain true for its replica. The UUID, the
+// publications, the source and the marks for content and trash describe only the original.
+type Former struct {
+	Name   string
+	Params class.Params
+	Caps   []string
+	owner  volume.Owner
+	claims Claims
+	// CreatedBytes is the size before any expansion, or -1.
+	CreatedBytes int64
+}
+
+// ReadFormer returns nil unless d has the readable request of a volume of its type.
+func ReadFormer(d zfs.Dataset) *Former {
+	var stored request
+	if raw, _ := d.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil || len(stored.Capabilities) == 0 {
+		return nil
+	}
+	p, err := class.FromCanonical(stored.Parameters)
+	if err != nil || DatasetTypes[volume.KindOf(p.Protocol)] != d.Type() {
+		return nil
+	}
+	size, _ := d.Own(volume.PropSize)
+	v := &Former{Params: p, Caps: stored.Capabilities, owner: ReadOwner(d), claims: ReadClaims(d), CreatedBytes: class.ParseBytes(size)}
+	if p.Ephemeral {
+		v.Params.Ephemeral, v.owner = false, volume.Owner{}
+	}
+	if raw, _ := d.Own(volume.PropName); json.Unmarshal([]byte(raw), &v.Name) != nil {
+		v.Name = ""
+	}
+	return v
+}
+
+// DatasetTypes holds the type of dataset that each protocol serves.
+var DatasetTypes = map[volume.Kind]zfs.Type{volume.Filesystem: zfs.Filesystem, volume.Disk: zfs.Volume}
+
+// Settings returns the properties that a volume with the given name keeps from the former volume.
+func (v *Former) Settings(name string) ([]zfs.Setting, error) {
+	o := v.owner
+	if name != v.Name {
+		o.Volume = "" // that PersistentVolume refers to the ID of the original
+	}
+	return v.claims.AppendTo(OwnerSettings(o))
+}
+
+// IsIdleReplica reports whether d is a received volume that this host has not published.
+func IsIdleReplica(d zfs.Dataset) bool {
+	return d.IsReceived(volume.PropName) && len(d.LocalPrefix(volume.PropNode)) == 0
+}

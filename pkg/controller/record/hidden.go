@@ -1,0 +1,35 @@
+package record
+
+import (
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// HiddenSnapshot is an internal snapshot that is destroyed once it is no longer needed.
+type HiddenSnapshot struct {
+	// Name is the full name.
+	Name string
+	// Volume is the id of the snapshot's volume, which may have been deleted.
+	Volume volume.ID
+}
+
+// UUID returns the part of the snapshot name after its prefix.
+func (h HiddenSnapshot) UUID() string { return h.Name[strings.LastIndexByte(h.Name, '.')+1:] }
+
+// IsHiddenName reports whether name has the prefix of a hidden snapshot.
+func IsHiddenName(name string) bool {
+	for _, mark := range []string{DeletedPrefix, ClonePrefix, CopyPrefix} {
+		if strings.HasPrefix(name, mark) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsForeignSnapshot reports whether another tool created a snapshot.
+func IsForeignSnapshot(d zfs.Dataset) bool {
+	_, name, _ := zfs.CutSnapshot(d.Name)
+	return !IsMarked(d) && !IsHiddenName(name)
+}

@@ -1,0 +1,27 @@
+package record
+
+import (
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Source is the stored form of a Source.
+type Source struct {
+	// Snapshot and Volume contain the source id from the CreateVolume request. Only one of them
+	// is set.
+	Snapshot string `json:"snapshot,omitempty"`
+	Volume   string `json:"volume,omitempty"`
+	// Origin is the uuid of the source volume. It is set only for a linked clone, which shares
+	// blocks with its source.
+	Origin string `json:"origin,omitempty"`
+	// GUID identifies the ZFS snapshot from which a full copy was made.
+	GUID string `json:"guid,omitempty"`
+}
+
+// Setting returns the property that stores s.
+func (s Source) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropSource, s) }
+
+// Requested returns the source as the request named it.
+func (s Source) Requested() volume.Source {
+	return volume.Source{SnapshotID: s.Snapshot, VolumeID: s.Volume}
+}

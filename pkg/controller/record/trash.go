@@ -1,0 +1,56 @@
+package record
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// TrashMark is the value of volume.PropDeleted. The tombstones with this mark form the trash.
+// The mark has no effect on a live volume.
+type TrashMark struct {
+	At time.Time `json:"at"`
+	// Until is zero if the volume never expires.
+	Until time.Time `json:"until"`
+}
+
+// Setting returns the property that stores m.
+func (m TrashMark) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropDeleted, m) }
+
+// ReadTrashMark returns nil if d has no mark. A damaged mark has zero times and never expires.
+func ReadTrashMark(d zfs.Dataset) *TrashMark {
+	raw, marked := d.Own(volume.PropDeleted)
+	if !marked {
+		return nil
+	}
+	var m TrashMark
+	if json.Unmarshal([]byte(raw), &m) != nil {
+		return &TrashMark{}
+	}
+	return &m
+}
+
+// Retention returns how long the volume must stay in the trash after its deletion. The second
+// result is false if the stored request is too damaged to show that. retention reads the request
+// itself, because r.params can be empty if another property is damaged.
+func (r *Volume) Retention() (time.Duration, bool) {
+	if ReadOwner(r.Dataset).Pod != "" { // only an ephemeral volume belongs to a pod
+		return 0, true
+	}
+	var stored request
+	if raw, _ := r.Dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
+		return 0, false
+	}
+	if stored.Parameters[class.ParamEphemeral] == "true" {
+		return 0, true
+	}
+	if d, _ := input.Duration(stored.Parameters["keepDeleted"]); d > 0 {
+		return d, true
+	}
+	p, err := class.FromCanonical(stored.Parameters)
+	return 0, err == nil && p.Protocol != ""
+}

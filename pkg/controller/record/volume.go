@@ -1,0 +1,177 @@
+package record
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// maxProperty is the maximum length of a ZFS user property value: ZAP_MAXVALUELEN minus the
+// terminating zero byte (zfsprops(7)).
+const maxProperty = 8191
+
+// request is the stored form of the request that created a volume.
+type request struct {
+	Parameters   map[string]string `json:"parameters"`
+	Capabilities []string          `json:"capabilities"`
+}
+
+// Volume is a volume, parsed from the properties of its dataset.
+type Volume struct {
+	ID      volume.ID
+	Dataset zfs.Dataset
+	Name    string
+	UUID    string
+	Request request
+	Params  class.Params
+	Source  Source
+	// CreatedBytes is the volume's original size, and SizeBytes is its current size. A repeated
+	// CreateVolume request is compared with the original size.
+	CreatedBytes, SizeBytes int64
+	Publications            map[string]Publication
+	// Trash is nil unless the dataset has a trash mark.
+	Trash *TrashMark
+	// Err is set if the properties are invalid. Such a volume can only be listed, unpublished
+	// and deleted.
+	Err error
+}
+
+// Read parses a volume from its dataset. It returns false if the dataset lacks the
+// name property that marks this driver's volumes.
+func Read(id volume.ID, d zfs.Dataset) (*Volume, bool) {
+	r := &Volume{ID: id, Dataset: d, SizeBytes: class.SizeOf(d), Publications: map[string]Publication{}}
+	var marked bool
+	if r.Name, marked = d.Own(volume.PropName); !marked {
+		return nil, false
+	}
+	r.Trash, r.Err = ReadTrashMark(d), r.parse()
+	return r, true
+}
+
+func (r *Volume) parse() error {
+	published := r.Dataset.LocalPrefix(volume.PropNode)
+	broken := func(property string, err error) error {
+		remedy := "correct it with `zfs set` or delete the volume"
+		if len(published) > 0 {
+			remedy = "correct it with `zfs set`"
+		}
+		return fault.New(fault.Precondition, "volume %s: invalid property %s on %s (%v): %s", r.ID, property, r.Dataset.Name, err, remedy)
+	}
+	// Parse the publications first, so that Delete refuses a published volume even if other
+	// properties are invalid.
+	var unreadable error
+	for node, value := range published {
+		var p Publication
+		if err := json.Unmarshal([]byte(value), &p); err != nil {
+			unreadable = broken(volume.PropNode+node, err)
+		}
+		r.Publications[node] = p
+	}
+	r.UUID, _ = r.Dataset.Own(volume.PropUUID)
+	if !volume.ValidUUID(r.UUID) {
+		return broken(volume.PropUUID, fmt.Errorf("%q is not a uuid", r.UUID))
+	}
+	size, _ := r.Dataset.Own(volume.PropSize)
+	var err error
+	if r.CreatedBytes, err = strconv.ParseInt(size, 10, 64); err != nil {
+		return broken(volume.PropSize, err)
+	}
+	raw, _ := r.Dataset.Own(volume.PropRequest)
+	if err = json.Unmarshal([]byte(raw), &r.Request); err != nil {
+		return broken(volume.PropRequest, err)
+	}
+	if r.Params, err = class.FromCanonical(r.Request.Parameters); err != nil {
+		return broken(volume.PropRequest, err)
+	}
+	if raw, made := r.Dataset.Own(volume.PropSource); made {
+		if err = json.Unmarshal([]byte(raw), &r.Source); err != nil {
+			return broken(volume.PropSource, err)
+		}
+	}
+	return unreadable
+}
+
+// EncodeName returns the stored form of a volume's name.
+func EncodeName(name string) string {
+	encoded, _ := json.Marshal(name) // a string always has an encoding
+	return string(encoded)
+}
+
+// VolumeSettings returns the ZFS user properties of a new volume. The list starts with
+// volume.PropName.
+func VolumeSettings(name, uuid string, p class.Params, caps []string, bytes int64) ([]zfs.Setting, error) {
+	raw, err := json.Marshal(request{Parameters: p.Canonical(), Capabilities: caps})
+	if err != nil {
+		return nil, err
+	}
+	list := []zfs.Setting{
+		{Name: volume.PropName, Value: EncodeName(name)},
+		{Name: volume.PropUUID, Value: uuid},
+		{Name: volume.PropProtocol, Value: p.Protocol},
+		{Name: volume.PropRequest, Value: string(raw)},
+		{Name: volume.PropSize, Value: strconv.FormatInt(bytes, 10)},
+	}
+	for _, s := range list {
+		if len(s.Value) > maxProperty {
+			return nil, fault.New(fault.Invalid, "the request is too long to be stored: %s needs %d bytes and the limit is %d", s.Name, len(s.Value), maxProperty)
+		}
+	}
+	return list, nil
+}
+
+// Describe converts r to a Volume.
+func (r *Volume) Describe() volume.Volume {
+	v := volume.Volume{ID: r.ID.String(), CapacityBytes: r.SizeBytes, Context: r.Params.WithFilesystemOf(r.Request.Capabilities).VolumeContext(), Source: r.Source.Requested()}
+	for _, node := range r.Nodes() {
+		if id := r.Publications[node].NodeID; id != "" { // empty if the property is damaged
+			v.Nodes = append(v.Nodes, id)
+		}
+	}
+	return v
+}
+
+// IndexKey returns the volume's key in the index: its uuid or, if that is invalid, its dataset
+// name.
+func (r *Volume) IndexKey() string {
+	if volume.ValidUUID(r.UUID) {
+		return r.UUID
+	}
+	return r.Dataset.Name
+}
+
+// Device returns the path of the zvol's device on this host.
+func (r *Volume) Device() string { return zfs.DevicePath(r.Dataset.Name) }
+
+// ErrorText returns the text of r.err, or "" for a valid volume.
+func (r *Volume) ErrorText() string {
+	if r.Err == nil {
+		return ""
+	}
+	return r.Err.Error()
+}
+
+// ParseUsable parses a volume's dataset. It fails if this driver did not create the dataset, if
+// the properties are invalid, or if an administrator must first load the encryption key. It
+// accepts a locked volume that has a wrapped key, because useKey can unlock that volume.
+func ParseUsable(id volume.ID, d zfs.Dataset) (*Volume, error) {
+	r, ok := Read(id, d)
+	if !ok {
+		return nil, ForeignDatasetError(id, d)
+	}
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	if r.NeedsAdminKey() {
+		return nil, r.AdminKeyError()
+	}
+	return r, nil
+}
+
+func ForeignDatasetError(id volume.ID, d zfs.Dataset) error {
+	return fault.New(fault.NotFound, "volume %s does not exist: dataset %s was not created by this driver", id, d.Name)
+}
