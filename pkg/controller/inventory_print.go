@@ -29,8 +29,8 @@ func PrintWideInventory(w io.Writer, list []Entry) error {
 func inventoryRows(list []Entry) [][]string {
 	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "SNAPSHOTS", "PUBLISHED TO", "EXPORT", "KMS", "CONDITION"}}
 	for _, e := range list {
-		rows = append(rows, []string{e.ID, e.printOwner(), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), volume.Size(e.UsedBytes).Rounded(),
-			e.printSnapshots(), orDash(strings.Join(e.nodes(), ",")), e.Export, e.printKMS(), e.printConditions()})
+		rows = append(rows, []string{e.ID, formatOwner(e), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), volume.Size(e.UsedBytes).Rounded(),
+			formatSnapshots(e), orDash(strings.Join(e.nodes(), ",")), e.Export, formatKMS(e), formatConditions(e)})
 	}
 	if !slices.ContainsFunc(list, func(e Entry) bool { return e.KMS != "" }) {
 		column := slices.Index(rows[0], "KMS")
@@ -41,7 +41,7 @@ func inventoryRows(list []Entry) [][]string {
 	return rows
 }
 
-func (e Entry) printKMS() string {
+func formatKMS(e Entry) string {
 	if e.Locked {
 		return orDash(e.KMS) + " (locked)"
 	}
@@ -55,7 +55,7 @@ func orDash(s string) string {
 	return volume.Printable(s)
 }
 
-func (e Entry) printOwner() string {
+func formatOwner(e Entry) string {
 	if e.Ephemeral {
 		return strings.TrimSpace(volume.Printable(e.Owner.String()) + " (ephemeral)")
 	}
@@ -72,14 +72,14 @@ func (e Entry) nodes() []string {
 	return names
 }
 
-func (e Entry) printSnapshots() string {
+func formatSnapshots(e Entry) string {
 	if e.ForeignSnapshots == 0 {
 		return fmt.Sprint(e.Snapshots)
 	}
 	return fmt.Sprintf("%d, %d foreign", e.Snapshots, e.ForeignSnapshots)
 }
 
-func (e Entry) printConditions() string {
+func formatConditions(e Entry) string {
 	if len(e.Conditions) == 0 {
 		return "OK"
 	}

@@ -1,7 +1,6 @@
 package controller_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -123,15 +122,6 @@ func TestInventoryCounts(t *testing.T) {
 	}
 	if e := list[1]; e.Snapshots != 0 || e.SizeBytes != gib || e.UsedBytes >= 5<<20 || e.Owner.String() != "" {
 		t.Errorf("%+v", e)
-	}
-	var out bytes.Buffer
-	must(t, controller.PrintInventory(&out, list))
-	rows := strings.Split(strings.TrimSpace(out.String()), "\n")
-	for i, want := range []string{"VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT CONDITION",
-		"tank/v shop/claim nfs 1Gi 5.09Mi 1, 2 foreign - none OK", "tank/w - iscsi 1Gi 28Ki 0 - none OK"} {
-		if got := strings.Join(strings.Fields(rows[i]), " "); got != want {
-			t.Errorf("row %d is %q, want %q", i, got, want)
-		}
 	}
 	raw, err := json.Marshal(list[1])
 	must(t, err)

@@ -130,7 +130,7 @@ func (s *Service) lastKeyCopies(ctx context.Context, p *pool) ([]string, error) 
 			defer mu.Unlock()
 			for _, e := range f {
 				if last {
-					names = append(names, e.printName())
+					names = append(names, e.Label())
 				}
 			}
 			return err

@@ -19,7 +19,7 @@ func PrintKeyStatus(w io.Writer, s KeyStatus) error {
 	rows = append(rows, nil, []string{"VOLUME", "KMS", "KEY ID", "STATE", "LOCKED", "SHARES KEY OF"})
 	names := map[string]string{}
 	for _, e := range s.Volumes {
-		names[e.Dataset] = e.printName()
+		names[e.Dataset] = e.Label()
 	}
 	for _, e := range s.Volumes {
 		locked, origin := "no", ""
@@ -29,7 +29,7 @@ func PrintKeyStatus(w io.Writer, s KeyStatus) error {
 		if e.EncryptionRoot != e.Dataset {
 			origin = cmp.Or(names[e.EncryptionRoot], e.EncryptionRoot)
 		}
-		rows = append(rows, []string{e.printName(), e.KMS, e.KeyID, e.State, locked, origin})
+		rows = append(rows, []string{e.Label(), e.KMS, e.KeyID, e.State, locked, origin})
 	}
 	return printRows(w, rows)
 }
@@ -41,12 +41,13 @@ func PrintKeyOutcomes(w io.Writer, list []KeyOutcome) error {
 		if o.Error != "" {
 			o.Result += ": " + o.Error
 		}
-		rows = append(rows, []string{o.printName(), o.Result})
+		rows = append(rows, []string{o.Label(), o.Result})
 	}
 	return printRows(w, rows)
 }
 
-func (h KeyHolder) printName() string {
+// Label names the dataset in a table or message.
+func (h KeyHolder) Label() string {
 	if h.Deleted {
 		return h.Volume + " (deleted)"
 	}

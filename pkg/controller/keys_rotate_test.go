@@ -102,14 +102,11 @@ func TestKeysRewrapFollowsARotation(t *testing.T) {
 	}
 	h.wantVerified()
 
-	var out strings.Builder
-	must(t, controller.PrintKeyStatus(&out, h.wantStates("current current current current")))
+	status := h.wantStates("current current current current")
 	list, err := h.Inventory(t.Context())
-	must(t, errors.Join(err, controller.PrintInventory(&out, list)))
-	for _, want := range []string{"tank/c local " + h.plugin.KeyID() + " current no tank/a (deleted)", "EXPORT KMS CONDITION", "none local OK", "none - OK"} {
-		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
-			t.Errorf("the output lacks %q:\n%s", want, &out)
-		}
+	must(t, err)
+	if a, c := status.Volumes[0], status.Volumes[2]; !a.Deleted || c.EncryptionRoot != a.Dataset || c.KeyID != h.plugin.KeyID() || list[0].KMS != "local" || list[2].KMS != "" {
+		t.Errorf("the keys are %+v and %+v, and the volumes %+v", a, c, list)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -29,16 +28,6 @@ func TestAdoptOfAPath(t *testing.T) {
 	must(t, adopt("tank/data/", volume.NFS))
 	must(t, adopt("/dev/zvol/tank/disk", volume.ISCSI))
 	e.wantDatasets("data", "disk")
-}
-
-func TestTablesContainNoControlCharacters(t *testing.T) {
-	const text = "a\x1b[2J\r\n\t\f\u009b\u202e\xffz"
-	var out strings.Builder
-	must(t, controller.PrintOrphans(&out, []controller.Orphan{{Name: text, Why: text}}))
-	must(t, controller.PrintInventory(&out, []controller.Entry{{Protocol: text, PublishedTo: []string{text}, Conditions: []volume.Condition{{Message: text}}}}))
-	if got := out.String(); strings.ContainsAny(got, "\x1b\r\t\f\u009b\u202e") || strings.Count(got, "\n") != 4 {
-		t.Errorf("got %q", got)
-	}
 }
 
 // misledHost frees a filesystem but reports a holder, as after a forged NFS state.

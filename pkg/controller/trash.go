@@ -75,20 +75,23 @@ type TrashEntry struct {
 	// Held is true if the dataset cannot be destroyed, because it has snapshots, clones or child
 	// datasets.
 	Held bool `json:"held"`
+}
 
+// trashed is a volume in the trash, with what is needed to destroy it.
+type trashed struct {
+	TrashEntry
 	record    *record.Volume
 	snapshots []zfs.Dataset
 }
 
-func (s *Service) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) TrashEntry {
-	return TrashEntry{
+func (s *Service) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
+	return trashed{record: r, snapshots: snapshots, TrashEntry: TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usage.Bytes("used"), Deleted: r.Trash.At, Expires: r.Trash.Until,
-		record: r, snapshots: snapshots,
 		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {
 			return !s.cfg.DeleteForeignSnapshots || !record.IsForeignSnapshot(d) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
 		}),
-	}
+	}}
 }
 
 func inTrash(tombstones []*record.Volume) []*record.Volume {
@@ -97,7 +100,7 @@ func inTrash(tombstones []*record.Volume) []*record.Volume {
 
 // readTrash reads from ZFS those of the given tombstones that are in the trash. It returns them
 // in the order of their deletion.
-func (s *Service) readTrash(ctx context.Context, p *pool, tombstones []*record.Volume) ([]TrashEntry, error) {
+func (s *Service) readTrash(ctx context.Context, p *pool, tombstones []*record.Volume) ([]trashed, error) {
 	records := inTrash(tombstones)
 	if len(records) == 0 {
 		return nil, nil
@@ -123,9 +126,9 @@ func (s *Service) readDescendants(ctx context.Context, p *pool, below string) (r
 }
 
 // trashEntries describes the tombstones that have a trash mark in found, oldest first.
-func (s *Service) trashEntries(tombstones []*record.Volume, found record.Descendants) []TrashEntry {
+func (s *Service) trashEntries(tombstones []*record.Volume, found record.Descendants) []trashed {
 	hasChild := found.Parents()
-	var list []TrashEntry
+	var list []trashed
 	for _, r := range tombstones {
 		current, d := *r, found.Datasets[r.Dataset.Name]
 		if current.Trash = record.ReadTrashMark(d); current.Trash != nil {
@@ -134,7 +137,7 @@ func (s *Service) trashEntries(tombstones []*record.Volume, found record.Descend
 			list = append(list, e)
 		}
 	}
-	slices.SortFunc(list, func(a, b TrashEntry) int { return a.Deleted.Compare(b.Deleted) })
+	slices.SortFunc(list, func(a, b trashed) int { return a.Deleted.Compare(b.Deleted) })
 	return list
 }
 
@@ -149,7 +152,7 @@ func (s *Service) lockTrash(p *pool) op.Runner {
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an
 // ordinary tombstone. The caller must have read e while holding the lock of the trash.
-func (s *Service) discard(ctx context.Context, p *pool, e TrashEntry) error {
+func (s *Service) discard(ctx context.Context, p *pool, e trashed) error {
 	err := zfs.ErrDependents
 	if !e.Held {
 		if err := s.destroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {

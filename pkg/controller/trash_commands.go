@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -39,7 +40,7 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 	var uuids []string
 	for _, e := range l.Entries {
 		if record.RefersTo(name, e.ID, e.UUID, e.Dataset, e.Owner) {
-			found, uuids = e, append(uuids, e.UUID+" (deleted "+printTime(e.Deleted)+")")
+			found, uuids = e, append(uuids, e.UUID+" (deleted "+e.Deleted.Local().Format(time.RFC3339)+")")
 		}
 	}
 	switch {
@@ -57,19 +58,21 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 func (s *Service) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []TrashEntry{}}
 	for _, p := range s.all() {
-		list, err := op.Get(ctx, s.read("list trash", p.Name), func(ctx context.Context) ([]TrashEntry, error) { return s.poolTrash(ctx, p) })
+		list, err := op.Get(ctx, s.read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return s.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
 		}
-		all.Entries = append(all.Entries, list...)
+		for _, e := range list {
+			all.Entries = append(all.Entries, e.TrashEntry)
+		}
 	}
 	return all
 }
 
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is
 // empty outside the daemon.
-func (s *Service) poolTrash(ctx context.Context, p *pool) ([]TrashEntry, error) {
+func (s *Service) poolTrash(ctx context.Context, p *pool) ([]trashed, error) {
 	if _, err := s.readParent(ctx, p); err != nil {
 		return nil, err
 	}

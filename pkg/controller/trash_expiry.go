@@ -34,7 +34,7 @@ type expiryKey struct {
 
 // check returns the expired entries of a complete list. It also returns the entries that it sees
 // for the first time and keeps although their expiry has passed.
-func (c *expiryClock) check(list []TrashEntry, now instant) (expired, postponed []TrashEntry) {
+func (c *expiryClock) check(list []trashed, now instant) (expired, postponed []trashed) {
 	due := map[expiryKey]time.Duration{}
 	for _, e := range list {
 		if e.Expires.IsZero() {
@@ -60,7 +60,7 @@ func (c *expiryClock) check(list []TrashEntry, now instant) (expired, postponed 
 
 // remainingTime returns how long to keep a volume that is first seen at the given time. A long
 // downtime looks like a clock that is far ahead, so a long overdue volume gets its whole period again.
-func remainingTime(e TrashEntry, wall time.Time) time.Duration {
+func remainingTime(e trashed, wall time.Time) time.Duration {
 	left := e.Expires.Sub(wall)
 	if e.Deleted.IsZero() { // an administrator wrote the mark
 		return min(left, class.MaxKeepDeleted)

@@ -8,7 +8,7 @@ import (
 func TestExpiryNeedsBothClocks(t *testing.T) {
 	const day = 24 * time.Hour
 	deleted := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	list := []TrashEntry{{Dataset: "a", Deleted: deleted, Expires: deleted.Add(7 * day)}, {Dataset: "damaged"}}
+	list := []trashed{{TrashEntry: TrashEntry{Dataset: "a", Deleted: deleted, Expires: deleted.Add(7 * day)}}, {TrashEntry: TrashEntry{Dataset: "damaged"}}}
 	// Each case lists readings of the wall clock since the deletion, and of the uptime. The volume
 	// must expire at the last reading and not before.
 	for name, readings := range map[string][][2]time.Duration{

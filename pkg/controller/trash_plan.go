@@ -12,7 +12,7 @@ import (
 // volumes to evict, and runs no command.
 type trashGraph struct {
 	// trash is in the order of eviction.
-	trash []TrashEntry
+	trash []trashed
 	// nodes holds the tombstones that can be destroyed once their clones are gone, by dataset.
 	nodes map[string]*tombstoneNode
 	// origins holds each snapshot of a live volume that ends with its clones, by clone.
@@ -24,7 +24,7 @@ type trashGraph struct {
 type tombstoneNode struct {
 	record *record.Volume
 	// entry is nil if the tombstone is not in the trash.
-	entry     *TrashEntry
+	entry     *trashed
 	bytes     int64
 	snapshots []zfs.Dataset
 	clones    []string
@@ -40,7 +40,7 @@ type eviction struct {
 
 // newTrashGraph builds the graph of the tombstones that are listed in found. The snapshots of
 // other tools keep their tombstone unless deleteForeign is true.
-func newTrashGraph(tombstones []*record.Volume, trash []TrashEntry, found record.Descendants, deleteForeign bool) trashGraph {
+func newTrashGraph(tombstones []*record.Volume, trash []trashed, found record.Descendants, deleteForeign bool) trashGraph {
 	g := trashGraph{nodes: map[string]*tombstoneNode{}, origins: map[string]zfs.Dataset{}, destroyed: map[string]bool{}}
 	hasChild, isTombstone := found.Parents(), map[string]bool{}
 	keeps := func(snapshot zfs.Dataset) bool {
@@ -100,7 +100,7 @@ func (g trashGraph) remove(dataset string) {
 // steps returns the tombstones that can be destroyed if the given volumes are evicted. Each
 // clone precedes its origin. The result includes the tombstones outside the trash that only
 // these volumes keep.
-func (g trashGraph) steps(evicted []TrashEntry) (list []eviction) {
+func (g trashGraph) steps(evicted []trashed) (list []eviction) {
 	allowed, gone := map[string]bool{}, map[string]bool{}
 	for _, e := range evicted {
 		allowed[e.Dataset] = true
@@ -123,7 +123,7 @@ func (g trashGraph) steps(evicted []TrashEntry) (list []eviction) {
 	return list
 }
 
-func (g trashGraph) gain(evicted []TrashEntry) (bytes int64) {
+func (g trashGraph) gain(evicted []trashed) (bytes int64) {
 	for _, step := range g.steps(evicted) {
 		bytes += step.freedBytes
 	}

@@ -69,7 +69,7 @@ func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
 
 // measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
 // It also returns all volumes in the trash.
-func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []TrashEntry, error) {
+func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []trashed, error) {
 	if !hasTrash(p) {
 		return trashGraph{}, nil, nil
 	}

@@ -57,7 +57,7 @@ func (s *Service) pauseEvictions(p *pool) (resume func()) {
 }
 
 // setSizes stores the space that each of the given volumes can free.
-func (t *trashState) setSizes(trash []TrashEntry, freeable map[string]int64) {
+func (t *trashState) setSizes(trash []trashed, freeable map[string]int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.freeable = map[string]int64{}
@@ -96,14 +96,14 @@ func (s *Service) trashResult(p *pool) TrashResult {
 	return TrashResult{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
-func (s *Service) reportEviction(p *pool, e TrashEntry) {
+func (s *Service) reportEviction(p *pool, e trashed) {
 	s.log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
 	t := s.trashes[p]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
-	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], Eviction{e, time.Now()})
+	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
 func hasTrash(p *pool) bool { return len(inTrash(p.index.listTombstones())) > 0 }
