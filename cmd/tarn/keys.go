@@ -59,7 +59,7 @@ unhealthy or refuses a key.`,
 		if slices.ContainsFunc(status.Volumes, func(e controller.KeyEntry) bool { return e.State == controller.KeyRefused }) {
 			err = errors.Join(err, errors.New("a KMS refuses the keys of some volumes: do not reboot; restore the KMS key, or run `tarn keys rekey` for each volume that is not locked"))
 		}
-		return errors.Join(printAs(out, status, controller.PrintKeyStatus), err)
+		return errors.Join(printAs(out, status, printKeyStatus), err)
 	}
 	return c
 }
@@ -174,7 +174,7 @@ func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Comm
 
 // printKeyOutcomes prints the outcomes of an action, and returns an error if any has failed.
 func printKeyOutcomes(out *printer, action string, outcomes []controller.KeyOutcome) error {
-	err := printAs(out, outcomes, controller.PrintKeyOutcomes)
+	err := printAs(out, outcomes, printOutcomeTable)
 	if slices.ContainsFunc(outcomes, func(o controller.KeyOutcome) bool { return o.Error != "" }) {
 		err = errors.Join(err, fmt.Errorf("cannot %s some volumes: fix the listed causes and repeat the command", action))
 	}

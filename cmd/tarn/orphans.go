@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func orphansCommand() *cobra.Command {
@@ -47,7 +49,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 			return err
 		}
 		list, err := volumes.Orphans(c.Context())
-		err = errors.Join(printAs(out, list, controller.PrintOrphans), err)
+		err = errors.Join(printAs(out, list, printOrphans), err)
 		wanted := controller.Removable(list)
 		if !*remove || len(wanted) == 0 {
 			return err
@@ -85,4 +87,17 @@ func confirm(ctx context.Context, count int) error {
 	case <-ctx.Done():
 	}
 	return errors.New("nothing removed: the removal was not confirmed")
+}
+
+// printOrphans writes the table of `tarn orphans`.
+func printOrphans(w io.Writer, list []controller.Orphan) error {
+	rows := [][]string{{"KIND", "NAME", "BYTES", "REMOVABLE", "WHY"}}
+	for _, o := range list {
+		bytes := "-"
+		if o.Bytes > 0 {
+			bytes = volume.Size(o.Bytes).Rounded()
+		}
+		rows = append(rows, []string{o.Kind, volume.Printable(o.Name), bytes, o.Removal, o.Why})
+	}
+	return printRows(w, rows)
 }

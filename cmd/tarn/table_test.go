@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -24,21 +25,21 @@ func wantRows(t *testing.T, table *strings.Builder, err error, want ...string) {
 
 func TestTheTableOfVolumes(t *testing.T) {
 	var out strings.Builder
-	list := []controller.Entry{
+	list := []report.Entry{
 		{ID: "tank/v", Owner: volume.Owner{Namespace: "shop", Claim: "claim"}, Protocol: "nfs", SizeBytes: 1 << 30, UsedBytes: 5 << 20, Snapshots: 1, ForeignSnapshots: 2, Export: "none"},
 		{ID: "tank/w", Owner: volume.Owner{Namespace: "shop", Pod: "web-0"}, Ephemeral: true, Protocol: "iscsi", SizeBytes: 1 << 30, UsedBytes: 28 << 10, PublishedTo: []string{"a@192.0.2.21"}, Export: "open"},
 	}
-	wantRows(t, &out, controller.PrintInventory(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT CONDITION",
+	wantRows(t, &out, printVolumes(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT CONDITION",
 		"tank/v shop/claim nfs 1Gi 5Mi 1, 2 foreign - none OK", "tank/w pod shop/web-0 (ephemeral) iscsi 1Gi 28Ki 0 a open OK")
 
-	list = []controller.Entry{{ID: "tank/a", KMS: "vault", Locked: true}, {ID: "tank/b", KMS: "vault"}, {ID: "tank/c"}}
-	wantRows(t, &out, controller.PrintInventory(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT KMS CONDITION",
+	list = []report.Entry{{ID: "tank/a", KMS: "vault", Locked: true}, {ID: "tank/b", KMS: "vault"}, {ID: "tank/c"}}
+	wantRows(t, &out, printVolumes(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT KMS CONDITION",
 		"tank/a - - 0 0 0 - - vault (locked) OK", "tank/b - - 0 0 0 - - vault OK", "tank/c - - 0 0 0 - - - OK")
 }
 
 func TestTheTableOfKeys(t *testing.T) {
 	var out strings.Builder
-	err := controller.PrintKeyStatus(&out, controller.KeyStatus{KMS: []controller.KMSEntry{{Name: "local", KeyID: "2"}}, Volumes: []controller.KeyEntry{
+	err := printKeyStatus(&out, controller.KeyStatus{KMS: []controller.KMSEntry{{Name: "local", KeyID: "2"}}, Volumes: []controller.KeyEntry{
 		{KeyHolder: controller.KeyHolder{Volume: "tank/a", Dataset: "a", Deleted: true}, EncryptionRoot: "a", KMS: "local", KeyID: "2", State: "current"},
 		{KeyHolder: controller.KeyHolder{Volume: "tank/c", Dataset: "c"}, EncryptionRoot: "a", KMS: "local", KeyID: "1", State: "outdated", Locked: true},
 	}})
@@ -49,8 +50,8 @@ func TestTheTableOfKeys(t *testing.T) {
 func TestTablesContainNoControlCharacters(t *testing.T) {
 	const text = "a\x1b[2J\r\n\t\f\u009b\u202e\xffz"
 	var out strings.Builder
-	err := errors.Join(controller.PrintOrphans(&out, []controller.Orphan{{Name: text, Why: text}}),
-		controller.PrintInventory(&out, []controller.Entry{{Protocol: text, PublishedTo: []string{text}, Conditions: []volume.Condition{{Message: text}}}}))
+	err := errors.Join(printOrphans(&out, []controller.Orphan{{Name: text, Why: text}}),
+		printVolumes(&out, []report.Entry{{Protocol: text, PublishedTo: []string{text}, Conditions: []volume.Condition{{Message: text}}}}))
 	if got := out.String(); err != nil || strings.ContainsAny(got, "\x1b\r\t\f\u009b\u202e") || strings.Count(got, "\n") != 4 {
 		t.Errorf("got %q, %v", got, err)
 	}

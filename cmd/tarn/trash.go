@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -45,7 +47,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 			return err
 		}
 		return app.WithTrash(c.Context(), cfg, discardLogger(), func(_ app.Trash, list controller.TrashList) error {
-			return errors.Join(printAs(out, list.Entries, controller.PrintTrash), list.Err())
+			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
 	return c
@@ -129,7 +131,7 @@ freed only after its snapshots and clones are deleted.`,
 			if len(args) == 0 {
 				return errors.Join(emptyTrash(c, trash, list.Entries, *yes), list.Err())
 			}
-			wanted := make([]controller.TrashEntry, len(args))
+			wanted := make([]report.TrashEntry, len(args))
 			for i, name := range args {
 				if wanted[i], err = list.Find(name); err != nil {
 					return err
@@ -143,12 +145,12 @@ freed only after its snapshots and clones are deleted.`,
 
 // emptyTrash asks for confirmation and destroys the listed volumes. A volume that enters the
 // trash while the prompt is waiting is not destroyed.
-func emptyTrash(c *cobra.Command, trash app.Trash, list []controller.TrashEntry, confirmed bool) error {
+func emptyTrash(c *cobra.Command, trash app.Trash, list []report.TrashEntry, confirmed bool) error {
 	if len(list) == 0 {
 		c.PrintErrln("nothing to remove")
 		return nil
 	}
-	if err := controller.PrintTrash(c.OutOrStdout(), list); err != nil {
+	if err := printTrash(c.OutOrStdout(), list); err != nil {
 		return err
 	}
 	if !confirmed {
@@ -168,4 +170,18 @@ func emptyTrash(c *cobra.Command, trash app.Trash, list []controller.TrashEntry,
 		c.PrintErrln("removed", e.ID)
 	}
 	return failures
+}
+
+// printTrash writes the table of `tarn trash list`.
+func printTrash(w io.Writer, list []report.TrashEntry) error {
+	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "DELETED", "EXPIRES", "UUID"}}
+	for _, e := range list {
+		used := volume.Size(e.UsedBytes).Rounded()
+		if e.Held {
+			used += " (held)"
+		}
+		rows = append(rows, []string{e.ID, orDash(e.Owner.String()), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), used,
+			printTime(e.Deleted), printTime(e.Expires), orDash(e.UUID)})
+	}
+	return printRows(w, rows)
 }

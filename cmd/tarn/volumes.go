@@ -32,7 +32,7 @@ are reported on stderr and set the exit status to 1.`,
 	}
 	flags := config.Bind(c.Flags())
 	out := bindOutput(c, formatWide)
-	var selection controller.Selection
+	var selection volumeSelection
 	c.Flags().StringVar(&selection.Node, "node", "", "list only the volumes that are published to this node")
 	c.Flags().StringVarP(&selection.Namespace, "namespace", "n", "", "list only the volumes of claims and pods in this namespace")
 	c.Flags().BoolVar(&selection.Problems, "problems", false, "list only the volumes that have a health problem, or whose export is missing, incomplete, left over or in an unknown state")
@@ -44,7 +44,7 @@ are reported on stderr and set the exit status to 1.`,
 	}
 	c.MarkFlagsMutuallyExclusive("json", "storage-class")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		selected, err := selection.Compile()
+		selected, err := selection.compile()
 		if err != nil {
 			return err
 		}
@@ -67,9 +67,9 @@ are reported on stderr and set the exit status to 1.`,
 			return printPersistentVolumes(c, cfg.DriverName, volumes, classes)
 		}
 		list, err := volumes.Inventory(c.Context())
-		table := controller.PrintInventory
+		table := printVolumes
 		if out.format == formatWide {
-			table = controller.PrintWideInventory
+			table = printWideVolumes
 		}
 		return errors.Join(printAs(out, selected(list), table), err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 )
@@ -62,7 +62,7 @@ func newCluster(account *kube.Account, c config.Config, log logrus.FieldLogger) 
 
 // run watches the CSIDriver object and manages the CHAP keys until ctx is canceled. If
 // c.Events is set, run also reports storage problems as Kubernetes events.
-func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() controller.ReconcileResult, m *monitoring.Metrics) {
+func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() report.Reconcile, m *monitoring.Metrics) {
 	defer k.account.Close() //nolint:errcheck // nothing was written
 	defer k.client.Close()
 	var work sync.WaitGroup
@@ -81,7 +81,7 @@ func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes kube
 	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: volumes, Log: k.log}).Run(ctx)
 }
 
-func (k *cluster) recordEvents(ctx context.Context, c config.Config, lastResult func() controller.ReconcileResult, onSend func(error)) {
+func (k *cluster) recordEvents(ctx context.Context, c config.Config, lastResult func() report.Reconcile, onSend func(error)) {
 	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
 	k.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
 	cfg := kube.RecorderConfig{Driver: c.DriverName, Pod: pod, API: k.client, LastReconcile: lastResult, OnSend: onSend, Log: k.log}

@@ -9,40 +9,41 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
-	listTrash      admin.Method[admin.None, admin.None, controller.TrashList]           = "trash/list"
-	restoreTrashed admin.Method[controller.TrashEntry, admin.None, controller.Restored] = "trash/restore"
-	discardTrashed admin.Method[controller.TrashEntry, admin.None, admin.None]          = "trash/discard"
+	listTrash      admin.Method[admin.None, admin.None, controller.TrashList]       = "trash/list"
+	restoreTrashed admin.Method[report.TrashEntry, admin.None, controller.Restored] = "trash/restore"
+	discardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]          = "trash/discard"
 )
 
 func handleTrash(commands *admin.Server, volumes *controller.Service) {
 	listTrash.Handle(commands, func(ctx context.Context, _ admin.None, _ func(admin.None)) (controller.TrashList, error) {
 		return volumes.ListTrash(ctx), nil
 	})
-	restoreTrashed.Handle(commands, func(ctx context.Context, e controller.TrashEntry, _ func(admin.None)) (controller.Restored, error) {
+	restoreTrashed.Handle(commands, func(ctx context.Context, e report.TrashEntry, _ func(admin.None)) (controller.Restored, error) {
 		return volumes.Restore(ctx, e)
 	})
-	discardTrashed.Handle(commands, func(ctx context.Context, e controller.TrashEntry, _ func(admin.None)) (admin.None, error) {
+	discardTrashed.Handle(commands, func(ctx context.Context, e report.TrashEntry, _ func(admin.None)) (admin.None, error) {
 		return admin.None{}, volumes.Discard(ctx, e)
 	})
 }
 
 // Trash restores or destroys deleted volumes. controller.Service documents the methods.
 type Trash interface {
-	Restore(context.Context, controller.TrashEntry) (controller.Restored, error)
-	Discard(context.Context, controller.TrashEntry) error
+	Restore(context.Context, report.TrashEntry) (controller.Restored, error)
+	Discard(context.Context, report.TrashEntry) error
 }
 
 // daemonTrash implements Trash by calling the running daemon over its socket.
 type daemonTrash struct{ socket string }
 
-func (d daemonTrash) Restore(ctx context.Context, e controller.TrashEntry) (controller.Restored, error) {
+func (d daemonTrash) Restore(ctx context.Context, e report.TrashEntry) (controller.Restored, error) {
 	return restoreTrashed.Call(ctx, d.socket, e, nil)
 }
 
-func (d daemonTrash) Discard(ctx context.Context, e controller.TrashEntry) error {
+func (d daemonTrash) Discard(ctx context.Context, e report.TrashEntry) error {
 	_, err := discardTrashed.Call(ctx, d.socket, e, nil)
 	return err
 }

@@ -10,32 +10,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// Values of volume.Condition.Reason.
-const (
-	PoolDegraded         = "PoolDegraded"
-	PoolSuspended        = "PoolSuspended"
-	PoolUnavailable      = "PoolUnavailable"
-	PropertiesUnreadable = "PropertiesUnreadable"
-	EncryptionKeyMissing = "EncryptionKeyMissing"
-	WrappedKeyUnusable   = "WrappedKeyUnusable"
-	NotMounted           = "NotMounted"
-	MountedElsewhere     = "MountedElsewhere"
-	ServerUnavailable    = "ServerUnavailable"
-	CHAPPairMissing      = "CHAPPairMissing"
-	NotExported          = "NotExported"
-	ExportIncomplete     = "ExportIncomplete"
-)
-
-// Health lists the abnormal conditions of a volume.
-type Health struct {
-	VolumeID   string
-	Conditions []volume.Condition
-}
 
 // Watcher reads the state of the storage host without changing it.
 type Watcher interface {
@@ -99,12 +78,12 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 
 // ListHealth returns the unhealthy volumes, paginated like List. It runs two commands per
 // pool.
-func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]Health, string, error) {
+func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
 	if err := volume.CheckPage(limit, token, s.parseVolumeID); err != nil {
 		return nil, "", err
 	}
 	before := s.readExportTables(ctx)
-	var all []Health
+	var all []report.Health
 	for _, p := range s.all() {
 		list, err := s.poolHealth(ctx, p, before)
 		if err != nil {
@@ -112,14 +91,14 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]He
 		}
 		all = append(all, list...)
 	}
-	list, next := volume.Page(all, func(h Health) string { return h.VolumeID }, limit, token)
+	list, next := volume.Page(all, func(h report.Health) string { return h.VolumeID }, limit, token)
 	return list, next, nil
 }
 
 // poolHealth returns the unhealthy volumes of one pool. The kernel's exports are read before
 // and after the listing, so that a concurrent publish or unpublish is not reported as a
 // problem.
-func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exportTable) ([]Health, error) {
+func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exportTable) ([]report.Health, error) {
 	obs, outage, err := s.observePool(ctx, p)
 	if err != nil {
 		return nil, err
@@ -129,13 +108,13 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 		if known == nil {
 			return nil, fault.New(fault.Unavailable, "%s", outage.Message)
 		}
-		var all []Health
+		var all []report.Health
 		for _, id := range known {
-			all = append(all, Health{VolumeID: id.String(), Conditions: []volume.Condition{*outage}})
+			all = append(all, report.Health{VolumeID: id.String(), Conditions: []volume.Condition{*outage}})
 		}
 		return all, nil
 	}
-	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.Name), func(ctx context.Context) ([]Health, error) {
+	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.Name), func(ctx context.Context) ([]report.Health, error) {
 		records, err := s.listRecords(ctx, p)
 		if err != nil {
 			return nil, err
@@ -149,14 +128,14 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 			return nil, err
 		}
 		after := s.readExportTables(ctx)
-		var all []Health
+		var all []report.Health
 		for _, rec := range records {
 			list, err := s.confirmedConditions(p, rec, obs, before, after)
 			if err != nil {
 				return nil, err
 			}
 			if len(list) > 0 {
-				all = append(all, Health{VolumeID: rec.ID.String(), Conditions: list})
+				all = append(all, report.Health{VolumeID: rec.ID.String(), Conditions: list})
 			}
 		}
 		return all, nil
@@ -209,18 +188,18 @@ func (s *Service) observePool(ctx context.Context, p *pool) (obs observation, ou
 	state, err := s.cfg.Host.PoolState(ctx, p.Parent)
 	switch {
 	case errors.Is(err, zfs.ErrNotExist):
-		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: PoolUnavailable,
+		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable,
 			Message: fmt.Sprintf("pool %s is not imported: import it", name)}, nil
 	case err != nil:
 		return obs, nil, fmt.Errorf("cannot read the state of pool %s: %w", name, err)
 	case state == zfs.Suspended:
-		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: PoolSuspended,
+		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolSuspended,
 			Message: fmt.Sprintf("pool %s is suspended: see `zpool status %s`, reconnect its disks and run `zpool clear %s`", name, name, name)}, nil
 	case state == "DEGRADED":
-		obs.pool = &volume.Condition{Severity: volume.Degraded, Reason: PoolDegraded,
+		obs.pool = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded,
 			Message: fmt.Sprintf("pool %s is degraded: see `zpool status %s`", name, name)}
 	case state != "ONLINE":
-		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: PoolUnavailable,
+		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable,
 			Message: fmt.Sprintf("pool %s is %s: see `zpool status %s`", name, state, name)}, nil
 	}
 	return obs, nil, nil
@@ -237,16 +216,16 @@ func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]vo
 		return append(list, volume.Condition{Severity: volume.Inaccessible, Reason: reason, Message: fmt.Sprintf(format, args...)})
 	}
 	if why := rec.ErrorText(); why != "" {
-		return lost(PropertiesUnreadable, "%s", why), nil
+		return lost(report.PropertiesUnreadable, "%s", why), nil
 	}
 	if obs.keyMissing(rec.Dataset.Name) && rec.WantsKey() {
-		return lost(EncryptionKeyMissing, "%s", s.lockedMessage(rec)), nil
+		return lost(report.EncryptionKeyMissing, "%s", s.lockedMessage(rec)), nil
 	}
 	if err := s.keyRisk(rec); err != nil {
 		if obs.keyMissing(rec.Dataset.Name) {
-			return lost(WrappedKeyUnusable, "%s", s.lockedMessage(rec)), nil
+			return lost(report.WrappedKeyUnusable, "%s", s.lockedMessage(rec)), nil
 		}
-		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: WrappedKeyUnusable,
+		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: report.WrappedKeyUnusable,
 			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
 	}
 	published := len(rec.Publications) > 0
@@ -254,19 +233,19 @@ func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]vo
 		want := p.mountpointOf(rec)
 		switch dir, ok := obs.mounts[rec.Dataset.Name]; {
 		case !ok && published:
-			list = lost(NotMounted, "dataset %s is not mounted on the storage host", rec.Dataset.Name)
+			list = lost(report.NotMounted, "dataset %s is not mounted on the storage host", rec.Dataset.Name)
 		case ok && want != "" && dir != want:
-			list = lost(MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.Dataset.Name, dir, want)
+			list = lost(report.MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.Dataset.Name, dir, want)
 		}
 	}
 	if !published {
 		return list, nil
 	}
 	if s.cfg.Exporters[rec.Params.Protocol] == nil {
-		return lost(ServerUnavailable, "%v", protocolDisabledError("the volume", rec.Params.Protocol)), nil
+		return lost(report.ServerUnavailable, "%v", protocolDisabledError("the volume", rec.Params.Protocol)), nil
 	}
 	if err := obs.ready(rec.Params.Protocol); err != nil {
-		return lost(ServerUnavailable, "%v", err), nil
+		return lost(report.ServerUnavailable, "%v", err), nil
 	}
 	st, _, err := obs.export(rec.Params.Protocol)
 	if err != nil {
@@ -283,7 +262,7 @@ func (s *Service) exportConditions(p *pool, rec *record.Volume, st export.Status
 			// The existing target still has its passwords, so nodes can log in.
 			severity = volume.Degraded
 		}
-		return []volume.Condition{{Severity: severity, Reason: CHAPPairMissing, Message: err.Error()}}
+		return []volume.Condition{{Severity: severity, Reason: report.CHAPPairMissing, Message: err.Error()}}
 	}
 	var unpaired, closed []string
 	for _, name := range rec.Nodes() {
@@ -312,15 +291,15 @@ func (s *Service) exportConditions(p *pool, rec *record.Volume, st export.Status
 	}
 	var list []volume.Condition
 	if len(unpaired) > 0 {
-		list = append(list, volume.Condition{Severity: severity(unpaired), Reason: CHAPPairMissing, Message: fmt.Sprintf(
+		list = append(list, volume.Condition{Severity: severity(unpaired), Reason: report.CHAPPairMissing, Message: fmt.Sprintf(
 			"the CHAP credentials for node %s are missing on the storage host: publish the volume to the node again", strings.Join(unpaired, ", "))})
 	}
 	if len(closed) > 0 {
-		list = append(list, volume.Condition{Severity: severity(closed), Reason: NotExported, Message: fmt.Sprintf(
+		list = append(list, volume.Condition{Severity: severity(closed), Reason: report.NotExported, Message: fmt.Sprintf(
 			"the volume is published to node %s but not exported to it", strings.Join(closed, ", "))})
 	}
 	if len(list) == 0 && !st.Complete {
-		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: ExportIncomplete, Message: "the volume's export is incomplete"})
+		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: report.ExportIncomplete, Message: "the volume's export is incomplete"})
 	}
 	return list
 }

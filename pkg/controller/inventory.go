@@ -9,58 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-)
-
-// Entry is one row of `tarn volumes`.
-type Entry struct {
-	ID      string `json:"id"`
-	Dataset string `json:"dataset"`
-	UUID    string `json:"uuid"`
-	// Owner is the volume's claim or pod, if the orchestrator provided it.
-	Owner volume.Owner `json:"owner"`
-	// Ephemeral is true if the volume is created and deleted with one pod.
-	Ephemeral bool `json:"ephemeral"`
-	// KMS and KeyID identify the KMS key that wraps the key of an encrypted volume.
-	KMS   string `json:"kms,omitempty"`
-	KeyID string `json:"keyID,omitempty"`
-	// Locked is true if the volume has a wrapped key that is not loaded.
-	Locked bool `json:"locked,omitempty"`
-
-	Protocol string `json:"protocol"`
-	// SizeBytes is the volume's size. UsedBytes includes its data, snapshots and reservation.
-	// SnapshotBytes is the space that destroying all its snapshots would free.
-	SizeBytes     int64 `json:"sizeBytes"`
-	UsedBytes     int64 `json:"usedBytes"`
-	SnapshotBytes int64 `json:"snapshotBytes"`
-	// Snapshots counts this driver's snapshots, and ForeignSnapshots counts all others.
-	Snapshots        int `json:"snapshots"`
-	ForeignSnapshots int `json:"foreignSnapshots"`
-	// PublishedTo holds the node ids of the stored publications.
-	PublishedTo []string `json:"publishedTo"`
-	// Export summarizes how the kernel's export matches the publications. Clients lists the
-	// addresses (NFS) or initiator names (iSCSI) that the kernel admits.
-	Export     string             `json:"export"`
-	Clients    []string           `json:"clients"`
-	Conditions []volume.Condition `json:"conditions"`
-}
-
-// Values of Entry.Export.
-const (
-	// ExportNone means that the volume is neither published nor exported.
-	ExportNone = "none"
-	// ExportOpen means that the volume is exported to all its nodes.
-	ExportOpen = "open"
-	// ExportPartly means that the export is incomplete or lacks some nodes.
-	ExportPartly = "partly"
-	// ExportMissing means that the volume is published, but its nodes have no access.
-	ExportMissing = "missing"
-	// ExportStray means that the volume is exported but not published.
-	ExportStray = "stray"
-	// ExportUnknown means that the server is down or the properties are invalid.
-	ExportUnknown = "unknown"
 )
 
 // Inventory lists the volumes of all pools, sorted by id. Each entry includes the state of
@@ -69,24 +21,24 @@ const (
 // Inventory changes nothing and needs no lock, so it works while the daemon is running. It
 // runs three zfs commands per pool. If a pool cannot be read, Inventory returns an error and
 // still returns the volumes of the readable pools.
-func (s *Service) Inventory(ctx context.Context) ([]Entry, error) {
+func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
 	before := s.readExportTables(ctx)
-	all := []Entry{}
+	all := []report.Entry{}
 	var errs []error
 	for _, p := range s.all() {
 		list, err := s.poolInventory(ctx, p, before)
 		all, errs = append(all, list...), append(errs, err)
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b report.Entry) int { return strings.Compare(a.ID, b.ID) })
 	return all, errors.Join(errs...)
 }
 
-func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]exportTable) ([]Entry, error) {
+func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]exportTable) ([]report.Entry, error) {
 	v, err := s.observeAvailablePool(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) ([]Entry, error) {
+	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) ([]report.Entry, error) {
 		if err := s.loadParentMountpoint(ctx, p); err != nil {
 			return nil, err
 		}
@@ -108,7 +60,7 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 			return nil, err
 		}
 		after := s.readExportTables(ctx)
-		var all []Entry
+		var all []report.Entry
 		for _, r := range records {
 			conditions, err := s.confirmedConditions(p, r, v, before, after)
 			if err != nil {
@@ -144,8 +96,8 @@ func (s *Service) loadParentMountpoint(ctx context.Context, p *pool) error {
 }
 
 // entry returns the Entry of a volume, without its conditions.
-func (s *Service) entry(p *pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) Entry {
-	e := Entry{
+func (s *Service) entry(p *pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) report.Entry {
+	e := report.Entry{
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
@@ -176,20 +128,20 @@ func (s *Service) exportState(p *pool, r *record.Volume, table exportTable, st e
 	published := len(r.Publications) > 0
 	switch {
 	case r.Err != nil || published && (table.err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):
-		return ExportUnknown
+		return report.ExportUnknown
 	case !published && there:
-		return ExportStray
+		return report.ExportStray
 	case !published:
-		return ExportNone
+		return report.ExportNone
 	case !there:
-		return ExportMissing
+		return report.ExportMissing
 	}
-	word := ExportOpen
+	word := report.ExportOpen
 	for _, c := range s.exportConditions(p, r, st) {
-		if c.Reason == NotExported && c.Severity == volume.Inaccessible || c.Reason == CHAPPairMissing && c.Severity == volume.Inaccessible {
-			return ExportMissing
+		if c.Reason == report.NotExported && c.Severity == volume.Inaccessible || c.Reason == report.CHAPPairMissing && c.Severity == volume.Inaccessible {
+			return report.ExportMissing
 		}
-		word = ExportPartly
+		word = report.ExportPartly
 	}
 	return word
 }

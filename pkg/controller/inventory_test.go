@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -29,7 +30,7 @@ func (e *env) look() *controller.Service {
 }
 
 // lines summarizes each entry: volume, export, clients, snapshots and conditions.
-func lines(list []controller.Entry) []string {
+func lines(list []report.Entry) []string {
 	var got []string
 	for _, v := range list {
 		clients := []string{}
@@ -45,7 +46,7 @@ func lines(list []controller.Entry) []string {
 	return got
 }
 
-func (e *env) wantInventory(want ...string) []controller.Entry {
+func (e *env) wantInventory(want ...string) []report.Entry {
 	e.t.Helper()
 	list, err := e.look().Inventory(e.t.Context())
 	must(e.t, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
@@ -117,7 +118,7 @@ func TestARefusalOutlastsAnOutageOfTheKMS(t *testing.T) {
 
 func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 	h := newKeyedHost(t)
-	const degraded = "D " + controller.WrappedKeyUnusable
+	const degraded = "D " + report.WrappedKeyUnusable
 	h.plugin.Rotate()
 	calls := h.plugin.Calls("Decrypt")
 	h.wantStates("outdated outdated outdated outdated")
@@ -154,7 +155,7 @@ func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	var daemon sync.WaitGroup
 	defer daemon.Wait()
 	defer cancel()
-	await := func(what string, done func(controller.ReconcileResult) bool) {
+	await := func(what string, done func(report.Reconcile) bool) {
 		for range zfs.BusyBackoff.Attempts(ctx) {
 			if done(h.Last()) {
 				return
@@ -164,13 +165,13 @@ func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	}
 	rounds := h.Last().Rounds
 	daemon.Go(func() { h.Run(ctx) })
-	await("run", func(r controller.ReconcileResult) bool { return r.Rounds > rounds })
+	await("run", func(r report.Reconcile) bool { return r.Rounds > rounds })
 	h.plugin.Replace()
 	_, err := h.cfg.KMS[0].Refresh(ctx) // as the poller does every minute
 	must(t, err)
-	await("reported the key", func(r controller.ReconcileResult) bool {
+	await("reported the key", func(r report.Reconcile) bool {
 		c := r.Pools[0].Volumes[0].Conditions
-		return len(c) == 1 && c[0].Reason == controller.WrappedKeyUnusable
+		return len(c) == 1 && c[0].Reason == report.WrappedKeyUnusable
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -83,7 +84,7 @@ func (s *Service) Run(ctx context.Context) {
 		if err == nil {
 			slowest = s.cfg.ReconcileInterval
 		}
-		if err != nil || s.Last().hasExportErrors() { // retry soon, because the cause might be temporary, such as high load after a boot
+		if err != nil || s.Last().HasExportErrors() { // retry soon, because the cause might be temporary, such as high load after a boot
 			pause = min(retry, pause)
 			retry = min(2*retry, slowest)
 		} else {
@@ -414,7 +415,7 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 				continue
 			}
 			delete(table.byUUID, st.UUID)
-			state.countRepair(RemovedExport)
+			state.countRepair(report.RemovedExport)
 			entry.Warn("removed stray export")
 		}
 		state.after[protocol] = table

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
@@ -61,7 +62,7 @@ func TestTargetsAreRestoredDuringTheListing(t *testing.T) {
 	})
 	e.cfg.ZFS = &gated{ZFS: e.cfg.ZFS, verb: "children", gate: enabled, entered: make(chan struct{}, 64)}
 	e.start()
-	if last := e.Last(); last.Err != nil || last.Repairs[controller.RepairedExport] != 1 {
+	if last := e.Last(); last.Err != nil || last.Repairs[report.RepairedExport] != 1 {
 		t.Errorf("the reconcile returned %v and the repairs %v", last.Err, last.Repairs)
 	}
 }

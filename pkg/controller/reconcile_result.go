@@ -10,102 +10,16 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// ReconcileResult describes the state that the last reconcile found. It also contains totals
-// since startup. The service caches the result, so reading it never blocks on an
-// unresponsive pool or server.
-type ReconcileResult struct {
-	// Ended is when the reconcile finished, or zero before the first reconcile. Took is its
-	// duration.
-	Ended time.Time
-	Took  time.Duration
-	// Err lists the pools and the NFS or iSCSI servers that cannot be used.
-	Err error
-	// Pools are in the order of the configuration. A movable pool is omitted while it is absent.
-	Pools []PoolResult
-	// Unwanted maps each protocol to the number of stray exports that the reconcile failed to
-	// remove.
-	Unwanted map[string]int
-	// Rounds counts the reconciles since startup. Failed counts those that returned an error.
-	Rounds, Failed uint64
-	// Repairs counts the repairs since startup, by kind.
-	Repairs map[Repair]uint64
-	// Lost lists the published volumes whose dataset was destroyed or renamed outside the
-	// driver. It is limited to the newest maxLost entries.
-	Lost []Entry
-}
-
-// hasExportErrors reports whether any volume could not be exported.
-func (r ReconcileResult) hasExportErrors() bool {
-	return slices.ContainsFunc(r.Pools, func(p PoolResult) bool {
-		return slices.ContainsFunc(p.Volumes, func(v VolumeResult) bool { return v.Trouble != "" })
-	})
-}
-
-// maxLost limits the length of ReconcileResult.Lost.
+// maxLost limits the length of Reconcile.Lost.
 const maxLost = 100
-
-// Repair is a kind of correction that a reconcile makes.
-type Repair string
-
-// The kinds of repairs.
-const (
-	// RepairedExport means that a missing or incomplete export was restored. This is normal
-	// after a boot.
-	RepairedExport Repair = "export"
-	// RemovedExport means that a stray export was removed.
-	RemovedExport Repair = "unwanted"
-)
-
-// PoolResult is the state of one pool after a reconcile.
-type PoolResult struct {
-	// Name is the pool name used in volume ids, and Parent is its parent dataset.
-	Name, Parent string
-	// State is the pool state that zpool(8) reports, such as ONLINE. It is empty if the pool is
-	// not imported.
-	State string
-	// Err is set if the pool is unusable. Every volume then reports the pool's Condition.
-	//
-	// Unlisted is set if the pool is usable but listing its volumes failed.
-	//
-	// If either field is set, Volumes, Snapshots and Deleted come from the last successful
-	// listing.
-	Err, Unlisted error
-	// Condition is a problem that affects all volumes of the pool, or nil.
-	Condition *volume.Condition
-	// UsedBytes and AvailableBytes describe the parent dataset.
-	UsedBytes, AvailableBytes int64
-	// Volumes is sorted by id. The entries do not include the used space or the snapshots that
-	// other tools created, because a reconcile does not read this data.
-	Volumes []VolumeResult
-	// Snapshots counts the snapshots of volumes and tombstones, by protocol.
-	Snapshots map[string]int
-	// Deleted is the number of tombstones, which are deleted volumes whose dataset still exists.
-	// It excludes the volumes in the trash.
-	Deleted int
-	Trash   TrashResult
-}
-
-// VolumeResult is the state of one volume after a reconcile.
-type VolumeResult struct {
-	Entry
-	// Sessions counts the iSCSI initiators that are logged in.
-	Sessions int
-	// Trouble is the error from exporting the volume, or "".
-	Trouble string
-}
-
-// Published reports whether the volume is published to any node.
-func (s VolumeResult) Published() bool { return len(s.PublishedTo) > 0 }
-
-// Exported reports whether the volume is published and exported to all its nodes.
-func (s VolumeResult) Exported() bool { return s.Published() && s.Export == ExportOpen }
 
 // Last returns the result of the last reconcile without blocking. The caller must not modify
 // it.
-func (s *Service) Last() ReconcileResult {
+func (s *Service) Last() report.Reconcile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
@@ -125,14 +39,14 @@ type reconcileState struct {
 	errs       map[string]error            // by pool
 	exportErrs map[string]error            // by uuid
 	locked     map[string]bool             // by dataset
-	repairs    map[Repair]uint64
+	repairs    map[report.Repair]uint64
 	lost       map[string]bool // uuids of published volumes that have disappeared
 }
 
 func newReconcileState(before map[string]exportTable) *reconcileState {
 	return &reconcileState{
 		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
-		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[Repair]uint64{},
+		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
 	}
 }
 
@@ -149,16 +63,16 @@ func (r *reconcileState) recordExportError(uuid string, err error) {
 	r.exportErrs[uuid] = err
 }
 
-func (r *reconcileState) countRepair(kind Repair) {
+func (r *reconcileState) countRepair(kind report.Repair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.repairs[kind]++
 }
 
-// storeResult builds the ReconcileResult that Last returns.
+// storeResult builds the Reconcile that Last returns.
 func (s *Service) storeResult(ctx context.Context, state *reconcileState, err error) {
 	old := s.Last()
-	now := ReconcileResult{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[Repair]uint64{}}
+	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
 	if err != nil {
 		now.Failed++
 	}
@@ -166,8 +80,8 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 		if p.currentImportState().isAbsent() {
 			continue
 		}
-		was := PoolResult{Name: p.Name, Parent: p.Parent}
-		if i := slices.IndexFunc(old.Pools, func(r PoolResult) bool { return r.Name == p.Name }); i >= 0 {
+		was := report.Pool{Name: p.Name, Parent: p.Parent}
+		if i := slices.IndexFunc(old.Pools, func(r report.Pool) bool { return r.Name == p.Name }); i >= 0 {
 			was = old.Pools[i]
 		}
 		now.Pools = append(now.Pools, s.poolResult(ctx, state, p, was))
@@ -186,10 +100,10 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 	s.last = now
 }
 
-// lostVolumes returns the new value of ReconcileResult.Lost. The map "gone" contains the
+// lostVolumes returns the new value of Reconcile.Lost. The map "gone" contains the
 // uuids of the volumes that have just disappeared. lostVolumes adds these volumes to the old
 // list, and removes any volume that has reappeared.
-func lostVolumes(old, now ReconcileResult, gone map[string]bool) []Entry {
+func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry {
 	list := slices.Clone(old.Lost)
 	there := map[string]bool{}
 	for _, p := range now.Pools {
@@ -204,13 +118,13 @@ func lostVolumes(old, now ReconcileResult, gone map[string]bool) []Entry {
 			}
 		}
 	}
-	list = slices.DeleteFunc(list, func(e Entry) bool { return there[e.UUID] })
+	list = slices.DeleteFunc(list, func(e report.Entry) bool { return there[e.UUID] })
 	return list[max(0, len(list)-maxLost):]
 }
 
 // poolResult builds the result for one pool. The last argument is the pool's result from the
 // previous reconcile.
-func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, was PoolResult) PoolResult {
+func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, was report.Pool) report.Pool {
 	now := was
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
@@ -226,7 +140,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	}
 	if now.Err != nil {
 		if outage == nil {
-			outage = &volume.Condition{Severity: volume.Inaccessible, Reason: PoolUnavailable, Message: now.Err.Error()}
+			outage = &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable, Message: now.Err.Error()}
 		}
 		now.Condition = outage
 		now.Volumes = withConditions(was.Volumes, *outage)
@@ -247,14 +161,14 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	v.keyMissing = r.isLocked
 	snapshots := p.index.snapshotsByDataset()
 	records := r.records[p.Name]
-	now.Volumes, now.Snapshots = make([]VolumeResult, 0, len(records)), map[string]int{}
+	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
 	for _, rec := range records {
 		seen := s.volumeResult(ctx, r, p, rec, v)
 		seen.Snapshots = snapshots[rec.Dataset.Name]
 		now.Snapshots[seen.Protocol] += seen.Snapshots
 		now.Volumes = append(now.Volumes, seen)
 	}
-	slices.SortFunc(now.Volumes, func(a, b VolumeResult) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(now.Volumes, func(a, b report.Volume) int { return strings.Compare(a.ID, b.ID) })
 	tombstones := p.index.listTombstones()
 	now.Deleted = 0
 	for _, g := range tombstones {
@@ -268,7 +182,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 
 // withConditions returns a copy of list in which every volume has exactly the given
 // conditions.
-func withConditions(list []VolumeResult, conditions ...volume.Condition) []VolumeResult {
+func withConditions(list []report.Volume, conditions ...volume.Condition) []report.Volume {
 	list = slices.Clone(list)
 	for i := range list {
 		list[i].Conditions = conditions
@@ -278,8 +192,8 @@ func withConditions(list []VolumeResult, conditions ...volume.Condition) []Volum
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool, rec *record.Volume, v observation) VolumeResult {
-	e := VolumeResult{Entry: s.entry(p, rec, record.Descendants{}, state.after)}
+func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool, rec *record.Volume, v observation) report.Volume {
+	e := report.Volume{Entry: s.entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
 	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()
@@ -291,9 +205,9 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
 	if s.hasChanged(rec.ID) || s.isLocked(rec.ID) {
-		e.Export = ExportNone
+		e.Export = report.ExportNone
 		if e.Published() {
-			e.Export = ExportOpen
+			e.Export = report.ExportOpen
 		}
 		return e
 	}
@@ -304,8 +218,8 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
 		before, there := state.before[e.Protocol].byUUID[rec.UUID]
-		if s.exportState(p, rec, state.before[e.Protocol], before, there) != ExportOpen {
-			state.countRepair(RepairedExport)
+		if s.exportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
+			state.countRepair(report.RepairedExport)
 		}
 	}
 	return e

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -15,7 +16,7 @@ import (
 )
 
 // round reconciles and returns the result.
-func (e *env) round() controller.ReconcileResult {
+func (e *env) round() report.Reconcile {
 	e.t.Helper()
 	if err := e.Reconcile(e.t.Context()); err != nil {
 		e.t.Logf("reconcile: %v", err)
@@ -23,7 +24,7 @@ func (e *env) round() controller.ReconcileResult {
 	return e.Last()
 }
 
-func find(t *testing.T, r controller.ReconcileResult, id string) controller.VolumeResult {
+func find(t *testing.T, r report.Reconcile, id string) report.Volume {
 	t.Helper()
 	for _, v := range r.Pools[0].Volumes {
 		if v.ID == id {
@@ -31,7 +32,7 @@ func find(t *testing.T, r controller.ReconcileResult, id string) controller.Volu
 		}
 	}
 	t.Fatalf("%s is not in %+v", id, r.Pools[0].Volumes)
-	return controller.VolumeResult{}
+	return report.Volume{}
 }
 
 func TestReconcileResult(t *testing.T) {
@@ -94,15 +95,15 @@ func TestReconcileCountsRepairs(t *testing.T) {
 	v := e.create(request("v", volume.NFS))
 	e.publish(to(v, nodeA))
 	must(t, e.LoseExports(true))
-	if r := e.round(); r.Repairs[controller.RepairedExport] != 1 || !find(t, r, v.ID).Exported() {
+	if r := e.round(); r.Repairs[report.RepairedExport] != 1 || !find(t, r, v.ID).Exported() {
 		t.Errorf("the reconcile result is %+v", r)
 	}
-	if r := e.round(); r.Repairs[controller.RepairedExport] != 1 {
+	if r := e.round(); r.Repairs[report.RepairedExport] != 1 {
 		t.Errorf("counted again: %v", r.Repairs)
 	}
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/v", "tarn:node.worker-a"))
 	e.start() // clears the publication cache
-	if r := e.Last(); r.Repairs[controller.RemovedExport] != 1 || r.Unwanted[volume.NFS] != 0 {
+	if r := e.Last(); r.Repairs[report.RemovedExport] != 1 || r.Unwanted[volume.NFS] != 0 {
 		t.Errorf("the reconcile result is %+v", r)
 	}
 }
@@ -129,7 +130,7 @@ func TestUnavailablePoolKeepsLastResult(t *testing.T) {
 	if r.Err == nil || r.Failed != 1 || p.Err == nil || p.State != "SUSPENDED" || len(p.Volumes) != 1 {
 		t.Fatalf("the reconcile result is %+v", r)
 	}
-	if c := p.Volumes[0].Conditions; len(c) != 1 || c[0].Reason != controller.PoolSuspended || p.Condition == nil || *p.Condition != c[0] {
+	if c := p.Volumes[0].Conditions; len(c) != 1 || c[0].Reason != report.PoolSuspended || p.Condition == nil || *p.Condition != c[0] {
 		t.Errorf("the conditions are %+v, the pool's is %+v", c, p.Condition)
 	}
 	e.Pool.Resume()
@@ -183,7 +184,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	close(gate)
 	<-ended
 	r := s.Last()
-	if o := find(t, r, opens.ID); o.Export != controller.ExportNone || len(o.Conditions) != 0 {
+	if o := find(t, r, opens.ID); o.Export != report.ExportNone || len(o.Conditions) != 0 {
 		t.Errorf("what was opened is %+v", o)
 	}
 	if c := find(t, r, closes.ID); !c.Exported() || len(c.Conditions) != 0 {
@@ -194,7 +195,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	}
 	must(t, s.Reconcile(t.Context()))
 	r = s.Last()
-	if o, c := find(t, r, opens.ID), find(t, r, closes.ID); !o.Exported() || c.Published() || c.Export != controller.ExportNone || len(r.Repairs) != 0 {
+	if o, c := find(t, r, opens.ID), find(t, r, closes.ID); !o.Exported() || c.Published() || c.Export != report.ExportNone || len(r.Repairs) != 0 {
 		t.Errorf("the next reconcile saw %+v and %+v, and repaired %v", o, c, r.Repairs)
 	}
 }
@@ -242,7 +243,7 @@ func TestUnwantedExportsAreCounted(t *testing.T) {
 	e.cfg.Exporters = map[string]export.Exporter{volume.NFS: keeps{exporters[volume.NFS]}}
 	e.start()
 	for range 2 {
-		if r := e.round(); r.Unwanted[volume.NFS] != 1 || r.Repairs[controller.RemovedExport] != 0 {
+		if r := e.round(); r.Unwanted[volume.NFS] != 1 || r.Repairs[report.RemovedExport] != 0 {
 			t.Errorf("the reconcile result is %+v", r)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -234,7 +235,7 @@ type Service struct {
 	mu      sync.Mutex
 	started bool
 	servers error // set if the servers of all protocols were down in the last reconcile
-	last    ReconcileResult
+	last    report.Reconcile
 
 	heartbeat *op.Heartbeat
 }

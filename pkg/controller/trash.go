@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -61,31 +62,15 @@ func (s *Service) trashOrDestroy(ctx context.Context, p *pool, r *record.Volume)
 	return nil
 }
 
-// TrashEntry is one row of `tarn trash list`.
-type TrashEntry struct {
-	ID        string       `json:"id"`
-	UUID      string       `json:"uuid"`
-	Dataset   string       `json:"dataset"`
-	Owner     volume.Owner `json:"owner"`
-	Protocol  string       `json:"protocol"`
-	SizeBytes int64        `json:"sizeBytes"`
-	UsedBytes int64        `json:"usedBytes"`
-	Deleted   time.Time    `json:"deleted,omitzero"`
-	Expires   time.Time    `json:"expires,omitzero"`
-	// Held is true if the dataset cannot be destroyed, because it has snapshots, clones or child
-	// datasets.
-	Held bool `json:"held"`
-}
-
 // trashed is a volume in the trash, with what is needed to destroy it.
 type trashed struct {
-	TrashEntry
+	report.TrashEntry
 	record    *record.Volume
 	snapshots []zfs.Dataset
 }
 
 func (s *Service) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
-	return trashed{record: r, snapshots: snapshots, TrashEntry: TrashEntry{
+	return trashed{record: r, snapshots: snapshots, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usage.Bytes("used"), Deleted: r.Trash.At, Expires: r.Trash.Until,
 		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -20,7 +21,7 @@ import (
 // TrashList is the content of the trash.
 type TrashList struct {
 	// Entries is sorted by pool and then by the time of deletion.
-	Entries []TrashEntry `json:"entries"`
+	Entries []report.TrashEntry `json:"entries"`
 	// Unreadable holds the error of each pool that is missing from Entries.
 	Unreadable []string `json:"unreadable"`
 }
@@ -34,9 +35,9 @@ func (l TrashList) Err() error {
 }
 
 // Find returns the one entry that has the given id, uuid, PersistentVolume or claim.
-func (l TrashList) Find(name string) (TrashEntry, error) {
+func (l TrashList) Find(name string) (report.TrashEntry, error) {
 	name = strings.TrimSpace(name)
-	var found TrashEntry
+	var found report.TrashEntry
 	var uuids []string
 	for _, e := range l.Entries {
 		if record.RefersTo(name, e.ID, e.UUID, e.Dataset, e.Owner) {
@@ -45,18 +46,18 @@ func (l TrashList) Find(name string) (TrashEntry, error) {
 	}
 	switch {
 	case len(uuids) > 1:
-		return TrashEntry{}, fault.New(fault.Invalid, "%q matches several deleted volumes: use one of the UUIDs %s", name, strings.Join(uuids, ", "))
+		return report.TrashEntry{}, fault.New(fault.Invalid, "%q matches several deleted volumes: use one of the UUIDs %s", name, strings.Join(uuids, ", "))
 	case len(uuids) == 1:
 		return found, nil
 	case l.Err() != nil:
-		return TrashEntry{}, fmt.Errorf("cannot find %q in the trash: %w", name, l.Err())
+		return report.TrashEntry{}, fmt.Errorf("cannot find %q in the trash: %w", name, l.Err())
 	}
-	return TrashEntry{}, fault.New(fault.NotFound, "%q is not in the trash: use a volume from `tarn trash list`", name)
+	return report.TrashEntry{}, fault.New(fault.NotFound, "%q is not in the trash: use a volume from `tarn trash list`", name)
 }
 
 // ListTrash returns the deleted volumes that can be restored. It changes nothing.
 func (s *Service) ListTrash(ctx context.Context) TrashList {
-	all := TrashList{Entries: []TrashEntry{}}
+	all := TrashList{Entries: []report.TrashEntry{}}
 	for _, p := range s.all() {
 		list, err := op.Get(ctx, s.read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return s.poolTrash(ctx, p) })
 		if err != nil {
@@ -96,7 +97,7 @@ func (s *Service) poolTrash(ctx context.Context, p *pool) ([]trashed, error) {
 
 // lockTrashed returns the pool of e, and a Runner that locks the volume and the trash. It also
 // locks the pool for this process.
-func (s *Service) lockTrashed(what string, e TrashEntry) (*pool, op.Runner, error) {
+func (s *Service) lockTrashed(what string, e report.TrashEntry) (*pool, op.Runner, error) {
 	id, err := s.parseVolumeID(e.ID)
 	if err != nil {
 		return nil, nil, err
@@ -109,7 +110,7 @@ func (s *Service) lockTrashed(what string, e TrashEntry) (*pool, op.Runner, erro
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
-func (s *Service) readTrashed(ctx context.Context, p *pool, e TrashEntry) (*record.Volume, error) {
+func (s *Service) readTrashed(ctx context.Context, p *pool, e report.TrashEntry) (*record.Volume, error) {
 	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return nil, wrapZFSError(err, "read %s", e.Dataset)
@@ -122,7 +123,7 @@ func (s *Service) readTrashed(ctx context.Context, p *pool, e TrashEntry) (*reco
 }
 
 // Discard removes a volume from the trash for good. It succeeds if the volume has left the trash.
-func (s *Service) Discard(ctx context.Context, e TrashEntry) error {
+func (s *Service) Discard(ctx context.Context, e report.TrashEntry) error {
 	p, locked, err := s.lockTrashed("empty trash", e)
 	if err != nil {
 		return err
@@ -152,7 +153,7 @@ type Restored struct {
 
 // Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
 // fault.Exists if another dataset has taken the name.
-func (s *Service) Restore(ctx context.Context, e TrashEntry) (Restored, error) {
+func (s *Service) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
 	p, locked, err := s.lockTrashed("restore", e)
 	if err != nil {
 		return Restored{}, err

@@ -3,12 +3,14 @@ package controller
 import (
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 func TestExpiryNeedsBothClocks(t *testing.T) {
 	const day = 24 * time.Hour
 	deleted := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	list := []trashed{{TrashEntry: TrashEntry{Dataset: "a", Deleted: deleted, Expires: deleted.Add(7 * day)}}, {TrashEntry: TrashEntry{Dataset: "damaged"}}}
+	list := []trashed{{TrashEntry: report.TrashEntry{Dataset: "a", Deleted: deleted, Expires: deleted.Add(7 * day)}}, {TrashEntry: report.TrashEntry{Dataset: "damaged"}}}
 	// Each case lists readings of the wall clock since the deletion, and of the uptime. The volume
 	// must expire at the last reading and not before.
 	for name, readings := range map[string][][2]time.Duration{

@@ -9,31 +9,16 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // evictionLifetime and maxEvictions limit the age and number of the entries in
-// TrashResult.Recent.
+// Trash.Recent.
 const (
 	evictionLifetime = 10 * time.Minute
 	maxEvictions     = 20
 )
-
-// TrashResult is the state of a pool's trash.
-type TrashResult struct {
-	Volumes int
-	// FreeableBytes is the space that emptying the trash would free.
-	FreeableBytes int64
-	// Evicted counts the evictions since startup. Recent lists the latest ones.
-	Evicted uint64
-	Recent  []Eviction
-}
-
-// Eviction is a deleted volume that was destroyed early because its pool needed the space.
-type Eviction struct {
-	TrashEntry
-	At time.Time
-}
 
 // trashState contains the sizes of the volumes in a pool's trash, and the history of
 // evictions.
@@ -46,7 +31,7 @@ type trashState struct {
 	mu       sync.Mutex
 	freeable map[string]int64 // by dataset
 	evicted  uint64
-	recent   []Eviction
+	recent   []report.Eviction
 }
 
 // pauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
@@ -86,14 +71,14 @@ func (t *trashState) evictions() uint64 {
 }
 
 // trashResult returns the last known state of the trash. It runs no command.
-func (s *Service) trashResult(p *pool) TrashResult {
+func (s *Service) trashResult(p *pool) report.Trash {
 	records := inTrash(p.index.listTombstones())
 	t := s.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recent = slices.DeleteFunc(t.recent, func(e Eviction) bool { return time.Since(e.At) > evictionLifetime+s.cfg.ReconcileInterval })
-	return TrashResult{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
+	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+s.cfg.ReconcileInterval })
+	return report.Trash{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
 func (s *Service) reportEviction(p *pool, e trashed) {
@@ -103,7 +88,7 @@ func (s *Service) reportEviction(p *pool, e trashed) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
-	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
+	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
 func hasTrash(p *pool) bool { return len(inTrash(p.index.listTombstones())) > 0 }

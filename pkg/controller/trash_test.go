@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -27,7 +28,7 @@ func (e *env) trash(name string, bytes int64) {
 	must(e.t, errors.Join(e.Pool.Write(parent+"/"+name, bytes), e.Delete(e.t.Context(), v.ID)))
 }
 
-func (e *env) trashed(name string) controller.TrashEntry {
+func (e *env) trashed(name string) report.TrashEntry {
 	e.t.Helper()
 	entry, err := e.ListTrash(e.t.Context()).Find(name)
 	must(e.t, err)
@@ -116,7 +117,7 @@ func TestTrashWithAReusedName(t *testing.T) {
 	e.restore(first.UUID)
 	_, err = e.Restore(t.Context(), e.trashed("a"))
 	wantKind(t, err, fault.Exists)
-	wantKind(t, e.Discard(t.Context(), controller.TrashEntry{ID: "tank/a", Dataset: parent + "/a"}), fault.Invalid)
+	wantKind(t, e.Discard(t.Context(), report.TrashEntry{ID: "tank/a", Dataset: parent + "/a"}), fault.Invalid)
 	must(t, e.Discard(t.Context(), e.trashed("a")))
 	e.wantDatasets("a")
 }

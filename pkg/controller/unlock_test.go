@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
@@ -117,7 +118,7 @@ func TestMisbehavingKMS(t *testing.T) {
 			} else {
 				wantKind(t, err, c.unlock, "cannot unlock volume tank/v", `KMS "a"`, "key-1", c.text)
 				e.wantOpened()
-				e.wantHealth(v.ID, "I "+controller.EncryptionKeyMissing)
+				e.wantHealth(v.ID, "I "+report.EncryptionKeyMissing)
 				if seen := e.Last().Pools[0].Volumes[0]; !seen.Locked || len(seen.Conditions) != 1 || !strings.Contains(seen.Trouble, c.text) {
 					t.Errorf("the reconcile reports %+v", seen)
 				}

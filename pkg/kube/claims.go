@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
@@ -39,7 +40,7 @@ type boundVolume struct {
 
 // readVolume returns the PersistentVolume of a volume. The second result is false if no
 // PersistentVolume has the recorded name, or if it belongs to another volume.
-func readVolume(ctx context.Context, api Getter, driver string, v controller.Entry) (boundVolume, bool, error) {
+func readVolume(ctx context.Context, api Getter, driver string, v report.Entry) (boundVolume, bool, error) {
 	name := v.Owner.Volume
 	if name == "" {
 		_, name, _ = strings.Cut(v.ID, "/") // the provisioner uses the PersistentVolume's name
@@ -76,7 +77,7 @@ func readVolume(ctx context.Context, api Getter, driver string, v controller.Ent
 
 // ClaimRecords is the part of controller.Service that a ClaimTracker uses.
 type ClaimRecords interface {
-	Last() controller.ReconcileResult
+	Last() report.Reconcile
 	RecordClaim(ctx context.Context, b controller.Binding) error
 }
 
@@ -138,11 +139,11 @@ func (t *ClaimTracker) runPass(ctx context.Context, now time.Time) error {
 }
 
 // dueVolumes returns at most claimsPerPass volumes, and forgets the volumes that are gone.
-func (t *ClaimTracker) dueVolumes(now time.Time) []controller.Entry {
+func (t *ClaimTracker) dueVolumes(now time.Time) []report.Entry {
 	if now.Before(t.resumeAt) {
 		return nil
 	}
-	var due []controller.Entry
+	var due []report.Entry
 	checks := map[string]claimCheck{}
 	for _, p := range t.Volumes.Last().Pools {
 		for _, v := range p.Volumes {
@@ -156,12 +157,12 @@ func (t *ClaimTracker) dueVolumes(now time.Time) []controller.Entry {
 		}
 	}
 	t.checks = checks
-	slices.SortStableFunc(due, func(a, b controller.Entry) int { return checks[a.UUID].due.Compare(checks[b.UUID].due) })
+	slices.SortStableFunc(due, func(a, b report.Entry) int { return checks[a.UUID].due.Compare(checks[b.UUID].due) })
 	return due[:min(len(due), claimsPerPass)]
 }
 
 // check records the current claim of a volume, and returns the time until the next check.
-func (t *ClaimTracker) check(ctx context.Context, v controller.Entry) (time.Duration, error) {
+func (t *ClaimTracker) check(ctx context.Context, v report.Entry) (time.Duration, error) {
 	pv, _, err := readVolume(ctx, t.API, t.Driver, v)
 	claim := pv.claim
 	if err == nil && claim.Name != "" && (claim.Name != v.Owner.Claim || claim.Namespace != v.Owner.Namespace) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -31,7 +32,7 @@ func newTracked(t *testing.T) *tracked {
 	return w
 }
 
-func (w *tracked) Last() controller.ReconcileResult { return w.round }
+func (w *tracked) Last() report.Reconcile { return w.round }
 
 func (w *tracked) RecordClaim(_ context.Context, b controller.Binding) error {
 	if w.refusal == nil {
@@ -40,7 +41,7 @@ func (w *tracked) RecordClaim(_ context.Context, b controller.Binding) error {
 	return w.refusal
 }
 
-func (w *tracked) addFor(name, namespace, claim string) *controller.VolumeResult {
+func (w *tracked) addFor(name, namespace, claim string) *report.Volume {
 	v := w.add(name)
 	v.UUID, v.Owner.Namespace, v.Owner.Claim = "uuid-"+name, namespace, claim
 	w.bind(v.ID, namespace, claim)

@@ -11,7 +11,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
@@ -50,7 +50,7 @@ type RecorderConfig struct {
 	Pod Reference
 	API RecorderAPI
 	// LastReconcile returns the last reconcile result. It must not block.
-	LastReconcile func() controller.ReconcileResult
+	LastReconcile func() report.Reconcile
 	// Problems returns additional problems to report as events on Pod, as a map from event
 	// reason to message. An empty message means that the problem is absent. Problems can be nil,
 	// and must not block.
@@ -129,7 +129,7 @@ func (t *Recorder) runPass(ctx context.Context, now time.Time) bool {
 }
 
 // updateStates merges a reconcile result into the tracked states.
-func (t *Recorder) updateStates(now time.Time, r controller.ReconcileResult) {
+func (t *Recorder) updateStates(now time.Time, r report.Reconcile) {
 	var problems map[string]string
 	if t.cfg.Problems != nil {
 		problems = t.cfg.Problems()

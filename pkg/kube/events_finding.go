@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -30,7 +30,7 @@ type finding struct {
 	// key identifies the volume, pool or server.
 	key string
 	// volume is nil for a pool or a server.
-	volume *controller.Entry
+	volume *report.Entry
 	// The unknown field is true if the health could not be determined. The volume, pool or
 	// server is healthy if unknown is false and reason is empty.
 	unknown         bool
@@ -41,10 +41,10 @@ type finding struct {
 func (f finding) isHostWide() bool { return f.volume == nil }
 
 // poolReasons lists the pool conditions, which every volume in the pool inherits.
-var poolReasons = []string{controller.PoolDegraded, controller.PoolSuspended, controller.PoolUnavailable}
+var poolReasons = []string{report.PoolDegraded, report.PoolSuspended, report.PoolUnavailable}
 
 // collectFindings splits a reconcile result into one finding per volume, pool and server.
-func collectFindings(r controller.ReconcileResult) []finding {
+func collectFindings(r report.Reconcile) []finding {
 	var all []finding
 	servers := map[string]*finding{}
 	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
@@ -108,7 +108,7 @@ func problemFindings(problems map[string]string) (all []finding) {
 // volumeFinding summarizes a volume's own problems and ignores the problems of its pool. If
 // the NFS or iSCSI server is unavailable, the function sets f.unknown and returns the
 // server's condition as the second result.
-func volumeFinding(v controller.VolumeResult) (f finding, server *volume.Condition) {
+func volumeFinding(v report.Volume) (f finding, server *volume.Condition) {
 	f = finding{key: "volume " + v.ID, volume: &v.Entry}
 	var messages []string
 	var worst volume.Severity
@@ -116,7 +116,7 @@ func volumeFinding(v controller.VolumeResult) (f finding, server *volume.Conditi
 		if slices.Contains(poolReasons, c.Reason) {
 			continue
 		}
-		if c.Reason == controller.ServerUnavailable {
+		if c.Reason == report.ServerUnavailable {
 			f.unknown, server = true, &c
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
@@ -65,7 +65,7 @@ func (t *Recorder) send(ctx context.Context, e Event) (verb string, err error) {
 //
 // The boolean result is false if no matching object is found. This can happen because the
 // owner recorded on the dataset can be out of date.
-func (t *Recorder) involvedObject(ctx context.Context, v controller.Entry) (Reference, bool, error) {
+func (t *Recorder) involvedObject(ctx context.Context, v report.Entry) (Reference, bool, error) {
 	if v.Ephemeral {
 		ok := objectName.MatchString(v.Owner.Pod) && objectName.MatchString(v.Owner.Namespace)
 		return Reference{APIVersion: "v1", Kind: "Pod", Namespace: v.Owner.Namespace, Name: v.Owner.Pod}, ok, nil

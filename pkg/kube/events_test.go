@@ -13,7 +13,7 @@ import (
 	"github.com/sirupsen/logrus"
 	logs "github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -25,7 +25,7 @@ var pod = Reference{APIVersion: "v1", Kind: "Pod", Namespace: "tarn", Name: "tar
 type world struct {
 	*server
 	*Recorder
-	round controller.ReconcileResult
+	round report.Reconcile
 	now   time.Time
 	log   *logs.Hook
 	// sent and failed count the successful and failed attempts to send an event.
@@ -37,8 +37,8 @@ func newWorld(t *testing.T, change ...func(*RecorderConfig)) *world {
 	s, client := newServer(t)
 	log, hook := logs.NewNullLogger()
 	w := &world{server: s, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), log: hook}
-	w.round.Pools = []controller.PoolResult{{Name: "tank", Parent: "tank/csi"}}
-	cfg := RecorderConfig{Driver: driver, Pod: pod, API: client, LastReconcile: func() controller.ReconcileResult { return w.round }, OnSend: w.heard, Log: log}
+	w.round.Pools = []report.Pool{{Name: "tank", Parent: "tank/csi"}}
+	cfg := RecorderConfig{Driver: driver, Pod: pod, API: client, LastReconcile: func() report.Reconcile { return w.round }, OnSend: w.heard, Log: log}
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -62,9 +62,9 @@ func (w *world) wantAttempts(t *testing.T, sent, failed int) {
 }
 
 // add adds a published volume with conditions to the pool.
-func (w *world) add(name string, conditions ...volume.Condition) *controller.VolumeResult {
+func (w *world) add(name string, conditions ...volume.Condition) *report.Volume {
 	p := &w.round.Pools[0]
-	v := controller.VolumeResult{Entry: controller.Entry{
+	v := report.Volume{Entry: report.Entry{
 		ID: "tank/" + name, Dataset: "tank/csi/" + name, Protocol: volume.NFS, PublishedTo: []string{"n@192.0.2.1"}, Conditions: conditions,
 	}}
 	p.Volumes = append(p.Volumes, v)
@@ -87,7 +87,7 @@ func (w *world) want(t *testing.T, want ...string) map[string]Event {
 	return recorded
 }
 
-var closed = volume.Condition{Severity: volume.Inaccessible, Reason: controller.NotExported, Message: "the kernel does not export it"}
+var closed = volume.Condition{Severity: volume.Inaccessible, Reason: report.NotExported, Message: "the kernel does not export it"}
 
 func TestConditionIsReportedOnTheClaim(t *testing.T) {
 	w := newWorld(t)
@@ -119,7 +119,7 @@ func TestConditionIsReportedOnTheClaim(t *testing.T) {
 
 	// A new condition and the recovery each get their own event.
 	w.round.Pools[0].Volumes[0].Trouble = ""
-	w.round.Pools[0].Volumes[0].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: controller.NotMounted, Message: "not mounted"}}
+	w.round.Pools[0].Volumes[0].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "not mounted"}}
 	w.after(time.Second)
 	w.after(eventDelay)
 	w.round.Pools[0].Volumes[0].Conditions = nil
@@ -209,7 +209,7 @@ func TestPoolIsReportedOnce(t *testing.T) {
 	w.round.Pools[0].Volumes[7].Conditions = []volume.Condition{closed}
 	w.after(0)
 	w.after(eventDelay)
-	c := volume.Condition{Severity: volume.Inaccessible, Reason: controller.PoolSuspended, Message: "pool tank is suspended"}
+	c := volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolSuspended, Message: "pool tank is suspended"}
 	p := &w.round.Pools[0]
 	p.Condition = &c
 	for i := range p.Volumes {
@@ -234,7 +234,7 @@ func TestPoolIsReportedOnce(t *testing.T) {
 // An unavailable server produces one event and masks the conditions of its volumes.
 func TestServerIsReportedOnce(t *testing.T) {
 	w := newWorld(t)
-	down := volume.Condition{Severity: volume.Inaccessible, Reason: controller.ServerUnavailable, Message: "the NFS server does not run"}
+	down := volume.Condition{Severity: volume.Inaccessible, Reason: report.ServerUnavailable, Message: "the NFS server does not run"}
 	for i := range 100 {
 		w.add(fmt.Sprintf("pvc-%d", i), down).Trouble = "no server"
 	}
@@ -245,7 +245,7 @@ func TestServerIsReportedOnce(t *testing.T) {
 		t.Errorf("the event is %+v", e)
 	}
 	// While the pool is unavailable, the server's state is unknown.
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Inaccessible, Reason: controller.PoolUnavailable}
+	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable}
 	for i := range w.round.Pools[0].Volumes {
 		w.round.Pools[0].Volumes[i].Conditions = []volume.Condition{*w.round.Pools[0].Condition}
 	}
@@ -259,7 +259,7 @@ func TestPoolEventsNeedAPodName(t *testing.T) {
 	w := newWorld(t, func(c *RecorderConfig) { c.Pod = Reference{} })
 	w.bind("tank/pvc-1", "shop", "data")
 	w.add("pvc-1", closed)
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: controller.PoolDegraded, Message: "pool tank is degraded"}
+	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
 	w.after(0)
 	w.after(eventDelay)
 	w.want(t, "PersistentVolumeClaim shop/data NotExported x1")
@@ -268,7 +268,7 @@ func TestPoolEventsNeedAPodName(t *testing.T) {
 func TestLostVolumeIsReported(t *testing.T) {
 	w := newWorld(t)
 	w.bind("tank/pvc-1", "shop", "data")
-	w.round.Lost = []controller.Entry{{ID: "tank/pvc-1", Dataset: "tank/csi/pvc-1"}}
+	w.round.Lost = []report.Entry{{ID: "tank/pvc-1", Dataset: "tank/csi/pvc-1"}}
 	w.after(0)
 	w.after(eventDelay)
 	recorded := w.want(t, "PersistentVolumeClaim shop/data DatasetMissing x1")
@@ -301,7 +301,7 @@ func TestAFloodIsBounded(t *testing.T) {
 		t.Errorf("%d requests in an hour, %d events", n, len(recorded)) // repeats wait for all first reports
 	}
 	// Pool events take priority over queued volume events.
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: controller.PoolDegraded, Message: "pool tank is degraded"}
+	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
 	w.after(eventDelay)
 	w.after(eventDelay)
 	if _, ok := w.recorded()["Pod tarn/tarn-controller-0 PoolDegraded x1"]; !ok {

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 func TestEvictionIsReportedOnceWithoutRecovery(t *testing.T) {
 	w := newWorld(t)
-	w.round.Pools[0].Trash.Recent = []controller.Eviction{{TrashEntry: controller.TrashEntry{ID: "tank/a", UsedBytes: 10 << 30}}}
+	w.round.Pools[0].Trash.Recent = []report.Eviction{{TrashEntry: report.TrashEntry{ID: "tank/a", UsedBytes: 10 << 30}}}
 	w.after(0)
 	w.after(eventDelay)
 	w.round.Pools[0].Trash.Recent = nil

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
@@ -34,7 +34,7 @@ func (s sink) plugins(list []kms.Status) {
 	}
 }
 
-func (s sink) encryption(p controller.PoolResult) {
+func (s sink) encryption(p report.Pool) {
 	byKey := map[[2]string]int{}
 	locked := map[bool]int{false: 0, true: 0}
 	for _, v := range p.Volumes {
@@ -73,7 +73,7 @@ func newKMSRows(list []kms.Status, pools []poolView) []kmsRow {
 	return rows
 }
 
-func (r *kmsRow) count(v controller.VolumeResult) {
+func (r *kmsRow) count(v report.Volume) {
 	if v.KMS != r.Name {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
@@ -16,7 +16,7 @@ func twoPlugins() []kms.Status {
 }
 
 func encryptedHost() Sources {
-	list := []controller.VolumeResult{pageSeen("a"), pageSeen("b"), pageSeen("c"), pageSeen("plain")}
+	list := []report.Volume{pageSeen("a"), pageSeen("b"), pageSeen("c"), pageSeen("plain")}
 	for i, id := range []string{"1", "2", "2"} {
 		list[i].KMS, list[i].KeyID, list[i].Locked = "local", id, i > 0
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -24,24 +24,24 @@ import (
 const hostile = `</td><script>alert(1)</script><img src=x onerror=alert(2)>"'&` + "\x1b[31m\u202e"
 
 // pageSeen returns a healthy volume.
-func pageSeen(name string) controller.VolumeResult {
-	return controller.VolumeResult{Entry: controller.Entry{ID: "tank/" + name, Protocol: volume.NFS, SizeBytes: 5 << 30, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: controller.ExportOpen}}
+func pageSeen(name string) report.Volume {
+	return report.Volume{Entry: report.Entry{ID: "tank/" + name, Protocol: volume.NFS, SizeBytes: 5 << 30, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: report.ExportOpen}}
 }
 
 // sources returns Sources for a host with the given volumes.
-func sources(list ...controller.VolumeResult) Sources {
+func sources(list ...report.Volume) Sources {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	round := controller.ReconcileResult{
+	round := report.Reconcile{
 		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Rounds: 7, Unwanted: map[string]int{volume.NFS: 0},
-		Pools: []controller.PoolResult{{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 3 << 40, AvailableBytes: 1 << 40, Volumes: list}},
+		Pools: []report.Pool{{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 3 << 40, AvailableBytes: 1 << 40, Volumes: list}},
 	}
 	return Sources{
 		Driver: "io.github.tarn-csi", Version: "v1", Mode: "all", Node: "storage-1", Log: log,
 		Metrics:       http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "metrics") }),
 		Ready:         func() error { return nil },
 		Stuck:         func() error { return nil },
-		LastReconcile: func() controller.ReconcileResult { return round },
+		LastReconcile: func() report.Reconcile { return round },
 		NodeStats:     func() node.SweepStats { return node.SweepStats{Staged: map[string]int{volume.NFS: 2}} },
 		Children:      func() []run.Child { return nil },
 		Operations:    map[string]func() []op.Running{},
@@ -133,7 +133,7 @@ func mustSay(t *testing.T, text string, parts ...string) {
 
 func TestThePageShowsTheHost(t *testing.T) {
 	broken := pageSeen("broken")
-	broken.Export, broken.Conditions = controller.ExportMissing, []volume.Condition{{Severity: volume.Inaccessible, Reason: controller.NotExported, Message: "to node worker-1"}}
+	broken.Export, broken.Conditions = report.ExportMissing, []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotExported, Message: "to node worker-1"}}
 	s := sources(pageSeen("good"), broken)
 	s.Children = func() []run.Child {
 		return []run.Child{{Line: "iscsiadm -v [masked]", Since: time.Now().Add(-90 * time.Second)}}
@@ -159,7 +159,7 @@ func TestThePageShowsTheHost(t *testing.T) {
 func TestForeignTextIsOnlyText(t *testing.T) {
 	v := pageSeen(hostile)
 	v.Owner.Claim, v.Trouble, v.Protocol, v.PublishedTo = hostile, hostile, hostile, []string{hostile}
-	v.Conditions = []volume.Condition{{Severity: volume.Degraded, Reason: controller.PoolDegraded, Message: hostile}}
+	v.Conditions = []volume.Condition{{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: hostile}}
 	s := sources(v)
 	s.Driver, s.Version, s.Node = hostile, hostile, hostile
 	s.Ready, s.Stuck = func() error { return errors.New(hostile) }, func() error { return errors.New(hostile) }
@@ -197,15 +197,15 @@ func onlyText(t *testing.T, d document) {
 }
 
 func TestManyVolumesArePaged(t *testing.T) {
-	var list []controller.VolumeResult
+	var list []report.Volume
 	for i := range 250 {
 		v := pageSeen(fmt.Sprintf("v%03d", i))
 		if i%2 == 0 {
-			v.Conditions = []volume.Condition{{Severity: volume.Degraded, Reason: controller.PoolDegraded, Message: "it is degraded"}}
+			v.Conditions = []volume.Condition{{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "it is degraded"}}
 		}
 		list = append(list, v)
 	}
-	list[7].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: controller.NotMounted, Message: "first of all"}}
+	list[7].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "first of all"}}
 	s := sources(list...)
 	for _, c := range []struct{ query, first, last, says, links string }{
 		{"", "tank/v000", "tank/v099", "1 to 100 of 250", "?page=2#volumes"},
@@ -242,7 +242,7 @@ func TestManyVolumesArePaged(t *testing.T) {
 
 func TestPageBeforeFirstReconcileAndOnNode(t *testing.T) {
 	s := sources()
-	s.LastReconcile = func() controller.ReconcileResult { return controller.ReconcileResult{} }
+	s.LastReconcile = func() report.Reconcile { return report.Reconcile{} }
 	s.Ready = func() error { return errors.New("the driver is starting") }
 	d := open(t, s, "/")
 	mustSay(t, d.text("pools"), "not finished yet")
@@ -258,7 +258,7 @@ func TestPageMarksStalePool(t *testing.T) {
 	s := sources(pageSeen("v"))
 	round := s.LastReconcile()
 	round.Pools[0].Unlisted = errors.New("it is not listed within 2m0s")
-	s.LastReconcile = func() controller.ReconcileResult { return round }
+	s.LastReconcile = func() report.Reconcile { return round }
 	mustSay(t, open(t, s, "/").text("pools"), "The volume list is stale: it is not listed within 2m0s")
 	round.Pools[0].Err, round.Pools[0].State = errors.New("it hangs"), "SUSPENDED"
 	mustSay(t, open(t, s, "/").text("pools"), "tank SUSPENDED", "it hangs")

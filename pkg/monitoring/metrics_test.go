@@ -20,7 +20,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node"
@@ -30,12 +30,12 @@ import (
 // host returns Sources with data for every metric.
 func host() Sources {
 	long := time.Now().Add(-time.Hour)
-	volumes := []controller.VolumeResult{
-		{Entry: controller.Entry{ID: "tank/a", Protocol: volume.NFS, SizeBytes: 1000, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportOpen}},
-		{Entry: controller.Entry{ID: "tank/b", Protocol: volume.ISCSI, SizeBytes: 30, PublishedTo: []string{"w@192.0.2.21"}, Export: controller.ExportMissing,
-			Conditions: []volume.Condition{{Severity: volume.Inaccessible, Reason: controller.NotExported}}}, Sessions: 2},
-		{Entry: controller.Entry{ID: "tank/c", KMS: "local", Protocol: volume.ISCSI, SizeBytes: 7, Export: controller.ExportNone}},
-		{Entry: controller.Entry{ID: "tank/d", Protocol: "what somebody has set", Export: controller.ExportUnknown}},
+	volumes := []report.Volume{
+		{Entry: report.Entry{ID: "tank/a", Protocol: volume.NFS, SizeBytes: 1000, PublishedTo: []string{"w@192.0.2.21"}, Export: report.ExportOpen}},
+		{Entry: report.Entry{ID: "tank/b", Protocol: volume.ISCSI, SizeBytes: 30, PublishedTo: []string{"w@192.0.2.21"}, Export: report.ExportMissing,
+			Conditions: []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotExported}}}, Sessions: 2},
+		{Entry: report.Entry{ID: "tank/c", KMS: "local", Protocol: volume.ISCSI, SizeBytes: 7, Export: report.ExportNone}},
+		{Entry: report.Entry{ID: "tank/d", Protocol: "what somebody has set", Export: report.ExportUnknown}},
 	}
 	return Sources{
 		KMS: twoPlugins,
@@ -45,11 +45,11 @@ func host() Sources {
 		Operations: map[string]func() []op.Running{"storage": func() []op.Running {
 			return []op.Running{{What: "list", Since: long.Add(-time.Hour)}, {What: "CreateVolume", Keys: []string{"tank/a"}, Since: long, Overdue: true}}
 		}},
-		LastReconcile: func() controller.ReconcileResult {
-			return controller.ReconcileResult{
+		LastReconcile: func() report.Reconcile {
+			return report.Reconcile{
 				Ended: time.Unix(1_700_000_000, 0), Took: 1500 * time.Millisecond, Rounds: 9, Failed: 2,
-				Repairs: map[controller.Repair]uint64{controller.RepairedExport: 3}, Unwanted: map[string]int{volume.NFS: 1},
-				Pools: []controller.PoolResult{
+				Repairs: map[report.Repair]uint64{report.RepairedExport: 3}, Unwanted: map[string]int{volume.NFS: 1},
+				Pools: []report.Pool{
 					{Name: "tank", UsedBytes: 10, AvailableBytes: 90, Volumes: volumes, Snapshots: map[string]int{volume.NFS: 4}, Deleted: 5},
 					{Name: "away", Err: errors.New("it is not imported")},
 					{Name: "slow", Unlisted: errors.New("it is not listed in time")},
@@ -205,9 +205,9 @@ func TestCardinalityIsBounded(t *testing.T) {
 		m.Child(t.Context(), run.Child{Tool: name, Verb: name}, nil)
 		m.Child(t.Context(), run.Child{Tool: "zfs", Verb: name}, errors.New("not started"))
 		m.Child(t.Context(), run.Child{Tool: "mount", Verb: name}, &run.Error{Code: 32})
-		round.Pools[0].Volumes = append(round.Pools[0].Volumes, controller.VolumeResult{Entry: controller.Entry{ID: "tank/" + name, Protocol: name, PublishedTo: []string{name}}})
+		round.Pools[0].Volumes = append(round.Pools[0].Volumes, report.Volume{Entry: report.Entry{ID: "tank/" + name, Protocol: name, PublishedTo: []string{name}}})
 	}
-	s.LastReconcile = func() controller.ReconcileResult { return round }
+	s.LastReconcile = func() report.Reconcile { return round }
 	m.Register(s)
 	got := samples(t, m)
 	want(t, got, map[string]float64{

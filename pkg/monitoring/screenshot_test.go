@@ -17,7 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -27,7 +27,7 @@ const pictures = "../../build/screenshots"
 
 // busy returns Sources that fill every section of the page.
 func busy() Sources {
-	var list []controller.VolumeResult
+	var list []report.Volume
 	for i := range 240 {
 		v := pageSeen(fmt.Sprintf("pvc-%08x-4c1e-4f0a-9c1b-7d5c2a10b3%02x", i*2654435761, i))
 		v.Owner.Claim, v.Owner.Namespace, v.Snapshots = fmt.Sprintf("data-postgres-%d", i), "shop", i%4
@@ -35,20 +35,20 @@ func busy() Sources {
 			v.Protocol, v.Sessions = volume.ISCSI, 1
 		}
 		if i%5 == 0 {
-			v.PublishedTo, v.Export, v.Sessions = nil, controller.ExportNone, 0
+			v.PublishedTo, v.Export, v.Sessions = nil, report.ExportNone, 0
 		}
 		list = append(list, v)
 	}
-	list[1].Export, list[1].Conditions = controller.ExportMissing, []volume.Condition{{
-		Severity: volume.Inaccessible, Reason: controller.NotMounted, Message: "dataset tank/csi/" + list[1].ID + " is not mounted on the storage host"}}
+	list[1].Export, list[1].Conditions = report.ExportMissing, []volume.Condition{{
+		Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "dataset tank/csi/" + list[1].ID + " is not mounted on the storage host"}}
 	s := sources(list...)
 	round := s.LastReconcile()
-	round.Rounds, round.Repairs = 1440, map[controller.Repair]uint64{controller.RepairedExport: 192}
+	round.Rounds, round.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
 	round.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
 	round.Pools = append(round.Pools,
-		controller.PoolResult{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
-		controller.PoolResult{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
-	s.LastReconcile = func() controller.ReconcileResult { return round }
+		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
+		report.Pool{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
+	s.LastReconcile = func() report.Reconcile { return round }
 	s.NodeStats = func() node.SweepStats {
 		return node.SweepStats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{volume.NFS: 12, volume.ISCSI: 5}, Sessions: 5, Lost: 1}
 	}

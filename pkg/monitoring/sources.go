@@ -7,7 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -27,7 +27,7 @@ type Sources struct {
 	// loop hangs.
 	Ready, Stuck func() error
 	// LastReconcile returns the result of the controller's last reconcile.
-	LastReconcile func() controller.ReconcileResult
+	LastReconcile func() report.Reconcile
 	// KMS returns the last known status of each KMS plugin.
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.

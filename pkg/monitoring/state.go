@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -206,10 +206,10 @@ func (s sink) operations(service string, list []op.Running) {
 	s.gauge(lockOldest, secondsSince(oldest), service)
 }
 
-func (s sink) reconcile(r controller.ReconcileResult) {
+func (s sink) reconcile(r report.Reconcile) {
 	s.counter(reconciles, r.Rounds)
 	s.counter(reconcilesFailed, r.Failed)
-	for _, kind := range []controller.Repair{controller.RepairedExport, controller.RemovedExport} {
+	for _, kind := range []report.Repair{report.RepairedExport, report.RemovedExport} {
 		s.counter(repairs, r.Repairs[kind], string(kind))
 	}
 	s.gauge(reconcileDuration, r.Took.Seconds())
@@ -223,7 +223,7 @@ func (s sink) reconcile(r controller.ReconcileResult) {
 	}
 }
 
-func (s sink) pool(p controller.PoolResult) {
+func (s sink) pool(p report.Pool) {
 	s.gauge(poolUsable, boolValue(p.Err == nil), p.Name)
 	s.gauge(poolListed, boolValue(p.Err == nil && p.Unlisted == nil), p.Name)
 	s.gauge(poolUsed, float64(p.UsedBytes), p.Name)
@@ -274,7 +274,7 @@ func (s sink) pool(p controller.PoolResult) {
 // protocolOf returns the value of the protocol label for a volume. The protocol comes from a
 // ZFS property, which can contain any text if it is corrupt. All unknown protocols are
 // reported as run.Other, to limit the number of time series.
-func protocolOf(v controller.VolumeResult) string {
+func protocolOf(v report.Volume) string {
 	if v.Protocol == volume.NFS || v.Protocol == volume.ISCSI {
 		return v.Protocol
 	}

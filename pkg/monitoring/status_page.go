@@ -19,7 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -72,13 +72,13 @@ type pageView struct {
 
 // storageView is the controller's part of the page.
 type storageView struct {
-	controller.ReconcileResult
+	report.Reconcile
 	Pools    []poolView
 	Exports  []exportCounts
 	KMS      []kmsRow
 	Repaired uint64
 	// Troubles lists the unhealthy volumes, most severe first.
-	Troubles     []controller.VolumeResult
+	Troubles     []report.Volume
 	MoreTroubles int
 	// Volumes is the current page of the volumes that match Query.
 	Volumes            []volumeRow
@@ -90,7 +90,7 @@ type storageView struct {
 }
 
 type poolView struct {
-	controller.PoolResult
+	report.Pool
 	TotalBytes, ProvisionedBytes int64
 	// Percent is the used space as a percentage of TotalBytes.
 	Percent float64
@@ -105,7 +105,7 @@ type exportCounts struct {
 }
 
 type volumeRow struct {
-	controller.VolumeResult
+	report.Volume
 	Nodes     []string
 	MoreNodes int
 	Severity  string
@@ -150,8 +150,8 @@ func (s Sources) view(query url.Values) pageView {
 	return v
 }
 
-func newStorage(r controller.ReconcileResult, query url.Values) *storageView {
-	s := &storageView{ReconcileResult: r, Query: strings.TrimSpace(query.Get("q"))}
+func newStorage(r report.Reconcile, query url.Values) *storageView {
+	s := &storageView{Reconcile: r, Query: strings.TrimSpace(query.Get("q"))}
 	for _, n := range r.Repairs {
 		s.Repaired += n
 	}
@@ -159,7 +159,7 @@ func newStorage(r controller.ReconcileResult, query url.Values) *storageView {
 	for protocol, n := range r.Unwanted {
 		byProtocol[protocol] = &exportCounts{Protocol: protocol, Unwanted: n}
 	}
-	var matching []controller.VolumeResult
+	var matching []report.Volume
 	for _, p := range r.Pools {
 		s.Pools = append(s.Pools, newPool(p))
 		for _, v := range p.Volumes {
@@ -178,14 +178,14 @@ func newStorage(r controller.ReconcileResult, query url.Values) *storageView {
 	for _, protocol := range slices.Sorted(maps.Keys(byProtocol)) {
 		s.Exports = append(s.Exports, *byProtocol[protocol])
 	}
-	slices.SortStableFunc(s.Troubles, func(a, b controller.VolumeResult) int { return cmp.Compare(worstSeverity(b), worstSeverity(a)) })
+	slices.SortStableFunc(s.Troubles, func(a, b report.Volume) int { return cmp.Compare(worstSeverity(b), worstSeverity(a)) })
 	s.Troubles, s.MoreTroubles = atMost(s.Troubles, maxTroubles)
 	s.selectPage(matching, query.Get("page"))
 	return s
 }
 
 // selectPage fills in one page of volumes. It clamps the page number to the valid range.
-func (s *storageView) selectPage(matching []controller.VolumeResult, number string) {
+func (s *storageView) selectPage(matching []report.Volume, number string) {
 	s.Matching = len(matching)
 	s.Number = max(1, (len(matching)+pageSize-1)/pageSize)
 	n, err := strconv.Atoi(number)
@@ -215,7 +215,7 @@ func (s *storageView) pageURL(number int) string {
 	return "?" + v.Encode() + "#volumes"
 }
 
-func (e *exportCounts) count(v controller.VolumeResult) {
+func (e *exportCounts) count(v report.Volume) {
 	e.Volumes++
 	if v.Published() {
 		e.Wanted++
@@ -226,8 +226,8 @@ func (e *exportCounts) count(v controller.VolumeResult) {
 	e.LoggedIn += v.Sessions
 }
 
-func newPool(p controller.PoolResult) poolView {
-	v := poolView{PoolResult: p, TotalBytes: p.UsedBytes + p.AvailableBytes, Level: "low"}
+func newPool(p report.Pool) poolView {
+	v := poolView{Pool: p, TotalBytes: p.UsedBytes + p.AvailableBytes, Level: "low"}
 	for _, s := range p.Volumes {
 		v.ProvisionedBytes += s.SizeBytes
 	}
@@ -243,8 +243,8 @@ func newPool(p controller.PoolResult) poolView {
 	return v
 }
 
-func newRow(v controller.VolumeResult) volumeRow {
-	r := volumeRow{VolumeResult: v}
+func newRow(v report.Volume) volumeRow {
+	r := volumeRow{Volume: v}
 	r.Nodes, r.MoreNodes = atMost(v.PublishedTo, maxNodes)
 	if w := worstSeverity(v); w > 0 {
 		r.Severity = w.String()
@@ -253,7 +253,7 @@ func newRow(v controller.VolumeResult) volumeRow {
 }
 
 // worstSeverity returns the highest severity among a volume's problems.
-func worstSeverity(v controller.VolumeResult) volume.Severity {
+func worstSeverity(v report.Volume) volume.Severity {
 	var w volume.Severity
 	if v.Trouble != "" {
 		w = volume.Degraded
@@ -265,7 +265,7 @@ func worstSeverity(v controller.VolumeResult) volume.Severity {
 }
 
 // matches reports whether any searchable field of a volume contains word, ignoring case.
-func matches(v controller.VolumeResult, word string) bool {
+func matches(v report.Volume, word string) bool {
 	if word == "" {
 		return true
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 )
@@ -26,13 +27,13 @@ func tarn(t *testing.T, args ...string) string {
 }
 
 // inventory returns the output of `tarn volumes` by volume ID.
-func inventory(t *testing.T) map[string]controller.Entry {
+func inventory(t *testing.T) map[string]report.Entry {
 	t.Helper()
-	var list []controller.Entry
+	var list []report.Entry
 	if err := json.Unmarshal([]byte(tarn(t, "volumes", "--json")), &list); err != nil {
 		t.Fatal(err)
 	}
-	found := map[string]controller.Entry{}
+	found := map[string]report.Entry{}
 	for _, e := range list {
 		found[e.ID] = e
 	}
@@ -45,14 +46,14 @@ func TestCommandsOfTheStorageHost(t *testing.T) {
 	both := []*testVolume{nfs, block}
 	list := inventory(t)
 	for _, l := range both {
-		if e := list[l.id]; e.Export != controller.ExportNone || e.SizeBytes != l.kind.sizeBytes || e.UsedBytes <= 0 || len(e.PublishedTo) > 0 || len(e.Conditions) > 0 {
+		if e := list[l.id]; e.Export != report.ExportNone || e.SizeBytes != l.kind.sizeBytes || e.UsedBytes <= 0 || len(e.PublishedTo) > 0 || len(e.Conditions) > 0 {
 			t.Errorf("a new volume is %+v", e)
 		}
 		l.publish()
 	}
 	list = inventory(t)
 	for _, l := range both {
-		if e := list[l.id]; e.Export != controller.ExportOpen || len(e.PublishedTo) != 1 || e.PublishedTo[0] != l.node || len(e.Clients) != 1 || len(e.Conditions) > 0 {
+		if e := list[l.id]; e.Export != report.ExportOpen || len(e.PublishedTo) != 1 || e.PublishedTo[0] != l.node || len(e.Clients) != 1 || len(e.Conditions) > 0 {
 			t.Errorf("a published volume is %+v", e)
 		}
 	}
@@ -60,10 +61,10 @@ func TestCommandsOfTheStorageHost(t *testing.T) {
 	// Remove the export without the driver's knowledge.
 	machine.Sh(t, "exportfs", "-u", harness.Address+":"+nfs.info["share"])
 	list = inventory(t)
-	if e := list[nfs.id]; e.Export != controller.ExportMissing || len(e.Conditions) != 1 || e.Conditions[0].Reason != controller.NotExported {
+	if e := list[nfs.id]; e.Export != report.ExportMissing || len(e.Conditions) != 1 || e.Conditions[0].Reason != report.NotExported {
 		t.Errorf("a volume whose export was taken away is %+v", e)
 	}
-	if e := list[block.id]; e.Export != controller.ExportOpen {
+	if e := list[block.id]; e.Export != report.ExportOpen {
 		t.Errorf("the other volume is %+v", e)
 	}
 	if table := tarn(t, "volumes"); !strings.Contains(table, "missing  INACCESSIBLE NotExported") {
@@ -108,7 +109,7 @@ func unpublishByHand(t *testing.T, both []*testVolume) {
 	}
 	list := inventory(t)
 	for _, l := range both {
-		if e := list[l.id]; e.Export != controller.ExportNone || len(e.PublishedTo) > 0 {
+		if e := list[l.id]; e.Export != report.ExportNone || len(e.PublishedTo) > 0 {
 			t.Errorf("after unpublish the volume is %+v", e)
 		}
 	}
@@ -225,7 +226,7 @@ func adoptByHand(t *testing.T) {
 		}
 		l := newTestVolume(t, k, name, id, map[string]string{"protocol": k.protocol(), "fsType": k.fsType})
 		l.up()
-		if e := inventory(t)[id]; e.Export != controller.ExportOpen || len(e.Conditions) > 0 {
+		if e := inventory(t)[id]; e.Export != report.ExportOpen || len(e.Conditions) > 0 {
 			t.Errorf("the adopted volume is %+v", e)
 		}
 		if b, err := os.ReadFile(filepath.Join(l.target(), "kept")); err != nil || string(b) != "kept" {

@@ -16,7 +16,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/harness"
 )
 
@@ -121,13 +121,13 @@ func TestPodsOwnVolume(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(target, "data"), []byte("scratch"), 0o600); err != nil {
 		t.Error(err)
 	}
-	var made []controller.Entry
+	var made []report.Entry
 	for _, e := range inventory(t) {
 		if e.Ephemeral {
 			made = append(made, e)
 		}
 	}
-	if len(made) != 1 || made[0].Export != controller.ExportOpen || made[0].SizeBytes != 32<<20 || made[0].Owner.String() != "pod shop/web-0" {
+	if len(made) != 1 || made[0].Export != report.ExportOpen || made[0].SizeBytes != 32<<20 || made[0].Owner.String() != "pod shop/web-0" {
 		t.Errorf("made were %+v", made)
 	}
 	unpublish := &csi.NodeUnpublishVolumeRequest{VolumeId: handle, TargetPath: target}

@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/node"
@@ -233,7 +234,7 @@ func TestLifeOfAPodsVolume(t *testing.T) {
 			p.wantAll(handle)
 		}
 		list, err := p.Volumes.Inventory(t.Context())
-		if err != nil || len(list) != 1 || !list[0].Ephemeral || list[0].Owner.String() != "pod shop/web-0" || list[0].SizeBytes != 64<<20 || list[0].Export != controller.ExportOpen {
+		if err != nil || len(list) != 1 || !list[0].Ephemeral || list[0].Owner.String() != "pod shop/web-0" || list[0].SizeBytes != 64<<20 || list[0].Export != report.ExportOpen {
 			t.Errorf("%+v, %v", list, err)
 		}
 		known, there, err := ephemeral.Volumes(filepath.Join(p.Storage.Dir("state"), "ephemeral"))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 func TestEachStepOnFakesWithTrash(t *testing.T) {
@@ -24,7 +25,7 @@ func TestEachStepOnFakesWithTrash(t *testing.T) {
 // trashCalls deletes and restores a volume and its clone, and then discards both.
 func trashCalls(l *lifecycle) []call {
 	const v, cloned = "v", "cloned"
-	command := func(name, volume string, do func(*controller.Service, context.Context, controller.TrashEntry) error) call {
+	command := func(name, volume string, do func(*controller.Service, context.Context, report.TrashEntry) error) call {
 		return call{name: name, reconciled: true, do: func(ctx context.Context) (proto.Message, error) {
 			s := l.world.(*fakes).Volumes
 			if len(s.Operations()) > 0 { // an interrupted attempt is still running
@@ -40,7 +41,7 @@ func trashCalls(l *lifecycle) []call {
 			return commandResult(ctx, err)
 		}}
 	}
-	restore := func(s *controller.Service, ctx context.Context, e controller.TrashEntry) error {
+	restore := func(s *controller.Service, ctx context.Context, e report.TrashEntry) error {
 		_, err := s.Restore(ctx, e)
 		return err
 	}

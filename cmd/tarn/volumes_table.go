@@ -1,4 +1,4 @@
-package controller
+package main
 
 import (
 	"cmp"
@@ -7,16 +7,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// PrintInventory writes the table of `tarn volumes`. The column KMS appears only if a volume
+// printVolumes writes the table of `tarn volumes`. The column KMS appears only if a volume
 // has a wrapped key.
-func PrintInventory(w io.Writer, list []Entry) error { return printRows(w, inventoryRows(list)) }
+func printVolumes(w io.Writer, list []report.Entry) error { return printRows(w, volumeRows(list)) }
 
-// PrintWideInventory is like PrintInventory, but adds columns before the condition.
-func PrintWideInventory(w io.Writer, list []Entry) error {
-	rows := inventoryRows(list)
+// printWideVolumes is like printVolumes, but adds columns before the condition.
+func printWideVolumes(w io.Writer, list []report.Entry) error {
+	rows := volumeRows(list)
 	at := len(rows[0]) - 1
 	rows[0] = slices.Insert(rows[0], at, "USED BY SNAPSHOTS", "DATASET", "UUID", "CLIENTS")
 	for i, e := range list {
@@ -26,13 +27,13 @@ func PrintWideInventory(w io.Writer, list []Entry) error {
 	return printRows(w, rows)
 }
 
-func inventoryRows(list []Entry) [][]string {
+func volumeRows(list []report.Entry) [][]string {
 	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "SNAPSHOTS", "PUBLISHED TO", "EXPORT", "KMS", "CONDITION"}}
 	for _, e := range list {
 		rows = append(rows, []string{e.ID, formatOwner(e), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), volume.Size(e.UsedBytes).Rounded(),
-			formatSnapshots(e), orDash(strings.Join(e.nodes(), ",")), e.Export, formatKMS(e), formatConditions(e)})
+			formatSnapshots(e), orDash(strings.Join(e.Nodes(), ",")), e.Export, formatKMS(e), formatConditions(e)})
 	}
-	if !slices.ContainsFunc(list, func(e Entry) bool { return e.KMS != "" }) {
+	if !slices.ContainsFunc(list, func(e report.Entry) bool { return e.KMS != "" }) {
 		column := slices.Index(rows[0], "KMS")
 		for i, row := range rows {
 			rows[i] = slices.Delete(row, column, column+1)
@@ -41,45 +42,28 @@ func inventoryRows(list []Entry) [][]string {
 	return rows
 }
 
-func formatKMS(e Entry) string {
+func formatKMS(e report.Entry) string {
 	if e.Locked {
 		return orDash(e.KMS) + " (locked)"
 	}
 	return orDash(e.KMS)
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return volume.Printable(s)
-}
-
-func formatOwner(e Entry) string {
+func formatOwner(e report.Entry) string {
 	if e.Ephemeral {
 		return strings.TrimSpace(volume.Printable(e.Owner.String()) + " (ephemeral)")
 	}
 	return orDash(e.Owner.String())
 }
 
-// nodes returns the node names without their addresses.
-func (e Entry) nodes() []string {
-	var names []string
-	for _, id := range e.PublishedTo {
-		name, _, _ := strings.Cut(id, "@")
-		names = append(names, name)
-	}
-	return names
-}
-
-func formatSnapshots(e Entry) string {
+func formatSnapshots(e report.Entry) string {
 	if e.ForeignSnapshots == 0 {
 		return fmt.Sprint(e.Snapshots)
 	}
 	return fmt.Sprintf("%d, %d foreign", e.Snapshots, e.ForeignSnapshots)
 }
 
-func formatConditions(e Entry) string {
+func formatConditions(e report.Entry) string {
 	if len(e.Conditions) == 0 {
 		return "OK"
 	}

@@ -1,0 +1,39 @@
+package report
+
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// TrashEntry is one row of `tarn trash list`.
+type TrashEntry struct {
+	ID        string       `json:"id"`
+	UUID      string       `json:"uuid"`
+	Dataset   string       `json:"dataset"`
+	Owner     volume.Owner `json:"owner"`
+	Protocol  string       `json:"protocol"`
+	SizeBytes int64        `json:"sizeBytes"`
+	UsedBytes int64        `json:"usedBytes"`
+	Deleted   time.Time    `json:"deleted,omitzero"`
+	Expires   time.Time    `json:"expires,omitzero"`
+	// Held is true if the dataset cannot be destroyed, because it has snapshots, clones or child
+	// datasets.
+	Held bool `json:"held"`
+}
+
+// Trash is the state of a pool's trash.
+type Trash struct {
+	Volumes int
+	// FreeableBytes is the space that emptying the trash would free.
+	FreeableBytes int64
+	// Evicted counts the evictions since startup. Recent lists the latest ones.
+	Evicted uint64
+	Recent  []Eviction
+}
+
+// Eviction is a deleted volume that was destroyed early because its pool needed the space.
+type Eviction struct {
+	TrashEntry
+	At time.Time
+}

@@ -1,0 +1,87 @@
+package report
+
+import (
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Entry is one row of `tarn volumes`.
+type Entry struct {
+	ID      string `json:"id"`
+	Dataset string `json:"dataset"`
+	UUID    string `json:"uuid"`
+	// Owner is the volume's claim or pod, if the orchestrator provided it.
+	Owner volume.Owner `json:"owner"`
+	// Ephemeral is true if the volume is created and deleted with one pod.
+	Ephemeral bool `json:"ephemeral"`
+	// KMS and KeyID identify the KMS key that wraps the key of an encrypted volume.
+	KMS   string `json:"kms,omitempty"`
+	KeyID string `json:"keyID,omitempty"`
+	// Locked is true if the volume has a wrapped key that is not loaded.
+	Locked bool `json:"locked,omitempty"`
+
+	Protocol string `json:"protocol"`
+	// SizeBytes is the volume's size. UsedBytes includes its data, snapshots and reservation.
+	// SnapshotBytes is the space that destroying all its snapshots would free.
+	SizeBytes     int64 `json:"sizeBytes"`
+	UsedBytes     int64 `json:"usedBytes"`
+	SnapshotBytes int64 `json:"snapshotBytes"`
+	// Snapshots counts this driver's snapshots, and ForeignSnapshots counts all others.
+	Snapshots        int `json:"snapshots"`
+	ForeignSnapshots int `json:"foreignSnapshots"`
+	// PublishedTo holds the node ids of the stored publications.
+	PublishedTo []string `json:"publishedTo"`
+	// Export summarizes how the kernel's export matches the publications. Clients lists the
+	// addresses (NFS) or initiator names (iSCSI) that the kernel admits.
+	Export     string             `json:"export"`
+	Clients    []string           `json:"clients"`
+	Conditions []volume.Condition `json:"conditions"`
+}
+
+// Nodes returns the node names without their addresses.
+func (e Entry) Nodes() []string {
+	var names []string
+	for _, id := range e.PublishedTo {
+		name, _, _ := strings.Cut(id, "@")
+		names = append(names, name)
+	}
+	return names
+}
+
+// Values of Entry.Export.
+const (
+	// ExportNone means that the volume is neither published nor exported.
+	ExportNone = "none"
+	// ExportOpen means that the volume is exported to all its nodes.
+	ExportOpen = "open"
+	// ExportPartly means that the export is incomplete or lacks some nodes.
+	ExportPartly = "partly"
+	// ExportMissing means that the volume is published, but its nodes have no access.
+	ExportMissing = "missing"
+	// ExportStray means that the volume is exported but not published.
+	ExportStray = "stray"
+	// ExportUnknown means that the server is down or the properties are invalid.
+	ExportUnknown = "unknown"
+)
+
+// Volume is the state of one volume after a reconcile.
+type Volume struct {
+	Entry
+	// Sessions counts the iSCSI initiators that are logged in.
+	Sessions int
+	// Trouble is the error from exporting the volume, or "".
+	Trouble string
+}
+
+// Published reports whether the volume is published to any node.
+func (s Volume) Published() bool { return len(s.PublishedTo) > 0 }
+
+// Exported reports whether the volume is published and exported to all its nodes.
+func (s Volume) Exported() bool { return s.Published() && s.Export == ExportOpen }
+
+// Health lists the abnormal conditions of a volume.
+type Health struct {
+	VolumeID   string
+	Conditions []volume.Condition
+}
