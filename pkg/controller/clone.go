@@ -16,7 +16,7 @@ import (
 // runFromSource creates the volume from a snapshot or another volume. If an earlier call
 // created the volume, the source no longer has to exist.
 func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, error) {
-	if p.index.isCopy(c.id) {
+	if p.index.IsCopy(c.id) {
 		if v, found, err := c.findExisting(ctx, p); found || err != nil {
 			return v, err
 		}
@@ -108,7 +108,7 @@ func (c creation) createLinkedClone(ctx context.Context, p *pool, o *origin) (vo
 	if err != nil {
 		return volume.Volume{}, wrapZFSError(err, "create volume %s from %s", c.id, o.label)
 	}
-	p.index.addClone(c.id, uuid, o.uuid)
+	p.index.AddClone(c.id, uuid, o.uuid)
 	return c.finish(ctx, p, spec.Name)
 }
 

@@ -50,7 +50,7 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volum
 	if err := c.cfg.ZFS.Rename(ctx, from, to); err != nil {
 		return volume.Volume{}, wrapZFSError(err, "rename the finished copy %s", from)
 	}
-	p.index.completeCopy(c.id)
+	p.index.CompleteCopy(c.id)
 	c.destroyCopySnapshot(ctx)
 	return c.finish(ctx, p, to)
 }
@@ -63,10 +63,10 @@ func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 	defer context.AfterFunc(c.stopping, func() {
 		cancel(fault.New(fault.Unavailable, "the driver is stopping: retry to resume the copy"))
 	})()
-	p.index.beginCopy(c.id, func() {
+	p.index.BeginCopy(c.id, func() {
 		cancel(fault.New(fault.Aborted, "volume %s was deleted before its copy finished", c.id))
 	})
-	defer p.index.endCopy(c.id)
+	defer p.index.EndCopy(c.id)
 	if o.snapshot == "" {
 		c.attempt.copySource = o
 		if err := c.snapshotForCopy(ctx, p, o); err != nil {
@@ -222,7 +222,7 @@ func (s *Service) dropIncoming(ctx context.Context, p *pool, id volume.ID) error
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		return wrapZFSError(err, "destroy the unfinished copy %s", whole)
 	}
-	p.index.dropCopy(id)
+	p.index.DropCopy(id)
 	return nil
 }
 
@@ -236,7 +236,7 @@ func (c creation) destroyCopySnapshot(ctx context.Context) {
 	}
 	c.attempt.copySource = nil
 	source := c.find(o.pool)
-	full := source.index.currentDataset(o.uuid, o.dataset) + "@" + record.CopyName(c.id)
+	full := source.index.CurrentDataset(o.uuid, o.dataset) + "@" + record.CopyName(c.id)
 	if err := c.cfg.ZFS.DestroyDeferred(ctx, full); err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
 		c.log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")
 		return

@@ -48,15 +48,15 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, err
 	}
 	final := spec.Name
 	spec.Name = zfs.PartialName(p.Incoming(c.id))
-	p.index.beginCopy(c.id, func() {})
-	defer p.index.endCopy(c.id)
+	p.index.BeginCopy(c.id, func() {})
+	defer p.index.EndCopy(c.id)
 	if err = c.createUnfinished(ctx, p, spec); err == nil {
 		err = c.cfg.ZFS.Rename(ctx, spec.Name, final)
 	}
 	if err != nil {
 		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
 	}
-	p.index.dropCopy(c.id)
+	p.index.DropCopy(c.id)
 	return c.finish(ctx, p, final)
 }
 

@@ -34,7 +34,7 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 		return fault.IgnoreNotFound(err)
 	}
 	// Cancel a copy that is still running for this volume.
-	s.find(id.Pool).index.cancelCopy(id)
+	s.find(id.Pool).index.CancelCopy(id)
 	return s.change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, r, err := s.loadForDelete(ctx, id)
 		if fault.Kind(err) == fault.NotFound {
@@ -56,7 +56,7 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 // deleteCopy removes the volume's unfinished copy, if any.
 func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
 	p, err := s.pool(id.Pool)
-	if err != nil || !p.index.mayHaveCopy(id) {
+	if err != nil || !p.index.MayHaveCopy(id) {
 		return err
 	}
 	return s.dropIncoming(ctx, p, id)
@@ -111,7 +111,7 @@ func (s *Service) destroyOrHide(ctx context.Context, p *pool, r *record.Volume) 
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return wrapZFSError(err, "delete volume %s", r.ID)
 	}
-	s.destroyUnusedTombstones(ctx, p, p.index.removeVolume(r))
+	s.destroyUnusedTombstones(ctx, p, p.index.RemoveVolume(r))
 	return nil
 }
 

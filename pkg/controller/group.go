@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -153,7 +154,7 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 	}
 	for _, rec := range records {
 		member := record.GroupSnapshotID(id, rec.ID.Component)
-		p.index.addSnapshot(member, location{dataset: rec.Dataset.Name, uuid: rec.UUID, group: id.Component})
+		p.index.AddSnapshot(member, index.Location{Dataset: rec.Dataset.Name, UUID: rec.UUID, Group: id.Component})
 		g.members = append(g.members, member)
 	}
 	return g, nil
@@ -193,11 +194,11 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 		return fault.New(fault.Exists, "group snapshot %s exists, but its member snapshot %s is missing: delete the group", g.id, id)
 	}
 	for _, v := range volumes {
-		at, _, err := p.index.snapshot(p.Name, record.GroupSnapshotID(g.id, v.Component))
+		at, _, err := p.index.Snapshot(p.Name, record.GroupSnapshotID(g.id, v.Component))
 		if err != nil {
 			return err
 		}
-		if at.dataset == p.Dataset(v.Component) {
+		if at.Dataset == p.Dataset(v.Component) {
 			continue
 		}
 		if _, _, err := s.load(ctx, v, usable); err == nil {
@@ -213,7 +214,7 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 // Reading one member from ZFS is enough, because each member describes the whole group. The
 // last argument lists the volumes that the caller has already locked.
 func (s *Service) readIndexedGroup(ctx context.Context, p *pool, id volume.GroupID, locked []volume.ID) (*group, error) {
-	members, err := p.index.members(p.Name, id.Component)
+	members, err := p.index.Members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +251,7 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.Gro
 			return nil, err
 		}
 		if n != nil {
-			p.index.addSnapshot(member, locationOf(n))
+			p.index.AddSnapshot(member, index.LocationOf(n))
 		}
 	}
 	g, err := s.readIndexedGroup(ctx, p, id, volumes)

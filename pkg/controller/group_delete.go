@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -56,14 +57,14 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 	if err != nil {
 		return nil, err
 	}
-	members, err := p.index.members(p.Name, id.Component)
+	members, err := p.index.Members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}
 	for _, raw := range snapshotIDs {
 		n, err := volume.ParseSnapshotID(raw)
 		if err == nil && n == record.GroupSnapshotID(id, n.Volume.Component) {
-			members[n] = location{}
+			members[n] = index.Location{}
 		}
 	}
 	var volumes []volume.ID

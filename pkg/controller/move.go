@@ -140,7 +140,7 @@ func (s *Service) forgetPool(p *pool) {
 	p.err = fault.New(fault.Unavailable, "pool %q has not been opened yet", p.Name)
 	p.seen, p.locked = nil, nil
 	p.mu.Unlock()
-	p.index.reset()
+	p.index.Reset()
 	s.published.forget(p.Name)
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -32,7 +33,7 @@ type pool struct {
 	// Addresses and CHAP are the fields of PoolConfig. Like the other exported fields, they never change.
 	Addresses []netip.Addr
 	CHAP      chap.Mode
-	index     *index
+	index     *index.Index
 
 	ports map[string]uint16
 
@@ -61,7 +62,7 @@ type pool struct {
 // newPool returns a pool that has not been opened.
 func newPool(c PoolConfig) *pool {
 	return &pool{
-		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, index: &index{}, ports: c.Ports,
+		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, index: &index.Index{}, ports: c.Ports,
 		err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -58,29 +59,29 @@ type childrenReader func(ctx context.Context, parent string) ([]zfs.Dataset, err
 // listRecords reads all volumes of a pool. It must be called from within an operation.
 func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record.Volume, error) {
 	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)
-	return l.volumes, err
+	return l.Volumes, err
 }
 
 // listChildren reads the volumes of a pool. It also returns the tombstones that are directly
 // below the parent dataset; see TombstonePrefix.
-func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader) (listing, error) {
+func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader) (index.Listing, error) {
 	datasets, err := read(ctx, p.Parent)
 	if err != nil {
-		return listing{}, wrapParentError(err, "list pool %q", p.Name)
+		return index.Listing{}, wrapParentError(err, "list pool %q", p.Name)
 	}
-	var l listing
+	var l index.Listing
 	ids := []volume.ID{}
 	for _, d := range datasets {
 		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {
-			l.tombstones = append(l.tombstones, d)
+			l.Tombstones = append(l.Tombstones, d)
 		}
 		if r, ours := p.ReadChild(d); ours {
-			l.volumes = append(l.volumes, r)
+			l.Volumes = append(l.Volumes, r)
 			ids = append(ids, r.ID)
 		}
 	}
 	p.setKnownVolumes(ids)
-	s.markDuplicateUUIDs(ctx, l.volumes)
+	s.markDuplicateUUIDs(ctx, l.Volumes)
 	return l, nil
 }
 

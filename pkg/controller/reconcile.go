@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -225,7 +226,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.heartbeat.Beat()
 	var holders []*record.Volume
 	for _, p := range s.all() {
-		holders = slices.Concat(holders, state.records[p.Name], p.index.listTombstones())
+		holders = slices.Concat(holders, state.records[p.Name], p.index.ListTombstones())
 	}
 	s.probeKeys(ctx, holders)
 	s.heartbeat.Beat()
@@ -251,16 +252,16 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 	s.heartbeat.Beat()
 	listCtx, cancel := context.WithTimeout(ctx, s.listTimeout(p.Name))
 	defer cancel()
-	p.index.begin()
+	p.index.Begin()
 	early := s.newEarlyTargets(p, state)
 	read := early.reader(ctx)
-	children, err := op.Get(listCtx, s.read("list", p.Name), func(ctx context.Context) (listing, error) { return s.listChildren(ctx, p, read) })
+	children, err := op.Get(listCtx, s.read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return s.listChildren(ctx, p, read) })
 	if err != nil {
 		early.finish(ctx)
 		return nil, s.handleListTimeout(ctx, p, err)
 	}
 	s.heartbeat.Beat()
-	records := children.volumes
+	records := children.Volumes
 	err = s.unlockAndExport(ctx, p, early.others(records), state)
 	early.finish(ctx)
 	if err != nil {

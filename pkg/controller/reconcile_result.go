@@ -159,7 +159,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 	// isLocked covers only wrapped keys. If a key that an administrator must load is missing, the
 	// volume reports an export error instead.
 	v.keyMissing = r.isLocked
-	snapshots := p.index.snapshotsByDataset()
+	snapshots := p.index.SnapshotsByDataset()
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
 	for _, rec := range records {
@@ -169,7 +169,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 		now.Volumes = append(now.Volumes, seen)
 	}
 	slices.SortFunc(now.Volumes, func(a, b report.Volume) int { return strings.Compare(a.ID, b.ID) })
-	tombstones := p.index.listTombstones()
+	tombstones := p.index.ListTombstones()
 	now.Deleted = 0
 	for _, g := range tombstones {
 		if g.Trash == nil {

@@ -52,7 +52,7 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*recor
 // readKeyStates calls keyStates with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
 func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
-	if !slices.ContainsFunc(slices.Concat(records, p.index.listTombstones()), (*record.Volume).IsEncrypted) {
+	if !slices.ContainsFunc(slices.Concat(records, p.index.ListTombstones()), (*record.Volume).IsEncrypted) {
 		return nil, nil
 	}
 	defer s.heartbeat.Beat()
@@ -186,7 +186,7 @@ func (s *Service) hasKMSReturned() (returned bool) {
 // key can still be loaded after a crash or a failed relock.
 func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record.Volume, keys map[string]zfs.KeyState, state *reconcileState) {
 	byRoot := map[string][]*record.Volume{}
-	for _, r := range slices.Concat(records, p.index.listTombstones()) {
+	for _, r := range slices.Concat(records, p.index.ListTombstones()) {
 		if key := keys[r.Dataset.Name]; key.Loaded {
 			byRoot[key.Root] = append(byRoot[key.Root], r)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -98,7 +99,7 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 		return nil, wrapZFSError(err, "take snapshot %s", id)
 	}
 	snap, _ = record.ReadSnapshot(id, record.NewSnapshotDataset(full, marks, rec.UUID))
-	p.index.addSnapshot(id, locationOf(snap))
+	p.index.AddSnapshot(id, index.LocationOf(snap))
 	return snap, snap.Err
 }
 
@@ -122,7 +123,7 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 	if snap.Err != nil {
 		return nil, snap.Err
 	}
-	if locationOf(snap).dataset == p.Dataset(id.Volume.Component) {
+	if index.LocationOf(snap).Dataset == p.Dataset(id.Volume.Component) {
 		return snap, nil
 	}
 	_, rec, err := s.load(ctx, id.Volume, usable)
@@ -141,7 +142,7 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 // checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the name of id.
 func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotID) error {
 	for _, p := range s.all() {
-		other, ok := p.index.snapshotByName(id.Component)
+		other, ok := p.index.SnapshotByName(id.Component)
 		if !ok || other == id {
 			continue
 		}
@@ -167,7 +168,7 @@ func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.
 	if !ours {
 		return nil, fault.New(fault.Exists, "snapshot %s exists and was not created by this driver: rename it, or choose another name", full)
 	}
-	p.index.addSnapshot(id, locationOf(snap))
+	p.index.AddSnapshot(id, index.LocationOf(snap))
 	return snap, snap.Err
 }
 
@@ -229,22 +230,22 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 // readIndexed retries with the new dataset name.
 func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	for {
-		at, ok, err := p.index.snapshot(p.Name, id)
+		at, ok, err := p.index.Snapshot(p.Name, id)
 		if err != nil || !ok {
 			return nil, err
 		}
-		snap, err := s.readAt(ctx, p, id, at.dataset)
+		snap, err := s.readAt(ctx, p, id, at.Dataset)
 		if snap != nil || err != nil {
 			return snap, err
 		}
 		if locked {
-			p.index.dropSnapshot(id)
+			p.index.DropSnapshot(id)
 			return nil, nil
 		}
 		if s.isLocked(id.Volume) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
-		if now, _, err := p.index.snapshot(p.Name, id); err != nil || now == at {
+		if now, _, err := p.index.Snapshot(p.Name, id); err != nil || now == at {
 			return nil, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -55,11 +56,11 @@ func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID
 // holds the snapshot of the tombstone.
 func (s *Service) removeSnapshot(ctx context.Context, p *pool, snap *record.Snapshot) error {
 	live := p.Dataset(snap.ID.Volume.Component)
-	if at, _, err := p.index.snapshot(p.Name, snap.ID); err == nil && at.replicated && locationOf(snap).dataset != live {
+	if at, _, err := p.index.Snapshot(p.Name, snap.ID); err == nil && at.Replicated && index.LocationOf(snap).Dataset != live {
 		replica, err := s.readAt(ctx, p, snap.ID, live)
 		if replica != nil && replica.GUID() == snap.GUID() {
 			err = s.destroyOrHideSnapshot(ctx, p, replica)
-			p.index.addSnapshot(snap.ID, at)
+			p.index.AddSnapshot(snap.ID, at)
 		}
 		if err != nil {
 			return err
@@ -80,7 +81,7 @@ func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool, snap *reco
 	}
 	switch {
 	case err == nil, errors.Is(err, zfs.ErrNotExist):
-		p.index.dropSnapshot(snap.ID)
+		p.index.DropSnapshot(snap.ID)
 		return nil
 	case errors.Is(err, zfs.ErrBusy):
 		return fault.New(fault.Precondition, "snapshot %s is in use on the storage host: %w; check whether it is being copied or mounted under .zfs/snapshot", snap.ID, err)
@@ -98,10 +99,10 @@ func (s *Service) hideSnapshot(ctx context.Context, p *pool, snap *record.Snapsh
 	if err := s.cfg.ZFS.Rename(ctx, snap.Dataset.Name, hidden); err != nil {
 		return err
 	}
-	p.index.dropSnapshot(snap.ID)
+	p.index.DropSnapshot(snap.ID)
 	err := s.cfg.ZFS.DestroyDeferred(ctx, hidden)
 	if err == nil {
-		p.index.markDeferred(uuid)
+		p.index.MarkDeferred(uuid)
 	}
 	return err
 }

@@ -16,12 +16,12 @@ func (s *Service) isSnapshotNeeded(p *pool, h record.HiddenSnapshot) bool {
 	_, name, _ := zfs.CutSnapshot(h.Name)
 	if strings.HasPrefix(name, record.CopyPrefix) {
 		for _, other := range s.all() {
-			if other.index.isNeededByCopy(name) {
+			if other.index.IsNeededByCopy(name) {
 				return true
 			}
 		}
 	}
-	return strings.HasPrefix(name, record.ClonePrefix) && p.index.isClone(h.UUID())
+	return strings.HasPrefix(name, record.ClonePrefix) && p.index.IsClone(h.UUID())
 }
 
 // sweep destroys the datasets of deleted volumes once nothing depends on them. It also
@@ -31,7 +31,7 @@ func (s *Service) sweep(ctx context.Context, p *pool, own []record.HiddenSnapsho
 	listed := map[string]bool{}
 	for _, h := range own {
 		listed[h.UUID()] = true
-		if s.isSnapshotNeeded(p, h) || p.index.isDeferred(h.UUID()) {
+		if s.isSnapshotNeeded(p, h) || p.index.IsDeferred(h.UUID()) {
 			continue
 		}
 		err := s.destroyHidden(ctx, p, h)
@@ -39,7 +39,7 @@ func (s *Service) sweep(ctx context.Context, p *pool, own []record.HiddenSnapsho
 			s.log(h.Volume).WithError(err).WithField("snapshot", h.Name).Warn("cannot destroy hidden snapshot, will retry")
 		}
 	}
-	p.index.pruneDeferred(listed)
+	p.index.PruneDeferred(listed)
 	s.cleanTrash(ctx, p)
 	if err := s.cleanTombstones(ctx, p); s.logOnce.IsNewError("tombstones "+p.Name, err) {
 		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
@@ -61,7 +61,7 @@ func (s *Service) destroyHidden(ctx context.Context, p *pool, h record.HiddenSna
 		// snapshot of a copy: a retry of the copy creates a new snapshot with the same name, and
 		// sweeps must not skip that one.
 		if err == nil && !strings.Contains(h.Name, "@"+record.CopyPrefix) {
-			p.index.markDeferred(h.UUID())
+			p.index.MarkDeferred(h.UUID())
 		}
 		return err
 	})

@@ -40,14 +40,14 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record.Volum
 	}
 	moved := *r
 	moved.Dataset.Name = to
-	p.index.addTombstone(from, &moved)
+	p.index.AddTombstone(from, &moved)
 	return nil
 }
 
 // renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
 // with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
 func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record.Volume) error {
-	if !volume.ValidUUID(r.UUID) || p.index.currentDataset(r.UUID, "") == "" {
+	if !volume.ValidUUID(r.UUID) || p.index.CurrentDataset(r.UUID, "") == "" {
 		return nil
 	}
 	uuid := volume.NewUUID()
@@ -88,7 +88,7 @@ func (s *Service) createContainer(ctx context.Context, dataset string) error {
 // know, such as those of other tools. Failures are logged, and the next reconcile retries.
 func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool, key string) {
 	for key != "" {
-		r, free := p.index.unusedTombstone(key)
+		r, free := p.index.UnusedTombstone(key)
 		if !free {
 			return
 		}
@@ -100,6 +100,6 @@ func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool, key stri
 			s.log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
 			return
 		}
-		key = p.index.removeTombstone(key)
+		key = p.index.RemoveTombstone(key)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // longer needs. Other tools might have created snapshots of these datasets, so it first
 // lists the snapshots of all tombstones.
 func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
-	free := p.index.unusedTombstones()
+	free := p.index.UnusedTombstones()
 	if len(free) == 0 {
 		return nil
 	}

@@ -150,9 +150,9 @@ func (s *Service) discard(ctx context.Context, p *pool, e trashed) error {
 		if err := s.cfg.ZFS.Inherit(ctx, e.Dataset, volume.PropDeleted); err != nil {
 			return wrapZFSError(err, "remove volume %s from the trash", e.ID)
 		}
-		p.index.unmarkTombstone(*e.record)
+		p.index.UnmarkTombstone(*e.record)
 	case err == nil || errors.Is(err, zfs.ErrNotExist):
-		s.destroyUnusedTombstones(ctx, p, p.index.removeTombstone(e.record.IndexKey()))
+		s.destroyUnusedTombstones(ctx, p, p.index.RemoveTombstone(e.record.IndexKey()))
 	default:
 		return wrapZFSError(err, "remove volume %s from the trash", e.ID)
 	}

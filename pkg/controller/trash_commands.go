@@ -86,7 +86,7 @@ func (s *Service) poolTrash(ctx context.Context, p *pool) ([]trashed, error) {
 		return nil, err
 	}
 	var records []*record.Volume
-	for _, d := range append(moved, l.tombstones...) {
+	for _, d := range append(moved, l.Tombstones...) {
 		id, valid := p.VolumeOf(d.Name)
 		if r, ours := record.Read(id, d); valid && ours {
 			records = append(records, r)
@@ -201,7 +201,7 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record.Volume) (Resto
 	if err := s.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
 		return result, wrapZFSError(err, "restore volume %s", r.ID)
 	}
-	p.index.restoreTombstone(r, to)
+	p.index.RestoreTombstone(r, to)
 	s.log(r.ID).Info("restored volume from the trash")
 	if err := s.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.ID, volume.PropDeleted, err))

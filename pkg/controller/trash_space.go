@@ -73,7 +73,7 @@ func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []tras
 	if !hasTrash(p) {
 		return trashGraph{}, nil, nil
 	}
-	tombstones := p.index.listTombstones()
+	tombstones := p.index.ListTombstones()
 	below := p.CommonAncestor(datasetNames(tombstones))
 	if hasLiveOrigin(tombstones) {
 		below = p.Parent
@@ -134,7 +134,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 	if err := s.destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return err
 	}
-	p.index.removeTombstone(n.record.IndexKey())
+	p.index.RemoveTombstone(n.record.IndexKey())
 	if n.entry != nil {
 		s.reportEviction(p, *n.entry)
 	}
@@ -152,7 +152,7 @@ func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
 		return err
 	}
 	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	freeable, complete := s.trashes[p].size(inTrash(p.index.listTombstones()))
+	freeable, complete := s.trashes[p].size(inTrash(p.index.ListTombstones()))
 	if !complete {
 		freeable = room.total
 	}

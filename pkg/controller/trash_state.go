@@ -72,7 +72,7 @@ func (t *trashState) evictions() uint64 {
 
 // trashResult returns the last known state of the trash. It runs no command.
 func (s *Service) trashResult(p *pool) report.Trash {
-	records := inTrash(p.index.listTombstones())
+	records := inTrash(p.index.ListTombstones())
 	t := s.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
@@ -91,4 +91,4 @@ func (s *Service) reportEviction(p *pool, e trashed) {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
-func hasTrash(p *pool) bool { return len(inTrash(p.index.listTombstones())) > 0 }
+func hasTrash(p *pool) bool { return len(inTrash(p.index.ListTombstones())) > 0 }

@@ -136,7 +136,7 @@ func (s *Service) useKey(ctx context.Context, r *record.Volume) (done func(), er
 // currentName returns the current name of r's dataset. The name differs from r.dataset.Name if
 // the volume has become a tombstone since r was read.
 func (s *Service) currentName(ctx context.Context, r *record.Volume) string {
-	name := s.find(r.ID.Pool).index.currentDataset(r.UUID, r.Dataset.Name)
+	name := s.find(r.ID.Pool).index.CurrentDataset(r.UUID, r.Dataset.Name)
 	if name == r.Dataset.Name {
 		return name
 	}

@@ -1,4 +1,4 @@
-package controller
+package index
 
 import (
 	"maps"
@@ -10,15 +10,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// index caches a pool's snapshots, tombstones (deleted volumes) and clone relations, so that
+// Index caches a pool's snapshots, tombstones (deleted volumes) and clone relations, so that
 // no RPC has to scan the pool. Each reconcile reloads the index, and RPCs update it between
 // reconciles. The index can be out of date, so callers confirm each lookup with one read
 // from ZFS.
-type index struct {
+type Index struct {
 	mu sync.Mutex
 	// loaded is false until the pool was read once.
 	loaded    bool
-	snapshots trackedMap[volume.SnapshotID, location]
+	snapshots trackedMap[volume.SnapshotID, Location]
 	// names maps the orchestrator's snapshot names to ids. It excludes group members.
 	names trackedMap[string, volume.SnapshotID]
 	// The tombstones map contains the deleted volumes, indexed by record.key. The origins map
@@ -37,62 +37,22 @@ type index struct {
 	deferred map[string]bool
 }
 
-// location identifies the dataset and the group that a snapshot belongs to.
-type location struct {
-	// dataset is the name of the volume or tombstone.
-	dataset string
-	// uuid identifies the snapshot's volume. It is the result of record.key.
-	uuid string
-	// group is the Component field of the group snapshot's id. It is empty if the snapshot is
+// Location identifies the dataset and the group that a snapshot belongs to.
+type Location struct {
+	// Dataset is the name of the volume or tombstone.
+	Dataset string
+	// UUID identifies the snapshot's volume. It is the result of record.key.
+	UUID string
+	// Group is the Component field of the group snapshot's id. It is empty if the snapshot is
 	// not in a group.
-	group string
-	// replicated is true for the snapshot of a tombstone if a restored volume has it too.
-	replicated bool
+	Group string
+	// Replicated is true for the snapshot of a tombstone if a restored volume has it too.
+	Replicated bool
 }
 
-// trackedMap is a map that remembers which keys have changed since the last call to begin.
-// The replace method preserves those changes. The map can therefore be reloaded from a slow
-// ZFS listing without losing concurrent updates.
-type trackedMap[K comparable, V any] struct {
-	entries map[K]V
-	changed map[K]bool
-}
-
-func (m *trackedMap[K, V]) begin() { m.changed = map[K]bool{} }
-
-func (m *trackedMap[K, V]) set(key K, value V) {
-	if m.entries == nil {
-		m.entries = map[K]V{}
-	}
-	m.entries[key] = value
-	m.markChanged(key)
-}
-
-func (m *trackedMap[K, V]) drop(key K) {
-	delete(m.entries, key)
-	m.markChanged(key)
-}
-
-func (m *trackedMap[K, V]) markChanged(key K) {
-	if m.changed != nil {
-		m.changed[key] = true
-	}
-}
-
-func (m *trackedMap[K, V]) replace(listed map[K]V) {
-	for key := range m.changed {
-		if value, ok := m.entries[key]; ok {
-			listed[key] = value
-		} else {
-			delete(listed, key)
-		}
-	}
-	m.entries, m.changed = listed, nil
-}
-
-// indexContents holds the index entries built from a listing.
-type indexContents struct {
-	snapshots  map[volume.SnapshotID]location
+// contents holds the index entries built from a listing.
+type contents struct {
+	snapshots  map[volume.SnapshotID]Location
 	names      map[string]volume.SnapshotID
 	tombstones map[string]*record.Volume
 	origins    map[string]string
@@ -100,8 +60,8 @@ type indexContents struct {
 	incoming   map[volume.ID]bool
 }
 
-// begin starts tracking changes. Call it before listing the pool.
-func (x *index) begin() {
+// Begin starts tracking changes. Call it before listing the pool.
+func (x *Index) Begin() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.snapshots.begin()
@@ -112,9 +72,10 @@ func (x *index) begin() {
 	x.incoming.begin()
 }
 
-// load replaces the contents of the index with c. Entries that have changed since the call
-// to index.begin are preserved.
-func (x *index) load(c indexContents) {
+// Load replaces the contents of the index with a listing, and returns the listing's hidden
+// snapshots. Entries that have changed since the call to Begin are preserved.
+func (x *Index) Load(layout record.Layout, l Listing) []record.HiddenSnapshot {
+	c, hidden := l.classify(layout)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.snapshots.replace(c.snapshots)
@@ -124,22 +85,23 @@ func (x *index) load(c indexContents) {
 	x.copies.replace(c.copies)
 	x.incoming.replace(c.incoming)
 	x.loaded = true
+	return hidden
 }
 
-// reset makes lookups fail until the next load.
-func (x *index) reset() {
+// Reset makes lookups fail until the next load.
+func (x *Index) Reset() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.loaded, x.names.entries = false, nil
 }
 
-// snapshot returns the cached location of a snapshot, if any. It returns fault.Unavailable
+// Snapshot returns the cached location of a snapshot, if any. It returns fault.Unavailable
 // until the index is loaded.
-func (x *index) snapshot(pool string, id volume.SnapshotID) (location, bool, error) {
+func (x *Index) Snapshot(pool string, id volume.SnapshotID) (Location, bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.loaded {
-		return location{}, false, notLoadedError(pool)
+		return Location{}, false, notLoadedError(pool)
 	}
 	at, ok := x.snapshots.entries[id]
 	return at, ok, nil
@@ -149,57 +111,57 @@ func notLoadedError(pool string) error {
 	return fault.New(fault.Unavailable, "pool %q: its snapshots have not been read yet", pool)
 }
 
-// snapshotsByDataset counts the indexed snapshots of each dataset.
-func (x *index) snapshotsByDataset() map[string]int {
+// SnapshotsByDataset counts the indexed snapshots of each dataset.
+func (x *Index) SnapshotsByDataset() map[string]int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	counts := map[string]int{}
 	for _, at := range x.snapshots.entries {
-		counts[at.dataset]++
+		counts[at.Dataset]++
 	}
 	return counts
 }
 
-func (x *index) listTombstones() []*record.Volume {
+func (x *Index) ListTombstones() []*record.Volume {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Values(x.tombstones.entries))
 }
 
-func (x *index) snapshotByName(component string) (volume.SnapshotID, bool) {
+func (x *Index) SnapshotByName(component string) (volume.SnapshotID, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	id, ok := x.names.entries[component]
 	return id, ok
 }
 
-// members returns the snapshots of a group. It returns fault.Unavailable until the index is
+// Members returns the snapshots of a group. It returns fault.Unavailable until the index is
 // loaded.
-func (x *index) members(pool, group string) (map[volume.SnapshotID]location, error) {
+func (x *Index) Members(pool, group string) (map[volume.SnapshotID]Location, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.loaded {
 		return nil, notLoadedError(pool)
 	}
-	found := map[volume.SnapshotID]location{}
+	found := map[volume.SnapshotID]Location{}
 	for id, at := range x.snapshots.entries {
-		if at.group == group {
+		if at.Group == group {
 			found[id] = at
 		}
 	}
 	return found, nil
 }
 
-func (x *index) addSnapshot(id volume.SnapshotID, at location) {
+func (x *Index) AddSnapshot(id volume.SnapshotID, at Location) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.snapshots.set(id, at)
-	if at.group == "" {
+	if at.Group == "" {
 		x.names.set(id.Component, id)
 	}
 }
 
-func (x *index) dropSnapshot(id volume.SnapshotID) {
+func (x *Index) DropSnapshot(id volume.SnapshotID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.snapshots.drop(id)
@@ -208,16 +170,16 @@ func (x *index) dropSnapshot(id volume.SnapshotID) {
 	}
 }
 
-// addClone records a linked clone.
-func (x *index) addClone(id volume.ID, uuid, origin string) {
+// AddClone records a linked clone.
+func (x *Index) AddClone(id volume.ID, uuid, origin string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.origins.set(uuid, origin)
 	x.copies.set(id, true)
 }
 
-// beginCopy records a running copy and the function that cancels it.
-func (x *index) beginCopy(id volume.ID, cancel func()) {
+// BeginCopy records a running copy and the function that cancels it.
+func (x *Index) BeginCopy(id volume.ID, cancel func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.copying == nil {
@@ -227,16 +189,16 @@ func (x *index) beginCopy(id volume.ID, cancel func()) {
 	x.incoming.set(id, true)
 }
 
-// endCopy records that a copy has stopped. Its data may remain in IncomingDir.
-func (x *index) endCopy(id volume.ID) {
+// EndCopy records that a copy has stopped. Its data may remain in IncomingDir.
+func (x *Index) EndCopy(id volume.ID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.copying, id)
 	x.incoming.markChanged(id)
 }
 
-// cancelCopy cancels the running copy for a volume, if any.
-func (x *index) cancelCopy(id volume.ID) {
+// CancelCopy cancels the running copy for a volume, if any.
+func (x *Index) CancelCopy(id volume.ID) {
 	x.mu.Lock()
 	cancel := x.copying[id]
 	x.mu.Unlock()
@@ -245,30 +207,30 @@ func (x *index) cancelCopy(id volume.ID) {
 	}
 }
 
-// dropCopy records that an unfinished copy was destroyed.
-func (x *index) dropCopy(id volume.ID) {
+// DropCopy records that an unfinished copy was destroyed.
+func (x *Index) DropCopy(id volume.ID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.incoming.drop(id)
 }
 
-// completeCopy records that a copy has become a volume.
-func (x *index) completeCopy(id volume.ID) {
+// CompleteCopy records that a copy has become a volume.
+func (x *Index) CompleteCopy(id volume.ID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.incoming.drop(id)
 	x.copies.set(id, true)
 }
 
-// mayHaveCopy reports whether an unfinished copy may exist for a volume.
-func (x *index) mayHaveCopy(id volume.ID) bool {
+// MayHaveCopy reports whether an unfinished copy may exist for a volume.
+func (x *Index) MayHaveCopy(id volume.ID) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return !x.loaded || x.incoming.entries[id] || x.copying[id] != nil
 }
 
-// isNeededByCopy reports whether a snapshot of that name may be needed by a copy.
-func (x *index) isNeededByCopy(name string) bool {
+// IsNeededByCopy reports whether a snapshot of that name may be needed by a copy.
+func (x *Index) IsNeededByCopy(name string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for id := range x.incoming.entries {
@@ -284,10 +246,10 @@ func (x *index) isNeededByCopy(name string) bool {
 	return !x.loaded
 }
 
-// currentDataset returns the current dataset name of a volume. If the volume has been
+// CurrentDataset returns the current dataset name of a volume. If the volume has been
 // deleted, that is the name of its tombstone. Otherwise it is the name that the caller
 // passed in.
-func (x *index) currentDataset(uuid, was string) string {
+func (x *Index) CurrentDataset(uuid, was string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if r := x.tombstones.entries[uuid]; r != nil {
@@ -296,16 +258,16 @@ func (x *index) currentDataset(uuid, was string) string {
 	return was
 }
 
-// isCopy reports whether a volume was created from a snapshot or another volume.
-func (x *index) isCopy(id volume.ID) bool {
+// IsCopy reports whether a volume was created from a snapshot or another volume.
+func (x *Index) IsCopy(id volume.ID) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.copies.entries[id]
 }
 
-// addTombstone records that a volume was renamed to the tombstone r, and updates the
+// AddTombstone records that a volume was renamed to the tombstone r, and updates the
 // locations of its snapshots.
-func (x *index) addTombstone(from string, r *record.Volume) {
+func (x *Index) AddTombstone(from string, r *record.Volume) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.moveSnapshots(from, r.Dataset.Name, r.IndexKey())
@@ -313,8 +275,8 @@ func (x *index) addTombstone(from string, r *record.Volume) {
 	x.copies.drop(r.ID)
 }
 
-// restoreTombstone records that the tombstone r was renamed to a volume.
-func (x *index) restoreTombstone(r *record.Volume, to string) {
+// RestoreTombstone records that the tombstone r was renamed to a volume.
+func (x *Index) RestoreTombstone(r *record.Volume, to string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.moveSnapshots(r.Dataset.Name, to, r.IndexKey())
@@ -326,8 +288,8 @@ func (x *index) restoreTombstone(r *record.Volume, to string) {
 	}
 }
 
-// unmarkTombstone records that r is now an ordinary tombstone, outside the trash.
-func (x *index) unmarkTombstone(r record.Volume) {
+// UnmarkTombstone records that r is now an ordinary tombstone, outside the trash.
+func (x *Index) UnmarkTombstone(r record.Volume) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r.Trash = nil
@@ -335,28 +297,28 @@ func (x *index) unmarkTombstone(r record.Volume) {
 }
 
 // moveSnapshots updates the snapshots of a renamed dataset. The caller must hold x.mu.
-func (x *index) moveSnapshots(from, to, key string) {
+func (x *Index) moveSnapshots(from, to, key string) {
 	for id, at := range x.snapshots.entries {
-		if at.dataset == from {
-			at.dataset, at.uuid = to, key
+		if at.Dataset == from {
+			at.Dataset, at.UUID = to, key
 			x.snapshots.set(id, at)
 		}
 	}
 }
 
-// removeVolume removes a destroyed volume. It returns the uuid of the source if the volume
+// RemoveVolume removes a destroyed volume. It returns the uuid of the source if the volume
 // was a linked clone, and otherwise "".
-func (x *index) removeVolume(r *record.Volume) string {
+func (x *Index) RemoveVolume(r *record.Volume) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.copies.drop(r.ID)
 	return x.remove(r.IndexKey())
 }
 
-// removeTombstone removes a destroyed tombstone from the index, and returns the same result
-// as removeVolume. It does not change x.copies, because a new volume may have reused the
+// RemoveTombstone removes a destroyed tombstone from the index, and returns the same result
+// as RemoveVolume. It does not change x.copies, because a new volume may have reused the
 // volume id.
-func (x *index) removeTombstone(key string) string {
+func (x *Index) RemoveTombstone(key string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.remove(key)
@@ -364,25 +326,25 @@ func (x *index) removeTombstone(key string) string {
 
 // remove deletes the entries of the volume with the given key. If the volume was a linked
 // clone, remove returns the uuid of its source. The caller must hold x.mu.
-func (x *index) remove(key string) string {
+func (x *Index) remove(key string) string {
 	origin := x.origins.entries[key]
 	x.tombstones.drop(key)
 	x.origins.drop(key)
 	return origin
 }
 
-// unusedTombstone returns the tombstone with the given uuid. The boolean is true only if the
+// UnusedTombstone returns the tombstone with the given uuid. The boolean is true only if the
 // tombstone exists outside the trash and the index contains no snapshot or clone of it.
-func (x *index) unusedTombstone(uuid string) (*record.Volume, bool) {
+func (x *Index) UnusedTombstone(uuid string) (*record.Volume, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r, ok := x.tombstones.entries[uuid]
 	return r, ok && r.Trash == nil && !x.hasDependents(uuid)
 }
 
-// unusedTombstones returns the tombstones for which unusedTombstone returns true. The
+// UnusedTombstones returns the tombstones for which UnusedTombstone returns true. The
 // result maps each tombstone's record.key to its dataset name.
-func (x *index) unusedTombstones() map[string]string {
+func (x *Index) UnusedTombstones() map[string]string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	free := map[string]string{}
@@ -396,9 +358,9 @@ func (x *index) unusedTombstones() map[string]string {
 
 // hasDependents reports whether the index has snapshots or clones of a volume. x.mu must be
 // held.
-func (x *index) hasDependents(uuid string) bool {
+func (x *Index) hasDependents(uuid string) bool {
 	for _, at := range x.snapshots.entries {
-		if at.uuid == uuid {
+		if at.UUID == uuid {
 			return true
 		}
 	}
@@ -410,23 +372,23 @@ func (x *index) hasDependents(uuid string) bool {
 	return false
 }
 
-// isClone reports whether a volume or a tombstone is a linked clone.
-func (x *index) isClone(uuid string) bool {
+// IsClone reports whether a volume or a tombstone is a linked clone.
+func (x *Index) IsClone(uuid string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	_, ok := x.origins.entries[uuid]
 	return ok
 }
 
-// isDeferred reports whether a hidden snapshot is marked for deferred destroy.
-func (x *index) isDeferred(uuid string) bool {
+// IsDeferred reports whether a hidden snapshot is marked for deferred destroy.
+func (x *Index) IsDeferred(uuid string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.deferred[uuid]
 }
 
-// markDeferred records that a hidden snapshot is marked for deferred destroy.
-func (x *index) markDeferred(uuid string) {
+// MarkDeferred records that a hidden snapshot is marked for deferred destroy.
+func (x *Index) MarkDeferred(uuid string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.deferred == nil {
@@ -435,8 +397,8 @@ func (x *index) markDeferred(uuid string) {
 	x.deferred[uuid] = true
 }
 
-// pruneDeferred removes the entries of hidden snapshots that are no longer listed.
-func (x *index) pruneDeferred(listed map[string]bool) {
+// PruneDeferred removes the entries of hidden snapshots that are no longer listed.
+func (x *Index) PruneDeferred(listed map[string]bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for uuid := range x.deferred {

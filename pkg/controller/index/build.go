@@ -1,0 +1,95 @@
+package index
+
+import (
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Listing holds the datasets from which the index is built.
+type Listing struct {
+	Volumes    []*record.Volume
+	Snapshots  []zfs.Dataset
+	Tombstones []zfs.Dataset
+	Incoming   []zfs.Dataset
+}
+
+// classify splits a listing into index entries and hidden snapshots.
+func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
+	c := contents{
+		snapshots: map[volume.SnapshotID]Location{}, names: map[string]volume.SnapshotID{},
+		tombstones: map[string]*record.Volume{}, origins: map[string]string{}, copies: map[volume.ID]bool{},
+		incoming: map[volume.ID]bool{},
+	}
+	keys := map[string]string{} // maps a dataset name to its record.key
+	note := func(rec *record.Volume) {
+		keys[rec.Dataset.Name] = rec.IndexKey()
+		if rec.Source.Origin != "" {
+			c.origins[rec.IndexKey()] = rec.Source.Origin
+		}
+	}
+	for _, rec := range l.Volumes {
+		note(rec)
+		if rec.Source != (record.Source{}) {
+			c.copies[rec.ID] = true
+		}
+	}
+	for _, d := range l.Tombstones {
+		id, ok := p.VolumeOf(d.Name)
+		if !ok {
+			continue
+		}
+		if rec, ours := record.Read(id, d); ours {
+			note(rec)
+			c.tombstones[rec.IndexKey()] = rec
+		}
+	}
+	for _, d := range l.Incoming {
+		whole, _ := zfs.ParsePartialName(d.Name) // the name of a complete copy is returned unchanged
+		component := strings.TrimPrefix(whole, p.Dataset(record.IncomingDir)+"/")
+		c.incoming[volume.ID{Pool: p.Name, Component: component}] = true
+	}
+	var own []record.HiddenSnapshot
+	for _, d := range l.Snapshots {
+		dataset, name, _ := zfs.CutSnapshot(d.Name)
+		volume, ok := p.VolumeOf(dataset)
+		if !ok {
+			continue
+		}
+		if record.IsHiddenName(name) {
+			own = append(own, record.HiddenSnapshot{Name: d.Name, Volume: volume})
+			continue
+		}
+		id, ok := p.SnapshotID(d.Name)
+		if !ok {
+			continue
+		}
+		if n, ours := record.ReadSnapshot(id, d); ours {
+			at := LocationOf(n)
+			at.UUID = keys[dataset]
+			if other, twice := c.snapshots[id]; twice {
+				if dataset == p.Dataset(id.Volume.Component) {
+					at = other
+				}
+				at.Replicated = true
+			}
+			c.snapshots[id] = at
+			if at.Group == "" {
+				c.names[id.Component] = id
+			}
+		}
+	}
+	return c, own
+}
+
+// LocationOf returns the snapshot's index entry.
+func LocationOf(n *record.Snapshot) Location {
+	dataset, _, _ := zfs.CutSnapshot(n.Dataset.Name)
+	at := Location{Dataset: dataset, UUID: n.UUID()}
+	if n.Group != nil {
+		at.Group = n.GroupID().Component
+	}
+	return at
+}
