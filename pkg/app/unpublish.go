@@ -22,7 +22,7 @@ const findVolume admin.Method[string, admin.None, string] = "volumes/find"
 
 func handleFind(commands *admin.Server, volumes *controller.Service) {
 	findVolume.Handle(commands, func(ctx context.Context, name string, _ func(admin.None)) (string, error) {
-		return volumes.FindVolume(ctx, name)
+		return volumes.Pools().FindVolume(ctx, name)
 	})
 }
 
@@ -69,11 +69,11 @@ func (d daemonPublisher) find(ctx context.Context, name string) (string, error) 
 type localPublisher struct{ *controller.Service }
 
 func (l localPublisher) find(ctx context.Context, name string) (string, error) {
-	id, err := l.FindVolume(ctx, name)
+	id, err := l.Pools().FindVolume(ctx, name)
 	if err != nil {
 		return "", err
 	}
-	return id, l.Open(ctx, id)
+	return id, l.Pools().OpenFor(ctx, id)
 }
 
 func unpublish(ctx context.Context, p publisher, name, node string) (string, error) {

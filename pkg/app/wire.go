@@ -24,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
@@ -54,7 +55,7 @@ func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, wha
 
 // newVolumes builds the controller service. If passive is true, the service is safe to use
 // while the daemon runs.
-func newVolumes(c config.Config, instance controller.Instance, master chap.Key, runner *run.Runner, log logrus.FieldLogger, passive bool) (*controller.Service, error) {
+func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner *run.Runner, log logrus.FieldLogger, passive bool) (*controller.Service, error) {
 	client, err := zfs.New(runner, c.OperationTimeout)
 	if err != nil {
 		return nil, err
@@ -84,9 +85,9 @@ func newVolumes(c config.Config, instance controller.Instance, master chap.Key, 
 			TriggerUdev: lio.TriggerUnlinkedZvols,
 		})
 	}
-	var pools []controller.PoolConfig
+	var pools []pool.Config
 	for _, p := range c.Pools {
-		v := controller.PoolConfig{Name: p.Name, Parent: p.Parent, Ports: map[string]uint16{volume.ISCSI: p.ISCSIPort}, CHAP: p.CHAP}
+		v := pool.Config{Name: p.Name, Parent: p.Parent, Ports: map[string]uint16{volume.ISCSI: p.ISCSIPort}, CHAP: p.CHAP}
 		for _, a := range p.Addresses {
 			addr, err := volume.ParseAddress(a)
 			if err != nil {
@@ -97,7 +98,7 @@ func newVolumes(c config.Config, instance controller.Instance, master chap.Key, 
 		pools = append(pools, v)
 	}
 	host := storageHost{client, nfsd.NewReleaser(), blockdev.New(runner)}
-	var movable controller.MovableHost
+	var movable pool.MovableHost
 	if c.HasMovablePools() {
 		movable = host
 	}

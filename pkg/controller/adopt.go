@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -75,7 +76,7 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, err
 	if err := a.choosePool(); err != nil {
 		return volume.Volume{}, err
 	}
-	v, err := op.Get(ctx, s.read("adopt", a.p.Name), a.run)
+	v, err := op.Get(ctx, s.pools.Read("adopt", a.p.Name), a.run)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -91,7 +92,7 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, err
 type adoption struct {
 	*Service
 	request AdoptRequest
-	p       *pool
+	p       *pool.Pool
 	id      volume.ID
 	// The field "name" is the volume name. The field "to" is the name that the dataset has after
 	// the adoption.
@@ -127,11 +128,11 @@ func (a *adoption) choosePool() error {
 	if !below || strings.Contains(whole, "@") {
 		return fault.New(fault.Invalid, "%q cannot become a volume: specify a filesystem or zvol, such as tank/data", volume.Printable(whole))
 	}
-	if a.request.Pool != "" && a.find(a.request.Pool) == nil {
-		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.names(), ", "))
+	if a.request.Pool != "" && a.pools.Find(a.request.Pool) == nil {
+		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.pools.Names(), ", "))
 	}
 	var candidates []string
-	for _, p := range a.all() {
+	for _, p := range a.pools.All() {
 		if strings.HasPrefix(p.Parent+"/", whole+"/") {
 			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.Name)
 		}
@@ -146,7 +147,7 @@ func (a *adoption) choosePool() error {
 	switch {
 	case a.p != nil:
 	case len(candidates) == 1:
-		a.p = a.find(candidates[0])
+		a.p = a.pools.Find(candidates[0])
 	case len(candidates) == 0:
 		return fault.New(fault.Precondition, "%s cannot be adopted: this driver has no parent dataset in zpool %s; check the dataset name, or copy the dataset to a configured pool with `zfs send` and `zfs receive` first", whole, zpool)
 	default:
@@ -170,7 +171,7 @@ func (a *adoption) completeRequest() error {
 func (a *adoption) isInPlace() bool { return a.request.Dataset == a.to }
 
 func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
-	if err := a.loadParentMountpoint(ctx, a.p); err != nil {
+	if err := a.p.LoadParentMountpoint(ctx); err != nil {
 		return volume.Volume{}, err
 	}
 	if err := a.readDataset(ctx); err != nil {
@@ -224,11 +225,11 @@ func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
 	}
 	if a.encryption.Encrypted && a.dataset.Type() == zfs.Filesystem {
 		if err := a.cfg.Host.FinishAccounting(ctx, a.dataset.Name); err != nil {
-			return wrapZFSError(err, "prepare %s for its first mount", a.dataset.Name)
+			return pool.WrapError(err, "prepare %s for its first mount", a.dataset.Name)
 		}
 	}
 	if a.needsCloneMove() {
-		return wrapZFSError(a.cloneMove().begin(ctx, a.dataset, slices.Concat(native, marks)), "adopt %s as volume %s", a.dataset.Name, a.id)
+		return pool.WrapError(a.cloneMove().begin(ctx, a.dataset, slices.Concat(native, marks)), "adopt %s as volume %s", a.dataset.Name, a.id)
 	}
 	return a.convert(ctx, marks, native)
 }
@@ -253,10 +254,10 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if err != nil || !a.cloneMove().isUnfinished(a.dataset, d) {
-		return "", wrapZFSError(err, "read %s", a.to)
+		return "", pool.WrapError(err, "read %s", a.to)
 	}
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
-		return "", wrapZFSError(a.destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
+		return "", pool.WrapError(a.destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
 	return record.UUIDOf(d), nil
 }
@@ -267,7 +268,7 @@ func (a *adoption) readDataset(ctx context.Context) error {
 		return fault.New(fault.NotFound, "dataset %s does not exist; if it was adopted before, `tarn volumes` shows it", volume.Printable(a.request.Dataset))
 	}
 	a.dataset = d
-	return wrapZFSError(err, "read %s", a.request.Dataset)
+	return pool.WrapError(err, "read %s", a.request.Dataset)
 }
 
 // convert sets the missing properties and then turns the dataset into a volume in one atomic
@@ -275,16 +276,16 @@ func (a *adoption) readDataset(ctx context.Context) error {
 func (a *adoption) convert(ctx context.Context, marks, native []zfs.Setting) error {
 	from := a.request.Dataset
 	refuse := func(err error, set []zfs.Setting) error {
-		err = wrapZFSError(err, "adopt %s as volume %s", from, a.id)
+		err = pool.WrapError(err, "adopt %s as volume %s", from, a.id)
 		set = slices.Clone(set)
 		for _, name := range []string{"mountpoint", "canmount"} { // dropStale can change these, so restore them as well
 			if a.hasNoMountpoint() && !slices.ContainsFunc(set, func(s zfs.Setting) bool { return s.Name == name }) {
 				set = append(set, zfs.Setting{Name: name})
 			}
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pool.CleanupTimeout)
 		defer cancel()
-		if undo := a.restoreProperties(ctx, &record.Volume{Dataset: a.dataset}, set); undo != nil {
+		if undo := a.pools.RestoreProperties(ctx, &record.Volume{Dataset: a.dataset}, set); undo != nil {
 			return fault.New(fault.KindOr(err, fault.Precondition), "%w; cannot restore the previous properties: %v", err, undo)
 		}
 		return err
@@ -331,13 +332,13 @@ func (a *adoption) dropStale(ctx context.Context, marks []zfs.Setting) error {
 		// Set canmount=noauto first. Otherwise ZFS mounts the dataset as soon as the mountpoint is
 		// reset (zfsprops(7), mountpoint).
 		if err := a.cfg.ZFS.Set(ctx, a.request.Dataset, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
-			return wrapZFSError(err, "keep %s from being mounted", a.request.Dataset)
+			return pool.WrapError(err, "keep %s from being mounted", a.request.Dataset)
 		}
 		stale = append(stale, "mountpoint")
 	}
 	for _, name := range stale {
 		if err := a.cfg.ZFS.Inherit(ctx, a.request.Dataset, name); err != nil {
-			return wrapZFSError(err, "remove %s from %s", name, a.request.Dataset)
+			return pool.WrapError(err, "remove %s from %s", name, a.request.Dataset)
 		}
 	}
 	return nil
@@ -353,7 +354,7 @@ func (a *adoption) hasNoMountpoint() bool {
 func (a *adoption) readBack(ctx context.Context, uuid string) (*record.Volume, error) {
 	d, err := a.cfg.ZFS.Get(ctx, a.to)
 	if err != nil {
-		return nil, wrapZFSError(err, "read volume %s", a.id)
+		return nil, pool.WrapError(err, "read volume %s", a.id)
 	}
 	r, err := record.ParseUsable(a.id, d)
 	if err != nil {

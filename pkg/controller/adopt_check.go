@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -40,14 +41,14 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	}
 	parent, err := a.cfg.ZFS.Get(ctx, a.p.Parent)
 	if err != nil {
-		return wrapZFSError(err, "read parent %s", a.p.Parent)
+		return pool.WrapError(err, "read parent %s", a.p.Parent)
 	}
 	if mark := record.ReadDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
 		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.Parent)
 	}
 	children, err := a.cfg.ZFS.Inventory(ctx, d.Name)
 	if err != nil {
-		return wrapZFSError(err, "list the children of %s", d.Name)
+		return pool.WrapError(err, "list the children of %s", d.Name)
 	}
 	if i := slices.IndexFunc(children, func(c zfs.Dataset) bool { return !c.Snapshot() }); i >= 0 {
 		return refuse("it has the child dataset %s: move or adopt the child first", children[i].Name)
@@ -59,7 +60,7 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	case err == nil:
 		return fault.New(fault.Exists, "the name is taken: %s exists; choose a different volume name with --name", a.to)
 	case !errors.Is(err, zfs.ErrNotExist):
-		return wrapZFSError(err, "read %s", a.to)
+		return pool.WrapError(err, "read %s", a.to)
 	}
 	return nil
 }
@@ -155,7 +156,7 @@ func (a *adoption) checkMountpoint(ctx context.Context) error {
 		return nil
 	}
 	remedy := "`zfs inherit mountpoint " + a.dataset.Name + "`"
-	if err := checkSharePath(dir); err != nil {
+	if err := pool.CheckSharePath(dir); err != nil {
 		return fault.New(fault.Precondition, "%s cannot be adopted: %w, for example with %s", a.dataset.Name, err, remedy)
 	}
 	mounts, err := a.cfg.Host.Mounts(ctx)

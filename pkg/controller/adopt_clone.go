@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -18,7 +19,7 @@ const moveSnapshot = ".move"
 // the dataset under the new name, promotes the new clone so that it takes over the snapshots, and
 // destroys the old dataset. No data is copied, and the origin and its key stay as they are.
 type cloneMove struct {
-	zfs      ZFS
+	zfs      pool.ZFS
 	from, to string
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -35,7 +36,7 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 	defer release()
 	root, err := a.cfg.ZFS.Get(ctx, a.dataset.EncryptionRoot())
 	if err != nil {
-		return wrapZFSError(err, "read the encryption root of %s", a.dataset.Name)
+		return pool.WrapError(err, "read the encryption root of %s", a.dataset.Name)
 	}
 	k, err := a.findKeyRecord(ctx, root, holders)
 	if err != nil {
@@ -71,7 +72,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 		zpool, _, _ := strings.Cut(root, "/")
 		states, err := a.cfg.ZFS.KeyStates(ctx, zpool)
 		if err != nil {
-			return nil, wrapZFSError(err, "find the datasets that share the key of %s", d.Name)
+			return nil, pool.WrapError(err, "find the datasets that share the key of %s", d.Name)
 		}
 		maps.DeleteFunc(states, func(name string, state zfs.KeyState) bool { return state.Root != root || name == d.Name })
 		names = append([]string{d.Name}, slices.Sorted(maps.Keys(states))...)
@@ -80,7 +81,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 	for _, name := range names {
 		other, err := a.cfg.ZFS.Lookup(ctx, name)
 		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
-			return nil, wrapZFSError(err, "read %s", name)
+			return nil, pool.WrapError(err, "read %s", name)
 		}
 		if record.HasKey(other) {
 			holders = append(holders, other)
@@ -143,7 +144,7 @@ func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k rec
 // waitForDevice waits until udev has created the device link of a zvol that was just unlocked.
 // It returns no error on a timeout, because planZvol reports a missing device.
 func (a *adoption) waitForDevice(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(ctx) {
 		if _, err := a.cfg.Devices.Users(zfs.DevicePath(a.dataset.Name)); err == nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -41,7 +42,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	if !record.IsIdleReplica(d) {
 		return refusal
 	}
-	for _, p := range a.all() {
+	for _, p := range a.pools.All() {
 		if slices.Contains([]string{p.Parent, p.Dataset(record.TombstoneDir), p.Dataset(record.IncomingDir)}, above) {
 			return refusal
 		}
@@ -51,7 +52,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	for name := above; name != "." && name != a.p.Parent; name = path.Dir(name) {
 		ancestor, err := a.cfg.ZFS.Get(ctx, name)
 		if err != nil {
-			return wrapZFSError(err, "read %s", name)
+			return pool.WrapError(err, "read %s", name)
 		}
 		if record.ReadDriverMark(ancestor).IsLocal() {
 			return refusal

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -106,7 +107,7 @@ func TestClaimAfterAnUnfinishedExpansion(t *testing.T) {
 
 // busyZvol refuses the first changes of properties.
 type busyZvol struct {
-	controller.ZFS
+	pool.ZFS
 	refusals int
 }
 

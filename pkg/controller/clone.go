@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -15,8 +16,8 @@ import (
 
 // runFromSource creates the volume from a snapshot or another volume. If an earlier call
 // created the volume, the source no longer has to exist.
-func (c creation) runFromSource(ctx context.Context, p *pool) (volume.Volume, error) {
-	if p.index.IsCopy(c.id) {
+func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volume, error) {
+	if p.Index.IsCopy(c.id) {
 		if v, found, err := c.findExisting(ctx, p); found || err != nil {
 			return v, err
 		}
@@ -73,13 +74,13 @@ func (c creation) withSourceSize(o *origin) (creation, error) {
 
 // findExisting looks for a volume that an earlier call to Create has already created. The
 // boolean result reports whether the volume was found.
-func (c creation) findExisting(ctx context.Context, p *pool) (volume.Volume, bool, error) {
+func (c creation) findExisting(ctx context.Context, p *pool.Pool) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return volume.Volume{}, false, nil
 	}
 	if err != nil {
-		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, pool.WrapError(err, "read volume %s", c.id)
 	}
 	r, ours := record.Read(c.id, d)
 	if !ours {
@@ -90,7 +91,7 @@ func (c creation) findExisting(ctx context.Context, p *pool) (volume.Volume, boo
 }
 
 // createLinkedClone creates a volume that shares blocks with its source.
-func (c creation) createLinkedClone(ctx context.Context, p *pool, o *origin) (volume.Volume, error) {
+func (c creation) createLinkedClone(ctx context.Context, p *pool.Pool, o *origin) (volume.Volume, error) {
 	uuid := c.attempt.newUUID()
 	spec, err := c.cloneSpec(p, o, uuid)
 	if err != nil {
@@ -106,15 +107,15 @@ func (c creation) createLinkedClone(ctx context.Context, p *pool, o *origin) (vo
 		err = c.clone(ctx, o, spec, uuid)
 	}
 	if err != nil {
-		return volume.Volume{}, wrapZFSError(err, "create volume %s from %s", c.id, o.label)
+		return volume.Volume{}, pool.WrapError(err, "create volume %s from %s", c.id, o.label)
 	}
-	p.index.AddClone(c.id, uuid, o.uuid)
+	p.Index.AddClone(c.id, uuid, o.uuid)
 	return c.finish(ctx, p, spec.Name)
 }
 
 // cloneSpec returns all properties of the new clone, including its size. Every property must
 // be set explicitly, because a ZFS clone does not inherit the properties of its origin.
-func (c creation) cloneSpec(p *pool, o *origin, uuid string) (zfs.Spec, error) {
+func (c creation) cloneSpec(p *pool.Pool, o *origin, uuid string) (zfs.Spec, error) {
 	spec, err := c.spec(p, uuid)
 	if err != nil {
 		return spec, err
@@ -149,7 +150,7 @@ func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid stri
 	}
 	err := c.cfg.ZFS.Clone(ctx, hidden, spec)
 	if later := c.cfg.ZFS.DestroyDeferred(ctx, hidden); later != nil {
-		c.log(c.id).WithError(later).WithField("snapshot", hidden).Warn("cannot mark the clone's origin snapshot for deferred destroy")
+		c.pools.Log(c.id).WithError(later).WithField("snapshot", hidden).Warn("cannot mark the clone's origin snapshot for deferred destroy")
 	}
 	return err
 }
@@ -158,10 +159,10 @@ func (c creation) clone(ctx context.Context, o *origin, spec zfs.Spec, uuid stri
 // dataset is a volume, the function returns that volume. If the dataset is unfinished
 // because of a power loss, the function destroys it and returns true. The caller must then
 // clone again.
-func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) (volume.Volume, bool, error) {
+func (c creation) resolveCloneConflict(ctx context.Context, p *pool.Pool, o *origin) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if err != nil {
-		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, pool.WrapError(err, "read volume %s", c.id)
 	}
 	if r, ours := record.Read(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
@@ -170,7 +171,7 @@ func (c creation) resolveCloneConflict(ctx context.Context, p *pool, o *origin) 
 	if !o.isPartialClone(d) {
 		return volume.Volume{}, true, c.removePartial(ctx, d)
 	}
-	return volume.Volume{}, true, wrapZFSError(c.cfg.ZFS.Destroy(ctx, d.Name), "replace the unfinished clone %s", d.Name)
+	return volume.Volume{}, true, pool.WrapError(c.cfg.ZFS.Destroy(ctx, d.Name), "replace the unfinished clone %s", d.Name)
 }
 
 // isPartialClone reports whether d is an unfinished clone of this source. An unfinished
@@ -195,7 +196,7 @@ func (c creation) grow(ctx context.Context, r *record.Volume) error {
 	}
 	bytes := max(r.SizeBytes, r.CreatedBytes)
 	if err := c.resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
-		return wrapZFSError(err, "grow volume %s", c.id)
+		return pool.WrapError(err, "grow volume %s", c.id)
 	}
 	r.SizeBytes = bytes
 	return nil

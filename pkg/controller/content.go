@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -17,12 +18,12 @@ func (s *Service) formatRule(ctx context.Context, rec *record.Volume, node strin
 	}
 	c, err := s.readContent(ctx, rec, node)
 	if err != nil && rec.Source != (record.Source{}) {
-		return volume.FormatNever, nil, wrapZFSError(err, "check whether volume %s is blank", rec.ID)
+		return volume.FormatNever, nil, pool.WrapError(err, "check whether volume %s is blank", rec.ID)
 	}
 	if err != nil {
 		// readContent can fail because the pool is full, and that must not prevent publishing.
 		// Continuing is safe, because the node checks that the disk is blank before formatting.
-		s.log(rec.ID).WithError(err).Warn("cannot determine whether the volume was ever written; the node will check that the disk is blank before formatting")
+		s.pools.Log(rec.ID).WithError(err).Warn("cannot determine whether the volume was ever written; the node will check that the disk is blank before formatting")
 		return volume.FormatIfBlank, nil, ctx.Err()
 	}
 	if !pub.IsReadOnly() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -19,17 +20,17 @@ const copyTimeout = 7 * 24 * time.Hour
 // Copying can take hours, and a retry resumes an interrupted copy. The dataset is renamed
 // into place only when the copy is complete, so an incomplete copy never appears as a
 // volume.
-func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volume.Volume, error) {
+func (c creation) createFullCopy(ctx context.Context, p *pool.Pool, o *origin) (volume.Volume, error) {
 	v, found, err := c.resolveCopyConflict(ctx, p)
 	if found || err != nil {
 		return v, err
 	}
-	if source := c.find(o.pool); source != p && c.cfg.Movable != nil {
+	if source := c.pools.Find(o.pool); source != p && c.cfg.Movable != nil {
 		// `zfs send` keeps the source pool busy, so a drain must wait for this copy. A drain that
 		// started before the counter was raised can miss the copy. The empty read below detects
 		// this case, because a draining pool refuses all calls.
-		defer source.beginOutgoingCopy()()
-		if err := c.read("CreateVolume", o.pool).Do(ctx, func(context.Context) error { return nil }); err != nil {
+		defer source.BeginOutgoingCopy()()
+		if err := c.pools.Read("CreateVolume", o.pool).Do(ctx, func(context.Context) error { return nil }); err != nil {
 			return volume.Volume{}, err
 		}
 	}
@@ -45,28 +46,28 @@ func (c creation) createFullCopy(ctx context.Context, p *pool, o *origin) (volum
 	from, to := p.Incoming(c.id), p.Dataset(c.id.Component)
 	_, name, _ := zfs.CutSnapshot(o.snapshot)
 	if err := c.cfg.ZFS.Destroy(ctx, from+"@"+name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
-		return volume.Volume{}, wrapZFSError(err, "destroy the received snapshot of copy %s", from)
+		return volume.Volume{}, pool.WrapError(err, "destroy the received snapshot of copy %s", from)
 	}
 	if err := c.cfg.ZFS.Rename(ctx, from, to); err != nil {
-		return volume.Volume{}, wrapZFSError(err, "rename the finished copy %s", from)
+		return volume.Volume{}, pool.WrapError(err, "rename the finished copy %s", from)
 	}
-	p.index.CompleteCopy(c.id)
+	p.Index.CompleteCopy(c.id)
 	c.destroyCopySnapshot(ctx)
 	return c.finish(ctx, p, to)
 }
 
 // transfer copies the source into IncomingDir. It is canceled if the service stops or the
 // new volume is deleted.
-func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
+func (c creation) transfer(ctx context.Context, p *pool.Pool, o *origin) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(c.stopping, func() {
 		cancel(fault.New(fault.Unavailable, "the driver is stopping: retry to resume the copy"))
 	})()
-	p.index.BeginCopy(c.id, func() {
+	p.Index.BeginCopy(c.id, func() {
 		cancel(fault.New(fault.Aborted, "volume %s was deleted before its copy finished", c.id))
 	})
-	defer p.index.EndCopy(c.id)
+	defer p.Index.EndCopy(c.id)
 	if o.snapshot == "" {
 		c.attempt.copySource = o
 		if err := c.snapshotForCopy(ctx, p, o); err != nil {
@@ -77,7 +78,7 @@ func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 	// than the source volume currently does.
 	c, err := c.withSourceSize(o)
 	if err == nil {
-		err = retryBusy(ctx, c.id, func() error { return c.receive(ctx, p, o) })
+		err = pool.RetryBusy(ctx, c.id, func() error { return c.receive(ctx, p, o) })
 	}
 	if why := context.Cause(ctx); err != nil && fault.Kind(why) != nil {
 		return why
@@ -87,13 +88,13 @@ func (c creation) transfer(ctx context.Context, p *pool, o *origin) error {
 
 // resolveCopyConflict returns the volume and true if it already exists. Otherwise it ensures
 // that the dataset name is free.
-func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (volume.Volume, bool, error) {
+func (c creation) resolveCopyConflict(ctx context.Context, p *pool.Pool) (volume.Volume, bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return volume.Volume{}, false, nil
 	}
 	if err != nil {
-		return volume.Volume{}, false, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, false, pool.WrapError(err, "read volume %s", c.id)
 	}
 	if r, ours := record.Read(c.id, d); ours {
 		v, err := c.reuseExisting(ctx, p, r)
@@ -106,13 +107,13 @@ func (c creation) resolveCopyConflict(ctx context.Context, p *pool) (volume.Volu
 // already exists and copying has started, the snapshot is reused so that the copy can
 // resume. If copying never started, the existing snapshot comes from an abandoned request
 // and is replaced.
-func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error {
+func (c creation) snapshotForCopy(ctx context.Context, p *pool.Pool, o *origin) error {
 	spec := op.Spec{
 		What: "CreateVolume", Shared: []string{c.from.volume.String()},
-		Detached: true, Timeout: c.cfg.Operation, Wait: reconcileWait,
+		Detached: true, Timeout: c.cfg.Operation, Wait: pool.LockWait,
 	}
-	return c.operation(o.pool, spec).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := c.load(ctx, c.from.volume, usable) // reload, in case the source was deleted before it was locked
+	return c.pools.Operation(o.pool, spec).Do(ctx, func(ctx context.Context) error {
+		_, rec, err := c.pools.Load(ctx, c.from.volume, pool.OnlyUsable) // reload, in case the source was deleted before it was locked
 		if err != nil {
 			return err
 		}
@@ -129,16 +130,16 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 				return nil
 			}
 			if err := c.cfg.ZFS.DestroyDeferred(ctx, full); err != nil {
-				return wrapZFSError(err, "destroy the snapshot %s", full)
+				return pool.WrapError(err, "destroy the snapshot %s", full)
 			}
 		} else if !errors.Is(err, zfs.ErrNotExist) {
-			return wrapZFSError(err, "read snapshot %s", full)
+			return pool.WrapError(err, "read snapshot %s", full)
 		}
 		if err := c.cfg.ZFS.Snapshot(ctx, record.HiddenSnapshotSpec(full)); err != nil {
-			return wrapZFSError(err, "take the snapshot %s", full)
+			return pool.WrapError(err, "take the snapshot %s", full)
 		}
 		if d, err = c.cfg.ZFS.Get(ctx, full); err != nil {
-			return wrapZFSError(err, "read snapshot %s", full)
+			return pool.WrapError(err, "read snapshot %s", full)
 		}
 		o.setSnapshot(d)
 		return nil
@@ -147,7 +148,7 @@ func (c creation) snapshotForCopy(ctx context.Context, p *pool, o *origin) error
 
 // hasStartedCopy reports whether IncomingDir holds a partial or complete copy for this
 // volume.
-func (c creation) hasStartedCopy(ctx context.Context, p *pool) (bool, error) {
+func (c creation) hasStartedCopy(ctx context.Context, p *pool.Pool) (bool, error) {
 	whole := p.Incoming(c.id)
 	for _, name := range []string{whole, zfs.PartialName(whole)} {
 		_, err := c.cfg.ZFS.Get(ctx, name)
@@ -155,14 +156,14 @@ func (c creation) hasStartedCopy(ctx context.Context, p *pool) (bool, error) {
 			return true, nil
 		}
 		if !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
-			return false, wrapZFSError(err, "read the copy %s", name)
+			return false, pool.WrapError(err, "read the copy %s", name)
 		}
 	}
 	return false, nil
 }
 
 // receive copies the data and sets all properties of the new volume.
-func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
+func (c creation) receive(ctx context.Context, p *pool.Pool, o *origin) error {
 	spec, err := c.cloneSpec(p, o, c.attempt.newUUID())
 	if err != nil {
 		return err
@@ -175,7 +176,7 @@ func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
 	}
 	err = c.cfg.ZFS.Copy(ctx, o.snapshot, spec)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := c.createContainer(ctx, p.Dataset(record.IncomingDir)); err != nil {
+		if err := c.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir)); err != nil {
 			return err
 		}
 		err = c.cfg.ZFS.Copy(ctx, o.snapshot, spec)
@@ -185,20 +186,20 @@ func (c creation) receive(ctx context.Context, p *pool, o *origin) error {
 		if same, err = c.hasMatchingCopy(ctx, p, o); err != nil || same {
 			return err
 		}
-		if err := c.dropIncoming(ctx, p, c.id); err != nil {
+		if err := p.DropIncoming(ctx, c.id); err != nil {
 			return err
 		}
 		err = c.cfg.ZFS.Copy(ctx, o.snapshot, spec)
 	}
-	return wrapZFSError(err, "copy %s to volume %s", o.label, c.id)
+	return pool.WrapError(err, "copy %s to volume %s", o.label, c.id)
 }
 
 // hasMatchingCopy reports whether the existing copy in IncomingDir matches this request. The
 // copy was made by an earlier call.
-func (c creation) hasMatchingCopy(ctx context.Context, p *pool, o *origin) (bool, error) {
+func (c creation) hasMatchingCopy(ctx context.Context, p *pool.Pool, o *origin) (bool, error) {
 	d, err := c.cfg.ZFS.Get(ctx, p.Incoming(c.id))
 	if err != nil {
-		return false, wrapZFSError(err, "read the copy %s", p.Incoming(c.id))
+		return false, pool.WrapError(err, "read the copy %s", p.Incoming(c.id))
 	}
 	r, ours := record.Read(c.id, d)
 	same := ours && r.Err == nil && c.difference(r) == "" && r.Source.GUID == o.guid
@@ -206,24 +207,6 @@ func (c creation) hasMatchingCopy(ctx context.Context, p *pool, o *origin) (bool
 		c.attempt.uuid = r.UUID // this call takes over the existing copy, including its uuid
 	}
 	return same, nil
-}
-
-// dropIncoming destroys the volume's partial or complete copy in IncomingDir.
-func (s *Service) dropIncoming(ctx context.Context, p *pool, id volume.ID) error {
-	whole := p.Incoming(id)
-	err := s.cfg.ZFS.DropCopy(ctx, whole)
-	if errors.Is(err, zfs.ErrNotExist) {
-		// DropCopy only destroys partial copies. If a complete copy exists, give it the name of a
-		// partial copy and call DropCopy again.
-		if err = s.cfg.ZFS.Rename(ctx, whole, zfs.PartialName(whole)); err == nil {
-			err = s.cfg.ZFS.DropCopy(ctx, whole)
-		}
-	}
-	if err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
-		return wrapZFSError(err, "destroy the unfinished copy %s", whole)
-	}
-	p.index.DropCopy(id)
-	return nil
 }
 
 // destroyCopySnapshot destroys the temporary snapshot of the source volume. This works even
@@ -235,10 +218,10 @@ func (c creation) destroyCopySnapshot(ctx context.Context) {
 		return
 	}
 	c.attempt.copySource = nil
-	source := c.find(o.pool)
-	full := source.index.CurrentDataset(o.uuid, o.dataset) + "@" + record.CopyName(c.id)
+	source := c.pools.Find(o.pool)
+	full := source.Index.CurrentDataset(o.uuid, o.dataset) + "@" + record.CopyName(c.id)
 	if err := c.cfg.ZFS.DestroyDeferred(ctx, full); err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
-		c.log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")
+		c.pools.Log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")
 		return
 	}
 	c.destroyUnusedTombstones(ctx, source, o.uuid)

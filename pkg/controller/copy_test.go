@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -208,7 +209,7 @@ func TestOldSnapshotForACopyIsNotUsed(t *testing.T) {
 
 // failing fails the calls of one verb, without effect and without a rollback.
 type failing struct {
-	controller.ZFS
+	pool.ZFS
 	verb string
 }
 
@@ -228,7 +229,7 @@ func (f *failing) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
 
 // slowCopy blocks a copy until it is released or its context ends.
 type slowCopy struct {
-	controller.ZFS
+	pool.ZFS
 	entered, gate chan struct{}
 }
 

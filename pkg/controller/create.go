@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -75,13 +76,13 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 	case from != nil:
 		spec.Shared = []string{from.volume.String()}
 	}
-	return op.Get(ctx, s.change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
+	return op.Get(ctx, s.pools.Change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
 		if err := s.failures.take(c.id, req); err != nil {
 			return volume.Volume{}, err
 		}
 		v, err := c.runWithRoom(detached)
 		if c.isFullCopy() && fault.IsFinal(err) && ctx.Err() != nil {
-			s.log(c.id).WithError(err).Warn("copy failed after its request had ended")
+			s.pools.Log(c.id).WithError(err).Warn("copy failed after its request had ended")
 			s.failures.keep(c.id, req, err)
 		}
 		return v, err
@@ -112,7 +113,7 @@ func (c creation) isFullCopy() bool { return c.from != nil && c.Params.Full }
 // run creates the volume. It undoes its changes if it fails with an error that the
 // orchestrator treats as final (see IsFinal).
 func (c creation) run(ctx context.Context) (volume.Volume, error) {
-	p, err := c.pool(c.id.Pool)
+	p, err := c.pools.Usable(c.id.Pool)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -133,7 +134,7 @@ func (c creation) run(ctx context.Context) (volume.Volume, error) {
 }
 
 // runEmpty creates a volume without a source.
-func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) {
+func (c creation) runEmpty(ctx context.Context, p *pool.Pool) (volume.Volume, error) {
 	var spec zfs.Spec
 	var err error
 	if c.bytes, err = class.SizeFor(c.Params, c.request.Capabilities, c.request.Size); err == nil {
@@ -152,14 +153,14 @@ func (c creation) runEmpty(ctx context.Context, p *pool) (volume.Volume, error) 
 		return c.resolveConflict(ctx, p, spec)
 	}
 	if err != nil {
-		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, pool.WrapError(err, "create volume %s", c.id)
 	}
 	return c.finish(ctx, p, spec.Name)
 }
 
 // spec returns the name and all properties of the new dataset, so that a single zfs command
 // can create the dataset.
-func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
+func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	c.attempt.demand.params, c.attempt.demand.bytes = c.Params, c.bytes
 	spec := class.SizeSpec(c.Params, c.bytes)
 	spec.Name = p.Dataset(c.id.Component)
@@ -184,9 +185,9 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 		}
 		return spec, nil
 	}
-	dir, err := p.mountpoint(c.id.Component)
+	dir, err := p.Mountpoint(c.id.Component)
 	if err == nil {
-		err = checkSharePath(dir)
+		err = pool.CheckSharePath(dir)
 	}
 	if err != nil {
 		return spec, err
@@ -205,10 +206,10 @@ func (c creation) spec(p *pool, uuid string) (zfs.Spec, error) {
 }
 
 // resolveConflict handles a dataset that already has the name of the new volume.
-func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (volume.Volume, error) {
+func (c creation) resolveConflict(ctx context.Context, p *pool.Pool, spec zfs.Spec) (volume.Volume, error) {
 	d, err := c.cfg.ZFS.Get(ctx, spec.Name)
 	if err != nil {
-		return volume.Volume{}, wrapZFSError(err, "read volume %s", c.id)
+		return volume.Volume{}, pool.WrapError(err, "read volume %s", c.id)
 	}
 	r, ours := record.Read(c.id, d)
 	if !ours {
@@ -219,7 +220,7 @@ func (c creation) resolveConflict(ctx context.Context, p *pool, spec zfs.Spec) (
 
 // reuseExisting returns an existing volume if it matches the request. If the creation of the
 // volume was interrupted, reuseExisting first performs the remaining steps.
-func (c creation) reuseExisting(ctx context.Context, p *pool, r *record.Volume) (volume.Volume, error) {
+func (c creation) reuseExisting(ctx context.Context, p *pool.Pool, r *record.Volume) (volume.Volume, error) {
 	if r.Err != nil {
 		return volume.Volume{}, r.Err
 	}
@@ -250,12 +251,12 @@ func (c creation) reuseExisting(ctx context.Context, p *pool, r *record.Volume) 
 // recreatePartial destroys an unfinished dataset and creates it again. A dataset is
 // unfinished if power was lost before the kernel set its properties. Such a dataset cannot
 // be reused, because its block size may differ from the requested block size.
-func (c creation) recreatePartial(ctx context.Context, p *pool, d zfs.Dataset, spec zfs.Spec) (volume.Volume, error) {
+func (c creation) recreatePartial(ctx context.Context, p *pool.Pool, d zfs.Dataset, spec zfs.Spec) (volume.Volume, error) {
 	if err := c.removePartial(ctx, d); err != nil {
 		return volume.Volume{}, err
 	}
 	if err := c.cfg.ZFS.Create(ctx, spec); err != nil {
-		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, pool.WrapError(err, "create volume %s", c.id)
 	}
 	return c.finish(ctx, p, spec.Name)
 }
@@ -269,7 +270,7 @@ func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
 	}
 	empty, err := c.cfg.Host.LooksEmpty(ctx, d)
 	if err != nil {
-		return wrapZFSError(err, "inspect dataset %s", d.Name)
+		return pool.WrapError(err, "inspect dataset %s", d.Name)
 	}
 	if !empty {
 		return foreign
@@ -278,14 +279,14 @@ func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
 		if errors.Is(err, zfs.ErrDependents) {
 			return foreign
 		}
-		return wrapZFSError(err, "replace the unfinished dataset %s", d.Name)
+		return pool.WrapError(err, "replace the unfinished dataset %s", d.Name)
 	}
 	return nil
 }
 
 // finish returns the new volume. For NFS, it first mounts the dataset and sets the owner and
 // mode of its root directory.
-func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.Volume, error) {
+func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (volume.Volume, error) {
 	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
 	c.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
 	if c.Params.Encrypted {
@@ -298,7 +299,7 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.V
 	if c.Params.Kind() == volume.Disk {
 		return v, nil
 	}
-	dir, err := p.mountpoint(c.id.Component)
+	dir, err := p.Mountpoint(c.id.Component)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -306,20 +307,20 @@ func (c creation) finish(ctx context.Context, p *pool, dataset string) (volume.V
 	if c.isFullCopy() || c.Params.Encrypted {
 		mount = c.cfg.Host.Mount // the dataset can still be mounted under its temporary name
 	}
-	if err := mount(ctx, dataset, dir, p.wantsAtime(c.Properties["atime"])); err != nil {
-		return volume.Volume{}, wrapZFSError(err, "mount volume %s", c.id)
+	if err := mount(ctx, dataset, dir, p.WantsAtime(c.Properties["atime"])); err != nil {
+		return volume.Volume{}, pool.WrapError(err, "mount volume %s", c.id)
 	}
 	if c.from != nil {
 		return v, nil // keep the owner and mode of the source
 	}
 	if err := c.cfg.Host.SetRoot(ctx, dir, c.Params.Root); err != nil {
-		return volume.Volume{}, wrapZFSError(err, "set owner and mode of volume %s", c.id)
+		return volume.Volume{}, pool.WrapError(err, "set owner and mode of volume %s", c.id)
 	}
 	return v, nil
 }
 
 // complete performs the remaining steps of an interrupted creation.
-func (c creation) complete(ctx context.Context, p *pool, r *record.Volume) error {
+func (c creation) complete(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	done, err := c.useKey(ctx, r)
 	if err != nil {
 		// The volume exists, so return an error that makes the orchestrator retry.
@@ -332,9 +333,9 @@ func (c creation) complete(ctx context.Context, p *pool, r *record.Volume) error
 	if r.Params.Kind() == volume.Disk {
 		return nil
 	}
-	dir, err := c.ensureMounted(ctx, p, r)
+	dir, err := p.EnsureMounted(ctx, r)
 	if err != nil || c.from != nil {
 		return err
 	}
-	return wrapZFSError(c.cfg.Host.SetRoot(ctx, dir, r.Params.Root), "set owner and mode of volume %s", c.id)
+	return pool.WrapError(c.cfg.Host.SetRoot(ctx, dir, r.Params.Root), "set owner and mode of volume %s", c.id)
 }

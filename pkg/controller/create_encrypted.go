@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -27,7 +28,7 @@ func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
 // properties in two steps, so a crash could leave a dataset without its key record. The dataset
 // is therefore created in IncomingDir, like an unfinished copy. It gets the volume's name only
 // after its key record has been read back.
-func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, error) {
+func (c creation) runEncrypted(ctx context.Context, p *pool.Pool) (volume.Volume, error) {
 	v, found, err := c.resolveCopyConflict(ctx, p)
 	if found || err != nil {
 		return v, err
@@ -48,27 +49,27 @@ func (c creation) runEncrypted(ctx context.Context, p *pool) (volume.Volume, err
 	}
 	final := spec.Name
 	spec.Name = zfs.PartialName(p.Incoming(c.id))
-	p.index.BeginCopy(c.id, func() {})
-	defer p.index.EndCopy(c.id)
+	p.Index.BeginCopy(c.id, func() {})
+	defer p.Index.EndCopy(c.id)
 	if err = c.createUnfinished(ctx, p, spec); err == nil {
 		err = c.cfg.ZFS.Rename(ctx, spec.Name, final)
 	}
 	if err != nil {
-		return volume.Volume{}, wrapZFSError(err, "create volume %s", c.id)
+		return volume.Volume{}, pool.WrapError(err, "create volume %s", c.id)
 	}
-	p.index.DropCopy(c.id)
+	p.Index.DropCopy(c.id)
 	return c.finish(ctx, p, final)
 }
 
 // createUnfinished creates a dataset in IncomingDir and verifies its key record. If an
 // interrupted call left a dataset with this name, that dataset is destroyed first.
-func (c creation) createUnfinished(ctx context.Context, p *pool, spec zfs.Spec) error {
+func (c creation) createUnfinished(ctx context.Context, p *pool.Pool, spec zfs.Spec) error {
 	err := c.cfg.ZFS.Create(ctx, spec)
 	if exists := errors.Is(err, zfs.ErrExists); exists || errors.Is(err, zfs.ErrNoParent) {
 		if exists {
 			err = c.cfg.ZFS.DropCopy(ctx, p.Incoming(c.id))
 		} else {
-			err = c.createContainer(ctx, p.Dataset(record.IncomingDir))
+			err = c.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir))
 		}
 		if err == nil {
 			err = c.cfg.ZFS.Create(ctx, spec)
@@ -95,7 +96,7 @@ func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
 	}
 	d, err := c.cfg.ZFS.Get(ctx, zfs.PartialName(spec.Name))
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
-		return wrapZFSError(err, "read the unfinished copy of volume %s", c.id)
+		return pool.WrapError(err, "read the unfinished copy of volume %s", c.id)
 	}
 	if k, err := record.ReadKey(d); err == nil && k.Current.KMS == c.Params.KMS {
 		// Reuse the record only if its key opens the unfinished copy. Otherwise the finished volume
@@ -123,7 +124,7 @@ func (s *Service) useKeyOf(ctx context.Context, id volume.ID, dataset string) (d
 		return nil, fault.New(fault.Busy, "volume %s is being deleted; retry later", id)
 	}
 	if err != nil {
-		return nil, wrapZFSError(err, "read volume %s", id)
+		return nil, pool.WrapError(err, "read volume %s", id)
 	}
 	r, err := record.ParseUsable(id, d)
 	if err != nil {
@@ -174,5 +175,5 @@ func (c creation) readSourceKMS(ctx context.Context, o *origin) error {
 	if k, damage := record.ReadKey(d); damage == nil {
 		o.params.KMS = k.Current.KMS
 	}
-	return wrapZFSError(err, "read %s", o.label)
+	return pool.WrapError(err, "read %s", o.label)
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -19,7 +20,7 @@ type demand struct {
 
 // needs returns the most space that the creation takes from each pool at any moment.
 func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
-	d, p := c.attempt.demand, c.find(c.id.Pool)
+	d, p := c.attempt.demand, c.pools.Find(c.id.Pool)
 	reserved, err := reservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
 	needs := spaceNeeds{p: reserved}
 	if d.source == nil {
@@ -30,13 +31,13 @@ func (c creation) needs(ctx context.Context) (spaceNeeds, error) {
 		needs[p] += d.source.data * max(class.ParseBytes(d.params.ZFS["copies"]), 1)
 	}
 	if d.source.snapshotBytes > 0 {
-		needs[c.find(d.source.pool)] += d.source.snapshotBytes
+		needs[c.pools.Find(d.source.pool)] += d.source.snapshotBytes
 	}
 	return needs, err
 }
 
 // reservedBytes returns the reservation of a volume with the given size in pool p.
-func reservedBytes(ctx context.Context, host Host, p *pool, params class.Params, bytes int64) (int64, error) {
+func reservedBytes(ctx context.Context, host pool.Host, p *pool.Pool, params class.Params, bytes int64) (int64, error) {
 	if params.Thin || params.Kind() != volume.Disk {
 		return params.Reservation(bytes), nil
 	}
@@ -45,7 +46,7 @@ func reservedBytes(ctx context.Context, host Host, p *pool, params class.Params,
 		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.BlockBytes(), 10)}},
 	}
 	reserved, err := host.ZvolReservation(ctx, spec)
-	return reserved, wrapZFSError(err, "compute the reservation of a zvol in pool %q", p.Name)
+	return reserved, pool.WrapError(err, "compute the reservation of a zvol in pool %q", p.Name)
 }
 
 // runWithRoom calls run, and evicts deleted volumes if the new volume needs their space.
@@ -64,7 +65,7 @@ func (c creation) runWithRoom(ctx context.Context) (v volume.Volume, err error) 
 // spareTrashIfOversized keeps the trash during a full copy that would not fit even without the
 // trash. Such a copy would use up the headroom and empty the trash before it fails. The copy still
 // runs, because compression can make it smaller than its source.
-func (c creation) spareTrashIfOversized(ctx context.Context, p *pool) error {
+func (c creation) spareTrashIfOversized(ctx context.Context, p *pool.Pool) error {
 	if !hasTrash(p) {
 		return nil
 	}

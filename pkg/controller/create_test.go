@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -243,7 +244,7 @@ func TestCreateOutlivesItsCaller(t *testing.T) {
 		_, err = e.Create(t.Context(), request("v", protocol))
 		wantKind(t, err, fault.Busy, "since")
 		wantKind(t, e.Delete(t.Context(), "tank/v"), fault.Busy)
-		if running := e.Operations(); len(running) != 1 || running[0].What != "CreateVolume" {
+		if running := e.Pools().Operations(); len(running) != 1 || running[0].What != "CreateVolume" {
 			t.Errorf("operations are %+v", running)
 		}
 		other := request("other", protocol)
@@ -257,7 +258,7 @@ func TestCreateOutlivesItsCaller(t *testing.T) {
 
 // gated blocks one kind of ZFS call until the gate channel is closed.
 type gated struct {
-	controller.ZFS
+	pool.ZFS
 	verb    string
 	gate    <-chan struct{}
 	entered chan struct{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -13,7 +14,7 @@ import (
 // property is damaged. If the uuid is not cached, exportedAs searches the exports for the
 // volume's device or mount point.
 func (s *Service) exportedAs(ctx context.Context, r *record.Volume) ([]string, error) {
-	if uuid, known := s.publications().uuid(r.ID); known {
+	if uuid, known := s.pools.Publications().UUID(r.ID); known {
 		return []string{uuid}, nil
 	}
 	e, source := s.cfg.Exporters[volume.ISCSI], r.Device()
@@ -30,7 +31,7 @@ func (s *Service) exportedAs(ctx context.Context, r *record.Volume) ([]string, e
 	list, err := e.List(ctx)
 	var uuids []string
 	for _, st := range list {
-		if st.Source == source && !s.publications().has(st.UUID) {
+		if st.Source == source && !s.pools.Publications().Has(st.UUID) {
 			uuids = append(uuids, st.UUID)
 		}
 	}
@@ -47,7 +48,7 @@ func (s *Service) claimDamaged(ctx context.Context, records []*record.Volume, kn
 		}
 		uuids, err := s.exportedAs(ctx, r)
 		if err != nil {
-			return wrapZFSError(err, "find the export of volume %s", r.ID)
+			return pool.WrapError(err, "find the export of volume %s", r.ID)
 		}
 		for _, uuid := range uuids {
 			known[uuid] = r
@@ -69,7 +70,7 @@ func (s *Service) damagedAt(ctx context.Context, source string) (string, error) 
 		return "", nil
 	}
 	if err != nil {
-		return "", wrapZFSError(err, "read %s", name)
+		return "", pool.WrapError(err, "read %s", name)
 	}
 	if r, ours := record.Read(volume.ID{}, d); !ours || volume.ValidUUID(r.UUID) || len(r.Publications) == 0 {
 		return "", nil

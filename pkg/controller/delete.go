@@ -5,19 +5,14 @@ import (
 	"errors"
 	"net/netip"
 	"strings"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// busyTimeout limits how long an operation waits for a busy dataset. A zvol is often busy
-// for a moment, because udev opens the device after it is created and each time a writer
-// closes it.
-const busyTimeout = 15 * time.Second
 
 // Delete deletes a volume. It succeeds if the volume does not exist or was not created by
 // this driver.
@@ -29,14 +24,14 @@ const busyTimeout = 15 * time.Second
 //
 // Delete returns fault.Precondition while the volume is published or in use.
 func (s *Service) Delete(ctx context.Context, volumeID string) error {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
 	// Cancel a copy that is still running for this volume.
-	s.find(id.Pool).index.CancelCopy(id)
-	return s.change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		p, r, err := s.loadForDelete(ctx, id)
+	s.pools.Find(id.Pool).Index.CancelCopy(id)
+	return s.pools.Change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		p, r, err := s.pools.LoadForRemoval(ctx, id)
 		if fault.Kind(err) == fault.NotFound {
 			return s.deleteCopy(ctx, id)
 		}
@@ -55,27 +50,15 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 
 // deleteCopy removes the volume's unfinished copy, if any.
 func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
-	p, err := s.pool(id.Pool)
-	if err != nil || !p.index.MayHaveCopy(id) {
+	p, err := s.pools.Usable(id.Pool)
+	if err != nil || !p.Index.MayHaveCopy(id) {
 		return err
 	}
-	return s.dropIncoming(ctx, p, id)
-}
-
-// loadForDelete is like load, but accepts invalid properties and a duplicate uuid. It reads all
-// properties only of such a volume.
-func (s *Service) loadForDelete(ctx context.Context, id volume.ID) (*pool, *record.Volume, error) {
-	p, r, err := s.load(ctx, id, usable)
-	if fault.Kind(err) == fault.Precondition {
-		if p, damaged, again := s.load(ctx, id, allProperties|allowDamaged); again == nil {
-			return p, damaged, nil
-		}
-	}
-	return p, r, err
+	return p.DropIncoming(ctx, id)
 }
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.
-func (s *Service) remove(ctx context.Context, p *pool, r *record.Volume) error {
+func (s *Service) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if err := s.unexport(ctx, p, r); err != nil {
 		return err
 	}
@@ -86,7 +69,7 @@ func (s *Service) remove(ctx context.Context, p *pool, r *record.Volume) error {
 }
 
 // removeDataset unmounts a volume that has no export, and passes the volume to dispose.
-func (s *Service) removeDataset(ctx context.Context, p *pool, r *record.Volume, dispose func(context.Context, *pool, *record.Volume) error) error {
+func (s *Service) removeDataset(ctx context.Context, p *pool.Pool, r *record.Volume, dispose func(context.Context, *pool.Pool, *record.Volume) error) error {
 	if r.IsEncrypted() {
 		release, err := s.lockKey(ctx, r.KeyLockID())
 		if err != nil {
@@ -95,7 +78,7 @@ func (s *Service) removeDataset(ctx context.Context, p *pool, r *record.Volume, 
 		defer release()
 	}
 	if r.Dataset.Type() == zfs.Filesystem {
-		if err := s.unmount(ctx, r); err != nil {
+		if err := s.pools.Unmount(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -103,21 +86,21 @@ func (s *Service) removeDataset(ctx context.Context, p *pool, r *record.Volume, 
 }
 
 // destroyOrHide destroys an unmounted volume. A volume with dependents becomes a tombstone.
-func (s *Service) destroyOrHide(ctx context.Context, p *pool, r *record.Volume) error {
+func (s *Service) destroyOrHide(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	err := s.destroy(ctx, r)
 	if errors.Is(err, zfs.ErrDependents) {
 		return s.moveToTombstones(ctx, p, r)
 	}
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
-		return wrapZFSError(err, "delete volume %s", r.ID)
+		return pool.WrapError(err, "delete volume %s", r.ID)
 	}
-	s.destroyUnusedTombstones(ctx, p, p.index.RemoveVolume(r))
+	s.destroyUnusedTombstones(ctx, p, p.Index.RemoveVolume(r))
 	return nil
 }
 
 // unexport removes the volume's export for all nodes.
-func (s *Service) unexport(ctx context.Context, p *pool, rec *record.Volume) error {
-	if other, err := s.otherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
+func (s *Service) unexport(ctx context.Context, p *pool.Pool, rec *record.Volume) error {
+	if other, err := s.pools.OtherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
 		return err // if another volume has this uuid, it owns the export, so do not remove the export
 	}
 	protocol := volume.ISCSI
@@ -139,7 +122,7 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record.Volume) err
 			if err := e.Remove(ctx, uuid); err != nil {
 				return err
 			}
-			s.publications().drop(uuid, rec.ID)
+			s.pools.Publications().Drop(uuid, rec.ID)
 		}
 		return nil
 	}
@@ -151,7 +134,7 @@ func (s *Service) unexport(ctx context.Context, p *pool, rec *record.Volume) err
 // destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
 func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
-	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	if err := s.passKeyToRoot(ctx, r.Dataset); err != nil {
 		return err
@@ -164,7 +147,7 @@ func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
 			return err
 		}
 		if !released {
-			if err := s.releaseBusy(ctx, r, ""); err != nil {
+			if err := s.pools.ReleaseBusy(ctx, r, ""); err != nil {
 				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)
 			}
 			released = true
@@ -199,24 +182,11 @@ func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
 	return nil
 }
 
-// releaseBusy drops the stale state that keeps a volume busy on the storage host. dir
-// is the volume's mount point, or "" if it is not mounted.
-func (s *Service) releaseBusy(ctx context.Context, r *record.Volume, dir string) error {
-	if r.Dataset.Type() == zfs.Volume {
-		return s.cfg.Host.ReleaseDevice(ctx, r.Device())
-	}
-	alive, err := s.liveClients(ctx)
-	if err != nil {
-		return err
-	}
-	return s.cfg.Host.ReleaseFilesystem(ctx, dir, alive)
-}
-
-// nfsClients returns the addresses of the clients that might be using a volume over NFS. It
+// NFSClients returns the addresses of the clients that might be using a volume over NFS. It
 // consults the kernel's exports in addition to the cached publications, because the cache is
 // incomplete right after startup.
 func (s *Service) nfsClients(ctx context.Context) ([]netip.Addr, error) {
-	list := s.publications().nfsClients()
+	list := s.pools.Publications().NFSClients()
 	e := s.cfg.Exporters[volume.NFS]
 	if e == nil {
 		return list, nil

@@ -83,7 +83,7 @@ func TestDeleteHeldByNFSClientsBeforeTheFirstReconcile(t *testing.T) {
 	s, err := controller.New(cfg)
 	must(t, err)
 	e.Service = s
-	must(t, e.Open(t.Context(), v.ID))
+	must(t, e.Pools().OpenFor(t.Context(), v.ID))
 	wantKind(t, e.Delete(t.Context(), v.ID), fault.Precondition, "192.0.2.22", "file")
 }
 

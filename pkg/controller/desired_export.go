@@ -2,6 +2,7 @@ package controller
 
 import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -23,8 +24,8 @@ type DesiredExport struct {
 // read-only commands. The datasets must be the children of the pool's parent dataset, and
 // the base argument is the mountpoint of that parent. A volume with invalid properties is
 // skipped and reported in the list of errors.
-func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
-	p := detachedPool(cfg, base)
+func DesiredExports(cfg pool.Config, naming volume.IQNScheme, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
+	p := pool.Detached(cfg, base)
 	var list []DesiredExport
 	var broken []error
 	for _, d := range datasets {
@@ -42,7 +43,7 @@ func DesiredExports(cfg PoolConfig, naming volume.IQNScheme, base string, datase
 	return list, broken
 }
 
-func desiredExport(p *pool, r *record.Volume, naming volume.IQNScheme) (DesiredExport, error) {
+func desiredExport(p *pool.Pool, r *record.Volume, naming volume.IQNScheme) (DesiredExport, error) {
 	if r.Err != nil {
 		return DesiredExport{}, r.Err
 	}
@@ -59,14 +60,14 @@ func desiredExport(p *pool, r *record.Volume, naming volume.IQNScheme) (DesiredE
 
 // exportOf returns the desired export of the volume. The Grants field, which lists the nodes
 // that have access, is left empty.
-func exportOf(p *pool, r *record.Volume) export.Volume {
+func exportOf(p *pool.Pool, r *record.Volume) export.Volume {
 	v := export.Volume{ID: r.ID.String(), UUID: r.UUID, SizeBytes: r.SizeBytes}
 	if r.Dataset.Type() == zfs.Volume {
 		v.Source = r.Device()
-		v.Portals = p.endpoints(r.Params.Protocol)
+		v.Portals = p.Endpoints(r.Params.Protocol)
 		return v
 	}
-	v.Source = p.mountpointOf(r)
+	v.Source = p.MountpointOf(r)
 	v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}
 	return v
 }

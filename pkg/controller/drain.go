@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -52,44 +49,25 @@ type DrainResult struct {
 	HasSecrets bool `json:"hasSecrets,omitempty"`
 }
 
-func drainedError(pool string) error {
-	return fault.New(fault.Unavailable, "pool %q is drained for a move: finish the move, or run `tarn pool drain --undo %s`", pool, pool)
-}
-
-// drainMark returns the path of the file that marks a pool as drained. The mark survives a
-// restart of the daemon. The file contains the pool's current import ID, so the mark no longer
-// applies after `zpool export`.
-func (s *Service) drainMark(p *pool) string {
-	return filepath.Join(s.cfg.LockDir, "drained-"+strings.ReplaceAll(p.Parent, "/", "%"))
-}
-
-func (s *Service) hasDrainMark(p *pool, importID string) (bool, error) {
-	mark, err := os.ReadFile(s.drainMark(p))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return importID != "" && string(mark) == importID, err
-}
-
 // DrainPool prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for
 // running calls, tells the nodes to pause their I/O, and removes the exports. If a call or a
 // node takes too long, the pool stays in service. After any later failure, the pool stays
 // drained and a retry continues the work.
 func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
-	return s.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool) error {
-		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool) bool { return p.currentImportState().drained })
+	return s.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool.Pool) error {
+		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })
 		if err := s.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
 			return fmt.Errorf("%w; the pool was not drained", err)
 		}
 		for _, p := range fresh {
-			s.readGUID(ctx, p)
+			p.ReadGUID(ctx)
 		}
 		records, err := s.quiesce(ctx, r, found, nodes, progress)
 		if err != nil {
 			if len(fresh) == len(pools) {
 				err = fmt.Errorf("%w; the pool was not drained", err)
 			}
-			return errors.Join(err, s.admitCalls(fresh))
+			return errors.Join(err, s.pools.AdmitCalls(fresh))
 		}
 		progress("removing the exports")
 		if err := s.release(ctx, pools, records); err != nil {
@@ -102,44 +80,44 @@ func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
 func (s *Service) UndoDrain(ctx context.Context, name string) (DrainResult, error) {
-	return s.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool) error { return s.admitCalls(pools) })
+	return s.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool.Pool) error { return s.pools.AdmitCalls(pools) })
 }
 
 // withZpool calls fn with all configured pools that are in the same ZFS pool as the named pool,
 // because they can only move together. No other drain of that ZFS pool runs meanwhile.
-func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool) error) (DrainResult, error) {
+func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool.Pool) error) (DrainResult, error) {
 	found := DrainResult{Zpool: name}
-	if p := s.find(name); p != nil {
+	if p := s.pools.Find(name); p != nil {
 		found.Zpool = zfs.PoolOf(p.Parent)
 	}
 	if s.cfg.Movable == nil {
 		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
 	}
-	var pools []*pool
-	for _, p := range s.all() {
+	var pools []*pool.Pool
+	for _, p := range s.pools.All() {
 		if zfs.PoolOf(p.Parent) != found.Zpool {
 			continue
 		}
-		switch st := s.locate(p); {
-		case st.isAbsent():
-			return found, st.awayError(p.Name)
-		case st.importID == "":
+		switch st := p.Locate(); {
+		case st.IsAbsent():
+			return found, st.AwayError(p.Name)
+		case st.ImportID == "":
 			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
 		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && s.cfg.Exporters[volume.ISCSI] != nil
 	}
 	if len(pools) == 0 {
-		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.names(), ", "))
+		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.pools.Names(), ", "))
 	}
-	return found, s.exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
+	return found, s.pools.Exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
 
 // checkKeysCanMove returns an error if `zpool export` would discard the last usable copy of a key.
 // With force, it only warns.
-func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool, force bool, progress func(string)) error {
+func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, force bool, progress func(string)) error {
 	for _, p := range pools {
-		if err := p.lastError(); err != nil {
+		if err := p.Err(); err != nil {
 			return err
 		}
 		names, err := s.lastKeyCopies(ctx, p)
@@ -162,7 +140,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 	progress("waiting for running calls")
 	var records []*record.Volume
 	for _, name := range found.Pools {
-		list, err := s.closePool(ctx, s.find(name), r.Timeout)
+		list, err := s.closePool(ctx, s.pools.Find(name), r.Timeout)
 		if err != nil {
 			return nil, err
 		}
@@ -182,7 +160,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 		users = slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) })
 	}
 	for _, name := range found.Pools {
-		if err := s.markDrained(s.find(name)); err != nil {
+		if err := s.pools.Find(name).MarkDrained(); err != nil {
 			return nil, err
 		}
 	}
@@ -199,77 +177,24 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 }
 
 // closePool refuses new calls, waits for the running calls and lists the volumes.
-func (s *Service) closePool(ctx context.Context, p *pool, timeout time.Duration) ([]*record.Volume, error) {
-	if err := p.lastError(); err != nil && !p.currentImportState().drained {
+func (s *Service) closePool(ctx context.Context, p *pool.Pool, timeout time.Duration) ([]*record.Volume, error) {
+	if err := p.Err(); err != nil && !p.ImportState().Drained {
 		return nil, err
 	}
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := s.stopCalls(wait, p); err != nil {
+	if err := p.StopCalls(wait); err != nil {
 		return nil, fault.New(fault.Busy, "%w; try again later, or with a longer --timeout", err)
 	}
-	ctx, cancel = context.WithTimeout(ctx, s.listTimeout(p.Name))
+	ctx, cancel = context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
 	defer cancel()
-	return s.listRecords(ctx, p)
-}
-
-// stopCalls refuses new calls of a pool until admitCalls is called. It waits for the running calls,
-// and for the full copies that read the pool.
-func (s *Service) stopCalls(ctx context.Context, p *pool) error {
-	s.ops.Refuse(groupOf(p.Name), drainedError(p.Name))
-	if err := s.ops.DrainGroup(ctx, groupOf(p.Name)); err != nil {
-		return err
-	}
-	for range zfs.BusyBackoff.Attempts(ctx) {
-		if p.outgoingCopies.Load() == 0 {
-			return nil
-		}
-	}
-	return fmt.Errorf("a full copy from pool %q to another pool is still running", p.Name)
-}
-
-// beginOutgoingCopy makes stopCalls wait for a full copy from p to another pool, until the caller
-// calls end.
-func (p *pool) beginOutgoingCopy() (end func()) {
-	p.outgoingCopies.Add(1)
-	return func() { p.outgoingCopies.Add(-1) }
-}
-
-// markDrained records that a pool is drained until its next import, or until admitCalls is called.
-func (s *Service) markDrained(p *pool) error {
-	if err := atomicfile.Replace(s.drainMark(p), []byte(p.currentImportState().importID), 0o600); err != nil {
-		return fmt.Errorf("cannot mark pool %q as drained: %w", p.Name, err)
-	}
-	p.changeImportState(func(st *importState) { st.drained, st.epoch = true, st.epoch+1 })
-	return nil
-}
-
-// markUnserved records that a pool's exports are being removed, and drops its cached state.
-func (s *Service) markUnserved(p *pool) {
-	p.changeImportState(func(st *importState) { st.unserved, st.restored, st.attempts = true, nil, 0 })
-	s.forgetPool(p)
-}
-
-// admitCalls removes the drain marks of the pools and admits calls again.
-func (s *Service) admitCalls(pools []*pool) error {
-	for _, p := range pools {
-		if p.currentImportState().drained {
-			if err := atomicfile.Remove(s.drainMark(p)); err != nil {
-				return fmt.Errorf("cannot undo the drain of pool %q: %w", p.Name, err)
-			}
-		}
-		p.changeImportState(func(st *importState) {
-			st.drained, st.epoch = false, st.epoch+1
-			s.ops.Refuse(groupOf(p.Name), st.awayError(p.Name))
-		})
-	}
-	return nil
+	return p.ListVolumes(ctx)
 }
 
 // release removes the exports and mounts that keep the ZFS pool busy. The publications stay
 // recorded, so that the next host creates the same exports.
-func (s *Service) release(ctx context.Context, pools []*pool, records []*record.Volume) error {
-	ctx, cancel := context.WithTimeout(ctx, maxListFactor*s.cfg.Operation)
+func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*record.Volume) error {
+	ctx, cancel := context.WithTimeout(ctx, pool.MaxListFactor*s.cfg.Operation)
 	defer cancel()
 	mounts, err := s.cfg.Host.Mounts(ctx)
 	if err != nil {
@@ -288,7 +213,7 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record.
 		}
 	}
 	for _, p := range pools {
-		s.markUnserved(p)
+		p.MarkUnserved()
 	}
 	for _, protocol := range s.Protocols() {
 		e := s.cfg.Exporters[protocol]
@@ -320,7 +245,7 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record.
 		if r.Dataset.Type() == zfs.Volume {
 			group.Go(func() error { return s.releaseZvol(ctx, r) })
 		} else if dirs[r] != "" {
-			group.Go(func() error { return s.unmount(ctx, r) })
+			group.Go(func() error { return s.pools.Unmount(ctx, r) })
 		}
 	}
 	return group.Wait()
@@ -329,7 +254,7 @@ func (s *Service) release(ctx context.Context, pools []*pool, records []*record.
 // releaseZvol waits until nothing on this host uses a zvol. udev opens a zvol briefly after
 // the target has closed it.
 func (s *Service) releaseZvol(ctx context.Context, r *record.Volume) error {
-	wait, cancel := context.WithTimeout(ctx, busyTimeout)
+	wait, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {

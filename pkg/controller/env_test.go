@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -38,15 +39,15 @@ func newEnv(t *testing.T, change ...func(*controller.Config)) *env {
 	t.Helper()
 	h := storage.New(t)
 	h.Pool.SetFresh(0)
-	pool := h.ZFS()
+	fake := h.ZFS()
 	e := &env{Host: h, t: t, cfg: controller.Config{
 		Driver: driver,
-		Pools: []controller.PoolConfig{{
+		Pools: []pool.Config{{
 			Name: "tank", Parent: parent, Addresses: []netip.Addr{netip.MustParseAddr(address)}, CHAP: chap.Derived,
 		}},
 		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
 		Naming:       h.Naming, MasterKey: chap.Key(strings.Repeat("k", chap.KeySize)),
-		ZFS: pool, Host: pool, Devices: storage.Devices{Host: h}, Secrets: chap.Store{Dir: h.Dir("chap")},
+		ZFS: fake, Host: fake, Devices: storage.Devices{Host: h}, Secrets: chap.Store{Dir: h.Dir("chap")},
 		Operation: 5 * time.Second, ReconcileInterval: time.Minute, LockDir: h.Dir("run"), Log: storage.Quiet(),
 	}}
 	for _, c := range change {

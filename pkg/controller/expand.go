@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -31,7 +32,7 @@ type ExpandRequest struct {
 // changes nothing. It avoids fault.Exhausted, because after that error external-resizer does
 // not let the user request a smaller size.
 func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, node bool, err error) {
-	id, err := s.parseVolumeID(req.VolumeID)
+	id, err := s.pools.ParseVolumeID(req.VolumeID)
 	if err != nil {
 		return 0, false, err
 	}
@@ -41,7 +42,7 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	if req.Size == (volume.Range{}) {
 		return 0, false, fault.New(fault.Invalid, "the capacity range is empty: set required_bytes or limit_bytes")
 	}
-	r, err := op.Get(ctx, s.change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
+	r, err := op.Get(ctx, s.pools.Change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
 		rec, parent, err := s.loadWithParent(ctx, id)
 		if err == nil && req.Capability != nil {
 			err = class.CheckCapability(rec.Params.Protocol, *req.Capability)
@@ -78,7 +79,7 @@ func (s *Service) expandWithRoom(ctx context.Context, r *record.Volume, parent z
 		if err != nil {
 			return nil, err
 		}
-		p := s.find(id.Pool)
+		p := s.pools.Find(id.Pool)
 		reserved, err := reservedBytes(ctx, s.cfg.Host, p, r.Params, wanted)
 		return spaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	})
@@ -132,7 +133,7 @@ func (s *Service) undoExpansion(ctx context.Context, r *record.Volume, bytes int
 	// ZFS refuses a size with ErrNoSpace if the pool is full, and with ErrBadValue if the new
 	// quota is smaller than the space already in use.
 	if !errors.Is(cause, zfs.ErrNoSpace) && !errors.Is(cause, zfs.ErrBadValue) {
-		return wrapZFSError(cause, "expand volume %s to %s", r.ID, volume.Size(bytes))
+		return pool.WrapError(cause, "expand volume %s to %s", r.ID, volume.Size(bytes))
 	}
 	refused := fault.New(fault.Range, "cannot expand volume %s to %s: %w", r.ID, volume.Size(bytes), cause)
 	if err := s.resize(ctx, r, r.SizeBefore()); err != nil {

@@ -21,7 +21,7 @@ func TestEveryCommandAcceptsTheSameNames(t *testing.T) {
 	names := []string{"tank/pvc-1", "pvc-1", "pv-of-pvc-1", "tank/data", uuid}
 	wantFound := func(name, want string) {
 		t.Helper()
-		if got, err := e.FindVolume(t.Context(), name); got != want {
+		if got, err := e.Pools().FindVolume(t.Context(), name); got != want {
 			t.Errorf("%s is volume %q (%v), want %s", name, got, err, want)
 		}
 	}
@@ -40,13 +40,13 @@ func TestEveryCommandAcceptsTheSameNames(t *testing.T) {
 		wantKey(name)
 		_, err := e.ListTrash(t.Context()).Find(name)
 		must(t, err)
-		_, err = e.FindVolume(t.Context(), name)
+		_, err = e.Pools().FindVolume(t.Context(), name)
 		wantKind(t, err, fault.NotFound, "tarn volumes")
 	}
 
 	claim("a", "tank", "data")
 	claim("b", "tank", "data")
-	_, err = e.FindVolume(t.Context(), "tank/data")
+	_, err = e.Pools().FindVolume(t.Context(), "tank/data")
 	wantKind(t, err, fault.Invalid, "tank/a, tank/b")
 	claim("data", "shop", "other")
 	wantFound("tank/data", "tank/data")

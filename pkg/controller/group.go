@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -51,7 +52,7 @@ func (s *Service) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 	seen := map[volume.ID]bool{}
 	var ids []volume.ID
 	for _, raw := range volumeIDs {
-		id, err := s.parseVolumeID(raw)
+		id, err := s.pools.ParseVolumeID(raw)
 		switch {
 		case err != nil:
 			return nil, err
@@ -69,7 +70,7 @@ func (s *Service) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 // lockGroup returns a Runner that locks the given volumes and the group's name. The lock on the
 // name applies across all pools, because group names must be unique across pools.
 func (s *Service) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
-	return s.change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, volumes...)
+	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, volumes...)
 }
 
 // group is the stored state of a group snapshot.
@@ -106,7 +107,7 @@ func (g *group) missingMember() (volume.SnapshotID, bool) {
 }
 
 func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string, volumes []volume.ID) (*group, error) {
-	p, err := s.pool(id.Pool)
+	p, err := s.pools.Usable(id.Pool)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,7 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 	}
 	records := make([]*record.Volume, len(volumes))
 	for i, v := range volumes {
-		if _, records[i], err = s.load(ctx, v, usable); err != nil {
+		if _, records[i], err = s.pools.Load(ctx, v, pool.OnlyUsable); err != nil {
 			return nil, err
 		}
 	}
@@ -130,7 +131,7 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 }
 
 // newGroup takes the snapshots atomically.
-func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name string, records []*record.Volume) (*group, error) {
+func (s *Service) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, name string, records []*record.Volume) (*group, error) {
 	g := &group{id: id, record: record.Group{Name: name, Members: map[string]record.GroupMember{}}, claims: record.Claims{}, created: time.Now().UTC()}
 	var names []string
 	var needed int64
@@ -150,11 +151,11 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 		return s.indexExistingGroup(ctx, p, id, records)
 	}
 	if err != nil {
-		return nil, wrapZFSError(err, "take group snapshot %s", id)
+		return nil, pool.WrapError(err, "take group snapshot %s", id)
 	}
 	for _, rec := range records {
 		member := record.GroupSnapshotID(id, rec.ID.Component)
-		p.index.AddSnapshot(member, index.Location{Dataset: rec.Dataset.Name, UUID: rec.UUID, Group: id.Component})
+		p.Index.AddSnapshot(member, index.Location{Dataset: rec.Dataset.Name, UUID: rec.UUID, Group: id.Component})
 		g.members = append(g.members, member)
 	}
 	return g, nil
@@ -162,9 +163,9 @@ func (s *Service) newGroup(ctx context.Context, p *pool, id volume.GroupID, name
 
 // checkGroupNameFree returns an error if a group in another pool has the same name.
 func (s *Service) checkGroupNameFree(ctx context.Context, id volume.GroupID) error {
-	for _, name := range s.names() {
+	for _, name := range s.pools.Names() {
 		other := volume.GroupID{Pool: name, Component: id.Component}
-		p, err := s.pool(name)
+		p, err := s.pools.Usable(name)
 		if other == id || err != nil {
 			continue // skip an unavailable pool, so that groups can still be created in working pools
 		}
@@ -181,7 +182,7 @@ func (s *Service) checkGroupNameFree(ctx context.Context, id volume.GroupID) err
 
 // checkSameGroup returns fault.Exists unless g is a complete snapshot of exactly these
 // volumes. A volume that was recreated under the same name does not match.
-func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes []volume.ID) error {
+func (s *Service) checkSameGroup(ctx context.Context, p *pool.Pool, g *group, volumes []volume.ID) error {
 	var want []string
 	for _, v := range volumes {
 		want = append(want, v.Component)
@@ -194,14 +195,14 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 		return fault.New(fault.Exists, "group snapshot %s exists, but its member snapshot %s is missing: delete the group", g.id, id)
 	}
 	for _, v := range volumes {
-		at, _, err := p.index.Snapshot(p.Name, record.GroupSnapshotID(g.id, v.Component))
+		at, _, err := p.Index.Snapshot(p.Name, record.GroupSnapshotID(g.id, v.Component))
 		if err != nil {
 			return err
 		}
 		if at.Dataset == p.Dataset(v.Component) {
 			continue
 		}
-		if _, _, err := s.load(ctx, v, usable); err == nil {
+		if _, _, err := s.pools.Load(ctx, v, pool.OnlyUsable); err == nil {
 			return fault.New(fault.Exists, "group snapshot %s exists for a deleted volume that was also named %s: choose another name, or delete the old group snapshot first", g.id, v)
 		} else if fault.Kind(err) != fault.NotFound {
 			return err
@@ -213,8 +214,8 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool, g *group, volumes
 // readIndexedGroup reads a group snapshot. It returns nil if the group is not in the index.
 // Reading one member from ZFS is enough, because each member describes the whole group. The
 // last argument lists the volumes that the caller has already locked.
-func (s *Service) readIndexedGroup(ctx context.Context, p *pool, id volume.GroupID, locked []volume.ID) (*group, error) {
-	members, err := p.index.Members(p.Name, id.Component)
+func (s *Service) readIndexedGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, locked []volume.ID) (*group, error) {
+	members, err := p.Index.Members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +242,7 @@ func bySnapshotID(a, b volume.SnapshotID) int { return strings.Compare(a.String(
 
 // indexExistingGroup indexes and returns a group that exists in ZFS but not in the index,
 // for example after an interrupted call.
-func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.GroupID, records []*record.Volume) (*group, error) {
+func (s *Service) indexExistingGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, records []*record.Volume) (*group, error) {
 	var volumes []volume.ID
 	for _, r := range records {
 		volumes = append(volumes, r.ID)
@@ -251,7 +252,7 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.Gro
 			return nil, err
 		}
 		if n != nil {
-			p.index.AddSnapshot(member, index.LocationOf(n))
+			p.Index.AddSnapshot(member, index.LocationOf(n))
 		}
 	}
 	g, err := s.readIndexedGroup(ctx, p, id, volumes)
@@ -267,12 +268,12 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool, id volume.Gro
 // GetGroup returns a group, or fault.NotFound. It returns fault.Invalid if snapshotIDs is
 // not empty and differs from the group's members.
 func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
-	id, err := s.parseGroup(groupID)
+	id, err := s.pools.ParseGroupID(groupID)
 	if err != nil {
 		return volume.Group{}, err
 	}
-	return op.Get(ctx, s.read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (volume.Group, error) {
-		p, err := s.pool(id.Pool)
+	return op.Get(ctx, s.pools.Read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (volume.Group, error) {
+		p, err := s.pools.Usable(id.Pool)
 		if err != nil {
 			return volume.Group{}, err
 		}
@@ -288,15 +289,6 @@ func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []st
 		}
 		return g.group(), nil
 	})
-}
-
-// parseGroup parses a group id and checks that its pool is configured.
-func (s *Service) parseGroup(id string) (volume.GroupID, error) {
-	g, err := volume.ParseGroupID(id)
-	if err != nil {
-		return g, err
-	}
-	return g, s.checkPoolOf("group snapshot", g, g.Pool)
 }
 
 // checkMembers returns an error if snapshotIDs is not empty and differs from the group's

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -17,7 +18,7 @@ import (
 // It returns fault.Invalid if snapshotIDs is not empty and differs from the members, and
 // fault.Precondition while a member is in use on the storage host.
 func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
-	id, err := s.parseGroup(groupID)
+	id, err := s.pools.ParseGroupID(groupID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
@@ -26,7 +27,7 @@ func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs [
 		return err
 	}
 	return s.lockGroup("DeleteVolumeGroupSnapshot", id, volumes).Do(ctx, func(ctx context.Context) error {
-		p, err := s.pool(id.Pool)
+		p, err := s.pools.Usable(id.Pool)
 		if err != nil {
 			return err
 		}
@@ -53,11 +54,11 @@ func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs [
 // groupVolumes returns the source volumes of a group. It combines the index with
 // snapshotIDs, because the index may lack a group whose creation was interrupted.
 func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volume.ID, error) {
-	p, err := s.pool(id.Pool)
+	p, err := s.pools.Usable(id.Pool)
 	if err != nil {
 		return nil, err
 	}
-	members, err := p.index.Members(p.Name, id.Component)
+	members, err := p.Index.Members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,7 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 }
 
 // removeGroup deletes the members one by one. A retry completes an interrupted deletion.
-func (s *Service) removeGroup(ctx context.Context, p *pool, id volume.GroupID, volumes []volume.ID) error {
+func (s *Service) removeGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, volumes []volume.ID) error {
 	for _, v := range volumes {
 		_, n, err := s.findSnapshotToDelete(ctx, record.GroupSnapshotID(id, v.Component))
 		if fault.Kind(err) == fault.NotFound {

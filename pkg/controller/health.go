@@ -9,26 +9,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// Watcher reads the state of the storage host without changing it.
-type Watcher interface {
-	// PoolState returns the state of a dataset's pool as zpool(8) prints it, or zfs.ErrNotExist
-	// if the pool is not imported. It runs no command and never blocks on the pool.
-	PoolState(ctx context.Context, dataset string) (string, error)
-	// IsMounting reports whether a `zpool import` or `zfs mount` is running on this host.
-	IsMounting(ctx context.Context) (bool, error)
-	// Mounts returns a map from dataset name to mount point for all mounted filesystems.
-	Mounts(ctx context.Context) (map[string]string, error)
-	// KeysMissing checks the direct children of the given dataset, and returns the children
-	// whose encryption key is not loaded. It runs a single zfs command.
-	KeysMissing(ctx context.Context, parent string) (map[string]bool, error)
-}
 
 // Health returns the current problems of a volume as conditions. The list is empty for a
 // healthy volume. Health runs a single zfs command, regardless of the number of volumes.
@@ -37,32 +24,32 @@ type Watcher interface {
 // the answer depends on whether the volume existed when the pool was last listed. If it did,
 // Health returns the pool's condition. Otherwise Health returns fault.Unavailable.
 func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Condition, error) {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return nil, err
 	}
-	p := s.find(id.Pool)
+	p := s.pools.Find(id.Pool)
 	obs, outage, err := s.observePool(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	if outage != nil {
-		if !slices.Contains(p.knownVolumes(), id) {
+		if !slices.Contains(p.KnownVolumes(), id) {
 			return nil, fault.New(fault.Unavailable, "volume %s: %s", id, outage.Message)
 		}
 		return []volume.Condition{*outage}, nil
 	}
-	return op.Get(ctx, s.read("ControllerGetVolumeHealth", id.Pool), func(ctx context.Context) ([]volume.Condition, error) {
+	return op.Get(ctx, s.pools.Read("ControllerGetVolumeHealth", id.Pool), func(ctx context.Context) ([]volume.Condition, error) {
 		d, err := s.cfg.ZFS.Get(ctx, p.Dataset(id.Component))
 		if err != nil {
-			return nil, wrapZFSError(err, "read volume %s", id)
+			return nil, pool.WrapError(err, "read volume %s", id)
 		}
 		rec, ours := record.Read(id, d)
 		if !ours {
 			return nil, record.ForeignDatasetError(id, d)
 		}
 		if rec.Err == nil {
-			rec.Err = s.checkUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
+			rec.Err = s.pools.CheckUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
 		}
 		obs.keyMissing = func(string) bool { return d.KeyMissing() }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
@@ -79,12 +66,12 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 // ListHealth returns the unhealthy volumes, paginated like List. It runs two commands per
 // pool.
 func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
-	if err := volume.CheckPage(limit, token, s.parseVolumeID); err != nil {
+	if err := volume.CheckPage(limit, token, s.pools.ParseVolumeID); err != nil {
 		return nil, "", err
 	}
 	before := s.readExportTables(ctx)
 	var all []report.Health
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		list, err := s.poolHealth(ctx, p, before)
 		if err != nil {
 			return nil, "", err
@@ -98,13 +85,13 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]re
 // poolHealth returns the unhealthy volumes of one pool. The kernel's exports are read before
 // and after the listing, so that a concurrent publish or unpublish is not reported as a
 // problem.
-func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exportTable) ([]report.Health, error) {
+func (s *Service) poolHealth(ctx context.Context, p *pool.Pool, before map[string]exportTable) ([]report.Health, error) {
 	obs, outage, err := s.observePool(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	if outage != nil {
-		known := p.knownVolumes()
+		known := p.KnownVolumes()
 		if known == nil {
 			return nil, fault.New(fault.Unavailable, "%s", outage.Message)
 		}
@@ -114,14 +101,14 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 		}
 		return all, nil
 	}
-	return op.Get(ctx, s.read("ControllerListVolumeHealth", p.Name), func(ctx context.Context) ([]report.Health, error) {
-		records, err := s.listRecords(ctx, p)
+	return op.Get(ctx, s.pools.Read("ControllerListVolumeHealth", p.Name), func(ctx context.Context) ([]report.Health, error) {
+		records, err := p.ListVolumes(ctx)
 		if err != nil {
 			return nil, err
 		}
 		keys, err := s.cfg.Host.KeysMissing(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "read the key states of pool %q", p.Name)
+			return nil, pool.WrapParentError(err, "read the key states of pool %q", p.Name)
 		}
 		obs.keyMissing = func(dataset string) bool { return keys[dataset] }
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
@@ -145,7 +132,7 @@ func (s *Service) poolHealth(ctx context.Context, p *pool, before map[string]exp
 // confirmedConditions checks a volume against two readings of the kernel's exports, one from
 // before and one from after the volume was read. It returns conditions only if both checks
 // find a problem. This prevents false alarms during a concurrent publish or unpublish.
-func (s *Service) confirmedConditions(p *pool, r *record.Volume, obs observation, before, after map[string]exportTable) ([]volume.Condition, error) {
+func (s *Service) confirmedConditions(p *pool.Pool, r *record.Volume, obs observation, before, after map[string]exportTable) ([]volume.Condition, error) {
 	list, err := s.conditions(p, r, obs.with(before, r.UUID))
 	if err == nil && len(list) > 0 {
 		list, err = s.conditions(p, r, obs.with(after, r.UUID))
@@ -178,10 +165,10 @@ func (obs observation) with(tables map[string]exportTable, uuid string) observat
 
 // observePool reads the state of a pool. If the pool is unavailable, observePool also
 // returns the condition to report for every volume in the pool.
-func (s *Service) observePool(ctx context.Context, p *pool) (obs observation, outage *volume.Condition, err error) {
+func (s *Service) observePool(ctx context.Context, p *pool.Pool) (obs observation, outage *volume.Condition, err error) {
 	// Fail on fault.Precondition, which can mean that the parent dataset belongs to another
 	// driver. Ignore any other earlier error of the pool, because reading its state is harmless.
-	if err := p.lastError(); fault.Kind(err) == fault.Precondition {
+	if err := p.Err(); fault.Kind(err) == fault.Precondition {
 		return obs, nil, err
 	}
 	name, _, _ := strings.Cut(p.Parent, "/")
@@ -207,7 +194,7 @@ func (s *Service) observePool(ctx context.Context, p *pool) (obs observation, ou
 
 // conditions returns the problems of one volume. It omits problems that are caused by
 // another reported problem.
-func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]volume.Condition, error) {
+func (s *Service) conditions(p *pool.Pool, rec *record.Volume, obs observation) ([]volume.Condition, error) {
 	var list []volume.Condition
 	if obs.pool != nil {
 		list = append(list, *obs.pool)
@@ -230,7 +217,7 @@ func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]vo
 	}
 	published := len(rec.Publications) > 0
 	if rec.Params.Kind() == volume.Filesystem {
-		want := p.mountpointOf(rec)
+		want := p.MountpointOf(rec)
 		switch dir, ok := obs.mounts[rec.Dataset.Name]; {
 		case !ok && published:
 			list = lost(report.NotMounted, "dataset %s is not mounted on the storage host", rec.Dataset.Name)
@@ -255,7 +242,7 @@ func (s *Service) conditions(p *pool, rec *record.Volume, obs observation) ([]vo
 }
 
 // exportConditions compares the kernel's export of a volume with its publications.
-func (s *Service) exportConditions(p *pool, rec *record.Volume, st export.Status) []volume.Condition {
+func (s *Service) exportConditions(p *pool.Pool, rec *record.Volume, st export.Status) []volume.Condition {
 	if _, err := s.masterKey(p); err != nil && rec.Params.HasCredentials() && len(rec.Publications) > 0 {
 		severity := volume.Inaccessible
 		if st.Complete {

@@ -9,39 +9,11 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// Instance coordinates Tarn processes that run on one host under the same instance name.
-type Instance interface {
-	// Admit returns an error if this process is currently not allowed to change the given parent
-	// dataset.
-	Admit(parent string) error
-	// CheckParents returns an error if a running daemon manages a parent dataset that is missing
-	// from the configuration of this process.
-	CheckParents() error
-	// Close releases the locks that Admit took.
-	Close() error
-}
-
-// soleProcess implements Instance without any coordination. It is used when no other Tarn
-// process runs on the host.
-type soleProcess struct{}
-
-func (soleProcess) Admit(string) error  { return nil }
-func (soleProcess) CheckParents() error { return nil }
-func (soleProcess) Close() error        { return nil }
-
-// acquirePool acquires the locks that this process needs to change a pool. Close releases
-// them.
-func (s *Service) acquirePool(p *pool) error {
-	if err := s.cfg.Instance.Admit(p.Parent); err != nil {
-		return err
-	}
-	return p.acquireLock(s.cfg.LockDir)
-}
 
 // checkAbandoned checks that an export is safe to remove. It returns an error if the export
 // belongs to a published volume outside the configured parent datasets. Another daemon
@@ -52,7 +24,7 @@ func (s *Service) checkAbandoned(ctx context.Context, st export.Status) error {
 	if err != nil || name == "" {
 		return err
 	}
-	if slices.ContainsFunc(s.cfg.Pools, func(p PoolConfig) bool { return p.Parent == path.Dir(name) }) {
+	if slices.ContainsFunc(s.cfg.Pools, func(p pool.Config) bool { return p.Parent == path.Dir(name) }) {
 		return nil
 	}
 	d, err := s.cfg.ZFS.Get(ctx, name)

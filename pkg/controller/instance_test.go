@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -47,7 +48,7 @@ func TestOrphansKeepExportsOfAnotherDaemon(t *testing.T) {
 
 // busyHost cannot unmount, and records whose NFS state a release must keep.
 type busyHost struct {
-	controller.Host
+	pool.Host
 	alive []netip.Addr
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -25,7 +26,7 @@ func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
 	before := s.readExportTables(ctx)
 	all := []report.Entry{}
 	var errs []error
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		list, err := s.poolInventory(ctx, p, before)
 		all, errs = append(all, list...), append(errs, err)
 	}
@@ -33,22 +34,22 @@ func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
 	return all, errors.Join(errs...)
 }
 
-func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]exportTable) ([]report.Entry, error) {
+func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[string]exportTable) ([]report.Entry, error) {
 	v, err := s.observeAvailablePool(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) ([]report.Entry, error) {
-		if err := s.loadParentMountpoint(ctx, p); err != nil {
+	return op.Get(ctx, s.pools.Read("list volumes", p.Name), func(ctx context.Context) ([]report.Entry, error) {
+		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return nil, err
 		}
-		records, err := s.listRecords(ctx, p)
+		records, err := p.ListVolumes(ctx)
 		if err != nil {
 			return nil, err
 		}
 		below, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "list the datasets of pool %q", p.Name)
+			return nil, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		found := record.GroupDescendants(below)
 		if slices.ContainsFunc(records, (*record.Volume).IsEncrypted) {
@@ -76,7 +77,7 @@ func (s *Service) poolInventory(ctx context.Context, p *pool, before map[string]
 }
 
 // observeAvailablePool is like observePool, but returns an outage as fault.Unavailable.
-func (s *Service) observeAvailablePool(ctx context.Context, p *pool) (observation, error) {
+func (s *Service) observeAvailablePool(ctx context.Context, p *pool.Pool) (observation, error) {
 	v, outage, err := s.observePool(ctx, p)
 	if outage != nil {
 		return v, fault.New(fault.Unavailable, "%s", outage.Message)
@@ -84,19 +85,8 @@ func (s *Service) observeAvailablePool(ctx context.Context, p *pool) (observatio
 	return v, err
 }
 
-// loadParentMountpoint validates the parent and caches its mountpoint, without locking the
-// pool.
-func (s *Service) loadParentMountpoint(ctx context.Context, p *pool) error {
-	d, err := s.readParent(ctx, p)
-	if err != nil {
-		return err
-	}
-	s.cacheInherited(p, d.Inherited())
-	return nil
-}
-
 // entry returns the Entry of a volume, without its conditions.
-func (s *Service) entry(p *pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) report.Entry {
+func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) report.Entry {
 	e := report.Entry{
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
@@ -124,7 +114,7 @@ func (s *Service) entry(p *pool, r *record.Volume, found record.Descendants, tab
 }
 
 // exportState returns the value of Entry.Export for a volume.
-func (s *Service) exportState(p *pool, r *record.Volume, table exportTable, st export.Status, there bool) string {
+func (s *Service) exportState(p *pool.Pool, r *record.Volume, table exportTable, st export.Status, there bool) string {
 	published := len(r.Publications) > 0
 	switch {
 	case r.Err != nil || published && (table.err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):

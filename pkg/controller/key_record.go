@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -33,5 +34,5 @@ func (s *Service) writeKeyRecord(ctx context.Context, d zfs.Dataset, k record.Ke
 			err = s.cfg.ZFS.Inherit(ctx, d.Name, name)
 		}
 	}
-	return wrapZFSError(err, "store the wrapped key of %s", d.Name)
+	return pool.WrapError(err, "store the wrapped key of %s", d.Name)
 }

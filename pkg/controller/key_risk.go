@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -27,7 +28,7 @@ const rescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys 
 // reports the answers.
 func (s *Service) probeKeys(ctx context.Context, records []*record.Volume) {
 	byKMS := wrappedKeysByKMS(records)
-	ctx, cancel := context.WithTimeout(ctx, min(reconcileTimeout, s.cfg.Operation))
+	ctx, cancel := context.WithTimeout(ctx, min(pool.StepTimeout, s.cfg.Operation))
 	defer cancel()
 	var all sync.WaitGroup
 	for _, c := range s.cfg.KMS {
@@ -91,7 +92,7 @@ const reloadWait = 5 * time.Second
 func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
 	d, err := s.cfg.ZFS.Lookup(ctx, dataset)
 	if err != nil {
-		return wrapZFSError(err, "read %s", dataset)
+		return pool.WrapError(err, "read %s", dataset)
 	}
 	k, err := record.ReadKey(d)
 	if err != nil {
@@ -113,7 +114,7 @@ func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
 
 // lastKeyCopies returns the volumes of a pool whose key is loaded and could not be loaded again.
 // The list includes deleted volumes that still exist.
-func (s *Service) lastKeyCopies(ctx context.Context, p *pool) ([]string, error) {
+func (s *Service) lastKeyCopies(ctx context.Context, p *pool.Pool) ([]string, error) {
 	s.refreshKMS(ctx)
 	families, err := s.keyFamilies(ctx, p, VerifyKey)
 	if err != nil {
@@ -149,13 +150,13 @@ func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	for _, e := range f {
 		err := s.keyRisk(e.record)
 		if c := s.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
-			err = s.operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
+			err = s.pools.Operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
 				release, err := s.lockKey(ctx, e.key.ID)
 				if err != nil {
 					return err
 				}
 				defer release()
-				return s.checkReloadable(ctx, s.currentName(ctx, e.record))
+				return s.checkReloadable(ctx, s.pools.CurrentName(ctx, e.record))
 			})
 		}
 		if fault.Kind(err) != fault.Precondition {

@@ -14,17 +14,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// ZFSKeys loads, unloads and replaces the keys of encryption roots.
-type ZFSKeys interface {
-	KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyState, error)
-	LoadKey(ctx context.Context, root string, key []byte) error
-	CheckKey(ctx context.Context, root string, key []byte) error
-	UnloadKey(ctx context.Context, root string) error
-	ChangeKey(ctx context.Context, root string, key []byte) error
-}
 
 var keyLockBackoff = retry.Backoff{First: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 
@@ -75,14 +67,14 @@ func lockByte(ctx context.Context, f *os.File, region unix.Flock_t) error {
 }
 
 // keyStates returns the state of each encrypted dataset in a pool, by dataset name.
-func (s *Service) keyStates(ctx context.Context, p *pool) (map[string]zfs.KeyState, error) {
+func (s *Service) keyStates(ctx context.Context, p *pool.Pool) (map[string]zfs.KeyState, error) {
 	states, err := s.cfg.ZFS.KeyStates(ctx, p.Parent)
-	return states, wrapParentError(err, "read the key states of pool %q", p.Name)
+	return states, pool.WrapParentError(err, "read the key states of pool %q", p.Name)
 }
 
 // keySharers returns the volumes and tombstones that have the same encryption root as the
 // given dataset. The root comes first. The caller must hold the key's lock.
-func (s *Service) keySharers(ctx context.Context, p *pool, dataset string) ([]zfs.Dataset, error) {
+func (s *Service) keySharers(ctx context.Context, p *pool.Pool, dataset string) ([]zfs.Dataset, error) {
 	states, err := s.keyStates(ctx, p)
 	if err != nil {
 		return nil, err
@@ -93,7 +85,7 @@ func (s *Service) keySharers(ctx context.Context, p *pool, dataset string) ([]zf
 	}
 	first, err := s.cfg.ZFS.Get(ctx, root)
 	if err != nil {
-		return nil, wrapZFSError(err, "read the encryption root of %s", dataset)
+		return nil, pool.WrapError(err, "read the encryption root of %s", dataset)
 	}
 	var others []string
 	for name, state := range states {
@@ -110,7 +102,7 @@ func (s *Service) keySharers(ctx context.Context, p *pool, dataset string) ([]zf
 			continue
 		}
 		if err != nil {
-			return nil, wrapZFSError(err, "read %s", name)
+			return nil, pool.WrapError(err, "read %s", name)
 		}
 		// Skip an unfinished clone. CreateVolume recognizes such a clone by its lack of user
 		// properties, so the clone must not get a key record.

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
@@ -104,7 +105,7 @@ func (s *Service) selectKeys(ctx context.Context, r KeyRequest) ([]keyFamily, []
 	}
 	var all []keyFamily
 	failures := []KeyOutcome{}
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		families, err := s.keyFamilies(ctx, p, r.Action)
 		if err != nil {
 			failures = append(failures, keyOutcome(KeyHolder{Dataset: p.Parent}, "", err))
@@ -141,8 +142,8 @@ func selectByKMS(all []keyFamily, r KeyRequest, configured []string) ([]keyFamil
 // familyOf returns the datasets that share the key of the requested volume. An id takes precedence
 // over the other names of a volume, and a live volume over a deleted one.
 func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error) {
-	if id, err := s.parseVolumeID(r.Volume); err == nil {
-		f, err := s.familyWith(ctx, s.find(id.Pool), r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
+	if id, err := s.pools.ParseVolumeID(r.Volume); err == nil {
+		f, err := s.familyWith(ctx, s.pools.Find(id.Pool), r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
 		if f != nil || err != nil {
 			return f, err
 		}
@@ -161,7 +162,7 @@ func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error)
 		}
 	}
 	notFound := fault.New(fault.NotFound, "%q is not an encrypted volume; use a volume from `tarn keys status`", r.Volume)
-	if _, err := onlyMatch(r.Volume, names, cmp.Or(unreadable, notFound)); err != nil {
+	if _, err := pool.OnlyMatch(r.Volume, names, cmp.Or(unreadable, notFound)); err != nil {
 		return nil, err
 	}
 	f, err := s.familyWith(ctx, list[0].pool, r.Action, func(e KeyEntry) bool { return e.Dataset == list[0].Dataset })
@@ -172,7 +173,7 @@ func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error)
 }
 
 // familyWith returns the first family with a member that matches, or nil. It prefers live volumes.
-func (s *Service) familyWith(ctx context.Context, p *pool, action KeyAction, matches func(KeyEntry) bool) (keyFamily, error) {
+func (s *Service) familyWith(ctx context.Context, p *pool.Pool, action KeyAction, matches func(KeyEntry) bool) (keyFamily, error) {
 	families, err := s.keyFamilies(ctx, p, action)
 	for _, deleted := range []bool{false, true} {
 		for _, f := range families {
@@ -186,9 +187,9 @@ func (s *Service) familyWith(ctx context.Context, p *pool, action KeyAction, mat
 
 // keyFamilies groups the datasets of a pool by encryption key. If the action changes keys,
 // keyFamilies first takes the pool's lock file for this process.
-func (s *Service) keyFamilies(ctx context.Context, p *pool, action KeyAction) ([]keyFamily, error) {
+func (s *Service) keyFamilies(ctx context.Context, p *pool.Pool, action KeyAction) ([]keyFamily, error) {
 	if action != VerifyKey {
-		if err := s.acquirePool(p); err != nil {
+		if err := p.Acquire(); err != nil {
 			return nil, err
 		}
 	}
@@ -270,7 +271,7 @@ func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sh
 		}
 	}
 	spec := op.Spec{What: "tarn keys " + string(r.Action), Detached: true, Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer}
-	return s.operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error {
+	return s.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error {
 		release, err := s.lockKey(ctx, e.key.ID)
 		if err != nil {
 			return err

@@ -32,7 +32,7 @@ func (s *Service) ImportKey(ctx context.Context, name string, backups []KeyBacku
 	e := f.withRecord()
 	e.key.ID = cmp.Or(e.key.ID, e.UUID)
 	spec := op.Spec{What: "tarn keys import", Timeout: s.cfg.Operation + time.Duration(len(f))*timePerSharer}
-	err = s.operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error { return s.importKey(ctx, e, candidates) })
+	err = s.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error { return s.importKey(ctx, e, candidates) })
 	var list []KeyOutcome
 	for _, member := range f {
 		list = append(list, keyOutcome(member.KeyHolder, "imported", err))

@@ -11,6 +11,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -20,7 +21,7 @@ import (
 func (s *Service) verifyKey(ctx context.Context, e KeyEntry) error {
 	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil {
-		return wrapZFSError(err, "read %s", e.Dataset)
+		return pool.WrapError(err, "read %s", e.Dataset)
 	}
 	if d.EncryptionRoot() == "" {
 		return fault.New(fault.Precondition, "dataset %s has a wrapped key but is not encrypted; copy its data into a new encrypted volume", d.Name)
@@ -55,7 +56,7 @@ func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.
 				return key, w, nil
 			}
 			clear(key)
-			switch err = wrapZFSError(err, "check the key of %s", root); {
+			switch err = pool.WrapError(err, "check the key of %s", root); {
 			case errors.Is(err, zfs.ErrWrongKey):
 			case fault.Kind(err) == fault.Precondition:
 				first = cmp.Or(first, err)
@@ -126,7 +127,7 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 
 // canRescue reports whether Tarn may replace the loaded key of an encryption root without knowing
 // that key. The key of any dataset but a volume or tombstone belongs to the administrator.
-func canRescue(p *pool, root zfs.Dataset) bool {
+func canRescue(p *pool.Pool, root zfs.Dataset) bool {
 	id, valid := p.VolumeOf(root.Name)
 	r, ours := record.Read(id, root)
 	return valid && ours && r.IsEncrypted() && !root.KeyMissing()
@@ -182,8 +183,8 @@ func (s *Service) writeKeyRecords(ctx context.Context, sharers []zfs.Dataset, k 
 func (s *Service) replaceZFSKey(ctx context.Context, root zfs.Dataset, old, key []byte) error {
 	if root.KeyMissing() {
 		if err := s.cfg.ZFS.LoadKey(ctx, root.Name, old); err != nil {
-			return wrapZFSError(err, "load the key of %s", root.Name)
+			return pool.WrapError(err, "load the key of %s", root.Name)
 		}
 	}
-	return wrapZFSError(s.cfg.ZFS.ChangeKey(ctx, root.Name, key), "change the key of %s", root.Name)
+	return pool.WrapError(s.cfg.ZFS.ChangeKey(ctx, root.Name, key), "change the key of %s", root.Name)
 }

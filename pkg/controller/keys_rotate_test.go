@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -143,7 +144,7 @@ func TestKeysRekeyKeepsAVolumeLocked(t *testing.T) {
 
 // delayedChange makes ChangeKey fail, and lets the test complete the change later.
 type delayedChange struct {
-	controller.ZFS
+	pool.ZFS
 	root string
 	key  []byte
 }
@@ -173,7 +174,7 @@ func TestKeysSurviveALateChangeOfAKilledProcess(t *testing.T) {
 
 // hookedChange calls a function before each ChangeKey.
 type hookedChange struct {
-	controller.ZFS
+	pool.ZFS
 	before func()
 }
 
@@ -285,7 +286,7 @@ func TestVerifyFollowsDeletionsAfterItsListing(t *testing.T) {
 }
 
 // failingCheck makes `zfs load-key -n` fail without an answer.
-type failingCheck struct{ controller.ZFS }
+type failingCheck struct{ pool.ZFS }
 
 func (failingCheck) CheckKey(context.Context, string, []byte) error { return errKilled }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -32,7 +33,7 @@ type KeyEntry struct {
 	Locked         bool   `json:"locked"`
 	State          string `json:"state"`
 
-	pool   *pool
+	pool   *pool.Pool
 	record *record.Volume
 	key    record.Key
 	err    error // set if the key record is unreadable
@@ -135,7 +136,7 @@ func (s *Service) ExportKeys(ctx context.Context) ([]KeyBackup, error) {
 func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 	all := []KeyEntry{}
 	var errs []error
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		list, err := s.poolKeys(ctx, p)
 		all, errs = append(all, list...), append(errs, err)
 	}
@@ -143,16 +144,16 @@ func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
 }
 
 // poolKeys lists the volumes and tombstones of a pool that have or need a wrapped key.
-func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
-	return op.Get(ctx, s.read("list keys", p.Name), func(ctx context.Context) ([]KeyEntry, error) {
-		if _, err := s.readParent(ctx, p); err != nil {
+func (s *Service) poolKeys(ctx context.Context, p *pool.Pool) ([]KeyEntry, error) {
+	return op.Get(ctx, s.pools.Read("list keys", p.Name), func(ctx context.Context) ([]KeyEntry, error) {
+		if _, err := p.ReadParent(ctx); err != nil {
 			return nil, err
 		}
 		volumes, err := s.cfg.ZFS.Children(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "list pool %q", p.Name)
+			return nil, pool.WrapParentError(err, "list pool %q", p.Name)
 		}
-		tombstones, err := s.hiddenChildren(ctx, p, record.TombstoneDir)
+		tombstones, err := p.ListHidden(ctx, record.TombstoneDir)
 		if err != nil {
 			return nil, err
 		}
@@ -169,7 +170,7 @@ func (s *Service) poolKeys(ctx context.Context, p *pool) ([]KeyEntry, error) {
 }
 
 // keyEntry describes the key of a dataset. It returns false if Tarn does not manage that key.
-func (s *Service) keyEntry(p *pool, d zfs.Dataset, state zfs.KeyState) (KeyEntry, bool) {
+func (s *Service) keyEntry(p *pool.Pool, d zfs.Dataset, state zfs.KeyState) (KeyEntry, bool) {
 	id, valid := p.VolumeOf(d.Name)
 	r, ours := record.Read(id, d)
 	if !valid || !ours || !r.IsEncrypted() {

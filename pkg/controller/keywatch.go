@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -17,7 +18,7 @@ const keyInterval = 2 * time.Second
 
 // recordMissingKeys records the datasets that a reconcile could not mount because their key
 // is not loaded.
-func (r *reconcileState) recordMissingKeys(p *pool, records []*record.Volume) {
+func (r *reconcileState) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var locked []string
@@ -26,13 +27,13 @@ func (r *reconcileState) recordMissingKeys(p *pool, records []*record.Volume) {
 			locked = append(locked, rec.Dataset.Name)
 		}
 	}
-	p.setLocked(locked)
+	p.SetLocked(locked)
 }
 
 // hasNewKey reports whether an encryption key that was missing in the last reconcile is now
 // loaded. It runs one zfs command per affected pool.
 func (s *Service) hasNewKey(ctx context.Context) bool {
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		loaded, err := s.hasNewPoolKey(ctx, p)
 		if s.logOnce.IsNewError("keys of "+p.Name, err) && ctx.Err() == nil {
 			s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot read the status of encryption keys")
@@ -44,12 +45,12 @@ func (s *Service) hasNewKey(ctx context.Context) bool {
 	return false
 }
 
-func (s *Service) hasNewPoolKey(ctx context.Context, p *pool) (bool, error) {
-	parentLocked, locked := p.lockedDatasets()
+func (s *Service) hasNewPoolKey(ctx context.Context, p *pool.Pool) (bool, error) {
+	parentLocked, locked := p.LockedDatasets()
 	if !parentLocked && len(locked) == 0 {
 		return false, nil
 	}
-	return op.Get(ctx, s.background("read key status", p.Name, "keys of "+p.Name), func(ctx context.Context) (bool, error) {
+	return op.Get(ctx, s.pools.Background("read key status", p.Name, "keys of "+p.Name), func(ctx context.Context) (bool, error) {
 		if parentLocked {
 			d, err := s.cfg.ZFS.Get(ctx, p.Parent)
 			return !d.KeyMissing(), err

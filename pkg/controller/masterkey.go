@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -49,19 +50,19 @@ func (s *Service) MasterKey() chap.Key {
 // MasterKeyError returns the reasons why pools do not accept the key of SetMasterKey.
 func (s *Service) MasterKeyError() error {
 	var errs []error
-	for _, name := range s.names() {
+	for _, name := range s.pools.Names() {
 		_, _, verdict := s.managed.get(name)
 		errs = append(errs, verdict)
 	}
 	return errors.Join(errs...)
 }
 
-func (s *Service) derivesPasswords(p *pool) bool {
+func (s *Service) derivesPasswords(p *pool.Pool) bool {
 	return p.CHAP == chap.Derived && s.cfg.Exporters[volume.ISCSI] != nil
 }
 
 // masterKey returns the key from which a pool's passwords are derived.
-func (s *Service) masterKey(p *pool) (chap.Key, error) {
+func (s *Service) masterKey(p *pool.Pool) (chap.Key, error) {
 	if !s.cfg.ManagedKey || !s.derivesPasswords(p) {
 		return s.cfg.MasterKey, nil
 	}
@@ -75,7 +76,7 @@ func (s *Service) masterKey(p *pool) (chap.Key, error) {
 // admitMasterKey compares the master key with the fingerprint of a pool that is being opened,
 // and stores the result. If the pool rejects the key, only iSCSI is affected, and the pool's
 // existing targets stay unchanged.
-func (s *Service) admitMasterKey(ctx context.Context, p *pool, parent zfs.Dataset) {
+func (s *Service) admitMasterKey(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 	key, compared, verdict := s.managed.get(p.Name)
 	if key == nil || !s.derivesPasswords(p) || compared && verdict == nil {
 		return
@@ -89,7 +90,7 @@ func (s *Service) admitMasterKey(ctx context.Context, p *pool, parent zfs.Datase
 // recordFingerprint stores the master key's fingerprint on the parent dataset. It replaces a
 // different fingerprint only if no iSCSI volume is published. To rotate the key, an
 // administrator therefore first unpublishes these volumes.
-func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dataset, fingerprint string) error {
+func (s *Service) recordFingerprint(ctx context.Context, p *pool.Pool, parent zfs.Dataset, fingerprint string) error {
 	old, recorded := record.ReadFingerprint(parent)
 	if old == fingerprint {
 		return nil
@@ -104,15 +105,15 @@ func (s *Service) recordFingerprint(ctx context.Context, p *pool, parent zfs.Dat
 		}
 	}
 	if err := s.cfg.ZFS.Set(ctx, p.Parent, record.FingerprintSetting(fingerprint)); err != nil {
-		return wrapZFSError(err, "record the master key's fingerprint on %s", p.Parent)
+		return pool.WrapError(err, "record the master key's fingerprint on %s", p.Parent)
 	}
 	return nil
 }
 
 // publishesISCSI reports whether the pool has a published zvol. A zvol with invalid properties
 // counts as published, because its publications are unknown.
-func (s *Service) publishesISCSI(ctx context.Context, p *pool) (bool, error) {
-	records, err := s.listRecords(ctx, p)
+func (s *Service) publishesISCSI(ctx context.Context, p *pool.Pool) (bool, error) {
+	records, err := p.ListVolumes(ctx)
 	return slices.ContainsFunc(records, func(r *record.Volume) bool {
 		return r.Dataset.Type() != zfs.Filesystem && (r.Err != nil || len(r.Publications) > 0)
 	}), err
@@ -123,12 +124,12 @@ func (s *Service) publishesISCSI(ctx context.Context, p *pool) (bool, error) {
 // cannot be read, because that pool might record a fingerprint.
 func (s *Service) EarlierKeyUser(ctx context.Context) (string, error) {
 	var unreadable error
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		if !s.derivesPasswords(p) {
 			continue
 		}
-		used, err := op.Get(ctx, s.read("read fingerprint", p.Name), func(ctx context.Context) (bool, error) {
-			parent, err := s.readParent(ctx, p)
+		used, err := op.Get(ctx, s.pools.Read("read fingerprint", p.Name), func(ctx context.Context) (bool, error) {
+			parent, err := p.ReadParent(ctx)
 			if _, recorded := record.ReadFingerprint(parent); recorded || err != nil {
 				return recorded, err
 			}

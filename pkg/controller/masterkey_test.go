@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -87,7 +88,7 @@ func TestMasterKeyOfSharedVolumeCanBeReplaced(t *testing.T) {
 func TestMasterKeyWaitsForAbsentPools(t *testing.T) {
 	for mode, waits := range map[chap.Mode]bool{chap.Derived: true, chap.None: false} {
 		e := newEnv(t, func(c *controller.Config) {
-			c.Pools = append(c.Pools, controller.PoolConfig{Name: "absent", Parent: "absent/csi", CHAP: mode})
+			c.Pools = append(c.Pools, pool.Config{Name: "absent", Parent: "absent/csi", CHAP: mode})
 		})
 		if _, err := e.EarlierKeyUser(t.Context()); (err != nil) != waits {
 			t.Errorf("chap: %s: %v", mode, err)

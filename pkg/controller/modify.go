@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -20,15 +20,15 @@ import (
 // value. When ZFS refuses one value, it may already have applied others, so Modify restores
 // the previous values.
 func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[string]string) error {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return err
 	}
 	if len(mutable) == 0 {
 		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(class.MutableParameters(""), ", "))
 	}
-	return s.change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := s.load(ctx, id, allProperties) // Lookup omits most of the mutable properties
+	return s.pools.Change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		_, rec, err := s.pools.Load(ctx, id, pool.AllProperties) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func (s *Service) remount(ctx context.Context, r *record.Volume, atime bool) err
 	if err != nil || !mounted {
 		return err
 	}
-	return wrapZFSError(s.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.ID)
+	return pool.WrapError(s.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.ID)
 }
 
 // modify sets the given ZFS properties on the volume. It skips properties that already have
@@ -74,38 +74,12 @@ func (s *Service) modify(ctx context.Context, r *record.Volume, want map[string]
 	if err == nil {
 		return nil
 	}
-	refused := wrapZFSError(err, "modify volume %s", r.ID)
+	refused := pool.WrapError(err, "modify volume %s", r.ID)
 	if fault.Kind(refused) == fault.NotFound || fault.Kind(refused) == fault.Unavailable {
 		return refused
 	}
-	if err := s.restoreProperties(ctx, r, list); err != nil {
+	if err := s.pools.RestoreProperties(ctx, r, list); err != nil {
 		return fault.New(fault.Unavailable, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}
 	return refused
-}
-
-// notInherited holds the default values of properties that zfs-inherit(8) cannot reset.
-var notInherited = map[string]string{"refquota": "none", "refreservation": "none", "canmount": "on"}
-
-// restoreProperties resets the listed properties to the state that is recorded in r. A
-// property that was inherited becomes inherited again. A value that came from `zfs receive`
-// is restored as a local value.
-func (s *Service) restoreProperties(ctx context.Context, r *record.Volume, list []zfs.Setting) error {
-	var before []zfs.Setting
-	var errs []error
-	for _, set := range list {
-		if have, own := r.Dataset.Own(set.Name); own {
-			before = append(before, zfs.Setting{Name: set.Name, Value: have})
-			continue
-		}
-		if value, refused := notInherited[set.Name]; refused {
-			before = append(before, zfs.Setting{Name: set.Name, Value: value})
-			continue
-		}
-		errs = append(errs, s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, set.Name))
-	}
-	if len(before) > 0 {
-		errs = append(errs, s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, before))
-	}
-	return errors.Join(errs...)
 }

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // newMounts records the calls of MountNew.
 type newMounts struct {
-	controller.Host
+	pool.Host
 	names []string
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -210,7 +211,7 @@ func TestDrainRefusesWhatCannotMove(t *testing.T) {
 
 // pausedZFS pauses the creation of the volume "slow".
 type pausedZFS struct {
-	controller.ZFS
+	pool.ZFS
 	began, proceed chan struct{}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -25,7 +26,7 @@ type Orphan struct {
 	// Why describes the orphan and any manual action that it needs.
 	Why string `json:"why"`
 
-	pool *pool
+	pool *pool.Pool
 	// The fields uuid, protocol and source are set if the orphan is an export. The volume field
 	// is set if the orphan is an unfinished copy or an ephemeral volume.
 	uuid, protocol, source string
@@ -80,7 +81,7 @@ func (s *Service) Orphans(ctx context.Context) ([]Orphan, error) {
 	usage, err := s.readNodeUsage(ctx)
 	errs = append(errs, err)
 	uuids, ids := map[string]bool{}, map[string]bool{}
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		list, err := s.poolOrphans(ctx, p, uuids, ids)
 		all, errs = append(all, list...), append(errs, err)
 		complete = complete && err == nil
@@ -133,7 +134,7 @@ func (s *Service) exportOrphans(ctx context.Context, exports map[string][]export
 	if err != nil {
 		return nil, fmt.Errorf("cannot search all pools for the datasets that belong to %d exports: %w", len(all), err)
 	}
-	shared := s.cfg.Instance.CheckParents()
+	shared := s.pools.CheckParents()
 	for i, o := range all {
 		damaged, err := s.damagedAt(ctx, o.source)
 		if err != nil {
@@ -196,8 +197,8 @@ func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 
 // parentOf returns the parent dataset that contains a directory or device, or "".
 func (s *Service) parentOf(source string) string {
-	for _, p := range s.all() {
-		for _, above := range []string{p.inherited().Mountpoint, zfs.DevicePath(p.Parent)} {
+	for _, p := range s.pools.All() {
+		for _, above := range []string{p.Inherited().Mountpoint, zfs.DevicePath(p.Parent)} {
 			if strings.HasPrefix(above, "/") && strings.HasPrefix(source+"/", above+"/") {
 				return p.Parent
 			}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -14,16 +15,16 @@ import (
 
 // poolOrphans lists the orphans below a pool's parent dataset. As a side effect, it fills
 // the two given sets with the uuids and the volume ids that it finds.
-func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[string]bool) ([]Orphan, error) {
+func (s *Service) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[string]bool) ([]Orphan, error) {
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	list, err := op.Get(ctx, s.read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
-		if err := s.loadParentMountpoint(ctx, p); err != nil {
+	list, err := op.Get(ctx, s.pools.Read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return nil, err
 		}
 		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
-		return list, wrapParentError(err, "list the datasets of pool %q", p.Name)
+		return list, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 	})
 	if err != nil {
 		return nil, err
@@ -50,7 +51,7 @@ func (s *Service) poolOrphans(ctx context.Context, p *pool, uuids, ids map[strin
 // classify decides from a dataset's location and properties whether the dataset is an orphan.
 // It returns false for a volume, and for the driver's own datasets TombstoneDir and
 // IncomingDir.
-func classify(p *pool, d zfs.Dataset, found record.Descendants) (Orphan, bool) {
+func classify(p *pool.Pool, d zfs.Dataset, found record.Descendants) (Orphan, bool) {
 	rest := strings.TrimPrefix(d.Name, p.Parent+"/")
 	dir, name, nested := strings.Cut(rest, "/")
 	marked := record.IsMarked(d)
@@ -117,7 +118,7 @@ func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 }
 
 // copyOrphan describes an unfinished full copy.
-func copyOrphan(p *pool, d zfs.Dataset) (Orphan, bool) {
+func copyOrphan(p *pool.Pool, d zfs.Dataset) (Orphan, bool) {
 	whole, partial := zfs.ParsePartialName(d.Name)
 	if !partial {
 		whole = d.Name

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -54,7 +55,7 @@ func (l nodeUsage) orphans(s *Service, uuids, ids map[string]bool) []Orphan {
 		}
 	}
 	for path, id := range l.staged {
-		if v, err := volume.ParseID(id); err == nil && s.find(v.Pool) != nil && !ids[id] {
+		if v, err := volume.ParseID(id); err == nil && s.pools.Find(v.Pool) != nil && !ids[id] {
 			all = append(all, Orphan{Kind: OrphanStage, Name: path, Removal: RemovalKept,
 				Why: fmt.Sprintf("volume %s is staged here but does not exist: NodeUnstageVolume removes the stage record", v)})
 		}
@@ -74,7 +75,7 @@ func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, e
 	}
 	var found []Orphan
 	var errs []error
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		list, err := s.ephemeralVolumes(ctx, p)
 		found, errs = append(found, list...), append(errs, err)
 	}
@@ -86,12 +87,12 @@ func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, e
 }
 
 // ephemeralVolumes returns all ephemeral volumes of a pool as candidate orphans.
-func (s *Service) ephemeralVolumes(ctx context.Context, p *pool) ([]Orphan, error) {
+func (s *Service) ephemeralVolumes(ctx context.Context, p *pool.Pool) ([]Orphan, error) {
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {
-		records, err := s.listRecords(ctx, p)
+	return op.Get(ctx, s.pools.Read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {
+		records, err := p.ListVolumes(ctx)
 		if err != nil {
 			return nil, err
 		}

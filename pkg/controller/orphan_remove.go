@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -56,8 +57,8 @@ func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed [
 // acquireAllPools locks every pool. Close releases the locks. The call fails if a running
 // daemon manages any of the pools.
 func (s *Service) acquireAllPools() error {
-	for _, p := range s.all() {
-		if err := s.acquirePool(p); err != nil {
+	for _, p := range s.pools.All() {
+		if err := p.Acquire(); err != nil {
 			return fault.New(fault.KindOr(err, fault.Unavailable), "cannot lock the pool: %w; stop the daemon and retry", err)
 		}
 	}
@@ -69,18 +70,18 @@ func (s *Service) removeOrphan(ctx context.Context, o Orphan) error {
 	case OrphanExport, OrphanTarget:
 		return s.cfg.Exporters[o.protocol].Remove(ctx, o.uuid)
 	case OrphanCopy:
-		return s.dropIncoming(ctx, o.pool, o.volume)
+		return o.pool.DropIncoming(ctx, o.volume)
 	}
 	d, err := s.cfg.ZFS.Get(ctx, o.Name)
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return wrapZFSError(err, "read %s", o.Name)
+		return pool.WrapError(err, "read %s", o.Name)
 	}
 	err = s.destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}
-	return wrapZFSError(err, "destroy %s", o.Name)
+	return pool.WrapError(err, "destroy %s", o.Name)
 }

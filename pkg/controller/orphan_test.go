@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -139,7 +140,7 @@ func TestNoExportIsStrayThatMayHaveAVolume(t *testing.T) {
 	if _, got := e.orphans(); len(got) != 1 || !strings.HasSuffix(got[0], " foreign") {
 		t.Errorf("with one of the pools: %q", got)
 	}
-	e.cfg.Pools = append([]controller.PoolConfig{}, all...)
+	e.cfg.Pools = append([]pool.Config{}, all...)
 	e.cfg.Pools[1].Parent = "tank/nowhere"
 	list, err := e.look().Orphans(t.Context())
 	wantKind(t, err, fault.Unavailable, "tank/nowhere")

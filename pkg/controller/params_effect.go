@@ -8,6 +8,6 @@ import (
 // warnOfIneffective logs the results of IneffectiveProperties. CSI has no way to return a warning.
 func (s *Service) warnOfIneffective(id volume.ID, properties map[string]string, encrypted bool) {
 	for _, cause := range class.IneffectiveProperties(properties, encrypted) {
-		s.log(id).WithField("cause", cause).Warn("ZFS does not apply a parameter as given")
+		s.pools.Log(id).WithField("cause", cause).Warn("ZFS does not apply a parameter as given")
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -25,8 +26,8 @@ func (c creation) checkMountOptions(ctx context.Context) error {
 	if refusal == nil {
 		return nil
 	}
-	return c.read("CreateVolume", c.id.Pool).Do(ctx, func(ctx context.Context) error {
-		_, _, err := c.load(ctx, c.id, usable)
+	return c.pools.Read("CreateVolume", c.id.Pool).Do(ctx, func(ctx context.Context) error {
+		_, _, err := c.pools.Load(ctx, c.id, pool.OnlyUsable)
 		if fault.Kind(err) == fault.NotFound {
 			return refusal
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -31,7 +32,7 @@ type PublishRequest struct {
 // already has an incompatible publication. It returns fault.Precondition if another node's
 // publication conflicts.
 func (s *Service) Publish(ctx context.Context, r PublishRequest) (map[string]string, error) {
-	id, err := s.parseVolumeID(r.VolumeID)
+	id, err := s.pools.ParseVolumeID(r.VolumeID)
 	if err != nil {
 		return nil, err
 	}
@@ -39,8 +40,8 @@ func (s *Service) Publish(ctx context.Context, r PublishRequest) (map[string]str
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
-		p, rec, err := s.load(ctx, id, usable)
+	return op.Get(ctx, s.pools.Change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
+		p, rec, err := s.pools.Load(ctx, id, pool.OnlyUsable)
 		if err != nil {
 			return nil, err
 		}
@@ -62,7 +63,7 @@ func (s *Service) parseNode(id string) (volume.NodeID, error) {
 	return node, nil
 }
 
-func (s *Service) publish(ctx context.Context, p *pool, rec *record.Volume, node volume.NodeID, req PublishRequest) (map[string]string, error) {
+func (s *Service) publish(ctx context.Context, p *pool.Pool, rec *record.Volume, node volume.NodeID, req PublishRequest) (map[string]string, error) {
 	protocol := rec.Params.Protocol
 	exporter := s.cfg.Exporters[protocol]
 	if exporter == nil {
@@ -118,7 +119,7 @@ func (s *Service) publish(ctx context.Context, p *pool, rec *record.Volume, node
 			return nil, err
 		}
 		if err := s.storePublication(ctx, rec, setting, learned); err != nil {
-			return nil, wrapZFSError(err, "publish volume %s to %s", rec.ID, node.Name)
+			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted
 	}
@@ -145,9 +146,9 @@ func (s *Service) storePublication(ctx context.Context, r *record.Volume, public
 }
 
 // mountAndExport mounts the volume if it uses NFS, and then calls ensureExport.
-func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record.Volume, e export.Exporter) error {
+func (s *Service) mountAndExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
 	if r.Params.Kind() == volume.Filesystem {
-		if _, err := s.ensureMounted(ctx, p, r); err != nil {
+		if _, err := p.EnsureMounted(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -156,19 +157,19 @@ func (s *Service) mountAndExport(ctx context.Context, p *pool, r *record.Volume,
 
 // ensureExport updates the volume's export to match its publications. An NFS volume must
 // already be mounted.
-func (s *Service) ensureExport(ctx context.Context, p *pool, r *record.Volume, e export.Exporter) error {
+func (s *Service) ensureExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
 	v := exportOf(p, r)
 	var err error
 	if v.Grants, err = s.grants(p, r); err != nil {
 		return err
 	}
-	s.publications().update(r)
+	s.pools.Publications().Update(r)
 	return e.Ensure(ctx, v)
 }
 
 // grants returns an export.Grant for each node to which the volume is published. If a node's
 // CHAP credentials are missing, the node is omitted and gets no access.
-func (s *Service) grants(p *pool, r *record.Volume) ([]export.Grant, error) {
+func (s *Service) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, error) {
 	var list []export.Grant
 	for _, name := range r.Nodes() {
 		g, err := grantOf(r, name, s.cfg.Naming)
@@ -193,7 +194,7 @@ func (s *Service) grants(p *pool, r *record.Volume) ([]export.Grant, error) {
 
 // addCredentials sets the CHAP credentials of a grant. It returns false if the pool uses
 // CHAP mode "secrets" and the credentials are not stored on this host.
-func (s *Service) addCredentials(p *pool, r *record.Volume, g *export.Grant) (bool, error) {
+func (s *Service) addCredentials(p *pool.Pool, r *record.Volume, g *export.Grant) (bool, error) {
 	switch p.CHAP {
 	case chap.None:
 		return true, nil
@@ -216,7 +217,7 @@ func (s *Service) addCredentials(p *pool, r *record.Volume, g *export.Grant) (bo
 
 // publishContext returns the details that the node needs to connect to the volume. The
 // server addresses come from the current configuration.
-func (s *Service) publishContext(p *pool, r *record.Volume, node, share string, pub record.Publication, format volume.Format) map[string]string {
+func (s *Service) publishContext(p *pool.Pool, r *record.Volume, node, share string, pub record.Publication, format volume.Format) map[string]string {
 	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
 	if r.Params.Kind() == volume.Filesystem {
 		c.Server = p.Addresses[0].String()
@@ -224,7 +225,7 @@ func (s *Service) publishContext(p *pool, r *record.Volume, node, share string, 
 		return c.Map()
 	}
 	c.IQN = s.cfg.Naming.Target(r.UUID)
-	for _, a := range p.endpoints(c.Protocol) {
+	for _, a := range p.Endpoints(c.Protocol) {
 		c.Portals = append(c.Portals, a.String())
 	}
 	c.LUN = volume.LUN
@@ -241,7 +242,7 @@ func (s *Service) publishContext(p *pool, r *record.Volume, node, share string, 
 //
 // Unpublish returns fault.NotFound if the volume does not exist or the node id is invalid.
 func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return err
 	}
@@ -251,9 +252,9 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 			return err
 		}
 	}
-	return s.change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		p, rec, err := s.load(ctx, id, allowLocked) // ZFS does not encrypt properties
-		if errors.Is(err, errDuplicateUUID) {
+	return s.pools.Change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		p, rec, err := s.pools.Load(ctx, id, pool.AllowLocked) // ZFS does not encrypt properties
+		if errors.Is(err, pool.ErrDuplicateUUID) {
 			return nil // another volume has the same uuid and owns the export, so there is nothing to revoke
 		}
 		if fault.Kind(err) == fault.Precondition {
@@ -281,7 +282,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 // published to another node, unpublishDamaged therefore changes nothing and returns the
 // error that the caller passed in.
 func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node string, why error) error {
-	p, r, err := s.loadForDelete(ctx, id)
+	p, r, err := s.pools.LoadForRemoval(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -289,7 +290,7 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 	if node != "" && slices.ContainsFunc(nodes, func(n string) bool { return n != node }) {
 		return why
 	}
-	if _, known := s.publications().uuid(id); !known && !volume.ValidUUID(r.UUID) && !s.wereAllRead() {
+	if _, known := s.pools.Publications().UUID(id); !known && !volume.ValidUUID(r.UUID) && !s.pools.WereAllRead() {
 		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
 		// an export, but only after it has read every pool. Return an error until that has happened.
 		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)
@@ -304,7 +305,7 @@ func (s *Service) unpublishDamaged(ctx context.Context, id volume.ID, node strin
 // unpublish first revokes the nodes' access, and then removes the ZFS properties that record
 // the publications. If the call is interrupted between these steps, the properties still
 // exist, so a retry can finish the work.
-func (s *Service) unpublish(ctx context.Context, p *pool, r *record.Volume, nodes []string) error {
+func (s *Service) unpublish(ctx context.Context, p *pool.Pool, r *record.Volume, nodes []string) error {
 	exporter := s.cfg.Exporters[r.Params.Protocol]
 	if exporter == nil {
 		return protocolDisabledError("volume "+r.ID.String(), r.Params.Protocol)
@@ -336,10 +337,10 @@ func (s *Service) unpublish(ctx context.Context, p *pool, r *record.Volume, node
 // removePublications cleans up after access to a volume has been revoked. It removes the
 // publication property of each node in the list "gone". It removes the stored CHAP
 // credentials of each node in the list "nodes".
-func (s *Service) removePublications(ctx context.Context, p *pool, r *record.Volume, gone, nodes []string) error {
+func (s *Service) removePublications(ctx context.Context, p *pool.Pool, r *record.Volume, gone, nodes []string) error {
 	for _, n := range gone {
 		if err := s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, record.PublicationName(n)); err != nil {
-			return wrapZFSError(err, "unpublish volume %s from %s", r.ID, n)
+			return pool.WrapError(err, "unpublish volume %s from %s", r.ID, n)
 		}
 	}
 	if p.CHAP == chap.Secrets && volume.ValidUUID(r.UUID) {
@@ -349,6 +350,6 @@ func (s *Service) removePublications(ctx context.Context, p *pool, r *record.Vol
 			}
 		}
 	}
-	s.publications().update(r)
+	s.pools.Publications().Update(r)
 	return nil
 }

@@ -2,30 +2,28 @@ package controller
 
 import (
 	"context"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
-	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // List returns one page of volumes and the token for the next page. The listing covers all
 // pools and is sorted by id. A limit of zero means no limit. A token remains valid when
 // volumes are deleted. An invalid token results in fault.Aborted.
 func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
-	if err := volume.CheckPage(limit, token, s.parseVolumeID); err != nil {
+	if err := volume.CheckPage(limit, token, s.pools.ParseVolumeID); err != nil {
 		return nil, "", err
 	}
 	var all []volume.Volume
-	for _, p := range s.all() {
-		if err := p.lastError(); err != nil {
+	for _, p := range s.pools.All() {
+		if err := p.Err(); err != nil {
 			return nil, "", err
 		}
-		records, err := op.Get(ctx, s.read("list", p.Name), func(ctx context.Context) ([]*record.Volume, error) { return s.listRecords(ctx, p) })
+		records, err := op.Get(ctx, s.pools.Read("list", p.Name), func(ctx context.Context) ([]*record.Volume, error) { return p.ListVolumes(ctx) })
 		if err != nil {
 			return nil, "", err
 		}
@@ -40,12 +38,12 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.V
 // Get returns a volume, even if its properties are invalid. It returns fault.NotFound if the
 // volume does not exist.
 func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return volume.Volume{}, err
 	}
-	return op.Get(ctx, s.read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
-		_, r, err := s.load(ctx, id, anyState)
+	return op.Get(ctx, s.pools.Read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
+		_, r, err := s.pools.Load(ctx, id, pool.AnyState)
 		if err != nil {
 			return volume.Volume{}, err
 		}
@@ -53,51 +51,19 @@ func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, erro
 	})
 }
 
-// childrenReader lists the datasets directly below parent, like ZFS.Children.
-type childrenReader func(ctx context.Context, parent string) ([]zfs.Dataset, error)
-
-// listRecords reads all volumes of a pool. It must be called from within an operation.
-func (s *Service) listRecords(ctx context.Context, p *pool) ([]*record.Volume, error) {
-	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)
-	return l.Volumes, err
-}
-
-// listChildren reads the volumes of a pool. It also returns the tombstones that are directly
-// below the parent dataset; see TombstonePrefix.
-func (s *Service) listChildren(ctx context.Context, p *pool, read childrenReader) (index.Listing, error) {
-	datasets, err := read(ctx, p.Parent)
-	if err != nil {
-		return index.Listing{}, wrapParentError(err, "list pool %q", p.Name)
-	}
-	var l index.Listing
-	ids := []volume.ID{}
-	for _, d := range datasets {
-		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {
-			l.Tombstones = append(l.Tombstones, d)
-		}
-		if r, ours := p.ReadChild(d); ours {
-			l.Volumes = append(l.Volumes, r)
-			ids = append(ids, r.ID)
-		}
-	}
-	p.setKnownVolumes(ids)
-	s.markDuplicateUUIDs(ctx, l.Volumes)
-	return l, nil
-}
-
 // Validate checks whether a volume supports the given capabilities and mutable parameters.
 // It returns "" if they are supported, and otherwise an explanation. It returns
 // fault.NotFound if the volume does not exist.
 func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.Capability, mutable map[string]string) (string, error) {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return "", err
 	}
 	if len(caps) == 0 {
 		return "", fault.New(fault.Invalid, "no volume capability is given")
 	}
-	return op.Get(ctx, s.read("ValidateVolumeCapabilities", id.Pool), func(ctx context.Context) (string, error) {
-		_, rec, err := s.load(ctx, id, usable)
+	return op.Get(ctx, s.pools.Read("ValidateVolumeCapabilities", id.Pool), func(ctx context.Context) (string, error) {
+		_, rec, err := s.pools.Load(ctx, id, pool.OnlyUsable)
 		if err != nil {
 			return "", err
 		}
@@ -125,13 +91,13 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 		return 0, 0, 0, err
 	}
 	params := allowed[0].Params
-	p, err := s.pool(params.Pool)
+	p, err := s.pools.Usable(params.Pool)
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	bytes, err := op.Get(ctx, s.read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
+	bytes, err := op.Get(ctx, s.pools.Read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
 		n, err := s.cfg.Host.Available(ctx, p.Parent)
-		return n + s.trashResult(p).FreeableBytes, wrapParentError(err, "read the available space of dataset %s", p.Parent)
+		return n + s.trashResult(p).FreeableBytes, pool.WrapParentError(err, "read the available space of dataset %s", p.Parent)
 	})
 	if err != nil {
 		s.cfg.Log.WithError(err).WithField("pool", params.Pool).Error("cannot read the pool's capacity")

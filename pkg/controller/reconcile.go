@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -32,19 +33,11 @@ const (
 	// because polling starts no child process.
 	watchInterval = time.Second
 
-	// reconcileWait is how long an RPC waits for a volume that a reconcile has locked. A
-	// reconcile waits equally long for a volume that an RPC has locked.
-	reconcileWait = 5 * time.Second
-	// reconcileTimeout limits the time that a reconcile spends on one volume. For example, it
-	// ends the wait for a zvol's device if the encryption key is not loaded.
-	reconcileTimeout = 20 * time.Second
-	// reconcileGrace is how long a reconcile waits for an operation that has timed out.
-	reconcileGrace = 2 * time.Second
 	// reconcileWorkers is the number of volumes per pool that are reconciled concurrently.
 	// Concurrency prevents a slow volume from delaying the rest.
 	//
 	// The number must stay small, because iSCSI targets are repaired one at a time. With many
-	// workers, the last worker would exceed reconcileTimeout while it waits.
+	// workers, the last worker would exceed StepTimeout while it waits.
 	reconcileWorkers = 32
 	// reconcileShared replaces the reconcileWorkers limit for NFS volumes that are mounted but
 	// not yet exported. This limit is high because one edit of etab exports all waiting
@@ -67,7 +60,7 @@ func (s *Service) Run(ctx context.Context) {
 	var pollers sync.WaitGroup
 	defer pollers.Wait()
 	pollers.Go(func() { s.cfg.KMS.Run(ctx) })
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		pollers.Go(func() { s.watchSpace(ctx, p) })
 	}
 	retry := startInterval
@@ -133,7 +126,7 @@ func (s *Service) waitForChange(ctx context.Context, pause time.Duration, seen s
 // poolStates returns the states of all pools as one comparable string. It runs no command.
 func (s *Service) poolStates(ctx context.Context) string {
 	var all strings.Builder
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		state, err := s.cfg.Host.PoolState(ctx, p.Parent)
 		if err != nil {
 			state = "none"
@@ -161,8 +154,8 @@ func (s *Service) Ready() error {
 		return err
 	}
 	var pools []error
-	for _, p := range s.all() {
-		err := p.lastError()
+	for _, p := range s.pools.All() {
+		err := p.Err()
 		if err == nil {
 			return nil
 		}
@@ -190,12 +183,12 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	s.mu.Lock()
 	s.servers = none
 	s.mu.Unlock()
-	defer s.trackChanges()()
+	defer s.pools.TrackChanges()()
 	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
 	complete := true
 	var mu sync.Mutex
 	var group sync.WaitGroup
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		group.Go(func() {
 			if away, stale := s.isAway(ctx, p); away {
 				mu.Lock()
@@ -219,21 +212,21 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	}
 	group.Wait()
 	if complete {
-		state.lost = s.publications().prune(func(id volume.ID) bool { return listed[id] })
+		state.lost = s.pools.Publications().Prune(func(id volume.ID) bool { return listed[id] })
 	}
 	s.removeStray(ctx, state, known, complete)
 	s.reportForeign(ctx)
 	s.heartbeat.Beat()
 	var holders []*record.Volume
-	for _, p := range s.all() {
-		holders = slices.Concat(holders, state.records[p.Name], p.index.ListTombstones())
+	for _, p := range s.pools.All() {
+		holders = slices.Concat(holders, state.records[p.Name], p.Index.ListTombstones())
 	}
 	s.probeKeys(ctx, holders)
 	s.heartbeat.Beat()
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
 	err := errors.Join(errs...)
 	s.storeResult(ctx, state, err)
-	s.setAllRead(err == nil)
+	s.pools.SetAllRead(err == nil)
 	return err
 }
 
@@ -242,23 +235,23 @@ func (s *Service) Reconcile(ctx context.Context) error {
 //
 // The operation timeout applies to opening the pool. The listing timeout, which can be
 // longer, applies to each listing.
-func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileState) ([]*record.Volume, error) {
-	before := p.currentImportState()
+func (s *Service) reconcilePool(ctx context.Context, p *pool.Pool, state *reconcileState) ([]*record.Volume, error) {
+	before := p.ImportState()
 	one, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	if err := s.openPool(one, p); err != nil {
-		return nil, s.handlePoolTimeout(p, err)
+	if err := p.Open(one); err != nil {
+		return nil, p.HandlePoolTimeout(err)
 	}
 	s.heartbeat.Beat()
-	listCtx, cancel := context.WithTimeout(ctx, s.listTimeout(p.Name))
+	listCtx, cancel := context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
 	defer cancel()
-	p.index.Begin()
+	p.Index.Begin()
 	early := s.newEarlyTargets(p, state)
 	read := early.reader(ctx)
-	children, err := op.Get(listCtx, s.read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return s.listChildren(ctx, p, read) })
+	children, err := op.Get(listCtx, s.pools.Read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return p.ListChildren(ctx, read) })
 	if err != nil {
 		early.finish(ctx)
-		return nil, s.handleListTimeout(ctx, p, err)
+		return nil, p.HandleListTimeout(ctx, err)
 	}
 	s.heartbeat.Beat()
 	records := children.Volumes
@@ -268,11 +261,11 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool, state *reconcileSt
 		return records, err
 	}
 	s.recordRestored(ctx, p, before, records, state)
-	listCtx, cancel = context.WithTimeout(ctx, s.listTimeout(p.Name))
+	listCtx, cancel = context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
 	defer cancel()
-	hidden, err := s.readIndex(listCtx, p, children)
+	hidden, err := p.ReadIndex(listCtx, children)
 	if err != nil {
-		return records, s.handleListTimeout(ctx, p, err)
+		return records, p.HandleListTimeout(ctx, err)
 	}
 	s.heartbeat.Beat()
 	s.sweep(ctx, p, hidden)
@@ -291,14 +284,14 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record.Volume
 	for _, rec := range records {
 		if rec.Err != nil {
 			if s.logOnce.IsNewError(rec.ID.String(), rec.Err) {
-				s.log(rec.ID).WithError(rec.Err).Error("volume is not usable")
+				s.pools.Log(rec.ID).WithError(rec.Err).Error("volume is not usable")
 			}
 			continue
 		}
 		// Skip a volume without publications, unless the cache says that it is published. In that
 		// case, someone removed the publications by hand, or an RPC is adding one right now.
 		// reconcileVolume locks the volume and handles both cases.
-		holder, _ := s.publications().holder(rec.UUID)
+		holder, _ := s.pools.Publications().Holder(rec.UUID)
 		switch _, mounted := mounts[rec.Dataset.Name]; {
 		case len(rec.Publications) == 0 && holder != rec.ID:
 		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].byUUID[rec.UUID].Complete:
@@ -330,7 +323,7 @@ func (s *Service) reconcileEach(ctx context.Context, list []*record.Volume, work
 func (s *Service) recordExport(state *reconcileState, r *record.Volume, err error) {
 	state.recordExportError(r.UUID, err)
 	if s.logOnce.IsNewError(r.ID.String(), err) {
-		s.log(r.ID).WithError(err).Error("cannot export published volume")
+		s.pools.Log(r.ID).WithError(err).Error("cannot export published volume")
 	}
 }
 
@@ -338,43 +331,28 @@ func (s *Service) recordExport(state *reconcileState, r *record.Volume, err erro
 // arguments r and mounts were read when the pool was listed. If an RPC has changed the
 // volume since then, reconcileVolume reads the current state instead.
 func (s *Service) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter) error {
-	return s.background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {
-		p, err := s.pool(r.ID.Pool)
+	return s.pools.Background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {
+		p, err := s.pools.Usable(r.ID.Pool)
 		if err != nil {
 			return err
 		}
 		where, mounted := mounts[r.Dataset.Name]
-		if s.hasChanged(r.ID) {
+		if s.pools.HasChanged(r.ID) {
 			mounted = false
-			if p, r, err = s.load(ctx, r.ID, usable); err != nil {
+			if p, r, err = s.pools.Load(ctx, r.ID, pool.OnlyUsable); err != nil {
 				return fault.IgnoreNotFound(err)
 			}
 		}
-		s.publications().update(r)
+		s.pools.Publications().Update(r)
 		e := exporters[r.Params.Protocol]
 		if e == nil {
 			return nil
 		}
-		if mounted && where == p.mountpointOf(r) || !r.WantsKey() {
+		if mounted && where == p.MountpointOf(r) || !r.WantsKey() {
 			return s.ensureExport(ctx, p, r, e)
 		}
 		return s.mountAndExport(ctx, p, r, e)
 	})
-}
-
-// background returns a Runner that locks the given key for a short step of background work. An RPC
-// that needs the same lock waits briefly instead of failing at once.
-//
-// If the step hangs, the Runner returns after a timeout, but the key stays locked.
-func (s *Service) background(what, pool, key string) op.Runner {
-	timeout := min(reconcileTimeout, s.cfg.Operation)
-	run := s.operation(pool, op.Spec{What: what, Keys: []string{key}, Detached: true, Timeout: timeout, Wait: reconcileWait, Background: true})
-	return func(ctx context.Context, fn func(context.Context) error) error {
-		ctx, cancel := context.WithTimeout(ctx, reconcileWait+timeout+reconcileGrace)
-		defer cancel()
-		defer s.heartbeat.Beat()
-		return run.Do(ctx, fn)
-	}
 }
 
 // removeStray removes each export of this driver instance whose volume is unpublished or no
@@ -404,7 +382,7 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
-			if s.publications().has(st.UUID) || rec == nil && !complete || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
+			if s.pools.Publications().Has(st.UUID) || rec == nil && !complete || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
 				continue
 			}
 			entry := s.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
@@ -431,8 +409,8 @@ func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export
 	if r := known[uuid]; r != nil {
 		key = r.ID.String()
 	}
-	return s.background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
-		if s.publications().has(uuid) {
+	return s.pools.Background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
+		if s.pools.Publications().Has(uuid) {
 			return nil
 		}
 		if err := s.checkAbandoned(ctx, st); err != nil {
@@ -440,8 +418,4 @@ func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export
 		}
 		return e.Remove(ctx, uuid)
 	})
-}
-
-func (s *Service) log(id volume.ID) logrus.FieldLogger {
-	return s.cfg.Log.WithField("volume", id.String())
 }

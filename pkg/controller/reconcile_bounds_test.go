@@ -16,6 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
@@ -69,7 +70,7 @@ func TestReconcileBesideAPoolThatDoesNotAnswer(t *testing.T) {
 	if d := time.Since(begin); d > 5*time.Second {
 		t.Errorf("four reconciles took %s", d)
 	}
-	if n := len(e.Operations()); n != 1 {
+	if n := len(e.Pools().Operations()); n != 1 {
 		t.Errorf("%d operations run, want the one that hangs", n)
 	}
 	_, err := e.Create(t.Context(), with(request("w", "nfs"), "pool", "other"))
@@ -179,7 +180,7 @@ func TestReconcileOfManyExports(t *testing.T) {
 
 // slowly delays one kind of ZFS listing, at most until its context ends.
 type slowly struct {
-	controller.ZFS
+	pool.ZFS
 	takes time.Duration
 	verb  atomic.Value
 	cut   atomic.Int32
@@ -250,7 +251,7 @@ func TestReconcileBesideAVolumeThatHangs(t *testing.T) {
 	}
 	e.wantOpened("b 192.0.2.21 rw", "c 192.0.2.21 rw")
 	close(gate)
-	waitFor(t, func() bool { return len(e.Operations()) == 0 })
+	waitFor(t, func() bool { return len(e.Pools().Operations()) == 0 })
 }
 
 // No command runs on a suspended pool, and RPC errors name the cause.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -18,7 +19,7 @@ import (
 // therefore never delays a node that waits for another target.
 type earlyTargets struct {
 	*Service
-	p     *pool
+	p     *pool.Pool
 	state *reconcileState
 	// slots limits the number of running writers.
 	slots   chan struct{}
@@ -38,15 +39,15 @@ type earlyExporter interface {
 	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
 }
 
-func (s *Service) newEarlyTargets(p *pool, state *reconcileState) *earlyTargets {
+func (s *Service) newEarlyTargets(p *pool.Pool, state *reconcileState) *earlyTargets {
 	return &earlyTargets{Service: s, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
 
 // reader returns the function that lists the pool. Restoring targets early needs
 // ZFS.ScanChildren, which delays the daemon's exit if it hangs. reader therefore uses
 // ScanChildren only for the first listing after the daemon starts or the pool moves.
-func (e *earlyTargets) reader(ctx context.Context) childrenReader {
-	if e.p.knownVolumes() != nil {
+func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
+	if e.p.KnownVolumes() != nil {
 		return e.cfg.ZFS.Children
 	}
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -133,7 +133,7 @@ func TestZvolsStayOpenOnlyAsLongAsNeeded(t *testing.T) {
 
 // afterScan calls a function at the end of ScanChildren.
 type afterScan struct {
-	controller.ZFS
+	pool.ZFS
 	then func()
 }
 

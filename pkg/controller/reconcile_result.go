@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -76,8 +77,8 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 	if err != nil {
 		now.Failed++
 	}
-	for _, p := range s.all() {
-		if p.currentImportState().isAbsent() {
+	for _, p := range s.pools.All() {
+		if p.ImportState().IsAbsent() {
 			continue
 		}
 		was := report.Pool{Name: p.Name, Parent: p.Parent}
@@ -124,15 +125,15 @@ func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry
 
 // poolResult builds the result for one pool. The last argument is the pool's result from the
 // previous reconcile.
-func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, was report.Pool) report.Pool {
+func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Pool, was report.Pool) report.Pool {
 	now := was
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
 	v, outage, err := s.observePool(ctx, p)
 	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // observePool has already handled the error
 	now.State, now.Trash = state, s.trashResult(p)
-	now.UsedBytes, now.AvailableBytes = p.usage()
-	if now.Err = p.lastError(); now.Err == nil {
+	now.UsedBytes, now.AvailableBytes = p.Usage()
+	if now.Err = p.Err(); now.Err == nil {
 		now.Err = err
 	}
 	if outage != nil && now.Err == nil {
@@ -156,10 +157,10 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 		}
 		return now
 	}
-	// isLocked covers only wrapped keys. If a key that an administrator must load is missing, the
+	// IsLocked covers only wrapped keys. If a key that an administrator must load is missing, the
 	// volume reports an export error instead.
 	v.keyMissing = r.isLocked
-	snapshots := p.index.SnapshotsByDataset()
+	snapshots := p.Index.SnapshotsByDataset()
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
 	for _, rec := range records {
@@ -169,7 +170,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool, wa
 		now.Volumes = append(now.Volumes, seen)
 	}
 	slices.SortFunc(now.Volumes, func(a, b report.Volume) int { return strings.Compare(a.ID, b.ID) })
-	tombstones := p.index.ListTombstones()
+	tombstones := p.Index.ListTombstones()
 	now.Deleted = 0
 	for _, g := range tombstones {
 		if g.Trash == nil {
@@ -192,7 +193,7 @@ func withConditions(list []report.Volume, conditions ...volume.Condition) []repo
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool, rec *record.Volume, v observation) report.Volume {
+func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool.Pool, rec *record.Volume, v observation) report.Volume {
 	e := report.Volume{Entry: s.entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
 	if err := state.exportErrs[rec.UUID]; err != nil {
@@ -204,7 +205,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
-	if s.hasChanged(rec.ID) || s.isLocked(rec.ID) {
+	if s.pools.HasChanged(rec.ID) || s.pools.IsLocked(rec.ID) {
 		e.Export = report.ExportNone
 		if e.Published() {
 			e.Export = report.ExportOpen

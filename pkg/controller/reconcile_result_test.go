@@ -213,8 +213,8 @@ func TestLastDoesNotWaitForAPool(t *testing.T) {
 	defer s.Close()
 	go func() { _ = s.Reconcile(context.Background()); close(ended) }()
 	<-entered
-	if r := s.Last(); !r.Ended.IsZero() || len(s.Operations()) == 0 || s.Stuck() != nil {
-		t.Errorf("the reconcile result is %+v, running %v", r, s.Operations())
+	if r := s.Last(); !r.Ended.IsZero() || len(s.Pools().Operations()) == 0 || s.Stuck() != nil {
+		t.Errorf("the reconcile result is %+v, running %v", r, s.Pools().Operations())
 	}
 	close(gate)
 	<-ended

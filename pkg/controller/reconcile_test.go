@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
@@ -44,20 +45,6 @@ func TestReconcileIsQuiet(t *testing.T) {
 	e.publish(to(e.create(request("v", "iscsi")), nodeA))
 	must(t, e.Reconcile(t.Context()))
 	e.wantOpened("worker-a")
-}
-
-// RPCs between reconciles do not accumulate tracking state.
-func TestNoTrackingBetweenReconciles(t *testing.T) {
-	e := newEnv(t)
-	for _, name := range []string{"a", "b"} {
-		v := e.create(request(name, "nfs"))
-		e.publish(to(v, nodeA))
-		must(t, e.Unpublish(t.Context(), v.ID, nodeA))
-		must(t, e.Delete(t.Context(), v.ID))
-	}
-	if n := e.Noted(); n != 0 {
-		t.Errorf("%d entries are still tracked", n)
-	}
 }
 
 // The exports of missing and unpublished volumes are removed.
@@ -140,7 +127,7 @@ func (e *env) reconcilingAt(set func(cfg *controller.Config, entered chan struct
 
 // oldTable is a host that delays the result of the first mount table read.
 type oldTable struct {
-	controller.Host
+	pool.Host
 	once sync.Once
 	wait func()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -21,7 +22,7 @@ const unlockWorkers = 8
 
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
-func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*record.Volume, state *reconcileState) error {
+func (s *Service) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *reconcileState) error {
 	keys, err := s.readKeyStates(ctx, p, records)
 	var ready []*record.Volume
 	byKMS := map[string][]*record.Volume{}
@@ -51,14 +52,14 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool, records []*recor
 
 // readKeyStates calls keyStates with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
-func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
-	if !slices.ContainsFunc(slices.Concat(records, p.index.ListTombstones()), (*record.Volume).IsEncrypted) {
+func (s *Service) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
+	if !slices.ContainsFunc(slices.Concat(records, p.Index.ListTombstones()), (*record.Volume).IsEncrypted) {
 		return nil, nil
 	}
 	defer s.heartbeat.Beat()
-	ctx, cancel := context.WithTimeout(ctx, s.listTimeout(p.Name))
+	ctx, cancel := context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
 	defer cancel()
-	return op.Get(ctx, s.read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
+	return op.Get(ctx, s.pools.Read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
 		return s.keyStates(ctx, p)
 	})
 }
@@ -66,7 +67,7 @@ func (s *Service) readKeyStates(ctx context.Context, p *pool, records []*record.
 // unlockPass unlocks the volumes of one pool and KMS during one reconcile.
 type unlockPass struct {
 	*Service
-	p      *pool
+	p      *pool.Pool
 	client *kms.Client // nil if the KMS is not configured
 	keys   map[string]zfs.KeyState
 	state  *reconcileState
@@ -99,10 +100,10 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 	group.SetLimit(unlockWorkers)
 	for _, r := range list {
 		group.Go(func() error {
-			err := u.background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
+			err := u.pools.Background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
 			u.state.recordExportError(r.UUID, err)
 			if u.logOnce.IsNewError("unlock "+r.UUID, err) {
-				u.log(r.ID).WithError(err).Error("cannot unlock volume, will retry")
+				u.pools.Log(r.ID).WithError(err).Error("cannot unlock volume, will retry")
 			}
 			return nil
 		})
@@ -113,18 +114,18 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 // unlockAndMount unlocks a volume, and mounts it if it is published over NFS. Mounting early
 // lets a single edit of etab export all of these volumes.
 func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err error) {
-	if u.hasChanged(r.ID) {
-		if _, r, err = u.load(ctx, r.ID, usable); err != nil || !r.WantsKey() {
+	if u.pools.HasChanged(r.ID) {
+		if _, r, err = u.pools.Load(ctx, r.ID, pool.OnlyUsable); err != nil || !r.WantsKey() {
 			return fault.IgnoreNotFound(err)
 		}
 	}
-	u.publications().update(r)
+	u.pools.Publications().Update(r)
 	if err := u.unlock(ctx, r); err != nil {
 		return r.UnlockError(err)
 	}
 	u.state.setLocked(r, false)
 	if r.Params.Kind() == volume.Filesystem && len(r.Publications) > 0 {
-		_, err = u.ensureMounted(ctx, u.p, r)
+		_, err = u.p.EnsureMounted(ctx, r)
 	}
 	return err
 }
@@ -184,9 +185,9 @@ func (s *Service) hasKMSReturned() (returned bool) {
 
 // relockIdle unloads the keys of unpublished volumes that have the parameter relock. Such a
 // key can still be loaded after a crash or a failed relock.
-func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record.Volume, keys map[string]zfs.KeyState, state *reconcileState) {
+func (s *Service) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *reconcileState) {
 	byRoot := map[string][]*record.Volume{}
-	for _, r := range slices.Concat(records, p.index.ListTombstones()) {
+	for _, r := range slices.Concat(records, p.Index.ListTombstones()) {
 		if key := keys[r.Dataset.Name]; key.Loaded {
 			byRoot[key.Root] = append(byRoot[key.Root], r)
 		}
@@ -195,7 +196,7 @@ func (s *Service) relockIdle(ctx context.Context, p *pool, records []*record.Vol
 		if slices.ContainsFunc(sharers, (*record.Volume).WantsKey) {
 			continue
 		}
-		s.logRelockError(sharers[0], s.background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
+		s.logRelockError(sharers[0], s.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
 			locked, err := s.relock(ctx, sharers[0])
 			for _, r := range sharers {
 				state.setLocked(r, locked)
@@ -211,7 +212,7 @@ func (r *reconcileState) setLocked(rec *record.Volume, locked bool) {
 	r.locked[rec.Dataset.Name] = locked
 }
 
-// isLocked reports whether the dataset has a wrapped key that is not loaded.
+// IsLocked reports whether the dataset has a wrapped key that is not loaded.
 func (r *reconcileState) isLocked(dataset string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

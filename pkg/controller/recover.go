@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
@@ -24,7 +25,7 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]record.Recoverable, []
 	var all []record.Recoverable
 	var skipped []Skipped
 	var errs []error
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		found, err := s.poolRecoverable(ctx, p)
 		all, skipped, errs = append(all, found.volumes...), append(skipped, found.skipped...), append(errs, err)
 	}
@@ -35,15 +36,15 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]record.Recoverable, []
 
 // Recoverable describes one volume. Like ListRecoverable, it needs no open pool.
 func (s *Service) Recoverable(ctx context.Context, volumeID string) (record.Recoverable, error) {
-	id, err := s.parseVolumeID(volumeID)
+	id, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return record.Recoverable{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	d, err := s.cfg.ZFS.Get(ctx, s.find(id.Pool).Dataset(id.Component))
+	d, err := s.cfg.ZFS.Get(ctx, s.pools.Find(id.Pool).Dataset(id.Component))
 	if err != nil {
-		return record.Recoverable{}, wrapZFSError(err, "read volume %s", id)
+		return record.Recoverable{}, pool.WrapError(err, "read volume %s", id)
 	}
 	r, ours := record.Read(id, d)
 	if !ours {
@@ -62,21 +63,21 @@ type recovery struct {
 	skipped []Skipped
 }
 
-func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error) {
+func (s *Service) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, error) {
 	if _, err := s.observeAvailablePool(ctx, p); err != nil {
 		return recovery{}, err
 	}
-	return op.Get(ctx, s.read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
-		if err := s.loadParentMountpoint(ctx, p); err != nil {
+	return op.Get(ctx, s.pools.Read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
+		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return found, err
 		}
-		records, err := s.listRecords(ctx, p)
+		records, err := p.ListVolumes(ctx)
 		if err != nil {
 			return found, err
 		}
 		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return found, wrapParentError(err, "list the datasets of pool %q", p.Name)
+			return found, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		for _, rec := range records {
 			if v, why := rec.Recoverable(); why != "" {
@@ -92,7 +93,7 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool) (recovery, error
 
 // skippedDatasets returns the datasets that have a volume's ZFS properties but cannot be
 // used as volumes. An example is the dataset of a deleted volume.
-func skippedDatasets(p *pool, found record.Descendants) (skipped []Skipped) {
+func skippedDatasets(p *pool.Pool, found record.Descendants) (skipped []Skipped) {
 	for _, d := range found.Datasets {
 		if !record.IsMarked(d) {
 			continue

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -38,7 +39,7 @@ func (a *attempt) newUUID() string {
 // rollBack removes everything that a failed CreateVolume call created, and returns the
 // call's original error. If the removal fails, rollBack returns fault.Unavailable instead,
 // so that the orchestrator retries and does not forget the volume.
-func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
+func (c creation) rollBack(ctx context.Context, p *pool.Pool, cause error) error {
 	ctx, cancel := op.Uninterrupted(ctx, c.cfg.Operation)
 	defer cancel()
 	var err error
@@ -53,7 +54,7 @@ func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
 	}
 	c.destroyCopySnapshot(ctx)
 	if fault.Kind(cause) == nil { // an earlier call that timed out may have created the volume
-		if _, _, err := c.load(ctx, c.id, anyState); fault.Kind(err) != fault.NotFound {
+		if _, _, err := c.pools.Load(ctx, c.id, pool.AnyState); fault.Kind(err) != fault.NotFound {
 			return fault.Pending(cause)
 		}
 	}
@@ -63,7 +64,7 @@ func (c creation) rollBack(ctx context.Context, p *pool, cause error) error {
 // removeCreated removes the volume if the current CreateVolume call created it. There is no
 // export to remove: the volume has been locked since its creation, so it cannot have been
 // published.
-func (c creation) removeCreated(ctx context.Context, p *pool) error {
+func (c creation) removeCreated(ctx context.Context, p *pool.Pool) error {
 	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
 	if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrBadValue) { // ErrBadValue means that the name is invalid, so the dataset cannot exist
 		return nil
@@ -85,7 +86,7 @@ func (c creation) removeCreated(ctx context.Context, p *pool) error {
 // zfs.ErrExists if they exist, and fault.Unavailable if the lookup fails.
 func (s *Service) snapshotOrFind(ctx context.Context, spec zfs.SnapshotSpec) error {
 	err := s.cfg.ZFS.Snapshot(ctx, spec)
-	if !fault.IsFinal(err) || errors.Is(err, zfs.ErrExists) || fault.Kind(wrapZFSError(err, "take snapshot")) != nil {
+	if !fault.IsFinal(err) || errors.Is(err, zfs.ErrExists) || fault.Kind(pool.WrapError(err, "take snapshot")) != nil {
 		return err
 	}
 	_, readErr := s.cfg.ZFS.Get(ctx, spec.Names[0]) // ZFS takes all snapshots or none

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -70,7 +71,7 @@ func TestRollbackFailureIsNotFinal(t *testing.T) {
 
 // brokenCopy leaves a partial copy and returns the result of fail.
 type brokenCopy struct {
-	controller.ZFS
+	pool.ZFS
 	e    *env
 	fail func() error
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -11,13 +12,13 @@ import (
 
 // shareFor returns the path that a node must mount for an NFS volume. It fails if a setting of the
 // NFS server would make that mount fail.
-func shareFor(ctx context.Context, p *pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
-	dir := p.mountpointOf(r)
-	if err := checkSharePath(dir); err != nil {
+func shareFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
+	dir := p.MountpointOf(r)
+	if err := pool.CheckSharePath(dir); err != nil {
 		return "", err
 	}
 	sharer, ok := e.(export.Sharer)
-	if !ok || !volume.ValidShare(dir) { // ensureMounted rejects "none" and "legacy"
+	if !ok || !volume.ValidShare(dir) { // EnsureMounted rejects "none" and "legacy"
 		return dir, nil
 	}
 	options := c.MountFlags

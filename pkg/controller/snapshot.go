@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -29,7 +30,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, par
 	if err := checkSnapshotParameters(parameters); err != nil {
 		return volume.Snapshot{}, err
 	}
-	vid, err := s.parseVolumeID(volumeID)
+	vid, err := s.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return volume.Snapshot{}, err
 	}
@@ -69,11 +70,11 @@ func checkSnapshotParameters(m map[string]string) error {
 // lockSnapshot returns a Runner that locks the volume and the snapshot name. Locking the name
 // prevents two concurrent calls from using one snapshot name for different volumes.
 func (s *Service) lockSnapshot(what string, id volume.SnapshotID) op.Runner {
-	return s.change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume)
+	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume)
 }
 
 func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string) (*record.Snapshot, error) {
-	p, err := s.pool(id.Volume.Pool)
+	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 	if snap != nil || err != nil {
 		return snap, err
 	}
-	_, rec, err := s.load(ctx, id.Volume, usable)
+	_, rec, err := s.pools.Load(ctx, id.Volume, pool.OnlyUsable)
 	if err != nil {
 		return nil, err
 	}
@@ -96,10 +97,10 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
 	if err != nil {
-		return nil, wrapZFSError(err, "take snapshot %s", id)
+		return nil, pool.WrapError(err, "take snapshot %s", id)
 	}
 	snap, _ = record.ReadSnapshot(id, record.NewSnapshotDataset(full, marks, rec.UUID))
-	p.index.AddSnapshot(id, index.LocationOf(snap))
+	p.Index.AddSnapshot(id, index.LocationOf(snap))
 	return snap, snap.Err
 }
 
@@ -112,7 +113,7 @@ func snapshotBytes(d zfs.Dataset) int64 {
 // findExistingSnapshot looks up the requested snapshot name in the index. It returns nil if
 // no snapshot has that name, and fault.Exists if the snapshot belongs to a different volume.
 // A deleted volume is treated as different from a new volume that reuses its name.
-func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID) (*record.Snapshot, error) {
+func (s *Service) findExistingSnapshot(ctx context.Context, p *pool.Pool, id volume.SnapshotID) (*record.Snapshot, error) {
 	snap, err := s.readIndexed(ctx, p, id, true)
 	if err != nil {
 		return nil, err
@@ -126,7 +127,7 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 	if index.LocationOf(snap).Dataset == p.Dataset(id.Volume.Component) {
 		return snap, nil
 	}
-	_, rec, err := s.load(ctx, id.Volume, usable)
+	_, rec, err := s.pools.Load(ctx, id.Volume, pool.OnlyUsable)
 	if fault.Kind(err) == fault.NotFound {
 		return snap, nil
 	}
@@ -141,8 +142,8 @@ func (s *Service) findExistingSnapshot(ctx context.Context, p *pool, id volume.S
 
 // checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the name of id.
 func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotID) error {
-	for _, p := range s.all() {
-		other, ok := p.index.SnapshotByName(id.Component)
+	for _, p := range s.pools.All() {
+		other, ok := p.Index.SnapshotByName(id.Component)
 		if !ok || other == id {
 			continue
 		}
@@ -159,26 +160,26 @@ func (s *Service) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotI
 
 // indexExistingSnapshot indexes and returns a snapshot that exists in ZFS but not in the
 // index, for example after an interrupted call.
-func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool, id volume.SnapshotID, full string) (*record.Snapshot, error) {
+func (s *Service) indexExistingSnapshot(ctx context.Context, p *pool.Pool, id volume.SnapshotID, full string) (*record.Snapshot, error) {
 	d, err := s.cfg.ZFS.Get(ctx, full)
 	if err != nil {
-		return nil, wrapZFSError(err, "read snapshot %s", id)
+		return nil, pool.WrapError(err, "read snapshot %s", id)
 	}
 	snap, ours := record.ReadSnapshot(id, d)
 	if !ours {
 		return nil, fault.New(fault.Exists, "snapshot %s exists and was not created by this driver: rename it, or choose another name", full)
 	}
-	p.index.AddSnapshot(id, index.LocationOf(snap))
+	p.Index.AddSnapshot(id, index.LocationOf(snap))
 	return snap, snap.Err
 }
 
 // GetSnapshot returns a snapshot, or fault.NotFound if it does not exist.
 func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Snapshot, error) {
-	id, err := s.parseSnapshot(snapshotID)
+	id, err := s.pools.ParseSnapshotID(snapshotID)
 	if err != nil {
 		return volume.Snapshot{}, err
 	}
-	return op.Get(ctx, s.read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (volume.Snapshot, error) {
+	return op.Get(ctx, s.pools.Read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (volume.Snapshot, error) {
 		snap, err := s.findSnapshot(ctx, id, false)
 		if err != nil {
 			return volume.Snapshot{}, err
@@ -187,20 +188,11 @@ func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Sn
 	})
 }
 
-// parseSnapshot parses a snapshot id and checks that its pool is configured.
-func (s *Service) parseSnapshot(id string) (volume.SnapshotID, error) {
-	snap, err := volume.ParseSnapshotID(id)
-	if err != nil {
-		return snap, err
-	}
-	return snap, s.checkPoolOf("snapshot", snap, snap.Volume.Pool)
-}
-
 // findSnapshot reads a snapshot and checks that it is usable. It also finds snapshots of
 // deleted volumes. It returns fault.NotFound if the snapshot does not exist. The argument
 // locked must be true if the caller has locked the volume.
 func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
-	p, err := s.pool(id.Volume.Pool)
+	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, err
 	}
@@ -228,9 +220,9 @@ func (s *Service) findSnapshot(ctx context.Context, id volume.SnapshotID, locked
 // If the caller has not locked the volume, a concurrent Delete can rename the dataset during
 // the read. If that Delete is still running, readIndexed returns fault.Busy. Otherwise
 // readIndexed retries with the new dataset name.
-func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
+func (s *Service) readIndexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	for {
-		at, ok, err := p.index.Snapshot(p.Name, id)
+		at, ok, err := p.Index.Snapshot(p.Name, id)
 		if err != nil || !ok {
 			return nil, err
 		}
@@ -239,13 +231,13 @@ func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID
 			return snap, err
 		}
 		if locked {
-			p.index.DropSnapshot(id)
+			p.Index.DropSnapshot(id)
 			return nil, nil
 		}
-		if s.isLocked(id.Volume) {
+		if s.pools.IsLocked(id.Volume) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
-		if now, _, err := p.index.Snapshot(p.Name, id); err != nil || now == at {
+		if now, _, err := p.Index.Snapshot(p.Name, id); err != nil || now == at {
 			return nil, err
 		}
 	}
@@ -253,7 +245,7 @@ func (s *Service) readIndexed(ctx context.Context, p *pool, id volume.SnapshotID
 
 // readUnindexed reads a snapshot without using the index. It derives the dataset name from
 // the volume id.
-func (s *Service) readUnindexed(ctx context.Context, p *pool, id volume.SnapshotID) (*record.Snapshot, error) {
+func (s *Service) readUnindexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID) (*record.Snapshot, error) {
 	snap, err := s.readAt(ctx, p, id, p.Dataset(id.Volume.Component))
 	if err == nil && snap == nil {
 		err = fault.New(fault.NotFound, "snapshot %s does not exist", id)
@@ -263,13 +255,13 @@ func (s *Service) readUnindexed(ctx context.Context, p *pool, id volume.Snapshot
 
 // readAt reads a snapshot of the given dataset. It returns nil if the snapshot does not
 // exist or was not created by this driver.
-func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dataset string) (*record.Snapshot, error) {
+func (s *Service) readAt(ctx context.Context, p *pool.Pool, id volume.SnapshotID, dataset string) (*record.Snapshot, error) {
 	d, err := s.cfg.ZFS.Lookup(ctx, dataset+"@"+id.Component)
 	if errors.Is(err, zfs.ErrNoParent) {
 		// The volume's dataset was not found. This also happens when the whole pool is unavailable,
 		// so check the pool before reporting that the snapshot does not exist.
 		if _, err := s.cfg.ZFS.Get(ctx, p.Parent); err != nil {
-			return nil, wrapParentError(err, "read snapshot %s", id)
+			return nil, pool.WrapParentError(err, "read snapshot %s", id)
 		}
 		return nil, nil
 	}
@@ -277,7 +269,7 @@ func (s *Service) readAt(ctx context.Context, p *pool, id volume.SnapshotID, dat
 		return nil, nil
 	}
 	if err != nil {
-		return nil, wrapZFSError(err, "read snapshot %s", id)
+		return nil, pool.WrapError(err, "read snapshot %s", id)
 	}
 	snap, ours := record.ReadSnapshot(id, d)
 	if !ours {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -17,7 +18,7 @@ import (
 // It returns fault.Invalid for a member of a group, and fault.Precondition while the
 // snapshot is in use on the storage host.
 func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
-	id, err := s.parseSnapshot(snapshotID)
+	id, err := s.pools.ParseSnapshotID(snapshotID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
@@ -39,8 +40,8 @@ func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
 
 // findSnapshotToDelete is like findSnapshot, but it also succeeds if the properties are
 // invalid or the encryption key is not loaded. The caller must have locked the volume.
-func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID) (*pool, *record.Snapshot, error) {
-	p, err := s.pool(id.Volume.Pool)
+func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID) (*pool.Pool, *record.Snapshot, error) {
+	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,13 +55,13 @@ func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID
 // removeSnapshot destroys a snapshot and its replica, if any. A volume that was restored from a
 // backup has the same snapshots as the tombstone of its original, with the same IDs. The index
 // holds the snapshot of the tombstone.
-func (s *Service) removeSnapshot(ctx context.Context, p *pool, snap *record.Snapshot) error {
+func (s *Service) removeSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	live := p.Dataset(snap.ID.Volume.Component)
-	if at, _, err := p.index.Snapshot(p.Name, snap.ID); err == nil && at.Replicated && index.LocationOf(snap).Dataset != live {
+	if at, _, err := p.Index.Snapshot(p.Name, snap.ID); err == nil && at.Replicated && index.LocationOf(snap).Dataset != live {
 		replica, err := s.readAt(ctx, p, snap.ID, live)
 		if replica != nil && replica.GUID() == snap.GUID() {
 			err = s.destroyOrHideSnapshot(ctx, p, replica)
-			p.index.AddSnapshot(snap.ID, at)
+			p.Index.AddSnapshot(snap.ID, at)
 		}
 		if err != nil {
 			return err
@@ -71,7 +72,7 @@ func (s *Service) removeSnapshot(ctx context.Context, p *pool, snap *record.Snap
 
 // destroyOrHideSnapshot destroys a snapshot. If a clone or a `zfs hold` prevents that, it calls
 // hideSnapshot instead.
-func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool, snap *record.Snapshot) error {
+func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	err := zfs.ErrDependents
 	if len(snap.Dataset.Clones()) == 0 && snap.Dataset.Bytes("userrefs") == 0 {
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
@@ -81,28 +82,28 @@ func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool, snap *reco
 	}
 	switch {
 	case err == nil, errors.Is(err, zfs.ErrNotExist):
-		p.index.DropSnapshot(snap.ID)
+		p.Index.DropSnapshot(snap.ID)
 		return nil
 	case errors.Is(err, zfs.ErrBusy):
 		return fault.New(fault.Precondition, "snapshot %s is in use on the storage host: %w; check whether it is being copied or mounted under .zfs/snapshot", snap.ID, err)
 	}
-	return wrapZFSError(err, "delete snapshot %s", snap.ID)
+	return pool.WrapError(err, "delete snapshot %s", snap.ID)
 }
 
 // hideSnapshot renames a snapshot so that its name can be reused. It then marks the snapshot
 // for deferred destruction. If the call is interrupted after the rename, the next reconcile
 // marks the snapshot.
-func (s *Service) hideSnapshot(ctx context.Context, p *pool, snap *record.Snapshot) error {
+func (s *Service) hideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	dataset, _, _ := zfs.CutSnapshot(snap.Dataset.Name)
 	uuid := volume.NewUUID()
 	hidden := dataset + "@" + record.DeletedPrefix + uuid
 	if err := s.cfg.ZFS.Rename(ctx, snap.Dataset.Name, hidden); err != nil {
 		return err
 	}
-	p.index.DropSnapshot(snap.ID)
+	p.Index.DropSnapshot(snap.ID)
 	err := s.cfg.ZFS.DestroyDeferred(ctx, hidden)
 	if err == nil {
-		p.index.MarkDeferred(uuid)
+		p.Index.MarkDeferred(uuid)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -17,7 +18,7 @@ type SnapshotFilter struct{ SnapshotID, VolumeID string }
 // ListSnapshots returns the snapshots that match the filter, sorted by id and paginated like
 // List. An unknown id in the filter yields an empty list.
 func (s *Service) ListSnapshots(ctx context.Context, f SnapshotFilter, limit int, token string) ([]volume.Snapshot, string, error) {
-	if err := volume.CheckPage(limit, token, s.parseSnapshot); err != nil {
+	if err := volume.CheckPage(limit, token, s.pools.ParseSnapshotID); err != nil {
 		return nil, "", err
 	}
 	all, err := s.filterSnapshots(ctx, f)
@@ -41,9 +42,9 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volu
 		}
 		return []volume.Snapshot{n}, nil
 	}
-	pools := s.names()
+	pools := s.pools.Names()
 	if f.VolumeID != "" {
-		id, err := s.parseVolumeID(f.VolumeID)
+		id, err := s.pools.ParseVolumeID(f.VolumeID)
 		if err != nil {
 			return nil, fault.IgnoreNotFound(err)
 		}
@@ -69,14 +70,14 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volu
 // listSnapshots returns the snapshots in a pool that were created through CSI. It runs one
 // zfs command.
 func (s *Service) listSnapshots(ctx context.Context, name string) ([]*record.Snapshot, error) {
-	p, err := s.pool(name)
+	p, err := s.pools.Usable(name)
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.read("ListSnapshots", name), func(ctx context.Context) ([]*record.Snapshot, error) {
+	return op.Get(ctx, s.pools.Read("ListSnapshots", name), func(ctx context.Context) ([]*record.Snapshot, error) {
 		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.Parent)
 		if err != nil {
-			return nil, wrapParentError(err, "list the snapshots of pool %q", name)
+			return nil, pool.WrapParentError(err, "list the snapshots of pool %q", name)
 		}
 		var list []*record.Snapshot
 		for _, d := range datasets {
@@ -86,7 +87,7 @@ func (s *Service) listSnapshots(ctx context.Context, name string) ([]*record.Sna
 			}
 			if n, ours := record.ReadSnapshot(id, d); ours {
 				if n.Err != nil {
-					s.log(id.Volume).WithError(n.Err).Error("snapshot is not usable")
+					s.pools.Log(id.Volume).WithError(n.Err).Error("snapshot is not usable")
 				}
 				list = append(list, n)
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
@@ -303,7 +304,7 @@ func TestSnapshotsBeforeTheFirstListing(t *testing.T) {
 }
 
 // unlisted cannot list snapshots.
-type unlisted struct{ controller.ZFS }
+type unlisted struct{ pool.ZFS }
 
 func (unlisted) Snapshots(context.Context, string) ([]zfs.Dataset, error) {
 	return nil, errors.New("the listing failed")

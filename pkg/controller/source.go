@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -26,10 +27,10 @@ func (s *Service) parseSource(r volume.Source) (*sourceID, error) {
 	case r.SnapshotID != "" && r.VolumeID != "":
 		return nil, fault.New(fault.Invalid, "the content source must be a snapshot or a volume, not both")
 	case r.SnapshotID != "":
-		id, err := s.parseSnapshot(r.SnapshotID)
+		id, err := s.pools.ParseSnapshotID(r.SnapshotID)
 		return &sourceID{volume: id.Volume, snapshot: id.Component}, err
 	case r.VolumeID != "":
-		id, err := s.parseVolumeID(r.VolumeID)
+		id, err := s.pools.ParseVolumeID(r.VolumeID)
 		return &sourceID{volume: id}, err
 	}
 	return nil, nil
@@ -78,7 +79,7 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 // caller has locked the source volume.
 func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
 	if id.snapshot == "" {
-		_, rec, err := s.load(ctx, id.volume, usable)
+		_, rec, err := s.pools.Load(ctx, id.volume, pool.OnlyUsable)
 		if err != nil {
 			return nil, err
 		}

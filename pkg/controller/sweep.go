@@ -6,40 +6,41 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // isSnapshotNeeded reports whether a linked clone or an unfinished copy still depends on the
 // snapshot h. The copy can be in any pool.
-func (s *Service) isSnapshotNeeded(p *pool, h record.HiddenSnapshot) bool {
+func (s *Service) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) bool {
 	_, name, _ := zfs.CutSnapshot(h.Name)
 	if strings.HasPrefix(name, record.CopyPrefix) {
-		for _, other := range s.all() {
-			if other.index.IsNeededByCopy(name) {
+		for _, other := range s.pools.All() {
+			if other.Index.IsNeededByCopy(name) {
 				return true
 			}
 		}
 	}
-	return strings.HasPrefix(name, record.ClonePrefix) && p.index.IsClone(h.UUID())
+	return strings.HasPrefix(name, record.ClonePrefix) && p.Index.IsClone(h.UUID())
 }
 
 // sweep destroys the datasets of deleted volumes once nothing depends on them. It also
 // destroys internal snapshots that remain after an interrupted call. Failures are logged,
 // and the next reconcile retries.
-func (s *Service) sweep(ctx context.Context, p *pool, own []record.HiddenSnapshot) {
+func (s *Service) sweep(ctx context.Context, p *pool.Pool, own []record.HiddenSnapshot) {
 	listed := map[string]bool{}
 	for _, h := range own {
 		listed[h.UUID()] = true
-		if s.isSnapshotNeeded(p, h) || p.index.IsDeferred(h.UUID()) {
+		if s.isSnapshotNeeded(p, h) || p.Index.IsDeferred(h.UUID()) {
 			continue
 		}
 		err := s.destroyHidden(ctx, p, h)
 		if !errors.Is(err, fault.Busy) && s.logOnce.IsNewError(h.Name, err) {
-			s.log(h.Volume).WithError(err).WithField("snapshot", h.Name).Warn("cannot destroy hidden snapshot, will retry")
+			s.pools.Log(h.Volume).WithError(err).WithField("snapshot", h.Name).Warn("cannot destroy hidden snapshot, will retry")
 		}
 	}
-	p.index.PruneDeferred(listed)
+	p.Index.PruneDeferred(listed)
 	s.cleanTrash(ctx, p)
 	if err := s.cleanTombstones(ctx, p); s.logOnce.IsNewError("tombstones "+p.Name, err) {
 		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
@@ -48,8 +49,8 @@ func (s *Service) sweep(ctx context.Context, p *pool, own []record.HiddenSnapsho
 
 // destroyHidden marks an internal snapshot for deferred destruction. It locks the volume, so
 // that no CreateVolume call can clone the snapshot at the same time.
-func (s *Service) destroyHidden(ctx context.Context, p *pool, h record.HiddenSnapshot) error {
-	return s.background("destroy hidden snapshot", p.Name, h.Volume.String()).Do(ctx, func(ctx context.Context) error {
+func (s *Service) destroyHidden(ctx context.Context, p *pool.Pool, h record.HiddenSnapshot) error {
+	return s.pools.Background("destroy hidden snapshot", p.Name, h.Volume.String()).Do(ctx, func(ctx context.Context) error {
 		if s.isSnapshotNeeded(p, h) {
 			return nil
 		}
@@ -61,7 +62,7 @@ func (s *Service) destroyHidden(ctx context.Context, p *pool, h record.HiddenSna
 		// snapshot of a copy: a retry of the copy creates a new snapshot with the same name, and
 		// sweeps must not skip that one.
 		if err == nil && !strings.Contains(h.Name, "@"+record.CopyPrefix) {
-			p.index.MarkDeferred(h.UUID())
+			p.Index.MarkDeferred(h.UUID())
 		}
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -32,7 +33,7 @@ func TestAdoptOfAPath(t *testing.T) {
 
 // misledHost frees a filesystem but reports a holder, as after a forged NFS state.
 type misledHost struct {
-	controller.Host
+	pool.Host
 	free func()
 }
 

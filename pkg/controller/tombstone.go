@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -14,7 +14,7 @@ import (
 // moveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
 // has snapshots or clones. The volume's name can then be reused, and the ids of its
 // snapshots remain valid.
-func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record.Volume) error {
+func (s *Service) moveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if err := s.renewTakenUUID(ctx, p, r); err != nil {
 		return err
 	}
@@ -22,61 +22,39 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool, r *record.Volum
 	if canmount, _ := r.Dataset.Value("canmount"); canmount == "on" && !p.CanMove(r.Dataset) {
 		// This tombstone still inherits a mount point, so `zfs mount -a` would mount it.
 		if err := s.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
-			return wrapZFSError(err, "delete volume %s", r.ID)
+			return pool.WrapError(err, "delete volume %s", r.ID)
 		}
 	}
 	err := s.cfg.ZFS.Rename(ctx, from, to)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := s.createContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
+		if err := s.pools.CreateContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
 			return err
 		}
 		err = s.cfg.ZFS.Rename(ctx, from, to)
 	}
-	if err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
+	if err != nil && (errors.Is(err, zfs.ErrExists) || !s.pools.DatasetExists(ctx, to)) {
 		if errors.Is(err, zfs.ErrNoSpace) {
 			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.Parent)
 		}
-		return wrapZFSError(err, "move volume %s to the .tombstones dataset to preserve its snapshots or clones", r.ID)
+		return pool.WrapError(err, "move volume %s to the .tombstones dataset to preserve its snapshots or clones", r.ID)
 	}
 	moved := *r
 	moved.Dataset.Name = to
-	p.index.AddTombstone(from, &moved)
+	p.Index.AddTombstone(from, &moved)
 	return nil
 }
 
 // renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
 // with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
-func (s *Service) renewTakenUUID(ctx context.Context, p *pool, r *record.Volume) error {
-	if !volume.ValidUUID(r.UUID) || p.index.CurrentDataset(r.UUID, "") == "" {
+func (s *Service) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if !volume.ValidUUID(r.UUID) || p.Index.CurrentDataset(r.UUID, "") == "" {
 		return nil
 	}
 	uuid := volume.NewUUID()
 	if err := s.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
-		return wrapZFSError(err, "delete volume %s", r.ID)
+		return pool.WrapError(err, "delete volume %s", r.ID)
 	}
 	r.UUID = uuid
-	return nil
-}
-
-// cleanupTimeout is the timeout for a check or rollback that follows a failed command. These
-// steps need their own timeout, because the request's context might have expired.
-const cleanupTimeout = 10 * time.Second
-
-// datasetExists reports whether a dataset exists. It works even if ctx has expired, so
-// callers can use it to find out whether a killed command took effect.
-func (s *Service) datasetExists(ctx context.Context, dataset string) bool {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	_, err := s.cfg.ZFS.Get(ctx, dataset)
-	return err == nil
-}
-
-// createContainer creates an unmounted filesystem that only holds other datasets.
-func (s *Service) createContainer(ctx context.Context, dataset string) error {
-	spec := zfs.Spec{Name: dataset, Properties: []zfs.Setting{{Name: "mountpoint", Value: "none"}, {Name: "canmount", Value: "off"}}}
-	if err := s.cfg.ZFS.Create(ctx, spec); err != nil && !errors.Is(err, zfs.ErrExists) {
-		return wrapZFSError(err, "create %s", dataset)
-	}
 	return nil
 }
 
@@ -86,9 +64,9 @@ func (s *Service) createContainer(ctx context.Context, dataset string) error {
 //
 // Datasets are never destroyed recursively. This protects snapshots that the index does not
 // know, such as those of other tools. Failures are logged, and the next reconcile retries.
-func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool, key string) {
+func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool.Pool, key string) {
 	for key != "" {
-		r, free := p.index.UnusedTombstone(key)
+		r, free := p.Index.UnusedTombstone(key)
 		if !free {
 			return
 		}
@@ -97,9 +75,9 @@ func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool, key stri
 		case errors.Is(err, zfs.ErrDependents):
 			return
 		case err != nil && !errors.Is(err, zfs.ErrNotExist):
-			s.log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
+			s.pools.Log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
 			return
 		}
-		key = p.index.RemoveTombstone(key)
+		key = p.Index.RemoveTombstone(key)
 	}
 }

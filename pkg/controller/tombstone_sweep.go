@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -14,8 +15,8 @@ import (
 // cleanTombstones destroys the datasets of deleted volumes (tombstones) that the driver no
 // longer needs. Other tools might have created snapshots of these datasets, so it first
 // lists the snapshots of all tombstones.
-func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
-	free := p.index.UnusedTombstones()
+func (s *Service) cleanTombstones(ctx context.Context, p *pool.Pool) error {
+	free := p.Index.UnusedTombstones()
 	if len(free) == 0 {
 		return nil
 	}
@@ -29,7 +30,7 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 		return err
 	}
 	for key, dataset := range free {
-		err := s.background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
+		err := s.pools.Background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
 			if err := s.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
 				return err
 			}
@@ -44,14 +45,14 @@ func (s *Service) cleanTombstones(ctx context.Context, p *pool) error {
 }
 
 // tombstoneSnapshots lists the snapshots of tombstones, by dataset.
-func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool, below string) (map[string][]zfs.Dataset, error) {
+func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below string) (map[string][]zfs.Dataset, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	list, err := op.Get(ctx, s.read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	list, err := op.Get(ctx, s.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		return s.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
-		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
+		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	byDataset := map[string][]zfs.Dataset{}
 	for _, d := range list {
@@ -67,17 +68,17 @@ func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool, below string)
 //
 // The snapshots are read from ZFS and not from the index, because an outdated index could
 // cause a CSI snapshot to be destroyed.
-func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool, below string) (func(name string) bool, error) {
+func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, below string) (func(name string) bool, error) {
 	if !s.cfg.DeleteForeignSnapshots {
 		return func(string) bool { return false }, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	marked, err := op.Get(ctx, s.read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	marked, err := op.Get(ctx, s.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		return s.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
-		return nil, wrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
+		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	ours := map[string]bool{}
 	for _, d := range marked {
@@ -103,7 +104,7 @@ func (s *Service) destroyForeignSnapshots(ctx context.Context, snapshots []zfs.D
 	}
 	for _, d := range snapshots {
 		if err := s.cfg.ZFS.Destroy(ctx, d.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
-			return wrapZFSError(err, "destroy the foreign snapshot %s", d.Name)
+			return pool.WrapError(err, "destroy the foreign snapshot %s", d.Name)
 		}
 	}
 	return nil

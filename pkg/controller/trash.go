@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -16,7 +17,7 @@ import (
 // moveToTrash turns an unmounted volume into a tombstone with a trash mark, and releases its
 // reservation. The mark is set before the rename, because a reconcile destroys unmarked
 // tombstones.
-func (s *Service) moveToTrash(ctx context.Context, p *pool, r *record.Volume) error {
+func (s *Service) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	now := time.Now().UTC()
 	r.Trash = &record.TrashMark{At: now}
 	keep, known := r.Retention()
@@ -32,22 +33,22 @@ func (s *Service) moveToTrash(ctx context.Context, p *pool, r *record.Volume) er
 		list = append(list, zfs.Setting{Name: "refreservation", Value: "none"})
 	}
 	if err := s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list); err != nil {
-		return wrapZFSError(err, "move volume %s to the trash", r.ID)
+		return pool.WrapError(err, "move volume %s to the trash", r.ID)
 	}
 	if err := s.moveToTombstones(ctx, p, r); err != nil {
 		return err
 	}
 	if !known {
-		s.log(r.ID).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
+		s.pools.Log(r.ID).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
 		return nil
 	}
-	s.log(r.ID).WithField("until", r.Trash.Until.Format(time.RFC3339)).Info("moved volume to the trash")
+	s.pools.Log(r.ID).WithField("until", r.Trash.Until.Format(time.RFC3339)).Info("moved volume to the trash")
 	return nil
 }
 
 // trashOrDestroy moves a volume to the trash. If the pool is too full for that, and evicting
 // older volumes would not help, it destroys the volume. Users can then still free space.
-func (s *Service) trashOrDestroy(ctx context.Context, p *pool, r *record.Volume) error {
+func (s *Service) trashOrDestroy(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	err := s.withRoom(ctx, func() error { return s.moveToTrash(ctx, p, r) }, needsBytes(p, 0))
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
@@ -55,7 +56,7 @@ func (s *Service) trashOrDestroy(ctx context.Context, p *pool, r *record.Volume)
 	if err := s.destroyOrHide(ctx, p, r); err != nil {
 		return err
 	}
-	if s.currentName(ctx, r) == r.Dataset.Name {
+	if s.pools.CurrentName(ctx, r) == r.Dataset.Name {
 		// The name is unchanged, so the volume was destroyed and did not become a tombstone.
 		s.reportEviction(p, s.trashEntry(r, r.Dataset, nil))
 	}
@@ -85,7 +86,7 @@ func inTrash(tombstones []*record.Volume) []*record.Volume {
 
 // readTrash reads from ZFS those of the given tombstones that are in the trash. It returns them
 // in the order of their deletion.
-func (s *Service) readTrash(ctx context.Context, p *pool, tombstones []*record.Volume) ([]trashed, error) {
+func (s *Service) readTrash(ctx context.Context, p *pool.Pool, tombstones []*record.Volume) ([]trashed, error) {
 	records := inTrash(tombstones)
 	if len(records) == 0 {
 		return nil, nil
@@ -105,9 +106,9 @@ func datasetNames(records []*record.Volume) []string {
 	return names
 }
 
-func (s *Service) readDescendants(ctx context.Context, p *pool, below string) (record.Descendants, error) {
+func (s *Service) readDescendants(ctx context.Context, p *pool.Pool, below string) (record.Descendants, error) {
 	all, err := s.cfg.ZFS.Inventory(ctx, below)
-	return record.GroupDescendants(all), wrapParentError(err, "list the trash of pool %q", p.Name)
+	return record.GroupDescendants(all), pool.WrapParentError(err, "list the trash of pool %q", p.Name)
 }
 
 // trashEntries describes the tombstones that have a trash mark in found, oldest first.
@@ -128,16 +129,16 @@ func (s *Service) trashEntries(tombstones []*record.Volume, found record.Descend
 
 // trashKey returns the name of the lock that must be held to remove a volume from the pool's
 // trash.
-func trashKey(p *pool) string { return "trash " + p.Name }
+func trashKey(p *pool.Pool) string { return "trash " + p.Name }
 
 // lockTrash returns a Runner that holds the lock of the pool's trash.
-func (s *Service) lockTrash(p *pool) op.Runner {
-	return s.operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: reconcileWait, Background: true})
+func (s *Service) lockTrash(p *pool.Pool) op.Runner {
+	return s.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an
 // ordinary tombstone. The caller must have read e while holding the lock of the trash.
-func (s *Service) discard(ctx context.Context, p *pool, e trashed) error {
+func (s *Service) discard(ctx context.Context, p *pool.Pool, e trashed) error {
 	err := zfs.ErrDependents
 	if !e.Held {
 		if err := s.destroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {
@@ -148,13 +149,13 @@ func (s *Service) discard(ctx context.Context, p *pool, e trashed) error {
 	switch {
 	case errors.Is(err, zfs.ErrDependents):
 		if err := s.cfg.ZFS.Inherit(ctx, e.Dataset, volume.PropDeleted); err != nil {
-			return wrapZFSError(err, "remove volume %s from the trash", e.ID)
+			return pool.WrapError(err, "remove volume %s from the trash", e.ID)
 		}
-		p.index.UnmarkTombstone(*e.record)
+		p.Index.UnmarkTombstone(*e.record)
 	case err == nil || errors.Is(err, zfs.ErrNotExist):
-		s.destroyUnusedTombstones(ctx, p, p.index.RemoveTombstone(e.record.IndexKey()))
+		s.destroyUnusedTombstones(ctx, p, p.Index.RemoveTombstone(e.record.IndexKey()))
 	default:
-		return wrapZFSError(err, "remove volume %s from the trash", e.ID)
+		return pool.WrapError(err, "remove volume %s from the trash", e.ID)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -58,8 +59,8 @@ func (l TrashList) Find(name string) (report.TrashEntry, error) {
 // ListTrash returns the deleted volumes that can be restored. It changes nothing.
 func (s *Service) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []report.TrashEntry{}}
-	for _, p := range s.all() {
-		list, err := op.Get(ctx, s.read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return s.poolTrash(ctx, p) })
+	for _, p := range s.pools.All() {
+		list, err := op.Get(ctx, s.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return s.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -73,15 +74,15 @@ func (s *Service) ListTrash(ctx context.Context) TrashList {
 
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is
 // empty outside the daemon.
-func (s *Service) poolTrash(ctx context.Context, p *pool) ([]trashed, error) {
-	if _, err := s.readParent(ctx, p); err != nil {
+func (s *Service) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error) {
+	if _, err := p.ReadParent(ctx); err != nil {
 		return nil, err
 	}
-	l, err := s.listChildren(ctx, p, s.cfg.ZFS.Children)
+	l, err := p.ListChildren(ctx, s.cfg.ZFS.Children)
 	if err != nil {
 		return nil, err
 	}
-	moved, err := s.hiddenChildren(ctx, p, record.TombstoneDir)
+	moved, err := p.ListHidden(ctx, record.TombstoneDir)
 	if err != nil {
 		return nil, err
 	}
@@ -97,23 +98,23 @@ func (s *Service) poolTrash(ctx context.Context, p *pool) ([]trashed, error) {
 
 // lockTrashed returns the pool of e, and a Runner that locks the volume and the trash. It also
 // locks the pool for this process.
-func (s *Service) lockTrashed(what string, e report.TrashEntry) (*pool, op.Runner, error) {
-	id, err := s.parseVolumeID(e.ID)
+func (s *Service) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runner, error) {
+	id, err := s.pools.ParseVolumeID(e.ID)
 	if err != nil {
 		return nil, nil, err
 	}
-	p := s.find(id.Pool)
+	p := s.pools.Find(id.Pool)
 	if of, _ := p.VolumeOf(e.Dataset); of != id || e.Dataset == p.Dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	return p, s.change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), s.acquirePool(p)
+	return p, s.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
-func (s *Service) readTrashed(ctx context.Context, p *pool, e report.TrashEntry) (*record.Volume, error) {
+func (s *Service) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashEntry) (*record.Volume, error) {
 	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
-		return nil, wrapZFSError(err, "read %s", e.Dataset)
+		return nil, pool.WrapError(err, "read %s", e.Dataset)
 	}
 	id, _ := p.VolumeOf(e.Dataset)
 	if r, ours := record.Read(id, d); ours && r.Trash != nil {
@@ -140,7 +141,7 @@ func (s *Service) Discard(ctx context.Context, e report.TrashEntry) error {
 		if err := s.discard(ctx, p, list[0]); err != nil {
 			return err
 		}
-		s.log(r.ID).Info("removed volume from the trash on request")
+		s.pools.Log(r.ID).Info("removed volume from the trash on request")
 		return nil
 	})
 }
@@ -169,7 +170,7 @@ func (s *Service) Restore(ctx context.Context, e report.TrashEntry) (Restored, e
 
 // restore gives the tombstone r its original name. After an interruption, the volume is either
 // still in the trash or usable.
-func (s *Service) restore(ctx context.Context, p *pool, r *record.Volume) (Restored, error) {
+func (s *Service) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
 	v, why := r.Recoverable()
 	if why != "" {
 		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.ID, why)
@@ -178,7 +179,7 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record.Volume) (Resto
 	if _, err := s.cfg.ZFS.Get(ctx, to); err == nil {
 		return result, fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.ID)
 	} else if !errors.Is(err, zfs.ErrNotExist) {
-		return result, wrapZFSError(err, "restore volume %s", r.ID)
+		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	if r.IsEncrypted() {
 		release, err := s.lockKey(ctx, r.KeyLockID())
@@ -198,11 +199,11 @@ func (s *Service) restore(ctx context.Context, p *pool, r *record.Volume) (Resto
 	if warning != "" {
 		result.Warnings = append(result.Warnings, warning)
 	}
-	if err := s.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.datasetExists(ctx, to)) {
-		return result, wrapZFSError(err, "restore volume %s", r.ID)
+	if err := s.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.pools.DatasetExists(ctx, to)) {
+		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
-	p.index.RestoreTombstone(r, to)
-	s.log(r.ID).Info("restored volume from the trash")
+	p.Index.RestoreTombstone(r, to)
+	s.pools.Log(r.ID).Info("restored volume from the trash")
 	if err := s.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.ID, volume.PropDeleted, err))
 	}
@@ -217,7 +218,7 @@ func (s *Service) reserveAgain(ctx context.Context, r *record.Volume, finalName 
 			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
 				r.ID, reserve.Name, reserve.Value, finalName), nil
 		} else if err != nil {
-			return "", wrapZFSError(err, "reserve the space of volume %s", r.ID)
+			return "", pool.WrapError(err, "reserve the space of volume %s", r.ID)
 		}
 	}
 	return "", nil

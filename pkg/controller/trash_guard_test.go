@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
@@ -32,7 +33,7 @@ func TestTrashKeepsANewVolumeIfAnEvictionFails(t *testing.T) {
 
 // slowFreeing is a host that frees the space of the dataset "freeing" only after some reads.
 type slowFreeing struct {
-	controller.Host
+	pool.Host
 	pool  *fakezfs.ZFS
 	reads *int
 }
@@ -158,7 +159,7 @@ func TestTrashRestoreWaitsForAnEviction(t *testing.T) {
 }
 
 // fullParent is a host on which a new mount point needs a free mebibyte.
-type fullParent struct{ controller.Host }
+type fullParent struct{ pool.Host }
 
 func (h fullParent) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
 	if free, err := h.Available(ctx, parent); err != nil || free < mebibyte {

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -19,12 +20,12 @@ const metadataBytes = 512 << 10
 var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 
 // spaceNeeds holds the bytes that a call takes from each pool.
-type spaceNeeds map[*pool]int64
+type spaceNeeds map[*pool.Pool]int64
 
 // needsFunc computes the needs of a call that has failed for lack of space.
 type needsFunc func(context.Context) (spaceNeeds, error)
 
-func needsBytes(p *pool, bytes int64) needsFunc {
+func needsBytes(p *pool.Pool, bytes int64) needsFunc {
 	return func(context.Context) (spaceNeeds, error) { return spaceNeeds{p: bytes}, nil }
 }
 
@@ -57,7 +58,7 @@ func (s *Service) withRoom(ctx context.Context, call func() error, needs needsFu
 }
 
 func (s *Service) countEvictions() (n uint64) {
-	for _, p := range s.all() {
+	for _, p := range s.pools.All() {
 		n += s.trashes[p].evictions()
 	}
 	return n
@@ -65,7 +66,7 @@ func (s *Service) countEvictions() (n uint64) {
 
 // usesTrash reports whether a pool has deleted volumes, or may still be freeing evicted ones.
 func (s *Service) usesTrash() bool {
-	return slices.ContainsFunc(s.all(), func(p *pool) bool {
+	return slices.ContainsFunc(s.pools.All(), func(p *pool.Pool) bool {
 		trash := s.trashResult(p)
 		return trash.Volumes > 0 || len(trash.Recent) > 0
 	})
@@ -108,7 +109,7 @@ func (s *Service) makeRoom(ctx context.Context, compute needsFunc) (bool, error)
 
 // readShortfall returns how many bytes a pool lacks for a call. If any are lacking, it also
 // returns the pool's trash.
-func (s *Service) readShortfall(ctx context.Context, p *pool, needed int64) (trashGraph, int64, error) {
+func (s *Service) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (trashGraph, int64, error) {
 	room, err := s.readSpace(ctx, p)
 	shortfall := needed + metadataBytes - room.expected
 	if err != nil || shortfall <= 0 {
@@ -128,7 +129,7 @@ func (s *Service) couldFit(ctx context.Context, needs spaceNeeds) (bool, error) 
 	return true, nil
 }
 
-func (s *Service) awaitSpace(ctx context.Context, p *pool, needed int64) error {
+func (s *Service) awaitSpace(ctx context.Context, p *pool.Pool, needed int64) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
 	for range freeingBackoff.Attempts(ctx) {

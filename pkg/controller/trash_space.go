@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -44,16 +45,16 @@ func (room space) headroomShortfall(freeable int64) int64 {
 // readSpace returns the free space of a pool. It reads the bytes that ZFS is still freeing
 // before it reads the available bytes. In the opposite order, bytes that are freed in between
 // would be missed, and a volume could be evicted needlessly.
-func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
+func (s *Service) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
 	freeing, err := s.cfg.Host.Freeing(ctx, p.Parent)
 	if err != nil {
-		return space{}, wrapParentError(err, "read the free space of pool %q", p.Name)
+		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 	}
 	d, err := s.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
-		return space{}, wrapParentError(err, "read the free space of pool %q", p.Name)
+		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 	}
-	p.recordUsage(d)
+	p.RecordUsage(d)
 	available := d.Bytes("available")
 	if d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0 {
 		// These properties change the available space of the parent itself, but not that of the
@@ -64,16 +65,16 @@ func (s *Service) readSpace(ctx context.Context, p *pool) (space, error) {
 		available = min(available, quota-d.Bytes("used"))
 	}
 	return space{available, available + freeing, d.Bytes("used") + available},
-		wrapParentError(err, "read the free space of pool %q", p.Name)
+		pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 }
 
 // measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
 // It also returns all volumes in the trash.
-func (s *Service) measureTrash(ctx context.Context, p *pool) (trashGraph, []trashed, error) {
+func (s *Service) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph, []trashed, error) {
 	if !hasTrash(p) {
 		return trashGraph{}, nil, nil
 	}
-	tombstones := p.index.ListTombstones()
+	tombstones := p.Index.ListTombstones()
 	below := p.CommonAncestor(datasetNames(tombstones))
 	if hasLiveOrigin(tombstones) {
 		below = p.Parent
@@ -100,7 +101,7 @@ func hasLiveOrigin(tombstones []*record.Volume) bool {
 // evict frees the given number of bytes, and reports whether it did. It destroys nothing if even
 // an empty trash would not free them. If a volume cannot be destroyed, evict plans again without
 // that volume. The caller must have read g while holding the lock of the trash.
-func (s *Service) evict(ctx context.Context, p *pool, g trashGraph, bytes int64) (bool, error) {
+func (s *Service) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64) (bool, error) {
 	var failures error
 	for bytes > 0 {
 		steps := g.plan(bytes)
@@ -110,7 +111,7 @@ func (s *Service) evict(ctx context.Context, p *pool, g trashGraph, bytes int64)
 		for _, step := range steps {
 			name := step.record.Dataset.Name
 			if err := s.destroyEvicted(ctx, p, step.tombstoneNode); err != nil {
-				failures = errors.Join(failures, wrapZFSError(err, "evict %s", name))
+				failures = errors.Join(failures, pool.WrapError(err, "evict %s", name))
 				g.keep(name)
 				break
 			}
@@ -122,7 +123,7 @@ func (s *Service) evict(ctx context.Context, p *pool, g trashGraph, bytes int64)
 }
 
 // destroyEvicted destroys a tombstone whose clones are gone.
-func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode) error {
+func (s *Service) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
 	for _, snapshot := range n.snapshots {
 		if endsWithClones(snapshot) {
 			continue
@@ -134,7 +135,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 	if err := s.destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return err
 	}
-	p.index.RemoveTombstone(n.record.IndexKey())
+	p.Index.RemoveTombstone(n.record.IndexKey())
 	if n.entry != nil {
 		s.reportEviction(p, *n.entry)
 	}
@@ -143,7 +144,7 @@ func (s *Service) destroyEvicted(ctx context.Context, p *pool, n *tombstoneNode)
 
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
-func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
+func (s *Service) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
 	if s.trashes[p].pauses.Load() > 0 || !hasTrash(p) {
 		return nil
 	}
@@ -152,7 +153,7 @@ func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
 		return err
 	}
 	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	freeable, complete := s.trashes[p].size(inTrash(p.index.ListTombstones()))
+	freeable, complete := s.trashes[p].size(inTrash(p.Index.ListTombstones()))
 	if !complete {
 		freeable = room.total
 	}
@@ -168,18 +169,18 @@ func (s *Service) restoreHeadroom(ctx context.Context, p *pool) error {
 }
 
 // cleanTrash removes the expired volumes from the trash, and then restores the headroom.
-func (s *Service) cleanTrash(ctx context.Context, p *pool) {
+func (s *Service) cleanTrash(ctx context.Context, p *pool.Pool) {
 	if !hasTrash(p) {
 		return
 	}
-	s.logTrashError(p, s.background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
+	s.logTrashError(p, s.pools.Background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
 		_, list, failures := s.measureTrash(ctx, p)
 		if failures != nil {
 			return failures
 		}
 		expired, postponed := s.trashes[p].expiry.check(list, currentInstant())
 		for _, e := range postponed {
-			s.log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
+			s.pools.Log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")
 		}
 		for _, e := range expired {
@@ -187,23 +188,23 @@ func (s *Service) cleanTrash(ctx context.Context, p *pool) {
 				failures = errors.Join(failures, err)
 				continue
 			}
-			s.log(e.record.ID).Info("removed expired volume from the trash")
+			s.pools.Log(e.record.ID).Info("removed expired volume from the trash")
 		}
 		return errors.Join(failures, s.restoreHeadroom(ctx, p))
 	}))
 }
 
 // watchSpace restores the headroom between reconciles. It runs until ctx ends.
-func (s *Service) watchSpace(ctx context.Context, p *pool) {
+func (s *Service) watchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.lastError() == nil && hasTrash(p) {
+		if p.Err() == nil && hasTrash(p) {
 			s.logTrashError(p, s.lockTrash(p).Do(ctx, func(ctx context.Context) error { return s.restoreHeadroom(ctx, p) }))
 		}
 		return true
 	})
 }
 
-func (s *Service) logTrashError(p *pool, err error) {
+func (s *Service) logTrashError(p *pool.Pool, err error) {
 	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && s.logOnce.IsNewError(trashKey(p), err) {
 		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot free deleted volumes, will retry")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -212,7 +213,7 @@ func TestTrashYieldsToADeletion(t *testing.T) {
 }
 
 // raidz is a host on which a zvol reserves twice as much as on a mirror.
-type raidz struct{ controller.Host }
+type raidz struct{ pool.Host }
 
 func (h raidz) ZvolReservation(ctx context.Context, s zfs.Spec) (int64, error) {
 	bytes, err := h.Host.ZvolReservation(ctx, s)
@@ -306,7 +307,7 @@ func TestTrashEvictsADoubtfulVolumeLast(t *testing.T) {
 
 // refusedDestroy is a pool in which one dataset cannot be destroyed.
 type refusedDestroy struct {
-	controller.ZFS
+	pool.ZFS
 	dataset string
 }
 

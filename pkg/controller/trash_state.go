@@ -8,6 +8,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -35,7 +36,7 @@ type trashState struct {
 }
 
 // pauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
-func (s *Service) pauseEvictions(p *pool) (resume func()) {
+func (s *Service) pauseEvictions(p *pool.Pool) (resume func()) {
 	t := s.trashes[p]
 	t.pauses.Add(1)
 	return func() { t.pauses.Add(-1) }
@@ -71,8 +72,8 @@ func (t *trashState) evictions() uint64 {
 }
 
 // trashResult returns the last known state of the trash. It runs no command.
-func (s *Service) trashResult(p *pool) report.Trash {
-	records := inTrash(p.index.ListTombstones())
+func (s *Service) trashResult(p *pool.Pool) report.Trash {
+	records := inTrash(p.Index.ListTombstones())
 	t := s.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
@@ -81,8 +82,8 @@ func (s *Service) trashResult(p *pool) report.Trash {
 	return report.Trash{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
-func (s *Service) reportEviction(p *pool, e trashed) {
-	s.log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
+func (s *Service) reportEviction(p *pool.Pool, e trashed) {
+	s.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
 	t := s.trashes[p]
 	t.mu.Lock()
@@ -91,4 +92,4 @@ func (s *Service) reportEviction(p *pool, e trashed) {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
-func hasTrash(p *pool) bool { return len(inTrash(p.index.ListTombstones())) > 0 }
+func hasTrash(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -123,7 +124,7 @@ func TestTrashWithAReusedName(t *testing.T) {
 }
 
 // stillFreeing is a host on which ZFS has not finished a destroy.
-type stillFreeing struct{ controller.Host }
+type stillFreeing struct{ pool.Host }
 
 func (stillFreeing) Freeing(context.Context, string) (int64, error) { return gib, nil }
 
@@ -208,7 +209,7 @@ func TestTrashOfADrainedPoolIsUntouched(t *testing.T) {
 	}
 }
 
-type rootRefused struct{ controller.Host }
+type rootRefused struct{ pool.Host }
 
 func (rootRefused) SetRoot(context.Context, string, zfs.Root) error { return zfs.ErrBadValue }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -60,7 +61,7 @@ func (s *Service) tryKeys(ctx context.Context, root string, k record.Key, try fu
 	if k.Pending != nil && fault.Kind(err) == fault.Precondition {
 		return s.tryKeys(ctx, root, record.Key{Current: *k.Pending}, try)
 	}
-	return wrapZFSError(err, "load the key of %s", root)
+	return pool.WrapError(err, "load the key of %s", root)
 }
 
 // unlockDataset reads a dataset and loads its key if necessary. If the record of a clone is
@@ -69,7 +70,7 @@ func (s *Service) tryKeys(ctx context.Context, root string, k record.Key, try fu
 func (s *Service) unlockDataset(ctx context.Context, name string) error {
 	d, err := s.cfg.ZFS.Lookup(ctx, name)
 	if err != nil || !d.KeyMissing() {
-		return wrapZFSError(err, "read %s", name)
+		return pool.WrapError(err, "read %s", name)
 	}
 	own, err := record.ReadKey(d)
 	if err == nil {
@@ -123,7 +124,7 @@ func (s *Service) useKey(ctx context.Context, r *record.Volume) (done func(), er
 		return nil, err
 	}
 	defer release()
-	if err := s.unlockDataset(ctx, s.currentName(ctx, r)); err != nil {
+	if err := s.unlockDataset(ctx, s.pools.CurrentName(ctx, r)); err != nil {
 		return nil, r.UnlockError(err)
 	}
 	s.keyUsers.add(id, 1)
@@ -133,31 +134,15 @@ func (s *Service) useKey(ctx context.Context, r *record.Volume) (done func(), er
 	}, nil
 }
 
-// currentName returns the current name of r's dataset. The name differs from r.dataset.Name if
-// the volume has become a tombstone since r was read.
-func (s *Service) currentName(ctx context.Context, r *record.Volume) string {
-	name := s.find(r.ID.Pool).index.CurrentDataset(r.UUID, r.Dataset.Name)
-	if name == r.Dataset.Name {
-		return name
-	}
-	// A volume that was received from a backup has the same uuid as the tombstone of the
-	// original. Use the tombstone only if the volume is really gone.
-	d, err := s.cfg.ZFS.Lookup(ctx, r.Dataset.Name)
-	if err == nil && record.UUIDOf(d) == r.UUID {
-		return d.Name
-	}
-	return name
-}
-
 // relockOrLog calls relock if the volume is unpublished and has the parameter relock. A
 // failure is only logged, because an error would keep the volume attached to its node. The
 // next reconcile tries again.
 func (s *Service) relockOrLog(ctx context.Context, r *record.Volume) {
-	if !r.Params.Relock || s.publications().has(r.UUID) {
+	if !r.Params.Relock || s.pools.Publications().Has(r.UUID) {
 		// The check uses s.published, because r.publications can be outdated after a long copy.
 		return
 	}
-	ctx, cancel := op.Uninterrupted(ctx, min(reconcileTimeout, s.cfg.Operation))
+	ctx, cancel := op.Uninterrupted(ctx, min(pool.StepTimeout, s.cfg.Operation))
 	defer cancel()
 	_, err := s.relock(ctx, r)
 	s.logRelockError(r, err)
@@ -165,7 +150,7 @@ func (s *Service) relockOrLog(ctx context.Context, r *record.Volume) {
 
 func (s *Service) logRelockError(r *record.Volume, err error) {
 	if s.logOnce.IsNewError("relock "+r.UUID, err) {
-		s.log(r.ID).WithError(err).Warn("cannot unload the volume's key, will retry")
+		s.pools.Log(r.ID).WithError(err).Warn("cannot unload the volume's key, will retry")
 	}
 }
 
@@ -173,7 +158,7 @@ func (s *Service) logRelockError(r *record.Volume, err error) {
 // of the volumes is published or an operation needs the key. It fails if the key could not be
 // loaded again. The result reports whether the key is now unloaded.
 func (s *Service) relock(ctx context.Context, r *record.Volume) (bool, error) {
-	p, id := s.find(r.ID.Pool), r.KeyLockID()
+	p, id := s.pools.Find(r.ID.Pool), r.KeyLockID()
 	release, err := s.lockKey(ctx, id)
 	if err != nil {
 		return false, err
@@ -183,12 +168,12 @@ func (s *Service) relock(ctx context.Context, r *record.Volume) (bool, error) {
 		return false, nil
 	}
 	states, err := s.keyStates(ctx, p)
-	name := s.currentName(ctx, r)
+	name := s.pools.CurrentName(ctx, r)
 	key := states[name]
 	if err != nil || !key.Loaded || p.InheritsKey(key.Root) {
 		return err == nil && !key.Loaded, err
 	}
-	records, err := s.listRecords(ctx, p)
+	records, err := p.ListVolumes(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -206,11 +191,11 @@ func (s *Service) relock(ctx context.Context, r *record.Volume) (bool, error) {
 		return false, fmt.Errorf("the key stays loaded, because it could not be loaded again: %w", err)
 	}
 	for _, other := range filesystems {
-		if err := s.unmount(ctx, other); err != nil {
+		if err := s.pools.Unmount(ctx, other); err != nil {
 			return false, err
 		}
 	}
-	err = retryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.UnloadKey(ctx, key.Root) })
+	err = pool.RetryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.UnloadKey(ctx, key.Root) })
 	return err == nil, err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -199,7 +200,7 @@ func TestRelockFollowsTheLastUnpublish(t *testing.T) {
 
 // beforeCopy runs a function at the start of each copy.
 type beforeCopy struct {
-	controller.ZFS
+	pool.ZFS
 	run func(snapshot string, s zfs.Spec) error
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -106,7 +107,7 @@ func asked() (*controller.Service, error) {
 	cfg := controller.Config{Driver: config.DefaultDriverName, Passive: true, Log: log,
 		Exporters: map[string]export.Exporter{volume.NFS: unused{}, volume.ISCSI: unused{}}}
 	for _, name := range []string{"tank", "fast"} {
-		cfg.Pools = append(cfg.Pools, controller.PoolConfig{Name: name, Parent: name + "/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}})
+		cfg.Pools = append(cfg.Pools, pool.Config{Name: name, Parent: name + "/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}})
 	}
 	return controller.New(cfg)
 }

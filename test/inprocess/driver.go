@@ -15,14 +15,14 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/sirupsen/logrus"
+	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -44,8 +44,8 @@ const (
 
 // Parts are the driver's dependencies. A test may replace them before the driver starts.
 type Parts struct {
-	ZFS       controller.ZFS
-	Host      controller.Host
+	ZFS       pool.ZFS
+	Host      pool.Host
 	Exporters map[string]export.Exporter
 	// CHAP is the pool's mode.
 	CHAP chap.Mode
@@ -161,7 +161,7 @@ func (d *Driver) start() {
 	p := d.parts()
 	volumes, err := controller.New(controller.Config{
 		Driver: DriverName,
-		Pools: []controller.PoolConfig{{
+		Pools: []pool.Config{{
 			Name: "tank", Parent: storage.Parent, Addresses: []netip.Addr{netip.MustParseAddr(PortalAddress)},
 			CHAP: p.CHAP,
 		}},

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -219,7 +219,7 @@ func TestFinalCodes(t *testing.T) {
 
 // pausedSnapshot keeps a volume busy until the test releases it.
 type pausedSnapshot struct {
-	controller.ZFS
+	pool.ZFS
 	entered, release chan struct{}
 }
 
@@ -236,7 +236,7 @@ func (z pausedSnapshot) Snapshot(ctx context.Context, s zfs.SnapshotSpec) error 
 // with FAILED_PRECONDITION. The node would keep its access.
 func TestFailedDetachIsPendingForEveryV0Attacher(t *testing.T) {
 	entered, release := make(chan struct{}), make(chan struct{})
-	o := newOrchestrator(t, "nfs", inZFS(func(z controller.ZFS) controller.ZFS { return pausedSnapshot{z, entered, release} }))
+	o := newOrchestrator(t, "nfs", inZFS(func(z pool.ZFS) pool.ZFS { return pausedSnapshot{z, entered, release} }))
 	o.must(o.make("v", o.parameters))
 	detach := func(timeout time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
@@ -22,15 +22,15 @@ var storageMutants = []mutant{
 	// A volume that the host still serves cannot be deleted.
 	{"a target is never closed", "cleanup/everything-can-be-undone", asExt4, exporter(volume.ISCSI)},
 	{"publications are not stored", "publish/published-volume-is-not-deleted", asExt4,
-		inZFS(func(z controller.ZFS) controller.ZFS { return setsNothing{z} })},
+		inZFS(func(z pool.ZFS) pool.ZFS { return setsNothing{z} })},
 	{"publications are not forgotten", "unpublish/volume-moves-to-another-node", asExt4,
-		inZFS(func(z controller.ZFS) controller.ZFS { return inheritsNothing{z} })},
+		inZFS(func(z pool.ZFS) pool.ZFS { return inheritsNothing{z} })},
 	{"a dataset that exists is taken for made", "create/repeat-with-other-parameters-already-exists", asBlock,
-		inZFS(func(z controller.ZFS) controller.ZFS { return takesWhatIsThere{z} })},
+		inZFS(func(z pool.ZFS) pool.ZFS { return takesWhatIsThere{z} })},
 	{"nothing is destroyed", "delete/deleted-volume-is-not-listed", asBlock,
-		inZFS(func(z controller.ZFS) controller.ZFS { return destroysNothing{z} })},
+		inZFS(func(z pool.ZFS) pool.ZFS { return destroysNothing{z} })},
 	{"the last volume is not listed", "list/all-volumes-with-their-attributes", overNFS,
-		inZFS(func(z controller.ZFS) controller.ZFS { return losesOne{z} })},
+		inZFS(func(z pool.ZFS) pool.ZFS { return losesOne{z} })},
 	{"a second node takes the volume from the first", "publish/second-node-is-refused-naming-the-first", asExt4,
 		unpublishesBefore(func(req proto.Message) string {
 			r, _ := req.(*csiv0.ControllerPublishVolumeRequest)
@@ -59,7 +59,7 @@ var nodeMutants = []mutant{
 		}},
 }
 
-func inZFS(wrap func(controller.ZFS) controller.ZFS) func(*Parts) {
+func inZFS(wrap func(pool.ZFS) pool.ZFS) func(*Parts) {
 	return func(p *Parts) { p.ZFS = wrap(p.ZFS) }
 }
 
@@ -83,17 +83,17 @@ type down struct{ export.Exporter }
 
 func (down) Ready(context.Context) error { return errors.New("down") }
 
-type setsNothing struct{ controller.ZFS }
+type setsNothing struct{ pool.ZFS }
 
 func (setsNothing) Set(context.Context, string, zfs.Setting) error { return nil }
 
 func (setsNothing) SetAll(context.Context, string, []zfs.Setting) error { return nil }
 
-type inheritsNothing struct{ controller.ZFS }
+type inheritsNothing struct{ pool.ZFS }
 
 func (inheritsNothing) Inherit(context.Context, string, string) error { return nil }
 
-type takesWhatIsThere struct{ controller.ZFS }
+type takesWhatIsThere struct{ pool.ZFS }
 
 func (z takesWhatIsThere) Create(ctx context.Context, s zfs.Spec) error {
 	err := z.ZFS.Create(ctx, s)
@@ -103,18 +103,18 @@ func (z takesWhatIsThere) Create(ctx context.Context, s zfs.Spec) error {
 	return err
 }
 
-type destroysNothing struct{ controller.ZFS }
+type destroysNothing struct{ pool.ZFS }
 
 func (destroysNothing) Destroy(context.Context, string) error { return nil }
 
-type losesOne struct{ controller.ZFS }
+type losesOne struct{ pool.ZFS }
 
 func (z losesOne) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := z.ZFS.Children(ctx, parent)
 	return list[:max(0, len(list)-1)], err
 }
 
-type overdrawn struct{ controller.Host }
+type overdrawn struct{ pool.Host }
 
 func (overdrawn) Available(context.Context, string) (int64, error) { return -1, nil }
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 )
@@ -19,7 +19,7 @@ import (
 // crowded lists each dataset and snapshot many times under different names, which
 // is much faster than creating them.
 type crowded struct {
-	controller.ZFS
+	pool.ZFS
 	copies int
 }
 
@@ -51,8 +51,7 @@ func (z crowded) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, e
 // is full, so a client that ignores next_token gets whatever fits into a message.
 func TestListsFitAMessage(t *testing.T) {
 	const entries = 40_000
-	o := newOrchestrator(t, "nfs", inZFS(func(z controller.ZFS) controller.ZFS { return crowded{z, entries - 1} }),
-		func(p *Parts) { p.Operation = 5 * time.Minute }) // the race detector makes such a listing slow
+	o := newOrchestrator(t, "nfs", inZFS(func(z pool.ZFS) pool.ZFS { return crowded{z, entries - 1} }))
 	ctx, name := t.Context(), strings.Repeat("n", 40)
 	o.parameters["mountOptions"] = "hard,noatime,rsize=1048576,wsize=1048576"
 	o.must(o.make(name, o.parameters))

@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
@@ -101,7 +102,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 	if err != nil {
 		return comparison{}, err
 	}
-	list, broken := controller.DesiredExports(controller.PoolConfig{Name: p.Name, Parent: p.Parent}, naming, base, datasets)
+	list, broken := controller.DesiredExports(pool.Config{Name: p.Name, Parent: p.Parent}, naming, base, datasets)
 	s := comparison{wanted: map[string]int{}, missing: map[string]missingExport{}}
 	for _, err := range broken {
 		s.broken = append(s.broken, err.Error())

@@ -28,7 +28,7 @@ func trashCalls(l *lifecycle) []call {
 	command := func(name, volume string, do func(*controller.Service, context.Context, report.TrashEntry) error) call {
 		return call{name: name, reconciled: true, do: func(ctx context.Context) (proto.Message, error) {
 			s := l.world.(*fakes).Volumes
-			if len(s.Operations()) > 0 { // an interrupted attempt is still running
+			if len(s.Pools().Operations()) > 0 { // an interrupted attempt is still running
 				return commandResult(ctx, fault.Busy)
 			}
 			e, err := s.ListTrash(ctx).Find(id(volume))

@@ -1,4 +1,4 @@
-package controller
+package pool
 
 import (
 	"context"
@@ -9,49 +9,49 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// errDuplicateUUID means that an unpublished volume has the same uuid as a published volume.
+// ErrDuplicateUUID means that an unpublished volume has the same uuid as a published volume.
 // This happens when a volume is copied with `zfs send -p` or `zfs send -R`. Exports are
 // identified by uuid, so an operation on the unpublished volume would disconnect the nodes
 // of the published volume.
-var errDuplicateUUID = errors.New("two volumes have the same uuid")
+var ErrDuplicateUUID = errors.New("two volumes have the same uuid")
 
-// otherWithUUID looks for a different volume that is published and has the same uuid as r.
+// OtherWithUUID looks for a different volume that is published and has the same uuid as r.
 // It returns the zero id if no such volume exists. A cached match is confirmed by reading
 // ZFS, because the dataset may have been renamed by hand.
-func (s *Service) otherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
-	holder, published := s.published.holder(r.UUID)
+func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
+	holder, published := s.published.Holder(r.UUID)
 	if !published || holder == r.ID || len(r.Publications) > 0 {
 		return volume.ID{}, nil
 	}
-	_, other, err := s.load(ctx, holder, anyState)
+	_, other, err := s.Load(ctx, holder, AnyState)
 	if fault.Kind(err) == fault.NotFound || err == nil && other.UUID != r.UUID {
 		return volume.ID{}, nil
 	}
 	return holder, err
 }
 
-// checkUniqueUUID returns errDuplicateUUID if a different volume is published and has the
+// CheckUniqueUUID returns ErrDuplicateUUID if a different volume is published and has the
 // same uuid as r.
-func (s *Service) checkUniqueUUID(ctx context.Context, r *record.Volume) error {
-	holder, err := s.otherWithUUID(ctx, r)
+func (s *Set) CheckUniqueUUID(ctx context.Context, r *record.Volume) error {
+	holder, err := s.OtherWithUUID(ctx, r)
 	if err != nil || holder == (volume.ID{}) {
 		return err
 	}
 	return duplicateUUIDError(r)
 }
 
-// duplicateUUIDError wraps errDuplicateUUID with advice. The message does not say which of
+// duplicateUUIDError wraps ErrDuplicateUUID with advice. The message does not say which of
 // the two volumes is the copy, because the driver cannot tell. The message omits the id of
 // the published volume, because that volume might belong to another tenant.
 func duplicateUUIDError(r *record.Volume) error {
 	return fault.New(fault.Precondition, "%w: %s and a published volume. One is a copy of the other, for example from `zfs send`. Find both with `zfs get tarn:uuid`. Run `tarn adopt` on the copy. If that fails, first move the copy out of the parent dataset",
-		errDuplicateUUID, r.ID)
+		ErrDuplicateUUID, r.ID)
 }
 
 // markDuplicateUUIDs sets err on each record that has the uuid of another, published volume. Both
 // can be published if a backup tool has set the properties of a copy locally. The export then stays
 // as it is, because a reconcile would otherwise switch it between the two datasets.
-func (s *Service) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) {
+func (s *Set) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) {
 	published := map[string]int{}
 	for _, r := range list {
 		if len(r.Publications) > 0 {
@@ -64,7 +64,7 @@ func (s *Service) markDuplicateUUIDs(ctx context.Context, list []*record.Volume)
 		case others > 0:
 			r.Err = duplicateUUIDError(r)
 		default:
-			r.Err = s.checkUniqueUUID(ctx, r)
+			r.Err = s.CheckUniqueUUID(ctx, r)
 		}
 	}
 }

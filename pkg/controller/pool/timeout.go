@@ -1,4 +1,4 @@
-package controller
+package pool
 
 import (
 	"context"
@@ -12,13 +12,13 @@ const (
 	// poolProbeTimeout is the timeout for checking whether a pool still responds. The check runs
 	// after a listing of the pool has timed out.
 	poolProbeTimeout = 10 * time.Second
-	// maxListFactor caps the listing timeout, as a multiple of the operation timeout.
-	maxListFactor = 8
+	// MaxListFactor caps the listing timeout, as a multiple of the operation timeout.
+	MaxListFactor = 8
 )
 
-// listTimeout returns the timeout for listing a pool. The initial value is the operation
-// timeout. handleListTimeout increases the value when a listing times out.
-func (s *Service) listTimeout(pool string) time.Duration {
+// ListTimeout returns the timeout for listing a pool. The initial value is the operation
+// timeout. HandleListTimeout increases the value when a listing times out.
+func (s *Set) ListTimeout(pool string) time.Duration {
 	p := s.pools[pool]
 	if p == nil {
 		return s.cfg.Operation
@@ -28,29 +28,29 @@ func (s *Service) listTimeout(pool string) time.Duration {
 	return max(p.listTimeout, s.cfg.Operation)
 }
 
-// handleListTimeout handles an error from listing a pool. If the listing timed out but the
+// HandleListTimeout handles an error from listing a pool. If the listing timed out but the
 // pool still responds, the timeout for the next listing is doubled. This keeps a large pool
 // on slow disks usable. An error that is not a timeout is returned unchanged.
-func (s *Service) handleListTimeout(ctx context.Context, p *pool, err error) error {
+func (p *Pool) HandleListTimeout(ctx context.Context, err error) error {
 	if !isTimeout(err) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(poolProbeTimeout, s.cfg.Operation))
+	ctx, cancel := context.WithTimeout(ctx, min(poolProbeTimeout, p.cfg.Operation))
 	defer cancel()
-	if err := s.openPool(ctx, p); err != nil {
-		return s.handlePoolTimeout(p, err)
+	if err := p.Open(ctx); err != nil {
+		return p.HandlePoolTimeout(err)
 	}
-	took := s.listTimeout(p.Name)
-	next := min(2*took, maxListFactor*s.cfg.Operation)
+	took := p.set.ListTimeout(p.Name)
+	next := min(2*took, MaxListFactor*p.cfg.Operation)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listTimeout = next
 	return fault.New(fault.Unavailable, "pool %q responds, but listing it timed out after %s; the next timeout is %s: %w", p.Name, took, next, err)
 }
 
-// handlePoolTimeout marks a pool as unusable if err is a timeout. RPCs then fail immediately
+// HandlePoolTimeout marks a pool as unusable if err is a timeout. RPCs then fail immediately
 // until the pool is reopened.
-func (s *Service) handlePoolTimeout(p *pool, err error) error {
+func (p *Pool) HandlePoolTimeout(err error) error {
 	if !isTimeout(err) {
 		return err
 	}

@@ -1,4 +1,4 @@
-package controller
+package pool
 
 import (
 	"maps"
@@ -9,13 +9,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// publicationCache records the node addresses to which each volume is published. The driver
+// Publications records the node addresses to which each volume is published. The driver
 // checks the cache before it drops an NFS client's state, because the client might still use
 // another volume.
 //
 // Every reconcile rebuilds the cache. Publish adds an entry before the node can mount the
 // volume.
-type publicationCache struct {
+type Publications struct {
 	mu     sync.Mutex
 	byUUID map[string]publishedVolume
 	// fresh contains the uuids of the entries that were written during the current reconcile.
@@ -23,7 +23,7 @@ type publicationCache struct {
 	fresh map[string]bool
 }
 
-// publishedVolume is an entry of the publicationCache.
+// publishedVolume is an entry of the Publications.
 type publishedVolume struct {
 	volume     volume.ID
 	filesystem bool
@@ -32,23 +32,23 @@ type publishedVolume struct {
 
 // beginListing must be called before the pools are listed. The listing can miss a volume
 // that is published after this call, so prune does not remove such a volume.
-func (p *publicationCache) beginListing() {
+func (p *Publications) beginListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = map[string]bool{}
 }
 
 // endListing stops tracking new entries.
-func (p *publicationCache) endListing() {
+func (p *Publications) endListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = nil
 }
 
-// prune removes the entries of volumes that no longer exist in their pool, and returns their
+// Prune removes the entries of volumes that no longer exist in their pool, and returns their
 // uuids. Delete refuses to delete a published volume, so someone must have destroyed or
 // renamed these volumes by hand.
-func (p *publicationCache) prune(listed func(volume.ID) bool) map[string]bool {
+func (p *Publications) Prune(listed func(volume.ID) bool) map[string]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	gone := map[string]bool{}
@@ -61,10 +61,10 @@ func (p *publicationCache) prune(listed func(volume.ID) bool) map[string]bool {
 	return gone
 }
 
-// drop removes the entry of an export that was removed, if the entry belongs to the given volume.
-func (p *publicationCache) drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
+// Drop removes the entry of an export that was removed, if the entry belongs to the given volume.
+func (p *Publications) Drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
 
-func (p *publicationCache) set(uuid string, u publishedVolume) {
+func (p *Publications) set(uuid string, u publishedVolume) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byUUID == nil {
@@ -83,14 +83,14 @@ func (p *publicationCache) set(uuid string, u publishedVolume) {
 }
 
 // forget removes the entries of a pool.
-func (p *publicationCache) forget(pool string) {
+func (p *Publications) forget(pool string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == pool })
 }
 
-// nfsClients returns the addresses of all nodes to which an NFS volume is published.
-func (p *publicationCache) nfsClients() []netip.Addr {
+// NFSClients returns the addresses of all nodes to which an NFS volume is published.
+func (p *Publications) NFSClients() []netip.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	seen := map[netip.Addr]bool{}
@@ -109,16 +109,16 @@ func (p *publicationCache) nfsClients() []netip.Addr {
 	return list
 }
 
-// holder returns the id of the published volume that has the given uuid.
-func (p *publicationCache) holder(uuid string) (volume.ID, bool) {
+// Holder returns the id of the published volume that has the given uuid.
+func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u, found := p.byUUID[uuid]
 	return u.volume, found
 }
 
-// uuid returns the uuid under which a volume is published.
-func (p *publicationCache) uuid(id volume.ID) (string, bool) {
+// UUID returns the uuid under which a volume is published.
+func (p *Publications) UUID(id volume.ID) (string, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for uuid, u := range p.byUUID {
@@ -129,15 +129,15 @@ func (p *publicationCache) uuid(id volume.ID) (string, bool) {
 	return "", false
 }
 
-// has reports whether a volume has a publication.
-func (p *publicationCache) has(uuid string) bool {
+// Has reports whether a volume has a publication.
+func (p *Publications) Has(uuid string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.byUUID[uuid].addresses) > 0
 }
 
-// update stores the publications of a volume.
-func (p *publicationCache) update(r *record.Volume) {
+// Update stores the publications of a volume.
+func (p *Publications) Update(r *record.Volume) {
 	u := publishedVolume{volume: r.ID, filesystem: r.Params.Kind() == volume.Filesystem}
 	for _, pub := range r.Publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
@@ -147,5 +147,5 @@ func (p *publicationCache) update(r *record.Volume) {
 	p.set(r.UUID, u)
 }
 
-// publications returns the cache of the published volumes of all pools.
-func (s *Service) publications() *publicationCache { return &s.published }
+// Publications returns the cache of the published volumes of all pools.
+func (s *Set) Publications() *Publications { return &s.published }

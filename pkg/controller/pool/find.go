@@ -1,4 +1,4 @@
-package controller
+package pool
 
 import (
 	"cmp"
@@ -16,15 +16,15 @@ import (
 
 // FindVolume returns the id of the live volume to which a command's argument refers; see RefersTo.
 // The id of an existing volume takes precedence over a claim with the same spelling.
-func (s *Service) FindVolume(ctx context.Context, argument string) (string, error) {
-	pools := s.names()
-	if id, err := s.parseVolumeID(argument); err == nil {
+func (s *Set) FindVolume(ctx context.Context, argument string) (string, error) {
+	pools := s.Names()
+	if id, err := s.ParseVolumeID(argument); err == nil {
 		pools = append([]string{id.Pool}, pools...)
 	}
 	matches := map[string]bool{}
 	var unreadable error
 	for _, name := range pools {
-		records, err := op.Get(ctx, s.read("list", name), func(ctx context.Context) ([]*record.Volume, error) { return s.listRecords(ctx, s.find(name)) })
+		records, err := op.Get(ctx, s.Read("list", name), func(ctx context.Context) ([]*record.Volume, error) { return s.pools[name].ListVolumes(ctx) })
 		if err != nil {
 			if strings.HasPrefix(argument, name+"/") {
 				return "", err
@@ -41,12 +41,12 @@ func (s *Service) FindVolume(ctx context.Context, argument string) (string, erro
 			}
 		}
 	}
-	return onlyMatch(argument, slices.Sorted(maps.Keys(matches)),
+	return OnlyMatch(argument, slices.Sorted(maps.Keys(matches)),
 		cmp.Or(unreadable, fault.New(fault.NotFound, "volume %s does not exist; use a volume from `tarn volumes`", volume.Printable(argument))))
 }
 
-// onlyMatch returns the only element of matches, or the error notFound if matches is empty.
-func onlyMatch(argument string, matches []string, notFound error) (string, error) {
+// OnlyMatch returns the only element of matches, or the error notFound if matches is empty.
+func OnlyMatch(argument string, matches []string, notFound error) (string, error) {
 	switch len(matches) {
 	case 0:
 		return "", notFound

@@ -1,4 +1,4 @@
-package controller
+package pool
 
 import (
 	"sync"
@@ -46,15 +46,15 @@ func (t *modifiedIDs) has(id volume.ID) bool {
 	return t.ids[id]
 }
 
-// setAllRead records whether a reconcile could read every pool and server.
-func (s *Service) setAllRead(all bool) { s.allRead.Store(all) }
+// SetAllRead records whether a reconcile could read every pool and server.
+func (s *Set) SetAllRead(all bool) { s.allRead.Store(all) }
 
-// wereAllRead returns the last argument of setAllRead, or false before the first reconcile.
-func (s *Service) wereAllRead() bool { return s.allRead.Load() }
+// WereAllRead returns the last argument of SetAllRead, or false before the first reconcile.
+func (s *Set) WereAllRead() bool { return s.allRead.Load() }
 
-// trackChanges starts to record the volumes that calls change, until the caller calls stop. A
+// TrackChanges starts to record the volumes that calls change, until the caller calls stop. A
 // reconcile calls it before it lists the pools.
-func (s *Service) trackChanges() (stop func()) {
+func (s *Set) TrackChanges() (stop func()) {
 	s.modified.reset()
 	s.published.beginListing()
 	return func() {
@@ -63,5 +63,5 @@ func (s *Service) trackChanges() (stop func()) {
 	}
 }
 
-// hasChanged reports whether a call has changed a volume since trackChanges was called.
-func (s *Service) hasChanged(id volume.ID) bool { return s.modified.has(id) }
+// HasChanged reports whether a call has changed a volume since TrackChanges was called.
+func (s *Set) HasChanged(id volume.ID) bool { return s.modified.has(id) }

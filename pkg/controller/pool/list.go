@@ -1,0 +1,77 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// ReadIndex loads a pool's snapshots and tombstones into the pool's index. It returns the
+// hidden snapshots, which the driver creates for clones and copies. The caller must call
+// index.begin before it lists the children, or concurrent changes are lost.
+func (p *Pool) ReadIndex(ctx context.Context, children index.Listing) ([]record.HiddenSnapshot, error) {
+	l, err := op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) (index.Listing, error) {
+		snapshots, err := p.cfg.ZFS.Snapshots(ctx, p.Parent)
+		if err != nil {
+			return index.Listing{}, WrapParentError(err, "list the snapshots of pool %q", p.Name)
+		}
+		tombstones, err := p.ListHidden(ctx, record.TombstoneDir)
+		if err != nil {
+			return index.Listing{}, err
+		}
+		incoming, err := p.ListHidden(ctx, record.IncomingDir)
+		return index.Listing{Volumes: children.Volumes, Snapshots: snapshots, Tombstones: append(tombstones, children.Tombstones...), Incoming: incoming}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return p.Index.Load(p.Layout, l), nil
+}
+
+// ListHidden lists the children of dir, which is TombstoneDir or IncomingDir. It returns
+// an empty list if that dataset does not exist.
+func (p *Pool) ListHidden(ctx context.Context, dir string) ([]zfs.Dataset, error) {
+	list, err := p.cfg.ZFS.Children(ctx, p.Dataset(dir))
+	if errors.Is(err, zfs.ErrNoParent) {
+		return nil, nil
+	}
+	return list, WrapParentError(err, "list %s of pool %q", dir, p.Name)
+}
+
+// ChildrenReader lists the datasets directly below parent, like ZFS.Children.
+type ChildrenReader func(ctx context.Context, parent string) ([]zfs.Dataset, error)
+
+// ListVolumes reads all volumes of a pool. It must be called from within an operation.
+func (p *Pool) ListVolumes(ctx context.Context) ([]*record.Volume, error) {
+	l, err := p.ListChildren(ctx, p.cfg.ZFS.Children)
+	return l.Volumes, err
+}
+
+// ListChildren reads the volumes of a pool. It also returns the tombstones that are directly
+// below the parent dataset; see TombstonePrefix.
+func (p *Pool) ListChildren(ctx context.Context, read ChildrenReader) (index.Listing, error) {
+	datasets, err := read(ctx, p.Parent)
+	if err != nil {
+		return index.Listing{}, WrapParentError(err, "list pool %q", p.Name)
+	}
+	var l index.Listing
+	ids := []volume.ID{}
+	for _, d := range datasets {
+		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {
+			l.Tombstones = append(l.Tombstones, d)
+		}
+		if r, ours := p.ReadChild(d); ours {
+			l.Volumes = append(l.Volumes, r)
+			ids = append(ids, r.ID)
+		}
+	}
+	p.setKnownVolumes(ids)
+	p.set.markDuplicateUUIDs(ctx, l.Volumes)
+	return l, nil
+}

@@ -1,0 +1,76 @@
+package pool
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// ZFS is the part of pkg/zfs that the service uses.
+type ZFS interface {
+	Datasets
+	Snapshots
+	ZFSKeys
+	// Inventory lists all datasets and snapshots below the parent dataset, including those that
+	// other tools created. It runs one command, which reads zfs.InventoryProperties.
+	Inventory(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	// FindByProperty finds the filesystems and zvols on which a user property is set. It returns
+	// a map from property value to dataset name. A single command searches all imported pools.
+	FindByProperty(ctx context.Context, property string) (map[string]string, error)
+}
+
+// Datasets reads and changes filesystems and zvols. Some methods also accept snapshots.
+type Datasets interface {
+	// Get runs a command that reads all properties.
+	Get(ctx context.Context, name string) (zfs.Dataset, error)
+	// Lookup normally starts no process, but reads only the properties of zfs.Dataset.Brief. A
+	// Lookup that hangs in the kernel delays the daemon's exit, so periodic checks use Get.
+	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	// Inherited has the same limits as Lookup and normally starts no process.
+	Inherited(ctx context.Context, filesystem string) (zfs.Inherited, error)
+	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	// ScanChildren is like Children, but has the same limits as Lookup and normally starts no
+	// process. It passes each child to found, if possible before the listing has ended.
+	ScanChildren(ctx context.Context, parent string, found func(zfs.Dataset)) ([]zfs.Dataset, error)
+	Create(ctx context.Context, s zfs.Spec) error
+	Destroy(ctx context.Context, name string) error
+	Set(ctx context.Context, name string, s zfs.Setting) error
+	Inherit(ctx context.Context, name, property string) error
+	Rename(ctx context.Context, from, to string) error
+	Attributes
+}
+
+// Attributes holds the operations for expanding and modifying a volume.
+type Attributes interface {
+	// GetWithParent is like Lookup, but also reads the parent dataset.
+	GetWithParent(ctx context.Context, name string) (d, above zfs.Dataset, err error)
+	// SetAll runs one command that sets the properties in the given order. If the command fails,
+	// some of the properties might already be set.
+	SetAll(ctx context.Context, name string, list []zfs.Setting) error
+}
+
+// Snapshots creates, lists, clones, copies and destroys snapshots.
+type Snapshots interface {
+	Snapshot(ctx context.Context, s zfs.SnapshotSpec) error
+	Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	// SnapshotUses lists all snapshots below the parent dataset, including those that other
+	// tools created. Each entry reports the snapshot's clones and its number of ZFS holds.
+	SnapshotUses(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	Clone(ctx context.Context, snapshot string, s zfs.Spec) error
+	// Promote makes a clone the owner of its origin snapshot and of all older snapshots.
+	Promote(ctx context.Context, clone string) error
+	DestroyDeferred(ctx context.Context, snapshot string) error
+	// Copy copies a snapshot into a new dataset, or resumes an interrupted copy.
+	Copy(ctx context.Context, snapshot string, s zfs.Spec) error
+	// DropCopy destroys a partial copy.
+	DropCopy(ctx context.Context, dataset string) error
+}
+
+// ZFSKeys loads, unloads and replaces the keys of encryption roots.
+type ZFSKeys interface {
+	KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyState, error)
+	LoadKey(ctx context.Context, root string, key []byte) error
+	CheckKey(ctx context.Context, root string, key []byte) error
+	UnloadKey(ctx context.Context, root string) error
+	ChangeKey(ctx context.Context, root string, key []byte) error
+}
