@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
 func keysCommand() *cobra.Command {
@@ -50,13 +51,13 @@ unhealthy or refuses a key.`,
 		if err != nil {
 			return err
 		}
-		status, err := volumes.KeyStatus(c.Context())
+		status, err := volumes.Keys().Status(c.Context())
 		for _, k := range status.KMS {
 			if k.Error != "" {
 				err = errors.Join(err, fmt.Errorf("KMS %q is unhealthy", k.Name))
 			}
 		}
-		if slices.ContainsFunc(status.Volumes, func(e controller.KeyEntry) bool { return e.State == controller.KeyRefused }) {
+		if slices.ContainsFunc(status.Volumes, func(e keyring.Entry) bool { return e.State == keyring.Refused }) {
 			err = errors.Join(err, errors.New("a KMS refuses the keys of some volumes: do not reboot; restore the KMS key, or run `tarn keys rekey` for each volume that is not locked"))
 		}
 		return errors.Join(printAs(out, status, printKeyStatus), err)
@@ -73,7 +74,7 @@ func openVolumes(c *cobra.Command, flags *config.Flags) (*controller.Service, er
 }
 
 func keysRewrapCommand() *cobra.Command {
-	return keyActionCommand(controller.RewrapKey, &cobra.Command{
+	return keyActionCommand(keyring.Rewrap, &cobra.Command{
 		Use:   "rewrap [VOLUME | --all]",
 		Short: "Wrap the keys of volumes with the current key of their KMS",
 		Long: `Wrap the key of a volume with the current key of its KMS. Run this command after you
@@ -97,7 +98,7 @@ With --to, the keys move to another KMS. Both must be configured and healthy.`,
 }
 
 func keysRekeyCommand() *cobra.Command {
-	return keyActionCommand(controller.Rekey, &cobra.Command{
+	return keyActionCommand(keyring.Rekey, &cobra.Command{
 		Use:   "rekey VOLUME",
 		Short: "Replace the key of a volume and of the clones that share it",
 		Long: `Replace the key of a volume with a new random key. ZFS does not encrypt the data
@@ -117,7 +118,7 @@ If the command is interrupted, the volumes stay usable and you can repeat it. Ru
 }
 
 func keysVerifyCommand() *cobra.Command {
-	return keyActionCommand(controller.VerifyKey, &cobra.Command{
+	return keyActionCommand(keyring.Verify, &cobra.Command{
 		Use:   "verify [VOLUME]",
 		Short: "Check that encrypted volumes could be unlocked after a reboot",
 		Long: `Unwrap the key of a volume with its KMS, and check that ZFS accepts the key. Without
@@ -129,17 +130,17 @@ The exit status is 1 if any check fails.`,
 }
 
 // keyActionCommand adds the flags and the implementation of an action to c.
-func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Command {
+func keyActionCommand(action keyring.Action, c *cobra.Command) *cobra.Command {
 	flags := config.Bind(c.Flags())
 	out := bindOutput(c)
-	request := controller.KeyRequest{Action: action}
-	if action != controller.Rekey {
+	request := keyring.Request{Action: action}
+	if action != keyring.Rekey {
 		c.Flags().BoolVar(&request.All, "all", false, "select all encrypted volumes")
 	}
-	if action != controller.VerifyKey {
+	if action != keyring.Verify {
 		c.Flags().StringVar(&request.To, "to", "", "wrap the keys with this `KMS` instead of their own")
 	}
-	if action == controller.RewrapKey {
+	if action == keyring.Rewrap {
 		c.Flags().StringVar(&request.From, "from", "", "with --all, select only the keys that this `KMS` wraps")
 		c.Flags().BoolVar(&request.Force, "force", false, "with --all, also rewrap the keys that are already current")
 	}
@@ -152,7 +153,7 @@ func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Comm
 			return errors.New("cannot combine a volume with --all: pass only one of them")
 		case len(args) > 0:
 			request.Volume = strings.TrimSpace(args[0])
-		case action == controller.VerifyKey:
+		case action == keyring.Verify:
 			request.All = true
 		case !request.All:
 			return errors.New("an argument is missing: pass a volume from `tarn keys status`, or --all")
@@ -173,9 +174,9 @@ func keyActionCommand(action controller.KeyAction, c *cobra.Command) *cobra.Comm
 }
 
 // printKeyOutcomes prints the outcomes of an action, and returns an error if any has failed.
-func printKeyOutcomes(out *printer, action string, outcomes []controller.KeyOutcome) error {
+func printKeyOutcomes(out *printer, action string, outcomes []keyring.Outcome) error {
 	err := printAs(out, outcomes, printOutcomeTable)
-	if slices.ContainsFunc(outcomes, func(o controller.KeyOutcome) bool { return o.Error != "" }) {
+	if slices.ContainsFunc(outcomes, func(o keyring.Outcome) bool { return o.Error != "" }) {
 		err = errors.Join(err, fmt.Errorf("cannot %s some volumes: fix the listed causes and repeat the command", action))
 	}
 	return err

@@ -36,7 +36,7 @@ The exit status is 1 if a pool or a wrapped key cannot be read.`,
 		if err != nil {
 			return err
 		}
-		list, unreadable := volumes.ExportKeys(c.Context())
+		list, unreadable := volumes.Keys().Export(c.Context())
 		if out.file == "" {
 			return errors.Join(printAs(out, list, printJSON), unreadable)
 		}
@@ -74,7 +74,7 @@ never replaces a key that works. In a container, FILE is a path on the storage h
 		if err != nil {
 			return err
 		}
-		outcomes, err := volumes.ImportKey(c.Context(), strings.TrimSpace(args[1]), backups)
+		outcomes, err := volumes.Keys().Import(c.Context(), strings.TrimSpace(args[1]), backups)
 		if err != nil {
 			return err
 		}

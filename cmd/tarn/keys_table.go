@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"io"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
 // printKeyStatus writes the tables of `tarn keys status`.
-func printKeyStatus(w io.Writer, s controller.KeyStatus) error {
+func printKeyStatus(w io.Writer, s keyring.Status) error {
 	rows := [][]string{{"KMS", "CURRENT KEY ID", "HEALTH"}}
 	for _, k := range s.KMS {
 		rows = append(rows, []string{k.Name, k.KeyID, cmp.Or(k.Error, "OK")})
@@ -32,7 +32,7 @@ func printKeyStatus(w io.Writer, s controller.KeyStatus) error {
 }
 
 // printOutcomeTable writes the table of `tarn keys verify`, `rewrap` and `rekey`.
-func printOutcomeTable(w io.Writer, list []controller.KeyOutcome) error {
+func printOutcomeTable(w io.Writer, list []keyring.Outcome) error {
 	rows := [][]string{{"VOLUME", "RESULT"}}
 	for _, o := range list {
 		if o.Error != "" {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -39,9 +40,9 @@ func TestTheTableOfVolumes(t *testing.T) {
 
 func TestTheTableOfKeys(t *testing.T) {
 	var out strings.Builder
-	err := printKeyStatus(&out, controller.KeyStatus{KMS: []controller.KMSEntry{{Name: "local", KeyID: "2"}}, Volumes: []controller.KeyEntry{
-		{KeyHolder: controller.KeyHolder{Volume: "tank/a", Dataset: "a", Deleted: true}, EncryptionRoot: "a", KMS: "local", KeyID: "2", State: "current"},
-		{KeyHolder: controller.KeyHolder{Volume: "tank/c", Dataset: "c"}, EncryptionRoot: "a", KMS: "local", KeyID: "1", State: "outdated", Locked: true},
+	err := printKeyStatus(&out, keyring.Status{KMS: []keyring.KMSEntry{{Name: "local", KeyID: "2"}}, Volumes: []keyring.Entry{
+		{Holder: keyring.Holder{Volume: "tank/a", Dataset: "a", Deleted: true}, EncryptionRoot: "a", KMS: "local", KeyID: "2", State: "current"},
+		{Holder: keyring.Holder{Volume: "tank/c", Dataset: "c"}, EncryptionRoot: "a", KMS: "local", KeyID: "1", State: "outdated", Locked: true},
 	}})
 	wantRows(t, &out, err, "KMS CURRENT KEY ID HEALTH", "local 2 OK", "", "VOLUME KMS KEY ID STATE LOCKED SHARES KEY OF",
 		"tank/a (deleted) local 2 current no -", "tank/c local 1 outdated yes tank/a (deleted)")

@@ -101,7 +101,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	identity := map[string]map[string]string{}
 	for _, p := range d.config.Pools {
 		identity[p.Name] = d.config.Identity(p, d.volumes.MasterKey()) // a key from a Secret is not known at startup
-		addKeyIDs(identity[p.Name], d.volumes.KMSStatus())
+		addKeyIDs(identity[p.Name], d.volumes.Keys().KMSStatus())
 	}
 	hostID := directory.HostID(os.DirFS("/")) // read each time: an administrator can run zgenhostid later
 	d.reports = d.volumes.Reports(ctx)

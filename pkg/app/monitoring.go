@@ -37,7 +37,7 @@ func newMonitor(c config.Config, log logrus.FieldLogger) *monitor {
 
 func (o *monitor) addController(s *controller.Service) {
 	o.sources.LastReconcile = s.Last
-	o.sources.KMS = s.KMSStatus
+	o.sources.KMS = s.Keys().KMSStatus
 	o.sources.Operations["storage"] = s.Pools().Operations
 	o.loops = append(o.loops, s.Stuck)
 }

@@ -9,9 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
-type keysMethod = admin.Method[controller.KeyRequest, admin.Progress, []controller.KeyOutcome]
+type keysMethod = admin.Method[keyring.Request, admin.Progress, []keyring.Outcome]
 
 // Both methods have the same handler. Only moveKeys may have the fields From, To and Force, because
 // an older daemon would ignore them and report success.
@@ -21,13 +22,13 @@ const (
 )
 
 func handleKeys(commands *admin.Server, volumes *controller.Service) {
-	manageKeys.Handle(commands, volumes.ManageKeys)
-	moveKeys.Handle(commands, volumes.ManageKeys)
+	manageKeys.Handle(commands, volumes.Keys().Manage)
+	moveKeys.Handle(commands, volumes.Keys().Manage)
 }
 
 // ManageKeys verifies, rewraps or replaces the encryption keys of volumes. It sends the request
 // to the running daemon. If no daemon is running, ManageKeys does the work itself.
-func ManageKeys(ctx context.Context, c config.Config, log logrus.FieldLogger, r controller.KeyRequest, report func(admin.Progress)) ([]controller.KeyOutcome, error) {
+func ManageKeys(ctx context.Context, c config.Config, log logrus.FieldLogger, r keyring.Request, report func(admin.Progress)) ([]keyring.Outcome, error) {
 	socket, err := AdminSocket(c)
 	if err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func ManageKeys(ctx context.Context, c config.Config, log logrus.FieldLogger, r 
 	if err != nil {
 		return nil, err
 	}
-	outcomes, err = volumes.ManageKeys(ctx, r, report)
+	outcomes, err = volumes.Keys().Manage(ctx, r, report)
 	drainOperations(log, volumes.Drain, drainTimeout)
 	return outcomes, errors.Join(err, volumes.Close())
 }

@@ -29,7 +29,7 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 		return err
 	}
 	// The root can be a volume, whose key the daemon may be changing.
-	release, err := a.lockKey(ctx, sharedKeyID(holders))
+	release, err := a.keys.Lock(ctx, sharedKeyID(holders))
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders 
 		k, err := record.ReadKey(d)
 		if err == nil && !tried[stored] {
 			tried[stored] = true
-			if err = a.tryKeys(ctx, root.Name, k, try); err == nil {
+			if err = a.keys.TryKeys(ctx, root.Name, k, try); err == nil {
 				return k, nil
 			}
 		}
@@ -133,12 +133,12 @@ func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k rec
 	}
 	own, err := record.ReadKey(root)
 	if err == nil {
-		err = a.tryKeys(ctx, root.Name, own, a.cfg.ZFS.CheckKey)
+		err = a.keys.TryKeys(ctx, root.Name, own, a.cfg.ZFS.CheckKey)
 	}
 	if fault.Kind(err) != fault.Precondition {
 		return err
 	}
-	return a.writeKeyRecord(ctx, root, k)
+	return a.keys.WriteRecord(ctx, root, k)
 }
 
 // waitForDevice waits until udev has created the device link of a zvol that was just unlocked.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -220,7 +221,7 @@ func TestAdoptTheReplicaOfAnEncryptedClone(t *testing.T) {
 				if rekeyed { // the next stream of the clone changes the key of both replicas, and the record of one
 					old := e.Pool.KeyOf(parent + "/c")
 					e.deleteAll("v")
-					keyedHost{env: e}.want(controller.Rekey, "tank/c", "rekeyed rekeyed")
+					keyedHost{env: e}.want(keyring.Rekey, "tank/c", "rekeyed rekeyed")
 					root := backups + "/v"
 					must(t, errors.Join(e.Pool.LoadKey(t.Context(), root, old), e.Pool.ChangeKey(t.Context(), root, e.Pool.KeyOf(parent+"/c")), e.Pool.UnloadKey(t.Context(), root)))
 					for name, value := range e.own("c", "tarn:key") {

@@ -43,7 +43,7 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 		}
 	}
 	if o.params.Encrypted {
-		done, err := c.useKeyOf(ctx, c.from.volume, o.dataset)
+		done, err := c.keys.UseDataset(ctx, c.from.volume, o.dataset)
 		if err != nil {
 			return volume.Volume{}, err
 		}

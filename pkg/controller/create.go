@@ -290,7 +290,7 @@ func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (vol
 	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
 	c.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
 	if c.Params.Encrypted {
-		done, err := c.useKeyOf(ctx, c.id, dataset)
+		done, err := c.keys.UseDataset(ctx, c.id, dataset)
 		if err != nil {
 			return volume.Volume{}, err
 		}
@@ -321,7 +321,7 @@ func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (vol
 
 // complete performs the remaining steps of an interrupted creation.
 func (c creation) complete(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	done, err := c.useKey(ctx, r)
+	done, err := c.keys.Use(ctx, r)
 	if err != nil {
 		// The volume exists, so return an error that makes the orchestrator retry.
 		return fault.New(fault.Unavailable, "%w", err)

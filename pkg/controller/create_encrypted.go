@@ -17,7 +17,7 @@ import (
 // addNewKey generates a random key, and adds the key and its key record to spec.
 func (c creation) addNewKey(ctx context.Context, spec *zfs.Spec) error {
 	spec.Key = zfs.NewKey()
-	wrapped, err := c.wrapKey(ctx, c.Params.KMS, spec.Key)
+	wrapped, err := c.keys.Wrap(ctx, c.Params.KMS, spec.Key)
 	if err != nil {
 		return fmt.Errorf("cannot create volume %s: %w", c.id, err)
 	}
@@ -101,7 +101,7 @@ func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
 	if k, err := record.ReadKey(d); err == nil && k.Current.KMS == c.Params.KMS {
 		// Reuse the record only if its key opens the unfinished copy. Otherwise the finished volume
 		// could be encrypted with one key while its record stores another.
-		err = c.tryKeys(ctx, d.Name, k, func(ctx context.Context, root string, key []byte) error {
+		err = c.keys.TryKeys(ctx, d.Name, k, func(ctx context.Context, root string, key []byte) error {
 			spec.Key = slices.Clone(key)
 			return c.cfg.ZFS.CheckKey(ctx, root, key)
 		})
@@ -113,24 +113,6 @@ func (c creation) addCopyKey(ctx context.Context, spec *zfs.Spec) error {
 		}
 	}
 	return c.addNewKey(ctx, spec)
-}
-
-// useKeyOf is like useKey, but first reads the dataset of an encrypted volume or tombstone.
-func (s *Service) useKeyOf(ctx context.Context, id volume.ID, dataset string) (done func(), err error) {
-	d, err := s.cfg.ZFS.Lookup(ctx, dataset)
-	if errors.Is(err, zfs.ErrNotExist) {
-		// Do not return fault.NotFound. The volume might have become a tombstone, where a retry can
-		// find its snapshots.
-		return nil, fault.New(fault.Busy, "volume %s is being deleted; retry later", id)
-	}
-	if err != nil {
-		return nil, pool.WrapError(err, "read volume %s", id)
-	}
-	r, err := record.ParseUsable(id, d)
-	if err != nil {
-		return nil, err
-	}
-	return s.useKey(ctx, r)
 }
 
 // addSharedKey copies the key record of the source into the spec of a linked clone. It takes
@@ -148,7 +130,7 @@ func (c creation) addSharedKey(ctx context.Context, o *origin, spec *zfs.Spec) (
 	if err != nil {
 		return nil, err
 	}
-	if release, err = c.shareKey(ctx, k.ID); err != nil {
+	if release, err = c.keys.Share(ctx, k.ID); err != nil {
 		return nil, err
 	}
 	if k, err = read(); err == nil {
@@ -170,7 +152,7 @@ func (c creation) readSourceKMS(ctx context.Context, o *origin) error {
 	}
 	d, err := c.cfg.ZFS.Lookup(ctx, o.dataset)
 	if errors.Is(err, zfs.ErrNotExist) {
-		return nil // useKeyOf reports that the source is being deleted
+		return nil // UseDataset reports that the source is being deleted
 	}
 	if k, damage := record.ReadKey(d); damage == nil {
 		o.params.KMS = k.Current.KMS

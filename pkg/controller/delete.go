@@ -71,7 +71,7 @@ func (s *Service) remove(ctx context.Context, p *pool.Pool, r *record.Volume) er
 // removeDataset unmounts a volume that has no export, and passes the volume to dispose.
 func (s *Service) removeDataset(ctx context.Context, p *pool.Pool, r *record.Volume, dispose func(context.Context, *pool.Pool, *record.Volume) error) error {
 	if r.IsEncrypted() {
-		release, err := s.lockKey(ctx, r.KeyLockID())
+		release, err := s.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (s *Service) unexport(ctx context.Context, p *pool.Pool, rec *record.Volume
 func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
-	if err := s.passKeyToRoot(ctx, r.Dataset); err != nil {
+	if err := s.keys.PassKeyToRoot(ctx, r.Dataset); err != nil {
 		return err
 	}
 	released := false
@@ -154,32 +154,6 @@ func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
 		}
 	}
 	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.ID, err, r.Device())
-}
-
-// passKeyToRoot copies the key record of a dataset to its encryption root, if the root has none.
-// `zfs promote` makes an administrator's clone the root of a volume, and that clone would
-// become unreadable with the destruction of the last record.
-func (s *Service) passKeyToRoot(ctx context.Context, d zfs.Dataset) error {
-	if !record.HasKey(d) {
-		return nil
-	}
-	d, err := s.cfg.ZFS.Lookup(ctx, d.Name) // the index has outdated copies of tombstones
-	if err != nil {
-		return err
-	}
-	k, damage := record.ReadKey(d)
-	if damage != nil || d.EncryptionRoot() == "" || strings.HasPrefix(d.Name+"/", d.EncryptionRoot()+"/") {
-		return nil //nolint:nilerr // a damaged record is of no use to the root, and must not block the deletion
-	}
-	root, err := s.cfg.ZFS.Lookup(ctx, d.EncryptionRoot())
-	if err == nil && !record.HasKey(root) {
-		err = s.writeKeyRecord(ctx, root, k)
-	}
-	if err != nil {
-		// The cause must not be ErrNotExist, which would mean that d is gone.
-		return fault.New(fault.Unavailable, "cannot keep the key of %s, which shares it with %s: %v", d.EncryptionRoot(), d.Name, err)
-	}
-	return nil
 }
 
 // NFSClients returns the addresses of the clients that might be using a volume over NFS. It

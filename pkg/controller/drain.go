@@ -120,7 +120,7 @@ func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, forc
 		if err := p.Err(); err != nil {
 			return err
 		}
-		names, err := s.lastKeyCopies(ctx, p)
+		names, err := s.keys.LastKeyCopies(ctx, p)
 		if len(names) > 0 {
 			err = fault.New(fault.Precondition, "no host could unlock these volumes after the move: %s; see `tarn keys verify`, and rescue them with `tarn keys rekey`", volume.ShortList(names))
 		}

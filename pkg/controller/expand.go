@@ -109,7 +109,7 @@ func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Datas
 	}
 	if r.Dataset.Type() == zfs.Volume {
 		// A zvol stores its size in its encrypted data, so resizing needs the key.
-		done, err := s.useKey(ctx, r)
+		done, err := s.keys.Use(ctx, r)
 		if err != nil {
 			// Do not return fault.Precondition, which external-resizer takes to mean that the volume
 			// is in use.

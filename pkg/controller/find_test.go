@@ -5,6 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,7 +28,7 @@ func TestEveryCommandAcceptsTheSameNames(t *testing.T) {
 	}
 	wantKey := func(name string) {
 		t.Helper()
-		if got, errs := e.run(controller.KeyRequest{Action: controller.VerifyKey, Volume: name}); got != "verified" {
+		if got, errs := e.run(keyring.Request{Action: keyring.Verify, Volume: name}); got != "verified" {
 			t.Errorf("the key of %s: %s %s", name, got, errs)
 		}
 	}

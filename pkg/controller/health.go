@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -206,14 +207,14 @@ func (s *Service) conditions(p *pool.Pool, rec *record.Volume, obs observation) 
 		return lost(report.PropertiesUnreadable, "%s", why), nil
 	}
 	if obs.keyMissing(rec.Dataset.Name) && rec.WantsKey() {
-		return lost(report.EncryptionKeyMissing, "%s", s.lockedMessage(rec)), nil
+		return lost(report.EncryptionKeyMissing, "%s", s.keys.LockedMessage(rec)), nil
 	}
-	if err := s.keyRisk(rec); err != nil {
+	if err := s.keys.Risk(rec); err != nil {
 		if obs.keyMissing(rec.Dataset.Name) {
-			return lost(report.WrappedKeyUnusable, "%s", s.lockedMessage(rec)), nil
+			return lost(report.WrappedKeyUnusable, "%s", s.keys.LockedMessage(rec)), nil
 		}
 		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: report.WrappedKeyUnusable,
-			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, rescueAdvice)})
+			Message: fmt.Sprintf("the volume works, but could not be unlocked again (%v): %s", err, keyring.RescueAdvice)})
 	}
 	published := len(rec.Publications) > 0
 	if rec.Params.Kind() == volume.Filesystem {

@@ -53,8 +53,8 @@ func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[st
 		}
 		found := record.GroupDescendants(below)
 		if slices.ContainsFunc(records, (*record.Volume).IsEncrypted) {
-			s.refreshKMS(ctx)
-			s.probeKeys(ctx, records)
+			s.keys.RefreshKMS(ctx)
+			s.keys.Probe(ctx, records)
 		}
 		v.keyMissing = func(dataset string) bool { return found.Datasets[dataset].KeyMissing() }
 		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -28,7 +28,7 @@ var keyLosses = map[string]func(e *env, p *fakekms.Plugin){
 
 func (e *env) rekey(id string) {
 	e.t.Helper()
-	if _, errs := e.run(controller.KeyRequest{Action: controller.Rekey, Volume: id}); errs != "" {
+	if _, errs := e.run(keyring.Request{Action: keyring.Rekey, Volume: id}); errs != "" {
 		e.t.Fatal(errs)
 	}
 }
@@ -108,7 +108,7 @@ func TestARefusalOutlastsAnOutageOfTheKMS(t *testing.T) {
 	v := m.create(withKey("v", "nfs", "relock", "onUnpublish"))
 	m.publish(to(v, nodeA))
 	p.Replace()
-	_, err := m.KeyStatus(t.Context())
+	_, err := m.Keys().Status(t.Context())
 	must(t, err)
 	p.Set(fakekms.Behavior{Healthz: "sealed"})
 	must(t, m.Unpublish(t.Context(), v.ID, nodeA))
@@ -137,16 +137,16 @@ func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 	h.wantStates("refused refused refused refused")
 	h.wantHealth("tank/c", degraded)
 	h.wantHealth("tank/plain")
-	if errs := h.want(controller.RewrapKey, "tank/c", "failed failed failed"); !strings.Contains(errs, "tarn keys rekey") {
+	if errs := h.want(keyring.Rewrap, "tank/c", "failed failed failed"); !strings.Contains(errs, "tarn keys rekey") {
 		t.Errorf("the error does not name the rescue: %s", errs)
 	}
-	h.want(controller.Rekey, "tank/c", "rekeyed rekeyed rekeyed")
+	h.want(keyring.Rekey, "tank/c", "rekeyed rekeyed rekeyed")
 	h.wantStates("current current current refused")
 	h.wantHealth("tank/c")
 
 	h.powerCycle()
 	h.wantKeyLoaded("c", true)
-	h.want(controller.Rekey, "tank/other", "failed") // its key is gone now
+	h.want(keyring.Rekey, "tank/other", "failed") // its key is gone now
 }
 
 func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
@@ -185,7 +185,7 @@ func TestARescueSurvivesALateChangeOfAKilledProcess(t *testing.T) {
 			delayed := &delayedChange{ZFS: e.cfg.ZFS}
 			e.cfg.ZFS = delayed
 			e.start()
-			if got, _ := e.run(controller.KeyRequest{Action: controller.Rekey, Volume: v.ID}); got != "failed" {
+			if got, _ := e.run(keyring.Request{Action: keyring.Rekey, Volume: v.ID}); got != "failed" {
 				t.Fatalf("the interrupted rekey has the result %q", got)
 			}
 			e.cfg.ZFS = delayed.ZFS
@@ -213,21 +213,21 @@ func TestARescueKeepsTheKeyOfAnAdministratorsDataset(t *testing.T) {
 		clone.Properties = append(clone.Properties, zfs.Setting{Name: name, Value: value})
 	}
 	must(t, e.Pool.Clone(t.Context(), parent+"/own@s", clone))
-	if got, _ := e.run(controller.KeyRequest{Action: controller.Rekey, Volume: "tank/v"}); got != "failed" || !bytes.Equal(e.Pool.KeyOf(parent+"/own"), key) {
+	if got, _ := e.run(keyring.Request{Action: keyring.Rekey, Volume: "tank/v"}); got != "failed" || !bytes.Equal(e.Pool.KeyOf(parent+"/own"), key) {
 		t.Errorf("the rekey has the result %q, or has changed the administrator's key", got)
 	}
 }
 
 func TestImportStoresOnlyAKeyThatWorks(t *testing.T) {
 	h := newKeyedHost(t)
-	export := func() []controller.KeyBackup {
-		list, err := h.ExportKeys(t.Context())
+	export := func() []keyring.Backup {
+		list, err := h.Keys().Export(t.Context())
 		must(t, err)
 		return list
 	}
-	wantImport := func(want string, backups ...[]controller.KeyBackup) {
+	wantImport := func(want string, backups ...[]keyring.Backup) {
 		t.Helper()
-		list, err := h.ImportKey(t.Context(), "other", slices.Concat(backups...))
+		list, err := h.Keys().Import(t.Context(), "other", slices.Concat(backups...))
 		if err != nil || list[0].Result != want {
 			t.Fatalf("got %+v, %v, want %s", list, err, want)
 		}
@@ -242,7 +242,7 @@ func TestImportStoresOnlyAKeyThatWorks(t *testing.T) {
 	h.powerCycle()
 	wantImport("failed", stale)
 	h.wantStates("current current current damaged")
-	_, err := h.ImportKey(t.Context(), "other", good[:3])
+	_, err := h.Keys().Import(t.Context(), "other", good[:3])
 	wantKind(t, err, fault.NotFound, "no entry")
 	wantImport("imported", stale, good)
 	must(t, h.Reconcile(t.Context()))

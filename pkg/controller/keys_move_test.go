@@ -7,12 +7,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
-func (e *env) wantRewrap(r controller.KeyRequest, want string) {
+func (e *env) wantRewrap(r keyring.Request, want string) {
 	e.t.Helper()
-	r.Action, r.All = controller.RewrapKey, r.Volume == ""
+	r.Action, r.All = keyring.Rewrap, r.Volume == ""
 	if got, errs := e.run(r); got != want {
 		e.t.Fatalf("%+v: got %q, want %q: %s", r, got, want, errs)
 	}
@@ -31,8 +31,8 @@ func TestRewrapMovesKeysToAnotherKMS(t *testing.T) {
 		key, opened := e.Pool.KeyOf(parent+"/v"), e.opened()
 
 		e.addKMS("new")
-		e.wantRewrap(controller.KeyRequest{To: "new"}, "rewrapped rewrapped rewrapped")
-		e.wantRewrap(controller.KeyRequest{To: "new"}, "unchanged unchanged unchanged")
+		e.wantRewrap(keyring.Request{To: "new"}, "rewrapped rewrapped rewrapped")
+		e.wantRewrap(keyring.Request{To: "new"}, "unchanged unchanged unchanged")
 		old.Stop()
 		e.cfg.KMS = e.cfg.KMS[1:]
 		e.powerCycle()
@@ -62,13 +62,13 @@ func TestRewrapDoesNotMergeTenantsByAccident(t *testing.T) {
 	}
 	e.create(withKey("of-a", "nfs", "kms", "a"))
 	e.create(withKey("of-b", "nfs", "kms", "b"))
-	for text, r := range map[string]controller.KeyRequest{"--from with one of a, b": {To: "c"}, "a, b, c": {To: "d"}, "--from is": {From: "d", To: "c"}} {
-		r.Action, r.All = controller.RewrapKey, true
-		_, err := e.ManageKeys(t.Context(), r, nil)
+	for text, r := range map[string]keyring.Request{"--from with one of a, b": {To: "c"}, "a, b, c": {To: "d"}, "--from is": {From: "d", To: "c"}} {
+		r.Action, r.All = keyring.Rewrap, true
+		_, err := e.Keys().Manage(t.Context(), r, nil)
 		wantKind(t, err, fault.Invalid, text)
 	}
-	e.wantRewrap(controller.KeyRequest{From: "a", To: "c"}, "rewrapped")
-	status, err := e.KeyStatus(t.Context())
+	e.wantRewrap(keyring.Request{From: "a", To: "c"}, "rewrapped")
+	status, err := e.Keys().Status(t.Context())
 	must(t, err)
 	if got := status.Volumes[0].KMS + status.Volumes[1].KMS; got != "cb" {
 		t.Errorf("the volumes use the KMS %q, want c and b", got)
@@ -80,12 +80,12 @@ func TestAnInterruptedMoveLeavesEveryVolumeUsable(t *testing.T) {
 		h := newKeyedHost(t)
 		h.addKMS("new")
 		h.Pool.CutAfter(cut, errors.New("power loss"))
-		list, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.RewrapKey, Volume: "tank/c", To: "new"}, func(admin.Progress) {})
+		list, err := h.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rewrap, Volume: "tank/c", To: "new"}, func(admin.Progress) {})
 		done = err == nil && list[0].Error == ""
 		h.Pool.Heal()
 		h.powerCycle()
 		h.wantVerified()
-		h.run(controller.KeyRequest{Action: controller.RewrapKey, All: true, From: "local", To: "new"})
+		h.run(keyring.Request{Action: keyring.Rewrap, All: true, From: "local", To: "new"})
 		h.plugin.Replace()
 		h.wantVerified()
 	}
@@ -93,9 +93,9 @@ func TestAnInterruptedMoveLeavesEveryVolumeUsable(t *testing.T) {
 
 func TestForceRewrapsCurrentKeys(t *testing.T) {
 	h := newKeyedHost(t)
-	h.wantRewrap(controller.KeyRequest{}, "unchanged unchanged unchanged unchanged")
+	h.wantRewrap(keyring.Request{}, "unchanged unchanged unchanged unchanged")
 	calls := h.plugin.Calls("Encrypt")
-	h.wantRewrap(controller.KeyRequest{Force: true}, "rewrapped rewrapped rewrapped rewrapped")
+	h.wantRewrap(keyring.Request{Force: true}, "rewrapped rewrapped rewrapped rewrapped")
 	if got := h.plugin.Calls("Encrypt") - calls; got != 2 {
 		t.Errorf("%d calls of Encrypt for two keys", got)
 	}

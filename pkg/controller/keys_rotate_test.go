@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -46,14 +47,14 @@ func keyedRequest(name, source string) controller.CreateRequest {
 }
 
 // manage runs an action for one volume or for all, and returns the results and the errors.
-func (h keyedHost) manage(action controller.KeyAction, id string) (results, errs string) {
+func (h keyedHost) manage(action keyring.Action, id string) (results, errs string) {
 	h.t.Helper()
-	return h.run(controller.KeyRequest{Action: action, Volume: id, All: id == ""})
+	return h.run(keyring.Request{Action: action, Volume: id, All: id == ""})
 }
 
-func (e *env) run(r controller.KeyRequest) (results, errs string) {
+func (e *env) run(r keyring.Request) (results, errs string) {
 	e.t.Helper()
-	list, err := e.ManageKeys(e.t.Context(), r, func(admin.Progress) {})
+	list, err := e.Keys().Manage(e.t.Context(), r, func(admin.Progress) {})
 	must(e.t, err)
 	for _, o := range list {
 		results, errs = results+" "+o.Result, errs+o.Error
@@ -61,7 +62,7 @@ func (e *env) run(r controller.KeyRequest) (results, errs string) {
 	return strings.TrimSpace(results), errs
 }
 
-func (h keyedHost) want(action controller.KeyAction, id, want string) (errs string) {
+func (h keyedHost) want(action keyring.Action, id, want string) (errs string) {
 	h.t.Helper()
 	got, errs := h.manage(action, id)
 	if got != want {
@@ -72,14 +73,14 @@ func (h keyedHost) want(action controller.KeyAction, id, want string) (errs stri
 
 func (h keyedHost) wantVerified() {
 	h.t.Helper()
-	if _, errs := h.manage(controller.VerifyKey, ""); errs != "" {
+	if _, errs := h.manage(keyring.Verify, ""); errs != "" {
 		h.t.Fatal(errs)
 	}
 }
 
-func (h keyedHost) wantStates(want string) controller.KeyStatus {
+func (h keyedHost) wantStates(want string) keyring.Status {
 	h.t.Helper()
-	status, err := h.KeyStatus(h.t.Context())
+	status, err := h.Keys().Status(h.t.Context())
 	must(h.t, err)
 	var got []string
 	for _, e := range status.Volumes {
@@ -96,8 +97,8 @@ func TestKeysRewrapFollowsARotation(t *testing.T) {
 	key := h.Pool.KeyOf(parent + "/c")
 	h.plugin.Rotate()
 	h.wantStates("outdated outdated outdated outdated")
-	h.want(controller.RewrapKey, "tank/c", "rewrapped rewrapped rewrapped")
-	h.want(controller.RewrapKey, "", "unchanged unchanged unchanged rewrapped")
+	h.want(keyring.Rewrap, "tank/c", "rewrapped rewrapped rewrapped")
+	h.want(keyring.Rewrap, "", "unchanged unchanged unchanged rewrapped")
 	if !bytes.Equal(key, h.Pool.KeyOf(parent+"/c")) {
 		t.Error("the ZFS key has changed")
 	}
@@ -115,13 +116,13 @@ func TestKeysRekeyUpdatesAllSharersAndRemovesOldParts(t *testing.T) {
 	h := newKeyedHost(t)
 	h.plugin.Set(fakekms.Behavior{Annotations: map[string][]byte{"big.example.com": make([]byte, 4000)}})
 	key := h.Pool.KeyOf(parent + "/c")
-	h.want(controller.Rekey, "tank/a", "rekeyed rekeyed rekeyed")
-	h.want(controller.Rekey, "tank/c", "rekeyed rekeyed rekeyed") // two large keys need parts
+	h.want(keyring.Rekey, "tank/a", "rekeyed rekeyed rekeyed")
+	h.want(keyring.Rekey, "tank/c", "rekeyed rekeyed rekeyed") // two large keys need parts
 	if bytes.Equal(key, h.Pool.KeyOf(parent+"/c")) {
 		t.Error("the ZFS key has not changed")
 	}
 	h.wantVerified()
-	backups, err := h.ExportKeys(t.Context())
+	backups, err := h.Keys().Export(t.Context())
 	must(t, err)
 	for _, b := range backups {
 		if len(b.Properties) != 1 {
@@ -135,7 +136,7 @@ func TestKeysRekeyKeepsAVolumeLocked(t *testing.T) {
 	v := h.create(with(keyedRequest("z", ""), "relock", "onUnpublish"))
 	h.publish(to(v, nodeA))
 	must(t, h.Unpublish(t.Context(), v.ID, nodeA))
-	h.want(controller.Rekey, v.ID, "rekeyed")
+	h.want(keyring.Rekey, v.ID, "rekeyed")
 	if !h.wantStates("current current current current current").Volumes[4].Locked {
 		t.Error("the volume is unlocked")
 	}
@@ -155,12 +156,12 @@ func (d *delayedChange) ChangeKey(_ context.Context, root string, key []byte) er
 }
 
 func TestKeysSurviveALateChangeOfAKilledProcess(t *testing.T) {
-	for _, action := range []controller.KeyAction{controller.RewrapKey, controller.Rekey} {
+	for _, action := range []keyring.Action{keyring.Rewrap, keyring.Rekey} {
 		h := newKeyedHost(t)
 		delayed := &delayedChange{ZFS: h.cfg.ZFS}
 		h.cfg.ZFS = delayed
 		h.start()
-		h.want(controller.Rekey, "tank/c", "failed failed failed")
+		h.want(keyring.Rekey, "tank/c", "failed failed failed")
 		h.wantStates("rekeying rekeying rekeying current")
 		h.wantVerified()
 		h.cfg.ZFS = delayed.ZFS
@@ -199,7 +200,7 @@ func TestKeysRekeyMakesACloneWait(t *testing.T) {
 		}
 	}}
 	h.start()
-	h.want(controller.Rekey, "tank/c", "rekeyed rekeyed rekeyed")
+	h.want(keyring.Rekey, "tank/c", "rekeyed rekeyed rekeyed")
 	<-cloned
 	must(t, cloneErr)
 	h.wantStates("current current current current current")
@@ -210,9 +211,9 @@ func TestKeysAreNotChangedByABadKMS(t *testing.T) {
 	h := newKeyedHost(t)
 	for want, behavior := range map[string]fakekms.Behavior{"sealed": {Healthz: "sealed"}, "ZFS rejects": {WrongPlaintext: true}} {
 		h.plugin.Set(behavior)
-		for _, action := range []controller.KeyAction{controller.VerifyKey, controller.RewrapKey, controller.Rekey} {
+		for _, action := range []keyring.Action{keyring.Verify, keyring.Rewrap, keyring.Rekey} {
 			want := want
-			if action == controller.Rekey && behavior.WrongPlaintext {
+			if action == keyring.Rekey && behavior.WrongPlaintext {
 				want = "a different key" // a rekey does not need the old key, so it fails at the new one
 			}
 			if errs := h.want(action, "tank/other", "failed"); !strings.Contains(errs, want) {
@@ -226,16 +227,16 @@ func TestKeysAreNotChangedByABadKMS(t *testing.T) {
 
 func TestKeysAreRestoredFromAnExportOrAClone(t *testing.T) {
 	h := newKeyedHost(t)
-	backups, err := h.ExportKeys(t.Context())
+	backups, err := h.Keys().Export(t.Context())
 	must(t, err)
 	for _, name := range []string{"/c", "/other"} {
 		must(t, h.Pool.Inherit(t.Context(), parent+name, volume.PropKey))
 	}
 	h.wantStates("current current damaged damaged")
-	_, err = h.ExportKeys(t.Context())
+	_, err = h.Keys().Export(t.Context())
 	wantKind(t, err, fault.Precondition, "/other")
-	h.want(controller.VerifyKey, "", "verified verified failed failed")
-	h.want(controller.RewrapKey, "", "rewrapped rewrapped rewrapped failed")
+	h.want(keyring.Verify, "", "verified verified failed failed")
+	h.want(keyring.Rewrap, "", "rewrapped rewrapped rewrapped failed")
 	for name, value := range backups[3].Properties {
 		must(t, h.Pool.Set(t.Context(), backups[3].Dataset, zfs.Setting{Name: name, Value: value}))
 	}
@@ -245,12 +246,12 @@ func TestKeysAreRestoredFromAnExportOrAClone(t *testing.T) {
 func TestKeysRefusals(t *testing.T) {
 	h := newKeyedHost(t)
 	for _, id := range []string{"", "plain", "tank/plain", "tank/missing", "missing/c"} {
-		_, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: id}, nil)
+		_, err := h.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rekey, Volume: id}, nil)
 		wantKind(t, err, fault.NotFound, "tarn keys status")
 	}
 	second, err := controller.New(h.cfg)
 	must(t, err)
-	_, err = second.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: "tank/c"}, nil)
+	_, err = second.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rekey, Volume: "tank/c"}, nil)
 	wantKind(t, err, fault.Unavailable, "another process")
 }
 
@@ -261,17 +262,17 @@ func TestKeysAcceptTheNamesThatKubectlShows(t *testing.T) {
 	}
 	claim("pvc-1")
 	for _, name := range []string{"pvc-1", "shop/data", parent + "/pvc-1"} {
-		h.want(controller.VerifyKey, name, "verified")
+		h.want(keyring.Verify, name, "verified")
 	}
 	claim("pvc-2")
-	_, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: "shop/data"}, nil)
+	_, err := h.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rekey, Volume: "shop/data"}, nil)
 	wantKind(t, err, fault.Invalid, "tank/pvc-1, tank/pvc-2")
 }
 
 func TestVerifyFollowsDeletionsAfterItsListing(t *testing.T) {
 	h := newKeyedHost(t)
 	h.create(keyedRequest("d", "tank/c"))
-	list, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.VerifyKey, All: true}, func(admin.Progress) {
+	list, err := h.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Verify, All: true}, func(admin.Progress) {
 		// The first deletion destroys a dataset, and the second renames one.
 		must(t, errors.Join(h.Delete(t.Context(), "tank/other"), h.Delete(t.Context(), "tank/c")))
 	})
@@ -295,7 +296,7 @@ func TestRekeyDoesNotGiveUpOnAKeyThatItCannotCheck(t *testing.T) {
 	key := h.Pool.KeyOf(parent + "/other")
 	h.cfg.ZFS = failingCheck{h.cfg.ZFS}
 	h.start()
-	h.want(controller.Rekey, "tank/other", "failed")
+	h.want(keyring.Rekey, "tank/other", "failed")
 	if !bytes.Equal(key, h.Pool.KeyOf(parent+"/other")) {
 		t.Error("the ZFS key has changed")
 	}
@@ -303,7 +304,7 @@ func TestRekeyDoesNotGiveUpOnAKeyThatItCannotCheck(t *testing.T) {
 
 func TestRekeyRefusesAVolumeThatWasRecreatedMeanwhile(t *testing.T) {
 	h := newKeyedHost(t)
-	list, err := h.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: "tank/other"}, func(admin.Progress) {
+	list, err := h.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rekey, Volume: "tank/other"}, func(admin.Progress) {
 		must(t, h.Delete(t.Context(), "tank/other"))
 		h.create(keyedRequest("other", ""))
 	})
@@ -318,7 +319,7 @@ func TestALongRecordIsReplacedAtomically(t *testing.T) {
 		e.addKMS("a").Set(fakekms.Behavior{Annotations: map[string][]byte{"big.example.com": make([]byte, 10000)}})
 		v := e.create(withKey("v", "nfs"))
 		e.Pool.CutAfter(cut, errKilled)
-		list, err := e.ManageKeys(t.Context(), controller.KeyRequest{Action: controller.Rekey, Volume: v.ID}, func(admin.Progress) {})
+		list, err := e.Keys().Manage(t.Context(), keyring.Request{Action: keyring.Rekey, Volume: v.ID}, func(admin.Progress) {})
 		done = err == nil && list[0].Error == ""
 		e.Pool.Heal()
 		e.powerCycle()
@@ -328,13 +329,13 @@ func TestALongRecordIsReplacedAtomically(t *testing.T) {
 
 func TestImportKeepsTheKeyOfAnInterruptedRekey(t *testing.T) {
 	h := newKeyedHost(t)
-	backups, err := h.ExportKeys(t.Context())
+	backups, err := h.Keys().Export(t.Context())
 	must(t, err)
 	delayed := &delayedChange{ZFS: h.cfg.ZFS}
 	h.cfg.ZFS = delayed
 	h.start()
-	h.want(controller.Rekey, "tank/other", "failed")
-	_, err = h.ImportKey(t.Context(), "tank/other", backups)
+	h.want(keyring.Rekey, "tank/other", "failed")
+	_, err = h.Keys().Import(t.Context(), "tank/other", backups)
 	must(t, err)
 	must(t, delayed.ZFS.ChangeKey(t.Context(), delayed.root, delayed.key))
 	h.wantVerified()

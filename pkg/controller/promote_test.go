@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -63,7 +64,7 @@ func TestPromotedRootKeepsItsOwnKeyRecord(t *testing.T) {
 	e.create(from(request("c", volume.NFS), ofVolume(e.create(withKey("v", volume.NFS)).ID)))
 	must(t, e.Pool.Promote(t.Context(), parent+"/c"))
 	outdated := e.property(parent+"/v", "tarn:key")
-	keyedHost{env: e}.want(controller.Rekey, "tank/c", "rekeyed rekeyed")
+	keyedHost{env: e}.want(keyring.Rekey, "tank/c", "rekeyed rekeyed")
 	must(t, e.Pool.Put(parent+"/v", "tarn:key", outdated))
 	e.deleteAll("v")
 	keyedHost{env: e}.wantVerified()

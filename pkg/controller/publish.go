@@ -90,7 +90,7 @@ func (s *Service) publish(ctx context.Context, p *pool.Pool, rec *record.Volume,
 			return nil, err
 		}
 	}
-	done, err := s.useKey(ctx, rec)
+	done, err := s.keys.Use(ctx, rec)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +270,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 		if err := s.unpublish(ctx, p, rec, nodes); err != nil {
 			return err
 		}
-		s.relockOrLog(ctx, rec)
+		s.keys.RelockOrLog(ctx, rec)
 		return nil
 	})
 }

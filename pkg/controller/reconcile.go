@@ -221,7 +221,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 	for _, p := range s.pools.All() {
 		holders = slices.Concat(holders, state.records[p.Name], p.Index.ListTombstones())
 	}
-	s.probeKeys(ctx, holders)
+	s.keys.Probe(ctx, holders)
 	s.heartbeat.Beat()
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
 	err := errors.Join(errs...)

@@ -10,15 +10,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// unlockWorkers is the number of volumes per pool and KMS that are unlocked concurrently.
-const unlockWorkers = 8
 
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
@@ -40,7 +38,7 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool.Pool, records []*
 	var group errgroup.Group
 	group.Go(func() error { return s.reconcileVolumes(ctx, ready, state) })
 	for name, list := range byKMS {
-		u := &unlockPass{Service: s, p: p, client: s.cfg.KMS.Find(name), keys: keys, state: state}
+		u := &unlockPass{Service: s, p: p, client: s.cfg.KMS.Find(name), states: keys, state: state}
 		group.Go(func() error { return u.run(ctx, list) })
 	}
 	if err := group.Wait(); err != nil {
@@ -50,7 +48,7 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool.Pool, records []*
 	return err
 }
 
-// readKeyStates calls keyStates with a timeout. If the pool has no encrypted volumes,
+// readKeyStates calls States with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
 func (s *Service) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
 	if !slices.ContainsFunc(slices.Concat(records, p.Index.ListTombstones()), (*record.Volume).IsEncrypted) {
@@ -60,7 +58,7 @@ func (s *Service) readKeyStates(ctx context.Context, p *pool.Pool, records []*re
 	ctx, cancel := context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
 	defer cancel()
 	return op.Get(ctx, s.pools.Read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
-		return s.keyStates(ctx, p)
+		return s.keys.States(ctx, p)
 	})
 }
 
@@ -69,7 +67,7 @@ type unlockPass struct {
 	*Service
 	p      *pool.Pool
 	client *kms.Client // nil if the KMS is not configured
-	keys   map[string]zfs.KeyState
+	states map[string]zfs.KeyState
 	state  *reconcileState
 	// loaded is the set of encryption roots that this pass has unlocked.
 	loaded sync.Map
@@ -97,7 +95,7 @@ func (u *unlockPass) run(ctx context.Context, list []*record.Volume) error {
 
 func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 	var group errgroup.Group
-	group.SetLimit(unlockWorkers)
+	group.SetLimit(keyring.Workers)
 	for _, r := range list {
 		group.Go(func() error {
 			err := u.pools.Background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
@@ -134,12 +132,12 @@ func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err 
 // listing, which avoids another read. That record can be outdated, so a second attempt reads
 // the dataset again.
 func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
-	release, err := u.lockKey(ctx, r.KeyLockID())
+	release, err := u.keys.Lock(ctx, r.KeyLockID())
 	if err != nil {
 		return err
 	}
 	defer release()
-	root := u.keys[r.Dataset.Name].Root
+	root := u.states[r.Dataset.Name].Root
 	if _, done := u.loaded.Load(root); done {
 		return nil
 	}
@@ -148,10 +146,10 @@ func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
 		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.KMSName(), k.Current.KeyID, *outage)
 	}
 	if err == nil {
-		err = u.tryKeys(ctx, root, k, u.cfg.ZFS.LoadKey)
+		err = u.keys.TryKeys(ctx, root, k, u.cfg.ZFS.LoadKey)
 	}
 	if err != nil && fault.Kind(err) != fault.Unavailable {
-		err = u.unlockDataset(ctx, r.Dataset.Name)
+		err = u.keys.UnlockDataset(ctx, r.Dataset.Name)
 	}
 	if err == nil {
 		u.loaded.Store(root, true)
@@ -196,8 +194,8 @@ func (s *Service) relockIdle(ctx context.Context, p *pool.Pool, records []*recor
 		if slices.ContainsFunc(sharers, (*record.Volume).WantsKey) {
 			continue
 		}
-		s.logRelockError(sharers[0], s.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
-			locked, err := s.relock(ctx, sharers[0])
+		s.keys.LogRelockError(sharers[0], s.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
+			locked, err := s.keys.Relock(ctx, sharers[0])
 			for _, r := range sharers {
 				state.setLocked(r, locked)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -90,6 +91,7 @@ type Service struct {
 	cfg   Config
 	pools *pool.Set
 	rules class.Rules
+	keys  *keyring.Keyring
 
 	// trashes holds the state of each pool's trash. The map never changes.
 	trashes map[*pool.Pool]*trashState
@@ -98,7 +100,6 @@ type Service struct {
 	foreign  foreignExports
 	failures copyFailures
 	managed  managedKey
-	keyUsers keyUsers
 	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
 	awaitedKMS sync.Map
 
@@ -135,6 +136,7 @@ func New(cfg Config) (*Service, error) {
 		s.trashes[p] = &trashState{}
 	}
 	s.rules = class.NewRules(s.pools.Names(), s.Protocols(), cfg.DefaultProtocol)
+	s.keys = keyring.New(keyring.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Operation: cfg.Operation, LockDir: cfg.LockDir, Log: cfg.Log}, s.pools)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.SetMasterKey(cfg.MasterKey)
 	}
@@ -143,6 +145,9 @@ func New(cfg Config) (*Service, error) {
 
 // Pools returns the configured pools.
 func (s *Service) Pools() *pool.Set { return s.pools }
+
+// Keys returns the part that loads, unloads, checks and rotates the keys of encrypted volumes.
+func (s *Service) Keys() *keyring.Keyring { return s.keys }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

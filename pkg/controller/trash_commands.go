@@ -182,7 +182,7 @@ func (s *Service) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	if r.IsEncrypted() {
-		release, err := s.lockKey(ctx, r.KeyLockID())
+		release, err := s.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {
 			return result, err
 		}

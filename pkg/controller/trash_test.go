@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -188,8 +189,8 @@ func TestTrashFollowsARekey(t *testing.T) {
 	root, clone := h.create(keptFor7d(keyedRequest("x", ""))), h.create(keptFor7d(keyedRequest("y", "tank/x")))
 	must(t, errors.Join(h.Delete(t.Context(), root.ID), h.Delete(t.Context(), clone.ID)))
 	h.plugin.Rotate()
-	h.want(controller.RewrapKey, clone.ID, "rewrapped rewrapped")
-	h.want(controller.Rekey, clone.ID, "rekeyed rekeyed")
+	h.want(keyring.Rewrap, clone.ID, "rewrapped rewrapped")
+	h.want(keyring.Rekey, clone.ID, "rekeyed rekeyed")
 	h.powerCycle()
 	for _, v := range []volume.Volume{clone, root} {
 		h.restore(v.ID)

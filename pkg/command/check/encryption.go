@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -38,8 +38,8 @@ func newKMSClient(k config.KMS) (*kms.Client, error) {
 
 // refusedKeys returns the datasets whose key id a healthy plugin refuses, and one of its errors.
 // kmsPlugin reports all other problems of the plugin.
-func refusedKeys(ctx context.Context, plugin config.KMS, keys []controller.ManagedKey) (datasets []string, cause error) {
-	keys = slices.DeleteFunc(slices.Clone(keys), func(k controller.ManagedKey) bool { return k.KMS != plugin.Name || k.Wrapped.KeyID == "" })
+func refusedKeys(ctx context.Context, plugin config.KMS, keys []keyring.ManagedKey) (datasets []string, cause error) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k keyring.ManagedKey) bool { return k.KMS != plugin.Name || k.Wrapped.KeyID == "" })
 	client, err := newKMSClient(plugin)
 	if err != nil {
 		return nil, nil
@@ -79,7 +79,7 @@ func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.P
 	if err != nil {
 		return fail(what, "see `zfs get keystatus "+p.Parent+"`", "cannot read the key status of the volumes: %v", err)
 	}
-	keys := controller.ManagedKeys(record.Layout{Name: p.Name, Parent: p.Parent}, datasets)
+	keys := keyring.ManagedKeys(record.Layout{Name: p.Name, Parent: p.Parent}, datasets)
 	var locked []string
 	for _, k := range keys {
 		switch {

@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 
 // entry is one element of the file's JSON array.
 type entry struct {
-	controller.KeyBackup
+	keyring.Backup
 	// Exported is the last time at which the dataset had these properties.
 	Exported time.Time `json:"exported,omitzero"`
 }
@@ -39,14 +39,14 @@ func (e entry) identity() string { return fmt.Sprintf("%q %q", e.UUID, e.Propert
 // Update atomically puts the current keys at the start of a file, which it creates if necessary.
 // It keeps each earlier entry that differs from all current ones, and returns their number. Update
 // refuses a file that is not an export.
-func Update(ctx context.Context, path string, current []controller.KeyBackup, now time.Time) (kept int, err error) {
+func Update(ctx context.Context, path string, current []keyring.Backup, now time.Time) (kept int, err error) {
 	if kept, err = update(ctx, path, current, now); err != nil {
 		return 0, fmt.Errorf("cannot update %s: %w", path, err)
 	}
 	return kept, nil
 }
 
-func update(ctx context.Context, path string, current []controller.KeyBackup, now time.Time) (int, error) {
+func update(ctx context.Context, path string, current []keyring.Backup, now time.Time) (int, error) {
 	if _, err := os.Lstat(path); err == nil {
 		if path, err = filepath.EvalSymlinks(path); err != nil {
 			return 0, err
@@ -72,12 +72,12 @@ func update(ctx context.Context, path string, current []controller.KeyBackup, no
 }
 
 // Read returns the entries of a file.
-func Read(path string) ([]controller.KeyBackup, error) {
+func Read(path string) ([]keyring.Backup, error) {
 	text, err := input.ReadText(path, maxFileBytes)
 	if err != nil {
 		return nil, err
 	}
-	var list []controller.KeyBackup
+	var list []keyring.Backup
 	if err := json.Unmarshal([]byte(text), &list); err != nil {
 		return nil, fmt.Errorf("%s is not a JSON export of wrapped keys (%v): use a file from `tarn keys export`", path, err)
 	}
@@ -119,7 +119,7 @@ func readIfPresent(path string) (string, error) {
 }
 
 // merge returns the new text of a file. Earlier entries keep the fields that this version ignores.
-func merge(earlier string, current []controller.KeyBackup, now time.Time) (text []byte, kept int, err error) {
+func merge(earlier string, current []keyring.Backup, now time.Time) (text []byte, kept int, err error) {
 	const advice = "the file is not a JSON export of wrapped keys (%v): repair it, or choose another file"
 	var old []json.RawMessage
 	if strings.TrimSpace(earlier) != "" {
@@ -129,7 +129,7 @@ func merge(earlier string, current []controller.KeyBackup, now time.Time) (text 
 	}
 	list, isCurrent := []any{}, map[string]bool{}
 	for _, b := range current {
-		e := entry{KeyBackup: b, Exported: now.UTC().Truncate(time.Second)}
+		e := entry{Backup: b, Exported: now.UTC().Truncate(time.Second)}
 		list, isCurrent[e.identity()] = append(list, e), true
 	}
 	for i, raw := range old {

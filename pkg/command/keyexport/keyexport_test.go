@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
-func backup(volume, key int) controller.KeyBackup {
-	return controller.KeyBackup{KeyHolder: controller.KeyHolder{UUID: fmt.Sprint(volume)}, Properties: map[string]string{"tarn:key": fmt.Sprint(key)}}
+func backup(volume, key int) keyring.Backup {
+	return keyring.Backup{Holder: keyring.Holder{UUID: fmt.Sprint(volume)}, Properties: map[string]string{"tarn:key": fmt.Sprint(key)}}
 }
 
 func identities(t *testing.T, text []byte) []string {
@@ -36,7 +36,7 @@ func TestRandomExportsKeepEachEntryOnceWithTheCurrentOnesFirst(t *testing.T) {
 	var text []byte
 	ever := map[string]bool{}
 	for range 200 {
-		var current []controller.KeyBackup
+		var current []keyring.Backup
 		for _, volume := range random.Perm(6)[:random.IntN(6)] {
 			current = append(current, backup(volume, random.IntN(5)))
 		}
@@ -46,7 +46,7 @@ func TestRandomExportsKeepEachEntryOnceWithTheCurrentOnesFirst(t *testing.T) {
 		}
 		got := identities(t, text)
 		for i, b := range current {
-			id := entry{KeyBackup: b}.identity()
+			id := entry{Backup: b}.identity()
 			if ever[id] = true; got[i] != id {
 				t.Fatalf("entry %d is %s, want %s", i, got[i], id)
 			}
@@ -68,7 +68,7 @@ func TestParallelUpdatesThroughALinkLoseNothing(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			if _, err := Update(t.Context(), link, []controller.KeyBackup{backup(i, 1)}, time.Now()); err != nil {
+			if _, err := Update(t.Context(), link, []keyring.Backup{backup(i, 1)}, time.Now()); err != nil {
 				t.Error(err)
 			}
 		})
@@ -99,7 +99,7 @@ func TestOtherFilesAreNotReplaced(t *testing.T) {
 func FuzzMerge(f *testing.F) {
 	f.Add(`[{"uuid": "1", "properties": {"tarn:key": "2"}}]`)
 	f.Fuzz(func(t *testing.T, earlier string) {
-		once, kept, err := merge(earlier, []controller.KeyBackup{backup(1, 1)}, time.Time{})
+		once, kept, err := merge(earlier, []keyring.Backup{backup(1, 1)}, time.Time{})
 		if err != nil {
 			return
 		}

@@ -22,7 +22,7 @@ func (r *Volume) AdminKeyError() error {
 // WantsKey reports whether the volume's key should stay loaded.
 func (r *Volume) WantsKey() bool { return !r.Params.Relock || len(r.Publications) > 0 }
 
-// KeyLockID returns the ID to pass to lockKey for this volume. The ID is empty if the key
+// KeyLockID returns the ID to pass to Lock for this volume. The ID is empty if the key
 // record is damaged, so all such volumes share one lock.
 func (r *Volume) KeyLockID() string {
 	k, _ := ReadKey(r.Dataset)

@@ -18,7 +18,7 @@ import (
 // Key is the stored form of a volume's encryption key. Each dataset that shares the key
 // has a copy of the record.
 type Key struct {
-	// ID identifies the key's lock; see lockKey. A rewrap or rekey does not change the ID.
+	// ID identifies the key's lock; see Lock. A rewrap or rekey does not change the ID.
 	ID      string     `json:"id"`
 	Current WrappedKey `json:"current"`
 	// Pending is the new key during a rekey. Depending on how far the rekey got, ZFS accepts

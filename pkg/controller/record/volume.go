@@ -157,7 +157,7 @@ func (r *Volume) ErrorText() string {
 
 // ParseUsable parses a volume's dataset. It fails if this driver did not create the dataset, if
 // the properties are invalid, or if an administrator must first load the encryption key. It
-// accepts a locked volume that has a wrapped key, because useKey can unlock that volume.
+// accepts a locked volume that has a wrapped key, because Use can unlock that volume.
 func ParseUsable(id volume.ID, d zfs.Dataset) (*Volume, error) {
 	r, ok := Read(id, d)
 	if !ok {

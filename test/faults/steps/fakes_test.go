@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
@@ -90,8 +90,8 @@ func (w *fakes) Hit() bool {
 func (w *fakes) Reconcile(ctx context.Context) error { return w.Volumes.Reconcile(ctx) }
 
 func (w *fakes) Keys(ctx context.Context, action, target string) error {
-	r := controller.KeyRequest{Action: controller.KeyAction(action), Volume: target, All: target == allVolumes}
-	list, err := w.Volumes.ManageKeys(ctx, r, func(admin.Progress) {})
+	r := keyring.Request{Action: keyring.Action(action), Volume: target, All: target == allVolumes}
+	list, err := w.Volumes.Keys().Manage(ctx, r, func(admin.Progress) {})
 	for _, o := range list {
 		if o.Error != "" {
 			return errors.New(o.Error)

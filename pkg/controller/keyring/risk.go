@@ -1,4 +1,4 @@
-package controller
+package keyring
 
 import (
 	"context"
@@ -21,17 +21,17 @@ import (
 // This file finds the keys that could not be loaded again. The kernel has the last usable copy of
 // such a key, so Tarn must not unload it.
 
-// rescueAdvice is the remedy for an unusable wrapped key while the volume is unlocked.
-const rescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys rekey` before the next reboot"
+// RescueAdvice is the remedy for an unusable wrapped key while the volume is unlocked.
+const RescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys rekey` before the next reboot"
 
-// probeKeys asks each KMS whether it still has the keys that the volumes need. keyRisk then
+// Probe asks each KMS whether it still has the keys that the volumes need. Risk then
 // reports the answers.
-func (s *Service) probeKeys(ctx context.Context, records []*record.Volume) {
+func (kr *Keyring) Probe(ctx context.Context, records []*record.Volume) {
 	byKMS := wrappedKeysByKMS(records)
-	ctx, cancel := context.WithTimeout(ctx, min(pool.StepTimeout, s.cfg.Operation))
+	ctx, cancel := context.WithTimeout(ctx, min(pool.StepTimeout, kr.cfg.Operation))
 	defer cancel()
 	var all sync.WaitGroup
-	for _, c := range s.cfg.KMS {
+	for _, c := range kr.cfg.KMS {
 		all.Go(func() { c.Probe(ctx, byKMS[c.Name()]) })
 	}
 	all.Wait()
@@ -67,9 +67,9 @@ func refusal(k record.Key, clients kms.Clients) error {
 	return err
 }
 
-// keyRisk returns the reason why an encrypted volume could not be unlocked, as far as that is
+// Risk returns the reason why an encrypted volume could not be unlocked, as far as that is
 // known without calling a KMS. An unavailable KMS is not such a reason.
-func (s *Service) keyRisk(r *record.Volume) error {
+func (kr *Keyring) Risk(r *record.Volume) error {
 	if !r.IsEncrypted() {
 		return nil
 	}
@@ -77,10 +77,10 @@ func (s *Service) keyRisk(r *record.Volume) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.kmsClient(k.Current.KMS); err != nil && k.Pending == nil {
+	if _, err := kr.kmsClient(k.Current.KMS); err != nil && k.Pending == nil {
 		return err
 	}
-	return refusal(k, s.cfg.KMS)
+	return refusal(k, kr.cfg.KMS)
 }
 
 // reloadWait limits how long checkReloadable waits for the KMS.
@@ -89,8 +89,8 @@ const reloadWait = 5 * time.Second
 // checkReloadable returns fault.Precondition if the key of a dataset could not be loaded again.
 // It unwraps the key and lets ZFS check it. If the KMS is unavailable, its last answer counts.
 // The caller must hold the key's lock.
-func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
-	d, err := s.cfg.ZFS.Lookup(ctx, dataset)
+func (kr *Keyring) checkReloadable(ctx context.Context, dataset string) error {
+	d, err := kr.cfg.ZFS.Lookup(ctx, dataset)
 	if err != nil {
 		return pool.WrapError(err, "read %s", dataset)
 	}
@@ -102,31 +102,31 @@ func (s *Service) checkReloadable(ctx context.Context, dataset string) error {
 	wait, cancel := context.WithTimeout(ctx, reloadWait)
 	defer cancel()
 	var failure error
-	err = s.tryKeys(wait, d.EncryptionRoot(), k, func(_ context.Context, root string, key []byte) error {
-		failure = s.cfg.ZFS.CheckKey(ctx, root, key)
+	err = kr.TryKeys(wait, d.EncryptionRoot(), k, func(_ context.Context, root string, key []byte) error {
+		failure = kr.cfg.ZFS.CheckKey(ctx, root, key)
 		return failure
 	})
 	if fault.Kind(err) == fault.Unavailable && (failure == nil || errors.Is(failure, zfs.ErrWrongKey)) {
-		return refusal(k, s.cfg.KMS)
+		return refusal(k, kr.cfg.KMS)
 	}
 	return err
 }
 
-// lastKeyCopies returns the volumes of a pool whose key is loaded and could not be loaded again.
+// LastKeyCopies returns the volumes of a pool whose key is loaded and could not be loaded again.
 // The list includes deleted volumes that still exist.
-func (s *Service) lastKeyCopies(ctx context.Context, p *pool.Pool) ([]string, error) {
-	s.refreshKMS(ctx)
-	families, err := s.keyFamilies(ctx, p, VerifyKey)
+func (kr *Keyring) LastKeyCopies(ctx context.Context, p *pool.Pool) ([]string, error) {
+	kr.RefreshKMS(ctx)
+	families, err := kr.keyFamilies(ctx, p, Verify)
 	if err != nil {
 		return nil, err
 	}
 	var mu sync.Mutex
 	var names []string
 	var group errgroup.Group
-	group.SetLimit(unlockWorkers)
+	group.SetLimit(Workers)
 	for _, f := range families {
 		group.Go(func() error {
-			last, err := s.hasLastCopy(ctx, f)
+			last, err := kr.hasLastCopy(ctx, f)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, e := range f {
@@ -143,20 +143,20 @@ func (s *Service) lastKeyCopies(ctx context.Context, p *pool.Pool) ([]string, er
 }
 
 // hasLastCopy reports whether a key is loaded although none of its records could load it again.
-func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
+func (kr *Keyring) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	if f[0].Locked || f[0].EncryptionRoot == "" || f[0].pool.InheritsKey(f[0].EncryptionRoot) {
 		return false, nil
 	}
 	for _, e := range f {
-		err := s.keyRisk(e.record)
-		if c := s.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
-			err = s.pools.Operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
-				release, err := s.lockKey(ctx, e.key.ID)
+		err := kr.Risk(e.record)
+		if c := kr.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
+			err = kr.pools.Operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
+				release, err := kr.Lock(ctx, e.key.ID)
 				if err != nil {
 					return err
 				}
 				defer release()
-				return s.checkReloadable(ctx, s.pools.CurrentName(ctx, e.record))
+				return kr.checkReloadable(ctx, kr.pools.CurrentName(ctx, e.record))
 			})
 		}
 		if fault.Kind(err) != fault.Precondition {
@@ -168,3 +168,6 @@ func (s *Service) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	}
 	return true, nil
 }
+
+// Workers is the number of volumes per pool and KMS that are unlocked concurrently.
+const Workers = 8

@@ -1,4 +1,4 @@
-package controller
+package keyring
 
 import (
 	"bytes"
@@ -18,15 +18,15 @@ import (
 
 // verifyKey checks that the key in a dataset's own key record unlocks that dataset. The caller
 // must hold the key's lock.
-func (s *Service) verifyKey(ctx context.Context, e KeyEntry) error {
-	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
+func (kr *Keyring) verifyKey(ctx context.Context, e Entry) error {
+	d, err := kr.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil {
 		return pool.WrapError(err, "read %s", e.Dataset)
 	}
 	if d.EncryptionRoot() == "" {
 		return fault.New(fault.Precondition, "dataset %s has a wrapped key but is not encrypted; copy its data into a new encrypted volume", d.Name)
 	}
-	key, _, err := s.acceptedKey(ctx, d.EncryptionRoot(), d)
+	key, _, err := kr.acceptedKey(ctx, d.EncryptionRoot(), d)
 	clear(key)
 	return err
 }
@@ -34,7 +34,7 @@ func (s *Service) verifyKey(ctx context.Context, e KeyEntry) error {
 // acceptedKey unwraps the keys in the records of the datasets, and returns the first key that
 // opens the encryption root. The second result is the wrapped form of that key. The error is
 // fault.Precondition only if every key is certainly unusable.
-func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.Dataset) ([]byte, record.WrappedKey, error) {
+func (kr *Keyring) acceptedKey(ctx context.Context, root string, datasets ...zfs.Dataset) ([]byte, record.WrappedKey, error) {
 	var first, undecided error
 	tried := map[string]bool{}
 	for _, d := range datasets {
@@ -48,9 +48,9 @@ func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.
 				continue
 			}
 			tried[string(w.Ciphertext)] = true
-			key, err := s.unwrapKey(ctx, w)
+			key, err := kr.unwrapKey(ctx, w)
 			if err == nil {
-				err = s.cfg.ZFS.CheckKey(ctx, root, key)
+				err = kr.cfg.ZFS.CheckKey(ctx, root, key)
 			}
 			if err == nil {
 				return key, w, nil
@@ -75,13 +75,13 @@ func (s *Service) acceptedKey(ctx context.Context, root string, datasets ...zfs.
 //
 // A rekey also rescues an unlocked volume that has no usable record, because `zfs change-key`
 // needs only the loaded key.
-func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error {
-	sharers, err := s.lockedSharers(ctx, e)
+func (kr *Keyring) rotateKey(ctx context.Context, r Request, e Entry) error {
+	sharers, err := kr.lockedSharers(ctx, e)
 	if err != nil {
 		return err
 	}
 	root := sharers[0]
-	old, current, err := s.acceptedKey(ctx, root.Name, sharers...)
+	old, current, err := kr.acceptedKey(ctx, root.Name, sharers...)
 	if fault.Kind(err) == fault.Precondition && canRescue(e.pool, root) {
 		if r.Action != Rekey {
 			return fmt.Errorf("%w; the volume is still unlocked, so `tarn keys rekey` can rescue it", err)
@@ -92,12 +92,12 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 		return err
 	}
 	defer clear(old)
-	key, err := s.nextKey(ctx, r.Action, root, old)
+	key, err := kr.nextKey(ctx, r.Action, root, old)
 	if err != nil {
 		return err
 	}
 	defer clear(key)
-	next, err := s.wrapKey(ctx, cmp.Or(r.To, current.KMS, e.record.Params.KMS), key)
+	next, err := kr.Wrap(ctx, cmp.Or(r.To, current.KMS, e.record.Params.KMS), key)
 	if err != nil {
 		return err
 	}
@@ -105,23 +105,23 @@ func (s *Service) rotateKey(ctx context.Context, r KeyRequest, e KeyEntry) error
 		current = next // a damaged record has no key to keep
 	}
 	if !bytes.Equal(key, old) {
-		if err := s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: current, Pending: &next}); err != nil {
+		if err := kr.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: current, Pending: &next}); err != nil {
 			return err
 		}
-		if err := s.replaceZFSKey(ctx, root, old, key); err != nil {
+		if err := kr.replaceZFSKey(ctx, root, old, key); err != nil {
 			return err
 		}
 		// Read the datasets again. The record with the pending key might have been split over
-		// several properties. writeKeyRecord removes these parts only if they appear in the
+		// several properties. WriteRecord removes these parts only if they appear in the
 		// zfs.Dataset that it is given.
-		if sharers, err = s.lockedSharers(ctx, e); err != nil {
+		if sharers, err = kr.lockedSharers(ctx, e); err != nil {
 			return err
 		}
 	}
-	if err := s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: next}); err != nil {
+	if err := kr.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: next}); err != nil {
 		return err
 	}
-	s.cfg.Log.WithFields(logrus.Fields{"volume": e.Volume, "datasets": len(sharers), "kms": next.KMS, "key_id": next.KeyID}).Info("volume " + keyResults[r.Action])
+	kr.cfg.Log.WithFields(logrus.Fields{"volume": e.Volume, "datasets": len(sharers), "kms": next.KMS, "key_id": next.KeyID}).Info("volume " + keyResults[r.Action])
 	return nil
 }
 
@@ -138,9 +138,9 @@ func canRescue(p *pool.Pool, root zfs.Dataset) bool {
 // If an interrupted rekey left a pending key, nextKey returns that key, even for a rewrap. The
 // `zfs change-key` that the killed process started can still succeed later. Dropping the
 // pending key could therefore make the data unreadable.
-func (s *Service) nextKey(ctx context.Context, action KeyAction, root zfs.Dataset, old []byte) ([]byte, error) {
+func (kr *Keyring) nextKey(ctx context.Context, action Action, root zfs.Dataset, old []byte) ([]byte, error) {
 	if k, damage := record.ReadKey(root); damage == nil && k.Pending != nil {
-		switch pending, err := s.unwrapKey(ctx, *k.Pending); {
+		switch pending, err := kr.unwrapKey(ctx, *k.Pending); {
 		case errors.Is(err, fault.Precondition): // The KMS has lost that key, so keeping it is useless.
 		case err != nil, !bytes.Equal(pending, old):
 			return pending, err
@@ -157,8 +157,8 @@ func (s *Service) nextKey(ctx context.Context, action KeyAction, root zfs.Datase
 // lockedSharers returns the datasets that share the key of e, beginning with the encryption
 // root. It fails if the volume was recreated with a new key, because the caller has locked
 // only the old key.
-func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset, error) {
-	sharers, err := s.keySharers(ctx, e.pool, e.Dataset)
+func (kr *Keyring) lockedSharers(ctx context.Context, e Entry) ([]zfs.Dataset, error) {
+	sharers, err := kr.keySharers(ctx, e.pool, e.Dataset)
 	if err == nil && !slices.ContainsFunc(sharers, func(d zfs.Dataset) bool {
 		k, err := record.ReadKey(d)
 		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && record.UUIDOf(d) == e.UUID
@@ -168,23 +168,12 @@ func (s *Service) lockedSharers(ctx context.Context, e KeyEntry) ([]zfs.Dataset,
 	return sharers, err
 }
 
-// writeKeyRecords stores a record on each dataset. It skips clones that no longer exist,
-// because tombstones are destroyed without the key's lock.
-func (s *Service) writeKeyRecords(ctx context.Context, sharers []zfs.Dataset, k record.Key) error {
-	for i, d := range sharers {
-		if err := s.writeKeyRecord(ctx, d, k); err != nil && (i == 0 || !errors.Is(err, zfs.ErrNotExist)) {
-			return err
-		}
-	}
-	return nil
-}
-
 // replaceZFSKey changes the key of an encryption root. ZFS requires that the old key is loaded.
-func (s *Service) replaceZFSKey(ctx context.Context, root zfs.Dataset, old, key []byte) error {
+func (kr *Keyring) replaceZFSKey(ctx context.Context, root zfs.Dataset, old, key []byte) error {
 	if root.KeyMissing() {
-		if err := s.cfg.ZFS.LoadKey(ctx, root.Name, old); err != nil {
+		if err := kr.cfg.ZFS.LoadKey(ctx, root.Name, old); err != nil {
 			return pool.WrapError(err, "load the key of %s", root.Name)
 		}
 	}
-	return pool.WrapError(s.cfg.ZFS.ChangeKey(ctx, root.Name, key), "change the key of %s", root.Name)
+	return pool.WrapError(kr.cfg.ZFS.ChangeKey(ctx, root.Name, key), "change the key of %s", root.Name)
 }

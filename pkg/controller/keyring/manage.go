@@ -1,4 +1,4 @@
-package controller
+package keyring
 
 import (
 	"cmp"
@@ -16,22 +16,22 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
-// KeyAction is a subcommand of `tarn keys` that calls the KMS for each selected key.
-type KeyAction string
+// Action is a subcommand of `tarn keys` that calls the KMS for each selected key.
+type Action string
 
-// The actions of ManageKeys.
+// The actions of Manage.
 const (
-	// VerifyKey checks that the key in each dataset's own key record unlocks that dataset.
-	VerifyKey KeyAction = "verify"
-	// RewrapKey wraps the same ZFS key with the current key of the KMS.
-	RewrapKey KeyAction = "rewrap"
+	// Verify checks that the key in each dataset's own key record unlocks that dataset.
+	Verify Action = "verify"
+	// Rewrap wraps the same ZFS key with the current key of the KMS.
+	Rewrap Action = "rewrap"
 	// Rekey replaces the ZFS key.
-	Rekey KeyAction = "rekey"
+	Rekey Action = "rekey"
 )
 
-// KeyRequest selects an action and the keys to which it applies.
-type KeyRequest struct {
-	Action KeyAction `json:"action"`
+// Request selects an action and the keys to which it applies.
+type Request struct {
+	Action Action `json:"action"`
 	// Volume selects the key of one volume, unless All is true.
 	Volume string `json:"volume,omitempty"`
 	All    bool   `json:"all,omitempty"`
@@ -43,53 +43,53 @@ type KeyRequest struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// KeyOutcome is the result of an action for one dataset. For a pool that cannot be read, Volume
+// Outcome is the result of an action for one dataset. For a pool that cannot be read, Volume
 // is empty and Dataset is the parent.
-type KeyOutcome struct {
-	KeyHolder
+type Outcome struct {
+	Holder
 	// Result is "verified", "rewrapped", "rekeyed", "imported", "unchanged" or "failed".
 	Result string `json:"result"`
 	Error  string `json:"error,omitempty"`
 }
 
 // keyResults maps each action to the word that reports its success.
-var keyResults = map[KeyAction]string{VerifyKey: "verified", RewrapKey: "rewrapped", Rekey: "rekeyed"}
+var keyResults = map[Action]string{Verify: "verified", Rewrap: "rewrapped", Rekey: "rekeyed"}
 
-func keyOutcome(h KeyHolder, result string, err error) KeyOutcome {
+func keyOutcome(h Holder, result string, err error) Outcome {
 	if err != nil {
-		return KeyOutcome{KeyHolder: h, Result: "failed", Error: err.Error()}
+		return Outcome{Holder: h, Result: "failed", Error: err.Error()}
 	}
-	return KeyOutcome{KeyHolder: h, Result: result}
+	return Outcome{Holder: h, Result: result}
 }
 
 // keyFamily is a group of datasets that share one encryption key. It comes from a listing of
 // the pool, so it can be outdated.
-type keyFamily []KeyEntry
+type keyFamily []Entry
 
 // withRecord returns the first dataset with a readable key record, or else the first dataset. An
 // action on that dataset also replaces the damaged records of the others.
-func (f keyFamily) withRecord() KeyEntry {
-	return f[max(0, slices.IndexFunc(f, func(e KeyEntry) bool { return e.err == nil }))]
+func (f keyFamily) withRecord() Entry {
+	return f[max(0, slices.IndexFunc(f, func(e Entry) bool { return e.err == nil }))]
 }
 
-// ManageKeys applies an action to the selected keys, one after the other. If the action fails
-// for one key, ManageKeys reports that in the outcomes and continues. If ctx ends, the work on
+// Manage applies an action to the selected keys, one after the other. If the action fails
+// for one key, Manage reports that in the outcomes and continues. If ctx ends, the work on
 // the current key still finishes.
-func (s *Service) ManageKeys(ctx context.Context, r KeyRequest, report func(admin.Progress)) ([]KeyOutcome, error) {
+func (kr *Keyring) Manage(ctx context.Context, r Request, report func(admin.Progress)) ([]Outcome, error) {
 	if keyResults[r.Action] == "" {
 		return nil, fault.New(fault.Invalid, "unknown key action %q: upgrade the daemon", r.Action)
 	}
-	if r.To != "" && s.cfg.KMS.Find(r.To) == nil {
-		return nil, fault.New(fault.Invalid, "--to is %q; it must be a configured KMS: %s", r.To, strings.Join(s.cfg.KMS.Names(), ", "))
+	if r.To != "" && kr.cfg.KMS.Find(r.To) == nil {
+		return nil, fault.New(fault.Invalid, "--to is %q; it must be a configured KMS: %s", r.To, strings.Join(kr.cfg.KMS.Names(), ", "))
 	}
-	plugins := s.refreshKMS(ctx)
-	families, outcomes, err := s.selectKeys(ctx, r)
+	plugins := kr.RefreshKMS(ctx)
+	families, outcomes, err := kr.selectKeys(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	for i, f := range families {
 		report(admin.Progress{Done: i, Total: len(families), Text: f[0].Volume})
-		outcomes = append(outcomes, s.manageKey(ctx, r, f, plugins)...)
+		outcomes = append(outcomes, kr.manageKey(ctx, r, f, plugins)...)
 		if err := ctx.Err(); err != nil {
 			return nil, fault.New(fault.Aborted, "the command was interrupted after %d of %d keys (%w); repeat the command", i, len(families), err)
 		}
@@ -98,27 +98,27 @@ func (s *Service) ManageKeys(ctx context.Context, r KeyRequest, report func(admi
 }
 
 // selectKeys returns the keys of a request, and an outcome for each pool that cannot be used.
-func (s *Service) selectKeys(ctx context.Context, r KeyRequest) ([]keyFamily, []KeyOutcome, error) {
+func (kr *Keyring) selectKeys(ctx context.Context, r Request) ([]keyFamily, []Outcome, error) {
 	if !r.All {
-		f, err := s.familyOf(ctx, r)
+		f, err := kr.familyOf(ctx, r)
 		return []keyFamily{f}, nil, err
 	}
 	var all []keyFamily
-	failures := []KeyOutcome{}
-	for _, p := range s.pools.All() {
-		families, err := s.keyFamilies(ctx, p, r.Action)
+	failures := []Outcome{}
+	for _, p := range kr.pools.All() {
+		families, err := kr.keyFamilies(ctx, p, r.Action)
 		if err != nil {
-			failures = append(failures, keyOutcome(KeyHolder{Dataset: p.Parent}, "", err))
+			failures = append(failures, keyOutcome(Holder{Dataset: p.Parent}, "", err))
 		}
 		all = append(all, families...)
 	}
-	all, err := selectByKMS(all, r, s.cfg.KMS.Names())
+	all, err := selectByKMS(all, r, kr.cfg.KMS.Names())
 	return all, failures, err
 }
 
 // selectByKMS applies r.From to the keys of all volumes. Without r.From, it refuses to move the keys
 // of several KMS into one, because each KMS may belong to another tenant.
-func selectByKMS(all []keyFamily, r KeyRequest, configured []string) ([]keyFamily, error) {
+func selectByKMS(all []keyFamily, r Request, configured []string) ([]keyFamily, error) {
 	var others []string
 	for _, e := range slices.Concat(all...) {
 		if e.KMS != "" && e.KMS != r.To && !slices.Contains(others, e.KMS) {
@@ -135,25 +135,25 @@ func selectByKMS(all []keyFamily, r KeyRequest, configured []string) ([]keyFamil
 		return nil, fault.New(fault.Invalid, "--from is %q; it must be a KMS from `tarn keys status`", r.From)
 	}
 	return slices.DeleteFunc(all, func(f keyFamily) bool {
-		return !slices.ContainsFunc(f, func(e KeyEntry) bool { return e.KMS == r.From })
+		return !slices.ContainsFunc(f, func(e Entry) bool { return e.KMS == r.From })
 	}), nil
 }
 
 // familyOf returns the datasets that share the key of the requested volume. An id takes precedence
 // over the other names of a volume, and a live volume over a deleted one.
-func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error) {
-	if id, err := s.pools.ParseVolumeID(r.Volume); err == nil {
-		f, err := s.familyWith(ctx, s.pools.Find(id.Pool), r.Action, func(e KeyEntry) bool { return e.Volume == r.Volume })
+func (kr *Keyring) familyOf(ctx context.Context, r Request) (keyFamily, error) {
+	if id, err := kr.pools.ParseVolumeID(r.Volume); err == nil {
+		f, err := kr.familyWith(ctx, kr.pools.Find(id.Pool), r.Action, func(e Entry) bool { return e.Volume == r.Volume })
 		if f != nil || err != nil {
 			return f, err
 		}
 	}
-	list, unreadable := s.listKeys(ctx)
-	list = slices.DeleteFunc(list, func(e KeyEntry) bool {
+	list, unreadable := kr.listKeys(ctx)
+	list = slices.DeleteFunc(list, func(e Entry) bool {
 		return !record.RefersTo(r.Volume, e.Volume, e.UUID, e.Dataset, record.ReadOwner(e.record.Dataset))
 	})
-	if slices.ContainsFunc(list, func(e KeyEntry) bool { return !e.Deleted }) {
-		list = slices.DeleteFunc(list, func(e KeyEntry) bool { return e.Deleted })
+	if slices.ContainsFunc(list, func(e Entry) bool { return !e.Deleted }) {
+		list = slices.DeleteFunc(list, func(e Entry) bool { return e.Deleted })
 	}
 	var names []string
 	for _, e := range list {
@@ -165,7 +165,7 @@ func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error)
 	if _, err := pool.OnlyMatch(r.Volume, names, cmp.Or(unreadable, notFound)); err != nil {
 		return nil, err
 	}
-	f, err := s.familyWith(ctx, list[0].pool, r.Action, func(e KeyEntry) bool { return e.Dataset == list[0].Dataset })
+	f, err := kr.familyWith(ctx, list[0].pool, r.Action, func(e Entry) bool { return e.Dataset == list[0].Dataset })
 	if f == nil {
 		return nil, cmp.Or(err, notFound)
 	}
@@ -173,11 +173,11 @@ func (s *Service) familyOf(ctx context.Context, r KeyRequest) (keyFamily, error)
 }
 
 // familyWith returns the first family with a member that matches, or nil. It prefers live volumes.
-func (s *Service) familyWith(ctx context.Context, p *pool.Pool, action KeyAction, matches func(KeyEntry) bool) (keyFamily, error) {
-	families, err := s.keyFamilies(ctx, p, action)
+func (kr *Keyring) familyWith(ctx context.Context, p *pool.Pool, action Action, matches func(Entry) bool) (keyFamily, error) {
+	families, err := kr.keyFamilies(ctx, p, action)
 	for _, deleted := range []bool{false, true} {
 		for _, f := range families {
-			if slices.ContainsFunc(f, func(e KeyEntry) bool { return e.Deleted == deleted && matches(e) }) {
+			if slices.ContainsFunc(f, func(e Entry) bool { return e.Deleted == deleted && matches(e) }) {
 				return f, nil
 			}
 		}
@@ -187,13 +187,13 @@ func (s *Service) familyWith(ctx context.Context, p *pool.Pool, action KeyAction
 
 // keyFamilies groups the datasets of a pool by encryption key. If the action changes keys,
 // keyFamilies first takes the pool's lock file for this process.
-func (s *Service) keyFamilies(ctx context.Context, p *pool.Pool, action KeyAction) ([]keyFamily, error) {
-	if action != VerifyKey {
+func (kr *Keyring) keyFamilies(ctx context.Context, p *pool.Pool, action Action) ([]keyFamily, error) {
+	if action != Verify {
 		if err := p.Acquire(); err != nil {
 			return nil, err
 		}
 	}
-	list, err := s.poolKeys(ctx, p)
+	list, err := kr.poolKeys(ctx, p)
 	var families []keyFamily
 	index := map[string]int{}
 	for _, e := range list {
@@ -208,20 +208,20 @@ func (s *Service) keyFamilies(ctx context.Context, p *pool.Pool, action KeyActio
 }
 
 // manageKey applies an action to one key, and returns an outcome for each dataset.
-func (s *Service) manageKey(ctx context.Context, r KeyRequest, f keyFamily, plugins []KMSEntry) []KeyOutcome {
+func (kr *Keyring) manageKey(ctx context.Context, r Request, f keyFamily, plugins []KMSEntry) []Outcome {
 	result := keyResults[r.Action]
 	var err error
 	switch {
-	case r.Action == VerifyKey:
-		return s.verifyFamily(ctx, f, plugins)
-	case r.Action == RewrapKey && r.All && !r.Force && !slices.ContainsFunc(f, func(e KeyEntry) bool { return e.State != KeyCurrent || e.KMS != cmp.Or(r.To, e.KMS) }):
+	case r.Action == Verify:
+		return kr.verifyFamily(ctx, f, plugins)
+	case r.Action == Rewrap && r.All && !r.Force && !slices.ContainsFunc(f, func(e Entry) bool { return e.State != Current || e.KMS != cmp.Or(r.To, e.KMS) }):
 		result = "unchanged"
 	default:
-		err = s.runKeyAction(ctx, r, f.withRecord(), len(f), plugins)
+		err = kr.runKeyAction(ctx, r, f.withRecord(), len(f), plugins)
 	}
-	var list []KeyOutcome
+	var list []Outcome
 	for _, e := range f {
-		list = append(list, keyOutcome(e.KeyHolder, result, err))
+		list = append(list, keyOutcome(e.Holder, result, err))
 	}
 	return list
 }
@@ -231,24 +231,24 @@ const maxVerifyAttempts = 5
 
 // verifyFamily verifies each dataset of a family. A deletion can destroy or rename a dataset
 // after the pool was listed. In that case, verifyFamily lists the family again and starts over.
-func (s *Service) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEntry) []KeyOutcome {
+func (kr *Keyring) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEntry) []Outcome {
 	for attempt := 1; ; attempt++ {
-		var list []KeyOutcome
+		var list []Outcome
 		outdated := false
 		for _, e := range f {
-			err := s.runKeyAction(ctx, KeyRequest{Action: VerifyKey}, e, 1, plugins)
+			err := kr.runKeyAction(ctx, Request{Action: Verify}, e, 1, plugins)
 			outdated = outdated || errors.Is(err, fault.NotFound)
-			list = append(list, keyOutcome(e.KeyHolder, keyResults[VerifyKey], err))
+			list = append(list, keyOutcome(e.Holder, keyResults[Verify], err))
 		}
 		if !outdated || attempt == maxVerifyAttempts {
 			return list
 		}
-		current, err := s.poolKeys(ctx, f[0].pool)
+		current, err := kr.poolKeys(ctx, f[0].pool)
 		if err != nil {
-			return append(list, keyOutcome(KeyHolder{Dataset: f[0].pool.Parent}, "", err))
+			return append(list, keyOutcome(Holder{Dataset: f[0].pool.Parent}, "", err))
 		}
-		f = slices.DeleteFunc(current, func(e KeyEntry) bool {
-			return !slices.ContainsFunc(f, func(member KeyEntry) bool { return member.UUID == e.UUID })
+		f = slices.DeleteFunc(current, func(e Entry) bool {
+			return !slices.ContainsFunc(f, func(member Entry) bool { return member.UUID == e.UUID })
 		})
 	}
 }
@@ -257,7 +257,7 @@ func (s *Service) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSEn
 const timePerSharer = 2 * time.Second
 
 // runKeyAction runs an action under the key's lock.
-func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sharers int, plugins []KMSEntry) error {
+func (kr *Keyring) runKeyAction(ctx context.Context, r Request, e Entry, sharers int, plugins []KMSEntry) error {
 	if e.err != nil {
 		if r.Action != Rekey || e.Locked {
 			return e.err
@@ -270,21 +270,21 @@ func (s *Service) runKeyAction(ctx context.Context, r KeyRequest, e KeyEntry, sh
 			return errors.New(plugin.Error)
 		}
 	}
-	spec := op.Spec{What: "tarn keys " + string(r.Action), Detached: true, Timeout: s.cfg.Operation + time.Duration(sharers)*timePerSharer}
-	return s.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error {
-		release, err := s.lockKey(ctx, e.key.ID)
+	spec := op.Spec{What: "tarn keys " + string(r.Action), Detached: true, Timeout: kr.cfg.Operation + time.Duration(sharers)*timePerSharer}
+	return kr.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error {
+		release, err := kr.Lock(ctx, e.key.ID)
 		if err != nil {
 			return err
 		}
-		if r.Action == VerifyKey {
+		if r.Action == Verify {
 			defer release()
-			return s.verifyKey(ctx, e)
+			return kr.verifyKey(ctx, e)
 		}
-		err = s.rotateKey(ctx, r, e)
+		err = kr.rotateKey(ctx, r, e)
 		release()
 		if !e.record.WantsKey() {
 			// A rekey loads the key. Unload it again if the volume should stay locked.
-			if _, failed := s.relock(ctx, e.record); failed != nil {
+			if _, failed := kr.Relock(ctx, e.record); failed != nil {
 				err = errors.Join(err, fmt.Errorf("cannot lock volume %s again: %w", e.Volume, failed))
 			}
 		}

@@ -1,4 +1,4 @@
-package controller
+package keyring
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 // A stream of clones must not keep a deletion or a rekey waiting.
 func TestWaitingKeyLockGoesBeforeNewClones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Service{cfg: Config{LockDir: t.TempDir()}}
-		releaseClone, err := s.shareKey(t.Context(), "key")
+		s := New(Config{LockDir: t.TempDir()}, nil)
+		releaseClone, err := s.Share(t.Context(), "key")
 		if err != nil {
 			t.Fatal(err)
 		}
 		locked := make(chan error)
 		go func() {
-			release, err := s.lockKey(t.Context(), "key")
+			release, err := s.Lock(t.Context(), "key")
 			if err == nil {
 				release()
 			}
@@ -29,7 +29,7 @@ func TestWaitingKeyLockGoesBeforeNewClones(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		release, err := s.shareKey(ctx, "key")
+		release, err := s.Share(ctx, "key")
 		if err == nil {
 			release()
 		}

@@ -1,6 +1,7 @@
-package controller
+package keyring
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -14,8 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// KeyHolder identifies a dataset that stores a wrapped key.
-type KeyHolder struct {
+// Holder identifies a dataset that stores a wrapped key.
+type Holder struct {
 	Volume  string `json:"volume"`
 	Dataset string `json:"dataset"`
 	UUID    string `json:"uuid"`
@@ -23,9 +24,9 @@ type KeyHolder struct {
 	Deleted bool `json:"deleted"`
 }
 
-// KeyEntry is one row of `tarn keys status`.
-type KeyEntry struct {
-	KeyHolder
+// Entry is one row of `tarn keys status`.
+type Entry struct {
+	Holder
 	// EncryptionRoot is the same for all volumes that share a key.
 	EncryptionRoot string `json:"encryptionRoot"`
 	KMS            string `json:"kms"`
@@ -39,20 +40,20 @@ type KeyEntry struct {
 	err    error // set if the key record is unreadable
 }
 
-// Values of KeyEntry.State.
+// Values of Entry.State.
 const (
-	// KeyCurrent means that the volume's key is wrapped with the current key of the KMS.
-	KeyCurrent = "current"
-	// KeyOutdated means that the volume's key is wrapped with an older key of the KMS.
-	KeyOutdated = "outdated"
-	// KeyRekeying means that a rekey is running or was interrupted.
-	KeyRekeying = "rekeying"
-	// KeyDamaged means that the record is missing or unreadable.
-	KeyDamaged = "damaged"
-	// KeyRefused means that the KMS is healthy but no longer unwraps keys with this key id.
-	KeyRefused = "refused"
-	// KeyUnknown means that the KMS is unhealthy or not configured.
-	KeyUnknown = "unknown"
+	// Current means that the volume's key is wrapped with the current key of the KMS.
+	Current = "current"
+	// Outdated means that the volume's key is wrapped with an older key of the KMS.
+	Outdated = "outdated"
+	// Rekeying means that a rekey is running or was interrupted.
+	Rekeying = "rekeying"
+	// Damaged means that the record is missing or unreadable.
+	Damaged = "damaged"
+	// Refused means that the KMS is healthy but no longer unwraps keys with this key id.
+	Refused = "refused"
+	// Unknown means that the KMS is unhealthy or not configured.
+	Unknown = "unknown"
 )
 
 // KMSEntry is the state of one KMS in `tarn keys status`.
@@ -62,33 +63,33 @@ type KMSEntry struct {
 	Error string `json:"error,omitempty"`
 }
 
-// KeyStatus is the output of `tarn keys status`.
-type KeyStatus struct {
+// Status is the output of `tarn keys status`.
+type Status struct {
 	KMS     []KMSEntry `json:"kms"`
-	Volumes []KeyEntry `json:"volumes"`
+	Volumes []Entry    `json:"volumes"`
 }
 
-// KeyBackup is one entry of `tarn keys export`.
-type KeyBackup struct {
-	KeyHolder
+// Backup is one entry of `tarn keys export`.
+type Backup struct {
+	Holder
 	// Properties holds the ZFS properties that store the wrapped key.
 	Properties map[string]string `json:"properties"`
 }
 
 // KMSStatus returns the last known status of each KMS without blocking.
-func (s *Service) KMSStatus() []kms.Status {
+func (kr *Keyring) KMSStatus() []kms.Status {
 	var list []kms.Status
-	for _, c := range s.cfg.KMS {
+	for _, c := range kr.cfg.KMS {
 		list = append(list, c.Status())
 	}
 	return list
 }
 
-// refreshKMS requests the status of all plugins in parallel.
-func (s *Service) refreshKMS(ctx context.Context) []KMSEntry {
-	list := make([]KMSEntry, len(s.cfg.KMS))
+// RefreshKMS requests the status of all plugins in parallel.
+func (kr *Keyring) RefreshKMS(ctx context.Context) []KMSEntry {
+	list := make([]KMSEntry, len(kr.cfg.KMS))
 	var all sync.WaitGroup
-	for i, c := range s.cfg.KMS {
+	for i, c := range kr.cfg.KMS {
 		all.Go(func() {
 			status, err := c.Refresh(ctx)
 			list[i] = KMSEntry{Name: c.Name(), KeyID: status.KeyID}
@@ -101,55 +102,55 @@ func (s *Service) refreshKMS(ctx context.Context) []KMSEntry {
 	return list
 }
 
-// KeyStatus returns the state of each KMS and of each wrapped key. It changes nothing. If a
-// pool cannot be read, KeyStatus returns an error together with the keys of the other pools.
-func (s *Service) KeyStatus(ctx context.Context) (KeyStatus, error) {
-	plugins := s.refreshKMS(ctx)
-	list, err := s.listKeys(ctx)
+// Status returns the state of each KMS and of each wrapped key. It changes nothing. If a
+// pool cannot be read, Status returns an error together with the keys of the other pools.
+func (kr *Keyring) Status(ctx context.Context) (Status, error) {
+	plugins := kr.RefreshKMS(ctx)
+	list, err := kr.listKeys(ctx)
 	var records []*record.Volume
 	for _, e := range list {
 		records = append(records, e.record)
 	}
-	s.probeKeys(ctx, records)
+	kr.Probe(ctx, records)
 	for i, e := range list {
-		list[i].State = s.keyState(e)
+		list[i].State = kr.keyState(e)
 	}
-	return KeyStatus{KMS: plugins, Volumes: list}, err
+	return Status{KMS: plugins, Volumes: list}, err
 }
 
-// ExportKeys returns the wrapped keys of all volumes. It needs no KMS. If a pool or a record
-// cannot be read, ExportKeys returns an error together with the other keys.
-func (s *Service) ExportKeys(ctx context.Context) ([]KeyBackup, error) {
-	list, err := s.listKeys(ctx)
-	backups := []KeyBackup{}
+// Export returns the wrapped keys of all volumes. It needs no KMS. If a pool or a record
+// cannot be read, Export returns an error together with the other keys.
+func (kr *Keyring) Export(ctx context.Context) ([]Backup, error) {
+	list, err := kr.listKeys(ctx)
+	backups := []Backup{}
 	for _, e := range list {
 		if e.err != nil {
 			err = errors.Join(err, e.err)
 			continue
 		}
-		backups = append(backups, KeyBackup{KeyHolder: e.KeyHolder, Properties: record.KeyProperties(e.record.Dataset)})
+		backups = append(backups, Backup{Holder: e.Holder, Properties: record.KeyProperties(e.record.Dataset)})
 	}
 	return backups, err
 }
 
 // listKeys returns the keys of all readable pools, and the errors of the other pools.
-func (s *Service) listKeys(ctx context.Context) ([]KeyEntry, error) {
-	all := []KeyEntry{}
+func (kr *Keyring) listKeys(ctx context.Context) ([]Entry, error) {
+	all := []Entry{}
 	var errs []error
-	for _, p := range s.pools.All() {
-		list, err := s.poolKeys(ctx, p)
+	for _, p := range kr.pools.All() {
+		list, err := kr.poolKeys(ctx, p)
 		all, errs = append(all, list...), append(errs, err)
 	}
 	return all, errors.Join(errs...)
 }
 
 // poolKeys lists the volumes and tombstones of a pool that have or need a wrapped key.
-func (s *Service) poolKeys(ctx context.Context, p *pool.Pool) ([]KeyEntry, error) {
-	return op.Get(ctx, s.pools.Read("list keys", p.Name), func(ctx context.Context) ([]KeyEntry, error) {
+func (kr *Keyring) poolKeys(ctx context.Context, p *pool.Pool) ([]Entry, error) {
+	return op.Get(ctx, kr.pools.Read("list keys", p.Name), func(ctx context.Context) ([]Entry, error) {
 		if _, err := p.ReadParent(ctx); err != nil {
 			return nil, err
 		}
-		volumes, err := s.cfg.ZFS.Children(ctx, p.Parent)
+		volumes, err := kr.cfg.ZFS.Children(ctx, p.Parent)
 		if err != nil {
 			return nil, pool.WrapParentError(err, "list pool %q", p.Name)
 		}
@@ -157,50 +158,50 @@ func (s *Service) poolKeys(ctx context.Context, p *pool.Pool) ([]KeyEntry, error
 		if err != nil {
 			return nil, err
 		}
-		states, err := s.keyStates(ctx, p)
-		var list []KeyEntry
+		states, err := kr.States(ctx, p)
+		var list []Entry
 		for _, d := range slices.Concat(volumes, tombstones) {
-			if e, ok := s.keyEntry(p, d, states[d.Name]); ok {
+			if e, ok := kr.keyEntry(p, d, states[d.Name]); ok {
 				list = append(list, e)
 			}
 		}
-		slices.SortStableFunc(list, func(a, b KeyEntry) int { return strings.Compare(a.Volume, b.Volume) })
+		slices.SortStableFunc(list, func(a, b Entry) int { return strings.Compare(a.Volume, b.Volume) })
 		return list, err
 	})
 }
 
 // keyEntry describes the key of a dataset. It returns false if Tarn does not manage that key.
-func (s *Service) keyEntry(p *pool.Pool, d zfs.Dataset, state zfs.KeyState) (KeyEntry, bool) {
+func (kr *Keyring) keyEntry(p *pool.Pool, d zfs.Dataset, state zfs.KeyState) (Entry, bool) {
 	id, valid := p.VolumeOf(d.Name)
 	r, ours := record.Read(id, d)
 	if !valid || !ours || !r.IsEncrypted() {
-		return KeyEntry{}, false
+		return Entry{}, false
 	}
-	e := KeyEntry{
-		KeyHolder:      KeyHolder{Volume: id.String(), Dataset: d.Name, UUID: r.UUID, Deleted: d.Name != p.Dataset(id.Component)},
+	e := Entry{
+		Holder:         Holder{Volume: id.String(), Dataset: d.Name, UUID: r.UUID, Deleted: d.Name != p.Dataset(id.Component)},
 		EncryptionRoot: state.Root, Locked: state.Root != "" && !state.Loaded, pool: p, record: r,
 	}
 	e.key, e.err = record.ReadKey(d)
 	e.KMS, e.KeyID = e.key.Current.KMS, e.key.Current.KeyID
-	e.State = s.keyState(e)
+	e.State = kr.keyState(e)
 	return e, true
 }
 
 // keyState returns the value of e.State, without calling a KMS.
-func (s *Service) keyState(e KeyEntry) string {
-	switch client := s.cfg.KMS.Find(e.KMS); {
+func (kr *Keyring) keyState(e Entry) string {
+	switch client := kr.cfg.KMS.Find(e.KMS); {
 	case e.err != nil:
-		return KeyDamaged
-	case refusal(e.key, s.cfg.KMS) != nil:
-		return KeyRefused
+		return Damaged
+	case refusal(e.key, kr.cfg.KMS) != nil:
+		return Refused
 	case e.key.Pending != nil:
-		return KeyRekeying
+		return Rekeying
 	case client == nil || client.Status().Err != nil:
-		return KeyUnknown
+		return Unknown
 	case client.Status().KeyID != e.KeyID:
-		return KeyOutdated
+		return Outdated
 	}
-	return KeyCurrent
+	return Current
 }
 
 // ManagedKey describes the wrapped key of a volume for `tarn check`.
@@ -229,4 +230,12 @@ func ManagedKeys(p record.Layout, datasets []zfs.Dataset) []ManagedKey {
 		}
 	}
 	return list
+}
+
+// Label names the dataset in a table or message.
+func (h Holder) Label() string {
+	if h.Deleted {
+		return h.Volume + " (deleted)"
+	}
+	return cmp.Or(h.Volume, h.Dataset)
 }

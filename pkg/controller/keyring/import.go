@@ -1,4 +1,4 @@
-package controller
+package keyring
 
 import (
 	"cmp"
@@ -12,17 +12,17 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// ImportKey restores the wrapped key of a volume, and of all volumes that share the key, from an
+// Import restores the wrapped key of a volume, and of all volumes that share the key, from an
 // export. It stores only a key that the KMS unwraps and ZFS accepts, so it cannot destroy a usable
 // record. The key's lock makes it safe while the daemon runs.
-func (s *Service) ImportKey(ctx context.Context, name string, backups []KeyBackup) ([]KeyOutcome, error) {
-	f, err := s.familyOf(ctx, KeyRequest{Action: VerifyKey, Volume: name})
+func (kr *Keyring) Import(ctx context.Context, name string, backups []Backup) ([]Outcome, error) {
+	f, err := kr.familyOf(ctx, Request{Action: Verify, Volume: name})
 	if err != nil {
 		return nil, err
 	}
 	var candidates []zfs.Dataset
 	for _, b := range backups {
-		if slices.ContainsFunc(f, func(e KeyEntry) bool { return e.UUID == b.UUID || e.Dataset == b.Dataset }) {
+		if slices.ContainsFunc(f, func(e Entry) bool { return e.UUID == b.UUID || e.Dataset == b.Dataset }) {
 			candidates = append(candidates, b.dataset())
 		}
 	}
@@ -31,39 +31,39 @@ func (s *Service) ImportKey(ctx context.Context, name string, backups []KeyBacku
 	}
 	e := f.withRecord()
 	e.key.ID = cmp.Or(e.key.ID, e.UUID)
-	spec := op.Spec{What: "tarn keys import", Timeout: s.cfg.Operation + time.Duration(len(f))*timePerSharer}
-	err = s.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error { return s.importKey(ctx, e, candidates) })
-	var list []KeyOutcome
+	spec := op.Spec{What: "tarn keys import", Timeout: kr.cfg.Operation + time.Duration(len(f))*timePerSharer}
+	err = kr.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error { return kr.importKey(ctx, e, candidates) })
+	var list []Outcome
 	for _, member := range f {
-		list = append(list, keyOutcome(member.KeyHolder, "imported", err))
+		list = append(list, keyOutcome(member.Holder, "imported", err))
 	}
 	return list, nil
 }
 
-func (s *Service) importKey(ctx context.Context, e KeyEntry, candidates []zfs.Dataset) error {
-	release, err := s.lockKey(ctx, e.key.ID)
+func (kr *Keyring) importKey(ctx context.Context, e Entry, candidates []zfs.Dataset) error {
+	release, err := kr.Lock(ctx, e.key.ID)
 	if err != nil {
 		return err
 	}
 	defer release()
-	sharers, err := s.lockedSharers(ctx, e)
+	sharers, err := kr.lockedSharers(ctx, e)
 	if err != nil {
 		return err
 	}
-	key, wrapped, err := s.acceptedKey(ctx, sharers[0].Name, sharers...)
+	key, wrapped, err := kr.acceptedKey(ctx, sharers[0].Name, sharers...)
 	if fault.Kind(err) == fault.Precondition {
-		key, wrapped, err = s.acceptedKey(ctx, sharers[0].Name, candidates...)
+		key, wrapped, err = kr.acceptedKey(ctx, sharers[0].Name, candidates...)
 	}
 	clear(key)
 	if err != nil {
 		return err
 	}
 	stored, _ := record.ReadKey(sharers[0]) // keep the key of an interrupted rekey; see nextKey
-	return s.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: wrapped, Pending: stored.Pending})
+	return kr.writeKeyRecords(ctx, sharers, record.Key{ID: e.key.ID, Current: wrapped, Pending: stored.Pending})
 }
 
 // dataset returns a dataset that has only the exported properties.
-func (b KeyBackup) dataset() zfs.Dataset {
+func (b Backup) dataset() zfs.Dataset {
 	properties := map[string]zfs.Property{}
 	for name, value := range b.Properties {
 		properties[name] = zfs.Property{Value: value, Source: "local"}
