@@ -100,7 +100,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	defer d.mu.Unlock()
 	identity := map[string]map[string]string{}
 	for _, p := range d.config.Pools {
-		identity[p.Name] = d.config.Identity(p, d.volumes.MasterKey()) // a key from a Secret is not known at startup
+		identity[p.Name] = d.config.Identity(p, d.volumes.Publisher().MasterKey()) // a key from a Secret is not known at startup
 		addKeyIDs(identity[p.Name], d.volumes.Keys().KMSStatus())
 	}
 	hostID := directory.HostID(os.DirFS("/")) // read each time: an administrator can run zgenhostid later

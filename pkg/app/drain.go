@@ -37,7 +37,7 @@ func handleDrains(commands *admin.Server, volumes *controller.Service, d *hostDi
 			healthy := slices.DeleteFunc(volumes.Reports(ctx), func(r directory.Report) bool {
 				return !r.State.Healthy() || !slices.Contains(found.Pools, r.Pool)
 			})
-			served = len(healthy) == len(found.Pools)*len(volumes.Protocols())
+			served = len(healthy) == len(found.Pools)*len(volumes.Publisher().Protocols())
 			return !served
 		})
 		if !served {

@@ -31,7 +31,7 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		return nil
 	}
 	k.keeper = &keyservice.Keeper{
-		API: k.client, Pools: volumes, Master: master, Secret: c.MasterKeySecret,
+		API: k.client, Pools: volumes.Publisher(), Master: master, Secret: c.MasterKeySecret,
 		ConfigMap: c.KeyService.ConfigMap, NodeAccount: c.KeyService.NodeAccount, Log: log,
 	}
 	if port := c.KeyService.Port; port != 0 {

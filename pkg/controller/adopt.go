@@ -115,7 +115,7 @@ func (a *adoption) checkProtocol() error {
 	case protocol == "":
 		return fault.New(fault.Invalid, "--protocol is missing: nfs for a filesystem, iscsi for a zvol")
 	case a.cfg.Exporters[protocol] == nil:
-		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.Protocols(), ", "))
+		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.publisher.Protocols(), ", "))
 	}
 	return nil
 }

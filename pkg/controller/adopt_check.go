@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -130,7 +131,7 @@ func (a *adoption) checkNotMounted(ctx context.Context) error {
 		return err
 	}
 	var open []string
-	if e, ok := a.cfg.Exporters[volume.NFS].(ForeignLister); ok {
+	if e, ok := a.cfg.Exporters[volume.NFS].(publish.ForeignLister); ok {
 		list, err := e.ListForeign(ctx)
 		if err != nil {
 			return err

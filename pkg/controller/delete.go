@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -59,7 +58,7 @@ func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.
 func (s *Service) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if err := s.unexport(ctx, p, r); err != nil {
+	if err := s.publisher.Unexport(ctx, p, r); err != nil {
 		return err
 	}
 	if keep, known := r.Retention(); keep > 0 || !known {
@@ -98,39 +97,6 @@ func (s *Service) destroyOrHide(ctx context.Context, p *pool.Pool, r *record.Vol
 	return nil
 }
 
-// unexport removes the volume's export for all nodes.
-func (s *Service) unexport(ctx context.Context, p *pool.Pool, rec *record.Volume) error {
-	if other, err := s.pools.OtherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
-		return err // if another volume has this uuid, it owns the export, so do not remove the export
-	}
-	protocol := volume.ISCSI
-	if rec.Dataset.Type() == zfs.Filesystem {
-		protocol = volume.NFS
-	}
-	e := s.cfg.Exporters[protocol]
-	if e == nil {
-		return protocolDisabledError("volume "+rec.ID.String(), protocol)
-	}
-	if !volume.ValidUUID(rec.UUID) {
-		// The volume may have been exported before its uuid was damaged. Find such exports by device
-		// or mount point, and remove them.
-		uuids, err := s.exportedAs(ctx, rec)
-		if err != nil {
-			return err
-		}
-		for _, uuid := range uuids {
-			if err := e.Remove(ctx, uuid); err != nil {
-				return err
-			}
-			s.pools.Publications().Drop(uuid, rec.ID)
-		}
-		return nil
-	}
-	v := exportOf(p, rec)
-	v.Grants = nil
-	return e.Ensure(ctx, v)
-}
-
 // destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
 func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
@@ -154,40 +120,4 @@ func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
 		}
 	}
 	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.ID, err, r.Device())
-}
-
-// NFSClients returns the addresses of the clients that might be using a volume over NFS. It
-// consults the kernel's exports in addition to the cached publications, because the cache is
-// incomplete right after startup.
-func (s *Service) nfsClients(ctx context.Context) ([]netip.Addr, error) {
-	list := s.pools.Publications().NFSClients()
-	e := s.cfg.Exporters[volume.NFS]
-	if e == nil {
-		return list, nil
-	}
-	exports, err := e.List(ctx)
-	if err != nil {
-		return nil, fault.New(fault.Unavailable, "cannot list the NFS clients of other volumes: %w", err)
-	}
-	var clients []string
-	for _, st := range exports {
-		clients = append(clients, st.Clients...)
-	}
-	// Include the clients of other driver instances. The NFS server has a single state record
-	// per client, so dropping that record would disrupt the client's mounts from every instance.
-	if e, ok := e.(ForeignLister); ok {
-		others, err := e.ListForeign(ctx)
-		if err != nil {
-			return nil, fault.New(fault.Unavailable, "cannot list the exports of other instances: %w", err)
-		}
-		for _, other := range others {
-			clients = append(clients, other.Client)
-		}
-	}
-	for _, client := range clients {
-		if a, err := netip.ParseAddr(client); err == nil {
-			list = append(list, a)
-		}
-	}
-	return list, nil
 }

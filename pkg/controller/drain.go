@@ -215,7 +215,7 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 	for _, p := range pools {
 		p.MarkUnserved()
 	}
-	for _, protocol := range s.Protocols() {
+	for _, protocol := range s.publisher.Protocols() {
 		e := s.cfg.Exporters[protocol]
 		list, err := e.List(ctx)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -134,11 +135,11 @@ func (e *env) create(r controller.CreateRequest) volume.Volume {
 	return v
 }
 
-func to(v volume.Volume, node string) controller.PublishRequest {
-	return controller.PublishRequest{VolumeID: v.ID, NodeID: node, Capability: mounted(volume.SingleNodeWriter)}
+func to(v volume.Volume, node string) publish.Request {
+	return publish.Request{VolumeID: v.ID, NodeID: node, Capability: mounted(volume.SingleNodeWriter)}
 }
 
-func (e *env) publish(r controller.PublishRequest) map[string]string {
+func (e *env) publish(r publish.Request) map[string]string {
 	e.t.Helper()
 	info, err := e.Publish(e.t.Context(), r)
 	must(e.t, err)

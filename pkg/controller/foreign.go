@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 )
 
 // maxForeign is the maximum number of exports that reportForeign lists in one log entry.
@@ -39,8 +41,8 @@ func (f *foreignExports) update(protocol string, list []string) []string {
 // reportForeign logs the iSCSI targets and NFS exports that this instance does not manage.
 // Each of them is logged only once.
 func (s *Service) reportForeign(ctx context.Context) {
-	for _, protocol := range s.Protocols() {
-		e, ok := s.cfg.Exporters[protocol].(ForeignLister)
+	for _, protocol := range s.publisher.Protocols() {
+		e, ok := s.cfg.Exporters[protocol].(publish.ForeignLister)
 		if !ok {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -70,7 +71,7 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]re
 	if err := volume.CheckPage(limit, token, s.pools.ParseVolumeID); err != nil {
 		return nil, "", err
 	}
-	before := s.readExportTables(ctx)
+	before := s.publisher.ReadTables(ctx)
 	var all []report.Health
 	for _, p := range s.pools.All() {
 		list, err := s.poolHealth(ctx, p, before)
@@ -86,7 +87,7 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]re
 // poolHealth returns the unhealthy volumes of one pool. The kernel's exports are read before
 // and after the listing, so that a concurrent publish or unpublish is not reported as a
 // problem.
-func (s *Service) poolHealth(ctx context.Context, p *pool.Pool, before map[string]exportTable) ([]report.Health, error) {
+func (s *Service) poolHealth(ctx context.Context, p *pool.Pool, before map[string]publish.Table) ([]report.Health, error) {
 	obs, outage, err := s.observePool(ctx, p)
 	if err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func (s *Service) poolHealth(ctx context.Context, p *pool.Pool, before map[strin
 		if obs.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
 			return nil, err
 		}
-		after := s.readExportTables(ctx)
+		after := s.publisher.ReadTables(ctx)
 		var all []report.Health
 		for _, rec := range records {
 			list, err := s.confirmedConditions(p, rec, obs, before, after)
@@ -133,7 +134,7 @@ func (s *Service) poolHealth(ctx context.Context, p *pool.Pool, before map[strin
 // confirmedConditions checks a volume against two readings of the kernel's exports, one from
 // before and one from after the volume was read. It returns conditions only if both checks
 // find a problem. This prevents false alarms during a concurrent publish or unpublish.
-func (s *Service) confirmedConditions(p *pool.Pool, r *record.Volume, obs observation, before, after map[string]exportTable) ([]volume.Condition, error) {
+func (s *Service) confirmedConditions(p *pool.Pool, r *record.Volume, obs observation, before, after map[string]publish.Table) ([]volume.Condition, error) {
 	list, err := s.conditions(p, r, obs.with(before, r.UUID))
 	if err == nil && len(list) > 0 {
 		list, err = s.conditions(p, r, obs.with(after, r.UUID))
@@ -155,10 +156,10 @@ type observation struct {
 
 // with returns a copy of obs for the volume with the given uuid. The copy reads export and
 // server status from the given tables instead of from the kernel.
-func (obs observation) with(tables map[string]exportTable, uuid string) observation {
-	obs.ready = func(protocol string) error { return tables[protocol].err }
+func (obs observation) with(tables map[string]publish.Table, uuid string) observation {
+	obs.ready = func(protocol string) error { return tables[protocol].Err }
 	obs.export = func(protocol string) (export.Status, bool, error) {
-		st, ok := tables[protocol].byUUID[uuid]
+		st, ok := tables[protocol].ByUUID[uuid]
 		return st, ok, nil
 	}
 	return obs
@@ -230,7 +231,7 @@ func (s *Service) conditions(p *pool.Pool, rec *record.Volume, obs observation) 
 		return list, nil
 	}
 	if s.cfg.Exporters[rec.Params.Protocol] == nil {
-		return lost(report.ServerUnavailable, "%v", protocolDisabledError("the volume", rec.Params.Protocol)), nil
+		return lost(report.ServerUnavailable, "%v", publish.ProtocolDisabledError("the volume", rec.Params.Protocol)), nil
 	}
 	if err := obs.ready(rec.Params.Protocol); err != nil {
 		return lost(report.ServerUnavailable, "%v", err), nil
@@ -244,7 +245,7 @@ func (s *Service) conditions(p *pool.Pool, rec *record.Volume, obs observation) 
 
 // exportConditions compares the kernel's export of a volume with its publications.
 func (s *Service) exportConditions(p *pool.Pool, rec *record.Volume, st export.Status) []volume.Condition {
-	if _, err := s.masterKey(p); err != nil && rec.Params.HasCredentials() && len(rec.Publications) > 0 {
+	if _, err := s.publisher.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() && len(rec.Publications) > 0 {
 		severity := volume.Inaccessible
 		if st.Complete {
 			// The existing target still has its passwords, so nodes can log in.
@@ -254,13 +255,13 @@ func (s *Service) exportConditions(p *pool.Pool, rec *record.Volume, st export.S
 	}
 	var unpaired, closed []string
 	for _, name := range rec.Nodes() {
-		g, err := grantOf(rec, name, s.cfg.Naming)
+		g, err := publish.GrantOf(rec, name, s.cfg.Naming)
 		if err != nil {
 			closed = append(closed, name)
 			continue
 		}
 		if rec.Params.HasCredentials() {
-			if ok, err := s.addCredentials(p, rec, &g); err != nil || !ok {
+			if ok, err := s.publisher.AddCredentials(p, rec, &g); err != nil || !ok {
 				unpaired = append(unpaired, name)
 				continue
 			}
@@ -290,31 +291,4 @@ func (s *Service) exportConditions(p *pool.Pool, rec *record.Volume, st export.S
 		list = append(list, volume.Condition{Severity: volume.Degraded, Reason: report.ExportIncomplete, Message: "the volume's export is incomplete"})
 	}
 	return list
-}
-
-// exportTable holds the kernel's exports for one protocol.
-type exportTable struct {
-	byUUID map[string]export.Status
-	// If the server is not ready, both fields contain the reason. If the server is ready but its
-	// exports cannot be listed, only err is set.
-	err, down error
-	// unwanted is the number of exports that should not exist but could not be removed.
-	unwanted int
-}
-
-// readExportTables returns the kernel's exports by protocol.
-func (s *Service) readExportTables(ctx context.Context) map[string]exportTable {
-	all := map[string]exportTable{}
-	for protocol, e := range s.cfg.Exporters {
-		x := exportTable{byUUID: map[string]export.Status{}, down: e.Ready(ctx)}
-		if x.err = x.down; x.err == nil {
-			var list []export.Status
-			list, x.err = e.List(ctx)
-			for _, st := range list {
-				x.byUUID[st.UUID] = st
-			}
-		}
-		all[protocol] = x
-	}
-	return all
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -23,7 +24,7 @@ import (
 // runs three zfs commands per pool. If a pool cannot be read, Inventory returns an error and
 // still returns the volumes of the readable pools.
 func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
-	before := s.readExportTables(ctx)
+	before := s.publisher.ReadTables(ctx)
 	all := []report.Entry{}
 	var errs []error
 	for _, p := range s.pools.All() {
@@ -34,7 +35,7 @@ func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
 	return all, errors.Join(errs...)
 }
 
-func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[string]exportTable) ([]report.Entry, error) {
+func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[string]publish.Table) ([]report.Entry, error) {
 	v, err := s.observeAvailablePool(ctx, p)
 	if err != nil {
 		return nil, err
@@ -60,7 +61,7 @@ func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[st
 		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
 			return nil, err
 		}
-		after := s.readExportTables(ctx)
+		after := s.publisher.ReadTables(ctx)
 		var all []report.Entry
 		for _, r := range records {
 			conditions, err := s.confirmedConditions(p, r, v, before, after)
@@ -86,7 +87,7 @@ func (s *Service) observeAvailablePool(ctx context.Context, p *pool.Pool) (obser
 }
 
 // entry returns the Entry of a volume, without its conditions.
-func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]exportTable) report.Entry {
+func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]publish.Table) report.Entry {
 	e := report.Entry{
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
@@ -107,17 +108,17 @@ func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants
 		}
 	}
 	e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
-	st, there := tables[e.Protocol].byUUID[r.UUID]
+	st, there := tables[e.Protocol].ByUUID[r.UUID]
 	e.Clients = append(e.Clients, st.Clients...)
 	e.Export = s.exportState(p, r, tables[e.Protocol], st, there)
 	return e
 }
 
 // exportState returns the value of Entry.Export for a volume.
-func (s *Service) exportState(p *pool.Pool, r *record.Volume, table exportTable, st export.Status, there bool) string {
+func (s *Service) exportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, there bool) string {
 	published := len(r.Publications) > 0
 	switch {
-	case r.Err != nil || published && (table.err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):
+	case r.Err != nil || published && (table.Err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):
 		return report.ExportUnknown
 	case !published && there:
 		return report.ExportStray

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -18,14 +19,14 @@ func (e *env) restartManaged(key chap.Key) {
 	e.cfg.ManagedKey, e.cfg.MasterKey = true, nil
 	e.start()
 	if key != nil {
-		e.SetMasterKey(key)
+		e.Publisher().SetMasterKey(key)
 		must(e.t, e.Reconcile(e.t.Context()))
 	}
 }
 
 func (e *env) wantEarlierKeyUser(want string) {
 	e.t.Helper()
-	if got, err := e.EarlierKeyUser(e.t.Context()); got != want || err != nil {
+	if got, err := e.Publisher().EarlierKeyUser(e.t.Context()); got != want || err != nil {
 		e.t.Fatalf("the user of an earlier key is %q, %v; want %q", got, err, want)
 	}
 }
@@ -58,13 +59,13 @@ func TestMasterKeyOfPublishedVolumesIsProtected(t *testing.T) {
 			t.Fatalf("key %q: %v; the exports are %q", k.Hex(), err, e.opened())
 		}
 	}
-	if err := e.MasterKeyError(); !errors.Is(err, fault.Precondition) {
+	if err := e.Publisher().MasterKeyError(); !errors.Is(err, fault.Precondition) {
 		t.Fatalf("another key: %v", err)
 	}
 	// The key can be rotated once nothing is published.
 	must(t, e.Unpublish(t.Context(), disk.ID, nodeA))
 	must(t, e.Reconcile(t.Context()))
-	must(t, e.MasterKeyError())
+	must(t, e.Publisher().MasterKeyError())
 	e.publish(to(disk, nodeA))
 }
 
@@ -73,7 +74,7 @@ func TestMasterKeyOfSharedVolumeCanBeReplaced(t *testing.T) {
 	e.restartManaged(e.cfg.MasterKey)
 	disk := e.create(request("disk", "iscsi"))
 	for _, node := range []string{nodeA, nodeB} {
-		e.publish(controller.PublishRequest{VolumeID: disk.ID, NodeID: node, Capability: asBlock(volume.MultiNodeMultiWriter)})
+		e.publish(publish.Request{VolumeID: disk.ID, NodeID: node, Capability: asBlock(volume.MultiNodeMultiWriter)})
 	}
 	e.restartManaged(chap.Key(strings.Repeat("o", chap.KeySize)))
 	// The target cannot be rebuilt for the remaining node, so the administrator must decide.
@@ -90,7 +91,7 @@ func TestMasterKeyWaitsForAbsentPools(t *testing.T) {
 		e := newEnv(t, func(c *controller.Config) {
 			c.Pools = append(c.Pools, pool.Config{Name: "absent", Parent: "absent/csi", CHAP: mode})
 		})
-		if _, err := e.EarlierKeyUser(t.Context()); (err != nil) != waits {
+		if _, err := e.Publisher().EarlierKeyUser(t.Context()); (err != nil) != waits {
 			t.Errorf("chap: %s: %v", mode, err)
 		}
 	}

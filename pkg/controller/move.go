@@ -52,7 +52,7 @@ func (s *Service) recordRestored(ctx context.Context, p *pool.Pool, before pool.
 		return
 	}
 	p.ReadGUID(ctx)
-	if len(before.Restored) == len(s.Protocols()) {
+	if len(before.Restored) == len(s.publisher.Protocols()) {
 		return
 	}
 	log := s.cfg.Log.WithField("pool", p.Name)
@@ -72,8 +72,8 @@ func (s *Service) recordRestored(ctx context.Context, p *pool.Pool, before pool.
 	// Do not announce the pool to the nodes while some exports fail, for up to restoreAttempts
 	// reconciles. If every export fails, as when the KMS is down, wait without limit, because the
 	// nodes would only get errors.
-	ready := slices.DeleteFunc(s.Protocols(), func(protocol string) bool {
-		return state.before[protocol].down != nil || failed[protocol] > 0 && (before.Attempts+1 < restoreAttempts || served[protocol] == 0)
+	ready := slices.DeleteFunc(s.publisher.Protocols(), func(protocol string) bool {
+		return state.before[protocol].Down != nil || failed[protocol] > 0 && (before.Attempts+1 < restoreAttempts || served[protocol] == 0)
 	})
 	for _, protocol := range p.AddRestored(before, ready) {
 		log.WithField("protocol", protocol).WithField("failedVolumes", failed[protocol]).Info("announcing the pool in the directory")
@@ -95,7 +95,7 @@ func (s *Service) Reports(ctx context.Context) []directory.Report {
 	for _, p := range s.pools.All() {
 		st := p.Locate()
 		health, err := s.cfg.Host.PoolState(ctx, p.Parent)
-		for _, protocol := range s.Protocols() {
+		for _, protocol := range s.publisher.Protocols() {
 			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.GUID, Import: st.ImportID}
 			for _, a := range p.Endpoints(protocol) {
 				r.Addresses = append(r.Addresses, a.String())

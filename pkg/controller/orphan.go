@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -58,13 +59,6 @@ const (
 	RemovalForeign = "foreign"
 )
 
-// ForeignLister is an exporter that can list the exports that this driver instance does not
-// manage.
-type ForeignLister interface {
-	// ListForeign lists the exports that this instance does not manage.
-	ListForeign(ctx context.Context) ([]export.Foreign, error)
-}
-
 // Orphans lists the resources that do not belong to any volume in the configured pools. It
 // is safe to call while the daemon is running.
 //
@@ -105,7 +99,7 @@ func (s *Service) Orphans(ctx context.Context) ([]Orphan, error) {
 func (s *Service) listExports(ctx context.Context) (map[string][]export.Status, error) {
 	all := map[string][]export.Status{}
 	var errs []error
-	for _, protocol := range s.Protocols() {
+	for _, protocol := range s.publisher.Protocols() {
 		list, err := s.cfg.Exporters[protocol].List(ctx)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("cannot read the kernel's exports (%s): %w", protocol, err))
@@ -136,7 +130,7 @@ func (s *Service) exportOrphans(ctx context.Context, exports map[string][]export
 	}
 	shared := s.pools.CheckParents()
 	for i, o := range all {
-		damaged, err := s.damagedAt(ctx, o.source)
+		damaged, err := s.publisher.DamagedAt(ctx, o.source)
 		if err != nil {
 			return nil, err
 		}
@@ -171,8 +165,8 @@ func (s *Service) exportOrphan(protocol string, st export.Status) Orphan {
 func (s *Service) otherExports(ctx context.Context) ([]Orphan, error) {
 	var all []Orphan
 	var errs []error
-	for _, protocol := range s.Protocols() {
-		e, ok := s.cfg.Exporters[protocol].(ForeignLister)
+	for _, protocol := range s.publisher.Protocols() {
+		e, ok := s.cfg.Exporters[protocol].(publish.ForeignLister)
 		if !ok {
 			continue
 		}

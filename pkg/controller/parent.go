@@ -5,7 +5,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -21,18 +20,4 @@ func (c creation) checkParent(ctx context.Context, p *pool.Pool) error {
 		return fault.New(fault.Unavailable, "cannot create volume %s: its parent has zoned=on; run `zfs set zoned=off %s`", c.id, p.Parent)
 	}
 	return nil
-}
-
-// checkParentForPublish returns an error if a new publication is writable and the volume inherits
-// readonly=on. It also refreshes the mount point that the volume inherits.
-func (s *Service) checkParentForPublish(ctx context.Context, p *pool.Pool, r *record.Volume, newWriter bool) error {
-	in, err := p.ReadInherited(ctx)
-	if err != nil || !in.ReadOnly || !newWriter {
-		return err
-	}
-	d, err := s.cfg.ZFS.Get(ctx, r.Dataset.Name) // Lookup omits readonly
-	if _, own := d.Own("readonly"); err != nil || own {
-		return pool.WrapError(err, "read volume %s", r.ID)
-	}
-	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.ID, p.Parent)
 }

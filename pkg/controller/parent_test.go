@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -26,7 +27,7 @@ func TestAReadOnlyParentIsNamed(t *testing.T) {
 		wantKind(t, err, fault.Precondition, "zfs set readonly=off "+parent)
 		reader := to(idle, nodeA)
 		reader.ReadOnly = true
-		for _, r := range []controller.PublishRequest{reader, to(used, nodeA), to(own, nodeA)} {
+		for _, r := range []publish.Request{reader, to(used, nodeA), to(own, nodeA)} {
 			e.publish(r)
 		}
 	})

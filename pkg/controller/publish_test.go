@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -63,7 +64,7 @@ func TestIncompatiblePublication(t *testing.T) {
 	mode.Capability.Mode = volume.SingleNodeReaderOnly
 	typ.Capability.Type = volume.Block
 	readOnly.ReadOnly = true
-	for says, r := range map[string]controller.PublishRequest{"access mode": mode, "access type": typ, "readonly": readOnly} {
+	for says, r := range map[string]publish.Request{"access mode": mode, "access type": typ, "readonly": readOnly} {
 		_, err := e.Publish(t.Context(), r)
 		wantKind(t, err, fault.Exists, says, "unpublish it first")
 	}
@@ -106,7 +107,7 @@ func TestTwoNodes(t *testing.T) {
 			e := newEnv(t)
 			v := e.create(request("v", c.protocol))
 			ask := func(node string, g grant) error {
-				_, err := e.Publish(t.Context(), controller.PublishRequest{VolumeID: v.ID, NodeID: node, ReadOnly: g.readOnly, Capability: volume.Capability{Type: c.typ, Mode: g.mode}})
+				_, err := e.Publish(t.Context(), publish.Request{VolumeID: v.ID, NodeID: node, ReadOnly: g.readOnly, Capability: volume.Capability{Type: c.typ, Mode: g.mode}})
 				return err
 			}
 			must(t, ask(nodeA, c.a))

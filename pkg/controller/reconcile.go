@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -131,7 +132,7 @@ func (s *Service) poolStates(ctx context.Context) string {
 		if err != nil {
 			state = "none"
 		}
-		if key, _, _ := s.managed.get(p.Name); key != nil {
+		if s.publisher.MasterKey() != nil {
 			// SetMasterKey must also trigger a reconcile.
 			state += "+key"
 		}
@@ -168,16 +169,16 @@ func (s *Service) Ready() error {
 // publications. The returned error lists every unusable pool and server. A failure that
 // affects only one volume is logged and not returned.
 func (s *Service) Reconcile(ctx context.Context) error {
-	state := newReconcileState(s.readExportTables(ctx))
+	state := newReconcileState(s.publisher.ReadTables(ctx))
 	s.heartbeat.Beat()
 	var errs []error
-	for _, protocol := range s.Protocols() {
-		if err := state.before[protocol].down; err != nil {
+	for _, protocol := range s.publisher.Protocols() {
+		if err := state.before[protocol].Down; err != nil {
 			errs = append(errs, err)
 		}
 	}
 	var none error
-	if len(errs) == len(s.Protocols()) {
+	if len(errs) == len(s.publisher.Protocols()) {
 		none = errors.Join(errs...)
 	}
 	s.mu.Lock()
@@ -201,7 +202,7 @@ func (s *Service) Reconcile(ctx context.Context) error {
 			state.recordMissingKeys(p, records)
 			mu.Lock()
 			defer mu.Unlock()
-			if err := errors.Join(err, s.claimDamaged(ctx, records, known)); err != nil {
+			if err := errors.Join(err, s.publisher.ClaimDamaged(ctx, records, known)); err != nil {
 				errs = append(errs, err)
 				complete = false
 			}
@@ -294,7 +295,7 @@ func (s *Service) reconcileVolumes(ctx context.Context, records []*record.Volume
 		holder, _ := s.pools.Publications().Holder(rec.UUID)
 		switch _, mounted := mounts[rec.Dataset.Name]; {
 		case len(rec.Publications) == 0 && holder != rec.ID:
-		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].byUUID[rec.UUID].Complete:
+		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].ByUUID[rec.UUID].Complete:
 			shared = append(shared, rec)
 		default:
 			alone = append(alone, rec)
@@ -349,9 +350,9 @@ func (s *Service) reconcileVolume(ctx context.Context, r *record.Volume, mounts 
 			return nil
 		}
 		if mounted && where == p.MountpointOf(r) || !r.WantsKey() {
-			return s.ensureExport(ctx, p, r, e)
+			return s.publisher.EnsureExport(ctx, p, r, e)
 		}
-		return s.mountAndExport(ctx, p, r, e)
+		return s.publisher.MountAndExport(ctx, p, r, e)
 	})
 }
 
@@ -362,13 +363,13 @@ func (s *Service) reconcileVolume(ctx context.Context, r *record.Volume, mounts 
 // an unknown volume is not removed, because the volume could be in a pool that is not
 // imported.
 func (s *Service) removeStray(ctx context.Context, state *reconcileState, known map[string]*record.Volume, complete bool) {
-	state.after = map[string]exportTable{}
-	for _, protocol := range s.Protocols() {
+	state.after = map[string]publish.Table{}
+	for _, protocol := range s.publisher.Protocols() {
 		e := s.cfg.Exporters[protocol]
 		list, err := e.List(ctx)
-		table := exportTable{byUUID: map[string]export.Status{}, err: state.before[protocol].down}
-		if table.err == nil {
-			table.err = err
+		table := publish.Table{ByUUID: map[string]export.Status{}, Err: state.before[protocol].Down}
+		if table.Err == nil {
+			table.Err = err
 		}
 		if err != nil {
 			state.after[protocol] = table
@@ -378,7 +379,7 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 			continue
 		}
 		for _, st := range list {
-			table.byUUID[st.UUID] = st
+			table.ByUUID[st.UUID] = st
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
@@ -387,13 +388,13 @@ func (s *Service) removeStray(ctx context.Context, state *reconcileState, known 
 			}
 			entry := s.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
 			if err := s.removeExport(ctx, e, st, known); err != nil {
-				table.unwanted++
+				table.Unwanted++
 				if s.logOnce.IsNewError("export "+st.UUID, err) {
 					entry.WithError(err).Error("cannot remove stray export")
 				}
 				continue
 			}
-			delete(table.byUUID, st.UUID)
+			delete(table.ByUUID, st.UUID)
 			state.countRepair(report.RemovedExport)
 			entry.Warn("removed stray export")
 		}
@@ -413,7 +414,7 @@ func (s *Service) removeExport(ctx context.Context, e export.Exporter, st export
 		if s.pools.Publications().Has(uuid) {
 			return nil
 		}
-		if err := s.checkAbandoned(ctx, st); err != nil {
+		if err := s.publisher.CheckAbandoned(ctx, st); err != nil {
 			return err
 		}
 		return e.Remove(ctx, uuid)

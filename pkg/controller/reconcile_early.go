@@ -58,7 +58,7 @@ func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
 		exporters := maps.Clone(e.cfg.Exporters)
 		exporters[volume.ISCSI] = exporter.WithoutReadBack()
 		var open openZvols
-		if len(e.state.before[volume.ISCSI].byUUID) == 0 {
+		if len(e.state.before[volume.ISCSI].ByUUID) == 0 {
 			// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
 			// listing and once for its target. An open zvol stays loaded.
 			open = exporter.OpenDevices(listing, zfs.DevicePath(parent))
@@ -85,7 +85,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, exists := e.state.before[volume.ISCSI].byUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
+	if _, exists := e.state.before[volume.ISCSI].ByUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
 		return false
 	}
 	e.started[d.Name] = true

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -33,7 +34,7 @@ func (s *Service) Stuck() error { return s.heartbeat.Stuck() }
 type reconcileState struct {
 	began time.Time
 	// before and after are the kernel's exports at the start and the end of the reconcile.
-	before, after map[string]exportTable
+	before, after map[string]publish.Table
 
 	mu         sync.Mutex
 	records    map[string][]*record.Volume // by pool
@@ -44,7 +45,7 @@ type reconcileState struct {
 	lost       map[string]bool // uuids of published volumes that have disappeared
 }
 
-func newReconcileState(before map[string]exportTable) *reconcileState {
+func newReconcileState(before map[string]publish.Table) *reconcileState {
 	return &reconcileState{
 		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
 		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
@@ -89,7 +90,7 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 	}
 	now.Lost = lostVolumes(old, now, state.lost)
 	for protocol, table := range state.after {
-		now.Unwanted[protocol] = table.unwanted
+		now.Unwanted[protocol] = table.Unwanted
 	}
 	maps.Copy(now.Repairs, old.Repairs)
 	for kind, n := range state.repairs {
@@ -218,7 +219,7 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 	}
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
-		before, there := state.before[e.Protocol].byUUID[rec.UUID]
+		before, there := state.before[e.Protocol].ByUUID[rec.UUID]
 		if s.exportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
 			state.countRepair(report.RepairedExport)
 		}

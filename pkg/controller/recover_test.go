@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -29,7 +29,7 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 	restored := with(request("w", volume.NFS), "cloneMode", "linked")
 	restored.Source = volume.Source{SnapshotID: s.ID}
 	made = append(made, e.create(restored))
-	e.publish(controller.PublishRequest{VolumeID: made[0].ID, NodeID: nodeA, Capability: mounted(volume.MultiNodeMultiWriter)})
+	e.publish(publish.Request{VolumeID: made[0].ID, NodeID: nodeA, Capability: mounted(volume.MultiNodeMultiWriter)})
 	commands := 0
 	e.Pool.Observe(func(fakezfs.Call) { commands++ })
 	list, left, err := e.look().ListRecoverable(t.Context())

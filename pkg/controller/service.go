@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -46,7 +46,7 @@ type Config struct {
 
 	ZFS     pool.ZFS
 	Host    pool.Host
-	Secrets SecretStore
+	Secrets publish.SecretStore
 	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
 	Movable    pool.MovableHost
@@ -74,24 +74,13 @@ type Config struct {
 	Log     logrus.FieldLogger
 }
 
-// SecretStore stores the CHAP credentials of published volumes if the pool uses CHAP mode
-// "secrets". The driver needs them to restore iSCSI targets after a reboot, because the
-// orchestrator does not send them again. These credentials are the only state that is stored
-// outside ZFS.
-type SecretStore interface {
-	Put(uuid, node string, c chap.Credentials) error
-	// Get returns false if no credentials are stored.
-	Get(uuid, node string) (chap.Credentials, bool, error)
-	// Remove succeeds if no credentials are stored.
-	Remove(uuid, node string) error
-}
-
 // Service serves the volumes of every configured pool.
 type Service struct {
-	cfg   Config
-	pools *pool.Set
-	rules class.Rules
-	keys  *keyring.Keyring
+	cfg       Config
+	pools     *pool.Set
+	rules     class.Rules
+	publisher *publish.Publisher
+	keys      *keyring.Keyring
 
 	// trashes holds the state of each pool's trash. The map never changes.
 	trashes map[*pool.Pool]*trashState
@@ -99,7 +88,6 @@ type Service struct {
 	logOnce  op.LogOnce
 	foreign  foreignExports
 	failures copyFailures
-	managed  managedKey
 	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
 	awaitedKMS sync.Map
 
@@ -124,7 +112,12 @@ func New(cfg Config) (*Service, error) {
 	s.pools, err = pool.NewSet(cfg.Pools, pool.Options{
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable,
 		MountsVolumes: cfg.Exporters[volume.NFS] != nil, Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance,
-		Heartbeat: s.heartbeat, Log: cfg.Log, OnOpen: s.admitMasterKey, LiveClients: s.nfsClients,
+		Heartbeat: s.heartbeat, Log: cfg.Log,
+		// These calls point upwards, to a part that does not exist yet.
+		OnOpen: func(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
+			s.publisher.AdmitMasterKey(ctx, p, parent)
+		},
+		LiveClients: func(ctx context.Context) ([]netip.Addr, error) { return s.publisher.LiveClients(ctx) },
 	})
 	if err != nil {
 		return nil, err
@@ -135,10 +128,12 @@ func New(cfg Config) (*Service, error) {
 		}
 		s.trashes[p] = &trashState{}
 	}
-	s.rules = class.NewRules(s.pools.Names(), s.Protocols(), cfg.DefaultProtocol)
+
 	s.keys = keyring.New(keyring.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Operation: cfg.Operation, LockDir: cfg.LockDir, Log: cfg.Log}, s.pools)
+	s.publisher = publish.New(publish.Config{Pools: cfg.Pools, Naming: cfg.Naming, MasterKey: cfg.MasterKey, ManagedKey: cfg.ManagedKey, NodeNetworks: cfg.NodeNetworks, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Secrets: cfg.Secrets, Log: cfg.Log}, s.pools, s.keys)
+	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
-		s.SetMasterKey(cfg.MasterKey)
+		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
 	return s, nil
 }
@@ -149,18 +144,11 @@ func (s *Service) Pools() *pool.Set { return s.pools }
 // Keys returns the part that loads, unloads, checks and rotates the keys of encrypted volumes.
 func (s *Service) Keys() *keyring.Keyring { return s.keys }
 
+// Publisher returns the part that gives nodes access to volumes, and revokes it.
+func (s *Service) Publisher() *publish.Publisher { return s.publisher }
+
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }
-
-// Protocols returns the enabled protocols, sorted.
-func (s *Service) Protocols() []string {
-	var list []string
-	for p := range s.cfg.Exporters {
-		list = append(list, p)
-	}
-	slices.Sort(list)
-	return list
-}
 
 // Drain waits for running operations. It interrupts copies, which resume when the request is
 // retried.

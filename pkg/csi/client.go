@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -77,7 +78,7 @@ func (c *Client) Create(ctx context.Context, req controller.CreateRequest) (volu
 }
 
 // Publish calls ControllerPublishVolume.
-func (c *Client) Publish(ctx context.Context, req controller.PublishRequest) (map[string]string, error) {
+func (c *Client) Publish(ctx context.Context, req publish.Request) (map[string]string, error) {
 	a, err := c.client.ControllerPublishVolume(ctx, &csi.ControllerPublishVolumeRequest{
 		VolumeId: req.VolumeID, NodeId: req.NodeID, VolumeCapability: capabilityMessage(req.Capability), Readonly: req.ReadOnly, Secrets: req.Secrets,
 	})

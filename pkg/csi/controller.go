@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -99,7 +100,7 @@ func (s *Controller) ControllerPublishVolume(ctx context.Context, req *csi.Contr
 	if err != nil {
 		return nil, err
 	}
-	info, err := s.Volumes.Publish(ctx, controller.PublishRequest{
+	info, err := s.Volumes.Publish(ctx, publish.Request{
 		VolumeID:   req.GetVolumeId(),
 		NodeID:     req.GetNodeId(),
 		Capability: c,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -103,7 +104,7 @@ func (s *Service) provision(ctx context.Context, req *Request, rec *record) erro
 		return err
 	}
 	// Export the volume writable even for a read-only pod, because mkfs must write to it.
-	info, err := s.Controller.Publish(ctx, controller.PublishRequest{VolumeID: v.ID, NodeID: s.Node.ID(), Capability: req.Capability})
+	info, err := s.Controller.Publish(ctx, publish.Request{VolumeID: v.ID, NodeID: s.Node.ID(), Capability: req.Capability})
 	if err != nil {
 		return err
 	}

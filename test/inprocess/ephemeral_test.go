@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
@@ -76,7 +77,7 @@ func (g *gate) Create(ctx context.Context, r controller.CreateRequest) (volume.V
 	return g.Controller.Create(ctx, r)
 }
 
-func (g *gate) Publish(ctx context.Context, r controller.PublishRequest) (map[string]string, error) {
+func (g *gate) Publish(ctx context.Context, r publish.Request) (map[string]string, error) {
 	if err := g.pass(); err != nil {
 		return nil, err
 	}

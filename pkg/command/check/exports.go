@@ -10,8 +10,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
@@ -102,7 +102,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 	if err != nil {
 		return comparison{}, err
 	}
-	list, broken := controller.DesiredExports(pool.Config{Name: p.Name, Parent: p.Parent}, naming, base, datasets)
+	list, broken := publish.DesiredExports(pool.Config{Name: p.Name, Parent: p.Parent}, naming, base, datasets)
 	s := comparison{wanted: map[string]int{}, missing: map[string]missingExport{}}
 	for _, err := range broken {
 		s.broken = append(s.broken, err.Error())
@@ -129,7 +129,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 }
 
 // exportProblem describes why a published volume is not served, or returns "".
-func exportProblem(ctx context.Context, l statusReader, w controller.DesiredExport, mounted map[string]string) (string, error) {
+func exportProblem(ctx context.Context, l statusReader, w publish.DesiredExport, mounted map[string]string) (string, error) {
 	if w.Protocol == volume.NFS {
 		if at, is := mounted[w.Dataset]; !is {
 			return "not mounted at " + w.Export.Source, nil

@@ -1,4 +1,4 @@
-package controller
+package publish
 
 import (
 	"context"
@@ -15,19 +15,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// checkAbandoned checks that an export is safe to remove. It returns an error if the export
+// CheckAbandoned checks that an export is safe to remove. It returns an error if the export
 // belongs to a published volume outside the configured parent datasets. Another daemon
 // manages such a volume, and nodes may still be using it. Locks do not always reveal that
 // daemon, because it may be restarting or may be an older version.
-func (s *Service) checkAbandoned(ctx context.Context, st export.Status) error {
-	name, err := s.datasetAt(ctx, st.Source)
+func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error {
+	name, err := pb.datasetAt(ctx, st.Source)
 	if err != nil || name == "" {
 		return err
 	}
-	if slices.ContainsFunc(s.cfg.Pools, func(p pool.Config) bool { return p.Parent == path.Dir(name) }) {
+	if slices.ContainsFunc(pb.cfg.Pools, func(p pool.Config) bool { return p.Parent == path.Dir(name) }) {
 		return nil
 	}
-	d, err := s.cfg.ZFS.Get(ctx, name)
+	d, err := pb.cfg.ZFS.Get(ctx, name)
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}
@@ -41,11 +41,11 @@ func (s *Service) checkAbandoned(ctx context.Context, st export.Status) error {
 }
 
 // datasetAt returns the dataset of a device or mount point, or "".
-func (s *Service) datasetAt(ctx context.Context, source string) (string, error) {
+func (pb *Publisher) datasetAt(ctx context.Context, source string) (string, error) {
 	if name, ok := strings.CutPrefix(source, zfs.DevicePath("")); ok {
 		return strings.ReplaceAll(name, "+", " "), nil
 	}
-	mounts, err := s.cfg.Host.Mounts(ctx)
+	mounts, err := pb.cfg.Host.Mounts(ctx)
 	for name, dir := range mounts {
 		if dir == source {
 			return name, nil

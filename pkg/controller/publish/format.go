@@ -1,4 +1,4 @@
-package controller
+package publish
 
 import (
 	"context"
@@ -12,18 +12,18 @@ import (
 // formatRule decides whether a node is allowed to format the volume that is being published
 // to it. It also returns the properties that the caller must store together with the
 // publication.
-func (s *Service) formatRule(ctx context.Context, rec *record.Volume, node string, pub record.Publication) (volume.Format, []zfs.Setting, error) {
+func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node string, pub record.Publication) (volume.Format, []zfs.Setting, error) {
 	if rec.Params.Kind() != volume.Disk || rec.HasUsedSource() {
 		return volume.FormatNever, nil, nil
 	}
-	c, err := s.readContent(ctx, rec, node)
+	c, err := pb.readContent(ctx, rec, node)
 	if err != nil && rec.Source != (record.Source{}) {
 		return volume.FormatNever, nil, pool.WrapError(err, "check whether volume %s is blank", rec.ID)
 	}
 	if err != nil {
 		// readContent can fail because the pool is full, and that must not prevent publishing.
 		// Continuing is safe, because the node checks that the disk is blank before formatting.
-		s.pools.Log(rec.ID).WithError(err).Warn("cannot determine whether the volume was ever written; the node will check that the disk is blank before formatting")
+		pb.pools.Log(rec.ID).WithError(err).Warn("cannot determine whether the volume was ever written; the node will check that the disk is blank before formatting")
 		return volume.FormatIfBlank, nil, ctx.Err()
 	}
 	if !pub.IsReadOnly() {
@@ -40,7 +40,7 @@ func (s *Service) formatRule(ctx context.Context, rec *record.Volume, node strin
 // readContent determines whether a zvol has been written to. It compares the stored content
 // property with the zvol's current space usage. The usage includes all writes from earlier
 // publications, because ZFS waits for pending writes when the last user closes a zvol.
-func (s *Service) readContent(ctx context.Context, r *record.Volume, node string) (record.Content, error) {
+func (pb *Publisher) readContent(ctx context.Context, r *record.Volume, node string) (record.Content, error) {
 	bytes := r.Dataset.Bytes("logicalreferenced")
 	c, known := record.StoredContent(r.Dataset)
 	// An unpublished source could still have been written directly on the storage host.
@@ -51,7 +51,7 @@ func (s *Service) readContent(ctx context.Context, r *record.Volume, node string
 		c, inspect = record.Content{Formatter: node}, true
 	}
 	if inspect && bytes <= record.MaxBlankBytes {
-		empty, err := s.cfg.Host.LooksEmpty(ctx, r.Dataset)
+		empty, err := pb.cfg.Host.LooksEmpty(ctx, r.Dataset)
 		if err != nil {
 			return c, err
 		}

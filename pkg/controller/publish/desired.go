@@ -1,4 +1,4 @@
-package controller
+package publish
 
 import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -49,7 +49,7 @@ func desiredExport(p *pool.Pool, r *record.Volume, naming volume.IQNScheme) (Des
 	}
 	w := DesiredExport{Dataset: r.Dataset.Name, Protocol: r.Params.Protocol, Export: exportOf(p, r)}
 	for _, name := range r.Nodes() {
-		g, err := grantOf(r, name, naming)
+		g, err := GrantOf(r, name, naming)
 		if err != nil {
 			return DesiredExport{}, err
 		}
@@ -72,9 +72,9 @@ func exportOf(p *pool.Pool, r *record.Volume) export.Volume {
 	return v
 }
 
-// grantOf describes the access that the given node should have to the volume. The result
+// GrantOf describes the access that the given node should have to the volume. The result
 // contains no CHAP credentials.
-func grantOf(r *record.Volume, name string, naming volume.IQNScheme) (export.Grant, error) {
+func GrantOf(r *record.Volume, name string, naming volume.IQNScheme) (export.Grant, error) {
 	pub := r.Publications[name]
 	node, err := volume.ParseNodeID(pub.NodeID)
 	if err != nil {

@@ -1,4 +1,4 @@
-package controller
+package publish
 
 import (
 	"context"
@@ -13,17 +13,17 @@ import (
 // exportedAs returns the uuids of a volume's exports. It is used when the volume's tarn:uuid
 // property is damaged. If the uuid is not cached, exportedAs searches the exports for the
 // volume's device or mount point.
-func (s *Service) exportedAs(ctx context.Context, r *record.Volume) ([]string, error) {
-	if uuid, known := s.pools.Publications().UUID(r.ID); known {
+func (pb *Publisher) exportedAs(ctx context.Context, r *record.Volume) ([]string, error) {
+	if uuid, known := pb.pools.Publications().UUID(r.ID); known {
 		return []string{uuid}, nil
 	}
-	e, source := s.cfg.Exporters[volume.ISCSI], r.Device()
+	e, source := pb.cfg.Exporters[volume.ISCSI], r.Device()
 	if r.Dataset.Type() == zfs.Filesystem {
-		dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
+		dir, mounted, err := pb.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 		if err != nil || !mounted {
 			return nil, err
 		}
-		e, source = s.cfg.Exporters[volume.NFS], dir
+		e, source = pb.cfg.Exporters[volume.NFS], dir
 	}
 	if e == nil {
 		return nil, nil
@@ -31,22 +31,22 @@ func (s *Service) exportedAs(ctx context.Context, r *record.Volume) ([]string, e
 	list, err := e.List(ctx)
 	var uuids []string
 	for _, st := range list {
-		if st.Source == source && !s.pools.Publications().Has(st.UUID) {
+		if st.Source == source && !pb.pools.Publications().Has(st.UUID) {
 			uuids = append(uuids, st.UUID)
 		}
 	}
 	return uuids, err
 }
 
-// claimDamaged prevents the reconcile from removing the exports of published volumes whose
+// ClaimDamaged prevents the reconcile from removing the exports of published volumes whose
 // uuid property is damaged. It finds each such export and adds an entry to the "known" map,
 // from the export's uuid to the volume.
-func (s *Service) claimDamaged(ctx context.Context, records []*record.Volume, known map[string]*record.Volume) error {
+func (pb *Publisher) ClaimDamaged(ctx context.Context, records []*record.Volume, known map[string]*record.Volume) error {
 	for _, r := range records {
 		if volume.ValidUUID(r.UUID) || len(r.Publications) == 0 {
 			continue
 		}
-		uuids, err := s.exportedAs(ctx, r)
+		uuids, err := pb.exportedAs(ctx, r)
 		if err != nil {
 			return pool.WrapError(err, "find the export of volume %s", r.ID)
 		}
@@ -57,15 +57,15 @@ func (s *Service) claimDamaged(ctx context.Context, records []*record.Volume, kn
 	return nil
 }
 
-// damagedAt looks up the dataset behind a device or mount point. If that dataset is a
-// published volume and its uuid is damaged, damagedAt returns the dataset name. Otherwise it
+// DamagedAt looks up the dataset behind a device or mount point. If that dataset is a
+// published volume and its uuid is damaged, DamagedAt returns the dataset name. Otherwise it
 // returns "".
-func (s *Service) damagedAt(ctx context.Context, source string) (string, error) {
-	name, err := s.datasetAt(ctx, source)
+func (pb *Publisher) DamagedAt(ctx context.Context, source string) (string, error) {
+	name, err := pb.datasetAt(ctx, source)
 	if err != nil || name == "" {
 		return "", err
 	}
-	d, err := s.cfg.ZFS.Get(ctx, name)
+	d, err := pb.cfg.ZFS.Get(ctx, name)
 	if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrNoParent) {
 		return "", nil
 	}

@@ -1,0 +1,97 @@
+package publish
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Protocols returns the enabled protocols, sorted.
+func (pb *Publisher) Protocols() []string {
+	var list []string
+	for p := range pb.cfg.Exporters {
+		list = append(list, p)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// ProtocolDisabledError returns the error for a volume whose protocol is disabled. The
+// subject argument describes the volume and starts the message.
+func ProtocolDisabledError(subject, protocol string) error {
+	return fault.New(fault.Precondition, "%s needs protocol %s, which is disabled: start tarn with --protocols %s", subject, protocol, protocol)
+}
+
+// Table holds the kernel's exports for one protocol.
+type Table struct {
+	ByUUID map[string]export.Status
+	// If the server is not ready, both fields contain the reason. If the server is ready but its
+	// exports cannot be listed, only err is set.
+	Err, Down error
+	// Unwanted is the number of exports that should not exist but could not be removed.
+	Unwanted int
+}
+
+// ReadTables returns the kernel's exports by protocol.
+func (pb *Publisher) ReadTables(ctx context.Context) map[string]Table {
+	all := map[string]Table{}
+	for protocol, e := range pb.cfg.Exporters {
+		x := Table{ByUUID: map[string]export.Status{}, Down: e.Ready(ctx)}
+		if x.Err = x.Down; x.Err == nil {
+			var list []export.Status
+			list, x.Err = e.List(ctx)
+			for _, st := range list {
+				x.ByUUID[st.UUID] = st
+			}
+		}
+		all[protocol] = x
+	}
+	return all
+}
+
+// ForeignLister is an exporter that can list the exports that this driver instance does not
+// manage.
+type ForeignLister interface {
+	// ListForeign lists the exports that this instance does not manage.
+	ListForeign(ctx context.Context) ([]export.Foreign, error)
+}
+
+// NFSClients returns the addresses of the clients that might be using a volume over NFS. It
+// consults the kernel's exports in addition to the cached publications, because the cache is
+// incomplete right after startup.
+func (pb *Publisher) LiveClients(ctx context.Context) ([]netip.Addr, error) {
+	list := pb.pools.Publications().NFSClients()
+	e := pb.cfg.Exporters[volume.NFS]
+	if e == nil {
+		return list, nil
+	}
+	exports, err := e.List(ctx)
+	if err != nil {
+		return nil, fault.New(fault.Unavailable, "cannot list the NFS clients of other volumes: %w", err)
+	}
+	var clients []string
+	for _, st := range exports {
+		clients = append(clients, st.Clients...)
+	}
+	// Include the clients of other driver instances. The NFS server has a single state record
+	// per client, so dropping that record would disrupt the client's mounts from every instance.
+	if e, ok := e.(ForeignLister); ok {
+		others, err := e.ListForeign(ctx)
+		if err != nil {
+			return nil, fault.New(fault.Unavailable, "cannot list the exports of other instances: %w", err)
+		}
+		for _, other := range others {
+			clients = append(clients, other.Client)
+		}
+	}
+	for _, client := range clients {
+		if a, err := netip.ParseAddr(client); err == nil {
+			list = append(list, a)
+		}
+	}
+	return list, nil
+}

@@ -1,0 +1,93 @@
+package publish
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// MountAndExport mounts the volume if it uses NFS, and then calls EnsureExport.
+func (pb *Publisher) MountAndExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
+	if r.Params.Kind() == volume.Filesystem {
+		if _, err := p.EnsureMounted(ctx, r); err != nil {
+			return err
+		}
+	}
+	return pb.EnsureExport(ctx, p, r, e)
+}
+
+// EnsureExport updates the volume's export to match its publications. An NFS volume must
+// already be mounted.
+func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
+	v := exportOf(p, r)
+	var err error
+	if v.Grants, err = pb.grants(p, r); err != nil {
+		return err
+	}
+	pb.pools.Publications().Update(r)
+	return e.Ensure(ctx, v)
+}
+
+// grants returns an export.Grant for each node to which the volume is published. If a node's
+// CHAP credentials are missing, the node is omitted and gets no access.
+func (pb *Publisher) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, error) {
+	var list []export.Grant
+	for _, name := range r.Nodes() {
+		g, err := GrantOf(r, name, pb.cfg.Naming)
+		if err != nil {
+			return nil, err
+		}
+		if r.Params.HasCredentials() {
+			ok, err := pb.AddCredentials(p, r, &g)
+			if err != nil {
+				return nil, err
+			}
+			if !ok {
+				pb.cfg.Log.WithField("volume", r.ID.String()).WithField("node", name).
+					Error("CHAP credentials are missing: the node has no access until the volume is published again")
+				continue
+			}
+		}
+		list = append(list, g)
+	}
+	return list, nil
+}
+
+// AddCredentials sets the CHAP credentials of a grant. It returns false if the pool uses
+// CHAP mode "secrets" and the credentials are not stored on this host.
+func (pb *Publisher) AddCredentials(p *pool.Pool, r *record.Volume, g *export.Grant) (bool, error) {
+	switch p.CHAP {
+	case chap.None:
+		return true, nil
+	case chap.Secrets:
+		c, ok, err := pb.cfg.Secrets.Get(r.UUID, g.Node)
+		if err != nil || !ok {
+			return false, err
+		}
+		g.CHAP = &c
+	default:
+		master, err := pb.MasterKeyOf(p)
+		if err != nil {
+			return false, err
+		}
+		c := chap.Derive(chap.NodeKey(master, g.Node), g.Node, r.UUID)
+		g.CHAP = &c
+	}
+	return true, nil
+}
+
+// SecretStore stores the CHAP credentials of published volumes if the pool uses CHAP mode
+// "secrets". The driver needs them to restore iSCSI targets after a reboot, because the
+// orchestrator does not send them again. These credentials are the only state that is stored
+// outside ZFS.
+type SecretStore interface {
+	Put(uuid, node string, c chap.Credentials) error
+	// Get returns false if no credentials are stored.
+	Get(uuid, node string) (chap.Credentials, bool, error)
+	// Remove succeeds if no credentials are stored.
+	Remove(uuid, node string) error
+}

@@ -1,0 +1,179 @@
+package publish
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Request holds the arguments of Publish.
+type Request struct {
+	VolumeID, NodeID string
+	Capability       volume.Capability
+	ReadOnly         bool
+	Secrets          map[string]string
+}
+
+// Publish exports a volume to one node and returns the publish context. It is idempotent. If
+// the node's addresses have changed, they replace the old addresses.
+//
+// It returns fault.NotFound for an unknown volume or node, and fault.Exists if the node
+// already has an incompatible publication. It returns fault.Precondition if another node's
+// publication conflicts.
+func (pb *Publisher) Publish(ctx context.Context, r Request) (map[string]string, error) {
+	id, err := pb.pools.ParseVolumeID(r.VolumeID)
+	if err != nil {
+		return nil, err
+	}
+	node, err := pb.parseNode(r.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	return op.Get(ctx, pb.pools.Change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
+		p, rec, err := pb.pools.Load(ctx, id, pool.OnlyUsable)
+		if err != nil {
+			return nil, err
+		}
+		return pb.publish(ctx, p, rec, node, r)
+	})
+}
+
+// parseNode parses a node id and checks its addresses against NodeNetworks.
+func (pb *Publisher) parseNode(id string) (volume.NodeID, error) {
+	node, err := volume.ParseNodeID(id)
+	if err != nil {
+		return node, err
+	}
+	for _, a := range node.Addresses {
+		if len(pb.cfg.NodeNetworks) > 0 && !slices.ContainsFunc(pb.cfg.NodeNetworks, func(n netip.Prefix) bool { return n.Contains(a) }) {
+			return node, fault.New(fault.NotFound, "node %s is unknown: its address %s is outside nodeNetworks", node.Name, a)
+		}
+	}
+	return node, nil
+}
+
+func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volume, node volume.NodeID, req Request) (map[string]string, error) {
+	protocol := rec.Params.Protocol
+	exporter := pb.cfg.Exporters[protocol]
+	if exporter == nil {
+		return nil, ProtocolDisabledError("volume "+rec.ID.String(), protocol)
+	}
+	if err := class.CheckCapability(protocol, req.Capability); err != nil {
+		return nil, err
+	}
+	wanted := record.Publication{NodeID: node.String(), Mode: req.Capability.Mode, Type: req.Capability.Type, ReadOnly: req.ReadOnly}
+	if have := rec.Publications[node.Name].Mode; have.Canonical() == wanted.Mode.Canonical() {
+		wanted.Mode = have // use the stored mode, so that a repeated request returns the same publish context
+	}
+	if err := rec.CheckPublication(node.Name, wanted); err != nil {
+		return nil, err
+	}
+	_, repeated := rec.Publications[node.Name]
+	if err := pb.checkParentForPublish(ctx, p, rec, !repeated && !wanted.IsReadOnly()); err != nil {
+		return nil, err
+	}
+	var share string
+	if volume.KindOf(protocol) == volume.Filesystem {
+		var err error
+		if share, err = shareFor(ctx, p, rec, exporter, node, req.Capability); err != nil {
+			return nil, err
+		}
+	}
+	done, err := pb.keys.Use(ctx, rec)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
+	// iSCSI publication as proof that the pool has already used a master key.
+	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {
+		return nil, err
+	}
+	if rec.Params.HasCredentials() && p.CHAP == chap.Secrets {
+		c, err := chap.FromSecrets(req.Secrets)
+		if err != nil {
+			return nil, err
+		}
+		if err := pb.cfg.Secrets.Put(rec.UUID, node.Name, c); err != nil {
+			return nil, err
+		}
+	}
+	format, learned, err := pb.formatRule(ctx, rec, node.Name, wanted)
+	if err != nil {
+		return nil, err
+	}
+	if rec.Publications[node.Name] != wanted {
+		setting, err := wanted.Setting(node.Name)
+		if err != nil {
+			return nil, err
+		}
+		if err := pb.storePublication(ctx, rec, setting, learned); err != nil {
+			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
+		}
+		rec.Publications[node.Name] = wanted
+	}
+	if err := pb.MountAndExport(ctx, p, rec, exporter); err != nil {
+		return nil, err
+	}
+	return pb.publishContext(p, rec, node.Name, share, wanted, format), nil
+}
+
+// storePublication writes the ZFS property that records a publication. The same command
+// writes any additional properties that the caller passes.
+//
+// A clone is created with canmount=noauto, because zfs-clone(8) would otherwise mount it.
+// storePublication changes the value to canmount=on, so that a published volume is mounted
+// at boot before the NFS server starts.
+func (pb *Publisher) storePublication(ctx context.Context, r *record.Volume, publication zfs.Setting, others []zfs.Setting) error {
+	if v, _ := r.Dataset.Own("canmount"); v == "noauto" {
+		others = append(others, zfs.Setting{Name: "canmount", Value: "on"})
+	}
+	if len(others) == 0 {
+		return pb.cfg.ZFS.Set(ctx, r.Dataset.Name, publication)
+	}
+	return pb.cfg.ZFS.SetAll(ctx, r.Dataset.Name, append(others, publication))
+}
+
+// publishContext returns the details that the node needs to connect to the volume. The
+// server addresses come from the current configuration.
+func (pb *Publisher) publishContext(p *pool.Pool, r *record.Volume, node, share string, pub record.Publication, format volume.Format) map[string]string {
+	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
+	if r.Params.Kind() == volume.Filesystem {
+		c.Server = p.Addresses[0].String()
+		c.Share = share
+		return c.Map()
+	}
+	c.IQN = pb.cfg.Naming.Target(r.UUID)
+	for _, a := range p.Endpoints(c.Protocol) {
+		c.Portals = append(c.Portals, a.String())
+	}
+	c.LUN = volume.LUN
+	c.Serial = r.UUID
+	c.Initiator = pb.cfg.Naming.Initiator(node)
+	c.CHAP = p.CHAP
+	c.Format, c.Root = format, r.NewRoot()
+	return c.Map()
+}
+
+// checkParentForPublish returns an error if a new publication is writable and the volume inherits
+// readonly=on. It also refreshes the mount point that the volume inherits.
+func (pb *Publisher) checkParentForPublish(ctx context.Context, p *pool.Pool, r *record.Volume, newWriter bool) error {
+	in, err := p.ReadInherited(ctx)
+	if err != nil || !in.ReadOnly || !newWriter {
+		return err
+	}
+	d, err := pb.cfg.ZFS.Get(ctx, r.Dataset.Name) // Lookup omits readonly
+	if _, own := d.Own("readonly"); err != nil || own {
+		return pool.WrapError(err, "read volume %s", r.ID)
+	}
+	return fault.New(fault.Precondition, "volume %s inherits readonly=on: run `zfs set readonly=off %s`, or publish the volume read-only", r.ID, p.Parent)
+}

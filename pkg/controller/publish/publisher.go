@@ -1,0 +1,46 @@
+package publish
+
+import (
+	"net/netip"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Config holds the settings and dependencies of a Publisher.
+type Config struct {
+	Pools  []pool.Config
+	Naming volume.IQNScheme
+	// MasterKey is required if a pool uses derived CHAP passwords.
+	MasterKey chap.Key
+	// ManagedKey means that the master key arrives later, through SetMasterKey, so MasterKey may
+	// be nil. Each pool records the fingerprint of that key before using the key.
+	ManagedKey bool
+	// NodeNetworks restricts node addresses; empty allows all.
+	NodeNetworks []netip.Prefix
+	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
+	Exporters map[string]export.Exporter
+	ZFS       pool.ZFS
+	Host      pool.Host
+	Secrets   SecretStore
+	Log       logrus.FieldLogger
+}
+
+// Publisher gives nodes access to volumes, and revokes it.
+type Publisher struct {
+	cfg   Config
+	pools *pool.Set
+	keys  *keyring.Keyring
+
+	managed managedKey
+}
+
+// New returns a Publisher.
+func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Publisher {
+	return &Publisher{cfg: cfg, pools: pools, keys: keys}
+}

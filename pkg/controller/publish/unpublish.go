@@ -1,0 +1,166 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Unpublish revokes a node's access to a volume and closes the node's sessions. An empty
+// nodeID means all nodes. Unpublish succeeds if the volume is not published to the node.
+// Nodes are matched by name only, because the addresses in nodeID might be outdated.
+//
+// Unpublish returns fault.NotFound if the volume does not exist or the node id is invalid.
+func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) error {
+	id, err := pb.pools.ParseVolumeID(volumeID)
+	if err != nil {
+		return err
+	}
+	var node volume.NodeID
+	if nodeID != "" {
+		if node, err = volume.ParseNodeID(nodeID); err != nil {
+			return err
+		}
+	}
+	return pb.pools.Change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		p, rec, err := pb.pools.Load(ctx, id, pool.AllowLocked) // ZFS does not encrypt properties
+		if errors.Is(err, pool.ErrDuplicateUUID) {
+			return nil // another volume has the same uuid and owns the export, so there is nothing to revoke
+		}
+		if fault.Kind(err) == fault.Precondition {
+			return pb.unpublishDamaged(ctx, id, node.Name, err)
+		}
+		if err != nil {
+			return err
+		}
+		nodes := rec.Nodes()
+		if nodeID != "" {
+			nodes = []string{node.Name}
+		}
+		if err := pb.unpublish(ctx, p, rec, nodes); err != nil {
+			return err
+		}
+		pb.keys.RelockOrLog(ctx, rec)
+		return nil
+	})
+}
+
+// unpublishDamaged unpublishes a volume whose properties are invalid. An empty node name
+// means all nodes.
+//
+// The export of such a volume can only be removed as a whole. If the volume is also
+// published to another node, unpublishDamaged therefore changes nothing and returns the
+// error that the caller passed in.
+func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node string, why error) error {
+	p, r, err := pb.pools.LoadForRemoval(ctx, id)
+	if err != nil {
+		return err
+	}
+	nodes := r.Nodes()
+	if node != "" && slices.ContainsFunc(nodes, func(n string) bool { return n != node }) {
+		return why
+	}
+	if _, known := pb.pools.Publications().UUID(id); !known && !volume.ValidUUID(r.UUID) && !pb.pools.WereAllRead() {
+		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
+		// an export, but only after it has read every pool. Return an error until that has happened.
+		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)
+	}
+	if err := pb.Unexport(ctx, p, r); err != nil {
+		return err
+	}
+	clear(r.Publications)
+	return pb.removePublications(ctx, p, r, nodes, nodes)
+}
+
+// unpublish first revokes the nodes' access, and then removes the ZFS properties that record
+// the publications. If the call is interrupted between these steps, the properties still
+// exist, so a retry can finish the work.
+func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volume, nodes []string) error {
+	exporter := pb.cfg.Exporters[r.Params.Protocol]
+	if exporter == nil {
+		return ProtocolDisabledError("volume "+r.ID.String(), r.Params.Protocol)
+	}
+	var gone []string
+	for _, n := range nodes {
+		if _, ok := r.Publications[n]; ok {
+			gone = append(gone, n)
+			delete(r.Publications, n)
+		}
+	}
+	v := exportOf(p, r)
+	var err error
+	if v.Grants, err = pb.grants(p, r); err != nil {
+		return err
+	}
+	if r.Params.Kind() == volume.Disk && r.Dataset.KeyMissing() {
+		// The zvol cannot be opened without its encryption key, so remove the export for all nodes.
+		// After the key is loaded, a reconcile restores access for the nodes that still have a
+		// publication.
+		v.Grants = nil
+	}
+	if err := exporter.Ensure(ctx, v); err != nil {
+		return err
+	}
+	return pb.removePublications(ctx, p, r, gone, nodes)
+}
+
+// removePublications cleans up after access to a volume has been revoked. It removes the
+// publication property of each node in the list "gone". It removes the stored CHAP
+// credentials of each node in the list "nodes".
+func (pb *Publisher) removePublications(ctx context.Context, p *pool.Pool, r *record.Volume, gone, nodes []string) error {
+	for _, n := range gone {
+		if err := pb.cfg.ZFS.Inherit(ctx, r.Dataset.Name, record.PublicationName(n)); err != nil {
+			return pool.WrapError(err, "unpublish volume %s from %s", r.ID, n)
+		}
+	}
+	if p.CHAP == chap.Secrets && volume.ValidUUID(r.UUID) {
+		for _, n := range nodes {
+			if err := pb.cfg.Secrets.Remove(r.UUID, n); err != nil {
+				return err
+			}
+		}
+	}
+	pb.pools.Publications().Update(r)
+	return nil
+}
+
+// Unexport removes the volume's export for all nodes.
+func (pb *Publisher) Unexport(ctx context.Context, p *pool.Pool, rec *record.Volume) error {
+	if other, err := pb.pools.OtherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
+		return err // if another volume has this uuid, it owns the export, so do not remove the export
+	}
+	protocol := volume.ISCSI
+	if rec.Dataset.Type() == zfs.Filesystem {
+		protocol = volume.NFS
+	}
+	e := pb.cfg.Exporters[protocol]
+	if e == nil {
+		return ProtocolDisabledError("volume "+rec.ID.String(), protocol)
+	}
+	if !volume.ValidUUID(rec.UUID) {
+		// The volume may have been exported before its uuid was damaged. Find such exports by device
+		// or mount point, and remove them.
+		uuids, err := pb.exportedAs(ctx, rec)
+		if err != nil {
+			return err
+		}
+		for _, uuid := range uuids {
+			if err := e.Remove(ctx, uuid); err != nil {
+				return err
+			}
+			pb.pools.Publications().Drop(uuid, rec.ID)
+		}
+		return nil
+	}
+	v := exportOf(p, rec)
+	v.Grants = nil
+	return e.Ensure(ctx, v)
+}
