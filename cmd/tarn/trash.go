@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -46,7 +46,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(_ app.Trash, list controller.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, discardLogger(), func(_ app.Trash, list reclaim.TrashList) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -76,7 +76,7 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list controller.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list reclaim.TrashList) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
@@ -127,7 +127,7 @@ freed only after its snapshots and clones are deleted.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list controller.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list reclaim.TrashList) error {
 			if len(args) == 0 {
 				return errors.Join(emptyTrash(c, trash, list.Entries, *yes), list.Err())
 			}

@@ -9,37 +9,38 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
-	listTrash      admin.Method[admin.None, admin.None, controller.TrashList]       = "trash/list"
-	restoreTrashed admin.Method[report.TrashEntry, admin.None, controller.Restored] = "trash/restore"
-	discardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]          = "trash/discard"
+	listTrash      admin.Method[admin.None, admin.None, reclaim.TrashList]       = "trash/list"
+	restoreTrashed admin.Method[report.TrashEntry, admin.None, reclaim.Restored] = "trash/restore"
+	discardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]       = "trash/discard"
 )
 
 func handleTrash(commands *admin.Server, volumes *controller.Service) {
-	listTrash.Handle(commands, func(ctx context.Context, _ admin.None, _ func(admin.None)) (controller.TrashList, error) {
-		return volumes.ListTrash(ctx), nil
+	listTrash.Handle(commands, func(ctx context.Context, _ admin.None, _ func(admin.None)) (reclaim.TrashList, error) {
+		return volumes.Reclaimer().ListTrash(ctx), nil
 	})
-	restoreTrashed.Handle(commands, func(ctx context.Context, e report.TrashEntry, _ func(admin.None)) (controller.Restored, error) {
-		return volumes.Restore(ctx, e)
+	restoreTrashed.Handle(commands, func(ctx context.Context, e report.TrashEntry, _ func(admin.None)) (reclaim.Restored, error) {
+		return volumes.Reclaimer().Restore(ctx, e)
 	})
 	discardTrashed.Handle(commands, func(ctx context.Context, e report.TrashEntry, _ func(admin.None)) (admin.None, error) {
-		return admin.None{}, volumes.Discard(ctx, e)
+		return admin.None{}, volumes.Reclaimer().Discard(ctx, e)
 	})
 }
 
-// Trash restores or destroys deleted volumes. controller.Service documents the methods.
+// Trash restores or destroys deleted volumes. reclaim.Reclaimer documents the methods.
 type Trash interface {
-	Restore(context.Context, report.TrashEntry) (controller.Restored, error)
+	Restore(context.Context, report.TrashEntry) (reclaim.Restored, error)
 	Discard(context.Context, report.TrashEntry) error
 }
 
 // daemonTrash implements Trash by calling the running daemon over its socket.
 type daemonTrash struct{ socket string }
 
-func (d daemonTrash) Restore(ctx context.Context, e report.TrashEntry) (controller.Restored, error) {
+func (d daemonTrash) Restore(ctx context.Context, e report.TrashEntry) (reclaim.Restored, error) {
 	return restoreTrashed.Call(ctx, d.socket, e, nil)
 }
 
@@ -50,7 +51,7 @@ func (d daemonTrash) Discard(ctx context.Context, e report.TrashEntry) error {
 
 // WithTrash calls fn with a Trash and the list of deleted volumes. The Trash calls the running
 // daemon. If no daemon is running, the Trash works on the pools directly.
-func WithTrash(ctx context.Context, c config.Config, log logrus.FieldLogger, fn func(Trash, controller.TrashList) error) error {
+func WithTrash(ctx context.Context, c config.Config, log logrus.FieldLogger, fn func(Trash, reclaim.TrashList) error) error {
 	socket, err := AdminSocket(c)
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func WithTrash(ctx context.Context, c config.Config, log logrus.FieldLogger, fn 
 	if err != nil {
 		return err
 	}
-	err = fn(volumes, volumes.ListTrash(ctx))
+	err = fn(volumes.Reclaimer(), volumes.Reclaimer().ListTrash(ctx))
 	drainOperations(log, volumes.Drain, drainTimeout)
 	return errors.Join(err, volumes.Close())
 }

@@ -192,7 +192,7 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 		return volume.Volume{}, err
 	}
 	if a.needsCloneMove() {
-		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.destroy(ctx, &record.Volume{ID: a.id, Dataset: old}) })
+		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: old}) })
 		if errors.Is(err, errChangedDuringMove) {
 			a.warn("%s was kept, because %v", a.dataset.Name, err)
 		} else if err != nil {
@@ -257,7 +257,7 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 		return "", pool.WrapError(err, "read %s", a.to)
 	}
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
-		return "", pool.WrapError(a.destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
+		return "", pool.WrapError(a.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
 	return record.UUIDOf(d), nil
 }

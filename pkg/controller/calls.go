@@ -17,3 +17,8 @@ func (s *Service) Publish(ctx context.Context, r publish.Request) (map[string]st
 func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error {
 	return s.publisher.Unpublish(ctx, volumeID, nodeID)
 }
+
+// Delete calls [reclaim.Reclaimer.Delete].
+func (s *Service) Delete(ctx context.Context, volumeID string) error {
+	return s.reclaimer.Delete(ctx, volumeID)
+}

@@ -195,7 +195,7 @@ func (c creation) grow(ctx context.Context, r *record.Volume) error {
 		return nil
 	}
 	bytes := max(r.SizeBytes, r.CreatedBytes)
-	if err := c.resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
+	if err := c.pools.Resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
 		return pool.WrapError(err, "grow volume %s", c.id)
 	}
 	r.SizeBytes = bytes

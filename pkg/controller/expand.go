@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -65,7 +66,7 @@ type expansion struct {
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
 func (s *Service) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
 	id, first := r.ID, true
-	err = s.withRoom(ctx, func() (err error) {
+	err = s.reclaimer.WithRoom(ctx, func() (err error) {
 		if !first {
 			if r, parent, err = s.loadWithParent(ctx, id); err != nil {
 				return err
@@ -74,14 +75,14 @@ func (s *Service) expandWithRoom(ctx context.Context, r *record.Volume, parent z
 		first = false
 		bytes, err = s.expand(ctx, r, parent, size)
 		return err
-	}, func(ctx context.Context) (spaceNeeds, error) {
+	}, func(ctx context.Context) (reclaim.SpaceNeeds, error) {
 		wanted, err := r.ExpandedSize(size)
 		if err != nil {
 			return nil, err
 		}
 		p := s.pools.Find(id.Pool)
 		reserved, err := reservedBytes(ctx, s.cfg.Host, p, r.Params, wanted)
-		return spaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
+		return reclaim.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	})
 	return bytes, err
 }
@@ -117,7 +118,7 @@ func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Datas
 		}
 		defer done()
 	}
-	if err := s.resize(ctx, r, list); err != nil {
+	if err := s.pools.Resize(ctx, r, list); err != nil {
 		return 0, s.undoExpansion(ctx, r, bytes, err)
 	}
 	return bytes, nil
@@ -136,7 +137,7 @@ func (s *Service) undoExpansion(ctx context.Context, r *record.Volume, bytes int
 		return pool.WrapError(cause, "expand volume %s to %s", r.ID, volume.Size(bytes))
 	}
 	refused := fault.New(fault.Range, "cannot expand volume %s to %s: %w", r.ID, volume.Size(bytes), cause)
-	if err := s.resize(ctx, r, r.SizeBefore()); err != nil {
+	if err := s.pools.Resize(ctx, r, r.SizeBefore()); err != nil {
 		return fault.New(fault.Range, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}
 	return refused

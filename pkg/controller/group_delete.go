@@ -88,7 +88,7 @@ func (s *Service) removeGroup(ctx context.Context, p *pool.Pool, id volume.Group
 		if err := s.removeSnapshot(ctx, p, n); err != nil {
 			return err
 		}
-		s.destroyUnusedTombstones(ctx, p, n.UUID())
+		s.reclaimer.DestroyUnusedTombstones(ctx, p, n.UUID())
 	}
 	return nil
 }

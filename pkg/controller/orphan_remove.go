@@ -79,7 +79,7 @@ func (s *Service) removeOrphan(ctx context.Context, o Orphan) error {
 	if err != nil {
 		return pool.WrapError(err, "read %s", o.Name)
 	}
-	err = s.destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
+	err = s.reclaimer.Destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}

@@ -22,8 +22,8 @@ func TestPromotedCloneKeepsTheKeyOfADeletedVolume(t *testing.T) {
 		}
 		must(t, e.Pool.Promote(t.Context(), "tank/mine"))
 		e.deleteAll("v")
-		for _, entry := range e.ListTrash(t.Context()).Entries {
-			must(t, e.Discard(t.Context(), entry))
+		for _, entry := range e.Reclaimer().ListTrash(t.Context()).Entries {
+			must(t, e.Reclaimer().Discard(t.Context(), entry))
 		}
 		e.wantDatasets()
 		_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/mine", Protocol: volume.NFS})
@@ -53,7 +53,7 @@ func TestTrashRestoreAfterAPromotion(t *testing.T) {
 	e.deleteAll("v")
 	must(t, e.Pool.Promote(t.Context(), parent+"/c"))
 	entry := e.trashed("v")
-	_, err := e.Restore(t.Context(), entry)
+	_, err := e.Reclaimer().Restore(t.Context(), entry)
 	wantKind(t, err, fault.Precondition, "zfs promote "+entry.Dataset)
 	must(t, e.Pool.Promote(t.Context(), entry.Dataset))
 	e.publish(to(e.restore("v").Volume.Volume, nodeA))

@@ -97,7 +97,7 @@ func (s *Service) Capacity(ctx context.Context, parameters map[string]string, ca
 	}
 	bytes, err := op.Get(ctx, s.pools.Read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
 		n, err := s.cfg.Host.Available(ctx, p.Parent)
-		return n + s.trashResult(p).FreeableBytes, pool.WrapParentError(err, "read the available space of dataset %s", p.Parent)
+		return n + s.reclaimer.Trash(p).FreeableBytes, pool.WrapParentError(err, "read the available space of dataset %s", p.Parent)
 	})
 	if err != nil {
 		s.cfg.Log.WithError(err).WithField("pool", params.Pool).Error("cannot read the pool's capacity")

@@ -62,7 +62,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer pollers.Wait()
 	pollers.Go(func() { s.cfg.KMS.Run(ctx) })
 	for _, p := range s.pools.All() {
-		pollers.Go(func() { s.watchSpace(ctx, p) })
+		pollers.Go(func() { s.reclaimer.WatchSpace(ctx, p) })
 	}
 	retry := startInterval
 	for {
@@ -269,7 +269,7 @@ func (s *Service) reconcilePool(ctx context.Context, p *pool.Pool, state *reconc
 		return records, p.HandleListTimeout(ctx, err)
 	}
 	s.heartbeat.Beat()
-	s.sweep(ctx, p, hidden)
+	s.reclaimer.Sweep(ctx, p, hidden)
 	return records, nil
 }
 

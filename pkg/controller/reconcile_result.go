@@ -132,7 +132,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 	defer cancel()
 	v, outage, err := s.observePool(ctx, p)
 	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // observePool has already handled the error
-	now.State, now.Trash = state, s.trashResult(p)
+	now.State, now.Trash = state, s.reclaimer.Trash(p)
 	now.UsedBytes, now.AvailableBytes = p.Usage()
 	if now.Err = p.Err(); now.Err == nil {
 		now.Err = err

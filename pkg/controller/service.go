@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -79,11 +80,9 @@ type Service struct {
 	cfg       Config
 	pools     *pool.Set
 	rules     class.Rules
+	reclaimer *reclaim.Reclaimer
 	publisher *publish.Publisher
 	keys      *keyring.Keyring
-
-	// trashes holds the state of each pool's trash. The map never changes.
-	trashes map[*pool.Pool]*trashState
 
 	logOnce  op.LogOnce
 	foreign  foreignExports
@@ -105,7 +104,7 @@ type Service struct {
 
 // New returns a service. It does not access the pools.
 func New(cfg Config) (*Service, error) {
-	s := &Service{cfg: cfg, trashes: map[*pool.Pool]*trashState{}}
+	s := &Service{cfg: cfg}
 	s.heartbeat = op.NewHeartbeat("the reconcile", (pool.MaxListFactor+1)*cfg.Operation+heartbeatGrace)
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	var err error
@@ -126,12 +125,12 @@ func New(cfg Config) (*Service, error) {
 		if p.CHAP == chap.Derived && cfg.MasterKey == nil && cfg.Exporters[volume.ISCSI] != nil && !cfg.Passive && !cfg.ManagedKey {
 			return nil, fault.New(fault.Invalid, "pool %q uses derived CHAP passwords, but no master key is configured", p.Name)
 		}
-		s.trashes[p] = &trashState{}
 	}
 
 	s.keys = keyring.New(keyring.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Operation: cfg.Operation, LockDir: cfg.LockDir, Log: cfg.Log}, s.pools)
 	s.publisher = publish.New(publish.Config{Pools: cfg.Pools, Naming: cfg.Naming, MasterKey: cfg.MasterKey, ManagedKey: cfg.ManagedKey, NodeNetworks: cfg.NodeNetworks, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Secrets: cfg.Secrets, Log: cfg.Log}, s.pools, s.keys)
 	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
+	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -146,6 +145,9 @@ func (s *Service) Keys() *keyring.Keyring { return s.keys }
 
 // Publisher returns the part that gives nodes access to volumes, and revokes it.
 func (s *Service) Publisher() *publish.Publisher { return s.publisher }
+
+// Reclaimer returns the part that deletes volumes, and frees their space when nothing needs it any more.
+func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -92,7 +93,7 @@ func (s *Service) takeSnapshot(ctx context.Context, id volume.SnapshotID, name s
 	}
 	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.withRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, needsBytes(p, snapshotBytes(rec.Dataset)))
+	err = s.reclaimer.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, reclaim.NeedsBytes(p, snapshotBytes(rec.Dataset)))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}

@@ -33,7 +33,7 @@ func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
 		if err := s.removeSnapshot(ctx, p, snap); err != nil {
 			return err
 		}
-		s.destroyUnusedTombstones(ctx, p, snap.UUID())
+		s.reclaimer.DestroyUnusedTombstones(ctx, p, snap.UUID())
 		return nil
 	})
 }

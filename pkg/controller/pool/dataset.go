@@ -103,3 +103,8 @@ func (s *Set) RestoreProperties(ctx context.Context, r *record.Volume, list []zf
 	}
 	return errors.Join(errs...)
 }
+
+// Resize sets the size properties of a volume. It retries while the dataset is busy.
+func (s *Set) Resize(ctx context.Context, r *record.Volume, list []zfs.Setting) error {
+	return RetryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list) })
+}

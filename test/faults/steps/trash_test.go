@@ -31,7 +31,7 @@ func trashCalls(l *lifecycle) []call {
 			if len(s.Pools().Operations()) > 0 { // an interrupted attempt is still running
 				return commandResult(ctx, fault.Busy)
 			}
-			e, err := s.ListTrash(ctx).Find(id(volume))
+			e, err := s.Reclaimer().ListTrash(ctx).Find(id(volume))
 			if err == nil {
 				err = do(s, ctx, e)
 			}
@@ -42,8 +42,11 @@ func trashCalls(l *lifecycle) []call {
 		}}
 	}
 	restore := func(s *controller.Service, ctx context.Context, e report.TrashEntry) error {
-		_, err := s.Restore(ctx, e)
+		_, err := s.Reclaimer().Restore(ctx, e)
 		return err
+	}
+	discard := func(s *controller.Service, ctx context.Context, e report.TrashEntry) error {
+		return s.Reclaimer().Discard(ctx, e)
 	}
 	return slices.Concat(
 		unnamed(l.create("", v, nil, ""), l.publish(v), l.stage(v), l.nodePublish(v, l.write(v)), l.nodeUnpublish(v), l.unstage(v), l.unpublish(v)),
@@ -54,7 +57,7 @@ func trashCalls(l *lifecycle) []call {
 		l.used(v), l.used(cloned),
 		[]call{
 			l.delete("", v), l.delete("", cloned),
-			command("tarn trash empty with dependents", v, (*controller.Service).Discard),
-			command("tarn trash empty", cloned, (*controller.Service).Discard),
+			command("tarn trash empty with dependents", v, discard),
+			command("tarn trash empty", cloned, discard),
 		})
 }

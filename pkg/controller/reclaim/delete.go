@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"context"
@@ -22,17 +22,17 @@ import (
 // and so does a volume whose stored parameters are unreadable.
 //
 // Delete returns fault.Precondition while the volume is published or in use.
-func (s *Service) Delete(ctx context.Context, volumeID string) error {
-	id, err := s.pools.ParseVolumeID(volumeID)
+func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
+	id, err := rc.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
 	// Cancel a copy that is still running for this volume.
-	s.pools.Find(id.Pool).Index.CancelCopy(id)
-	return s.pools.Change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		p, r, err := s.pools.LoadForRemoval(ctx, id)
+	rc.pools.Find(id.Pool).Index.CancelCopy(id)
+	return rc.pools.Change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		p, r, err := rc.pools.LoadForRemoval(ctx, id)
 		if fault.Kind(err) == fault.NotFound {
-			return s.deleteCopy(ctx, id)
+			return rc.DeleteCopy(ctx, id)
 		}
 		if err != nil {
 			return err
@@ -40,16 +40,16 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 		if nodes := r.Nodes(); len(nodes) > 0 {
 			return fault.New(fault.Precondition, "volume %s is published to %s: unpublish it first", id, strings.Join(nodes, ", "))
 		}
-		if err := s.remove(ctx, p, r); err != nil {
+		if err := rc.remove(ctx, p, r); err != nil {
 			return err
 		}
-		return s.deleteCopy(ctx, id)
+		return rc.DeleteCopy(ctx, id)
 	})
 }
 
-// deleteCopy removes the volume's unfinished copy, if any.
-func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
-	p, err := s.pools.Usable(id.Pool)
+// DeleteCopy removes the volume's unfinished copy, if any.
+func (rc *Reclaimer) DeleteCopy(ctx context.Context, id volume.ID) error {
+	p, err := rc.pools.Usable(id.Pool)
 	if err != nil || !p.Index.MayHaveCopy(id) {
 		return err
 	}
@@ -57,63 +57,63 @@ func (s *Service) deleteCopy(ctx context.Context, id volume.ID) error {
 }
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.
-func (s *Service) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if err := s.publisher.Unexport(ctx, p, r); err != nil {
+func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := rc.publisher.Unexport(ctx, p, r); err != nil {
 		return err
 	}
 	if keep, known := r.Retention(); keep > 0 || !known {
-		return s.removeDataset(ctx, p, r, s.trashOrDestroy)
+		return rc.RemoveDataset(ctx, p, r, rc.trashOrDestroy)
 	}
-	return s.withRoom(ctx, func() error { return s.removeDataset(ctx, p, r, s.destroyOrHide) }, needsBytes(p, 0))
+	return rc.WithRoom(ctx, func() error { return rc.RemoveDataset(ctx, p, r, rc.DestroyOrHide) }, NeedsBytes(p, 0))
 }
 
-// removeDataset unmounts a volume that has no export, and passes the volume to dispose.
-func (s *Service) removeDataset(ctx context.Context, p *pool.Pool, r *record.Volume, dispose func(context.Context, *pool.Pool, *record.Volume) error) error {
+// RemoveDataset unmounts a volume that has no export, and passes the volume to dispose.
+func (rc *Reclaimer) RemoveDataset(ctx context.Context, p *pool.Pool, r *record.Volume, dispose func(context.Context, *pool.Pool, *record.Volume) error) error {
 	if r.IsEncrypted() {
-		release, err := s.keys.Lock(ctx, r.KeyLockID())
+		release, err := rc.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {
 			return err
 		}
 		defer release()
 	}
 	if r.Dataset.Type() == zfs.Filesystem {
-		if err := s.pools.Unmount(ctx, r); err != nil {
+		if err := rc.pools.Unmount(ctx, r); err != nil {
 			return err
 		}
 	}
 	return dispose(ctx, p, r)
 }
 
-// destroyOrHide destroys an unmounted volume. A volume with dependents becomes a tombstone.
-func (s *Service) destroyOrHide(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	err := s.destroy(ctx, r)
+// DestroyOrHide destroys an unmounted volume. A volume with dependents becomes a tombstone.
+func (rc *Reclaimer) DestroyOrHide(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	err := rc.Destroy(ctx, r)
 	if errors.Is(err, zfs.ErrDependents) {
-		return s.moveToTombstones(ctx, p, r)
+		return rc.moveToTombstones(ctx, p, r)
 	}
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return pool.WrapError(err, "delete volume %s", r.ID)
 	}
-	s.destroyUnusedTombstones(ctx, p, p.Index.RemoveVolume(r))
+	rc.DestroyUnusedTombstones(ctx, p, p.Index.RemoveVolume(r))
 	return nil
 }
 
-// destroy destroys the dataset. It retries while the dataset is busy, because programs such
+// Destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
-func (s *Service) destroy(ctx context.Context, r *record.Volume) error {
+func (rc *Reclaimer) Destroy(ctx context.Context, r *record.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
-	if err := s.keys.PassKeyToRoot(ctx, r.Dataset); err != nil {
+	if err := rc.keys.PassKeyToRoot(ctx, r.Dataset); err != nil {
 		return err
 	}
 	released := false
 	var err error
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		err = s.cfg.ZFS.Destroy(ctx, r.Dataset.Name)
+		err = rc.cfg.ZFS.Destroy(ctx, r.Dataset.Name)
 		if !errors.Is(err, zfs.ErrBusy) {
 			return err
 		}
 		if !released {
-			if err := s.pools.ReleaseBusy(ctx, r, ""); err != nil {
+			if err := rc.pools.ReleaseBusy(ctx, r, ""); err != nil {
 				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)
 			}
 			released = true

@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"cmp"
@@ -57,10 +57,10 @@ func (l TrashList) Find(name string) (report.TrashEntry, error) {
 }
 
 // ListTrash returns the deleted volumes that can be restored. It changes nothing.
-func (s *Service) ListTrash(ctx context.Context) TrashList {
+func (rc *Reclaimer) ListTrash(ctx context.Context) TrashList {
 	all := TrashList{Entries: []report.TrashEntry{}}
-	for _, p := range s.pools.All() {
-		list, err := op.Get(ctx, s.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return s.poolTrash(ctx, p) })
+	for _, p := range rc.pools.All() {
+		list, err := op.Get(ctx, rc.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return rc.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -74,11 +74,11 @@ func (s *Service) ListTrash(ctx context.Context) TrashList {
 
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is
 // empty outside the daemon.
-func (s *Service) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error) {
+func (rc *Reclaimer) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error) {
 	if _, err := p.ReadParent(ctx); err != nil {
 		return nil, err
 	}
-	l, err := p.ListChildren(ctx, s.cfg.ZFS.Children)
+	l, err := p.ListChildren(ctx, rc.cfg.ZFS.Children)
 	if err != nil {
 		return nil, err
 	}
@@ -93,26 +93,26 @@ func (s *Service) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error
 			records = append(records, r)
 		}
 	}
-	return s.readTrash(ctx, p, records)
+	return rc.readTrash(ctx, p, records)
 }
 
 // lockTrashed returns the pool of e, and a Runner that locks the volume and the trash. It also
 // locks the pool for this process.
-func (s *Service) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runner, error) {
-	id, err := s.pools.ParseVolumeID(e.ID)
+func (rc *Reclaimer) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runner, error) {
+	id, err := rc.pools.ParseVolumeID(e.ID)
 	if err != nil {
 		return nil, nil, err
 	}
-	p := s.pools.Find(id.Pool)
+	p := rc.pools.Find(id.Pool)
 	if of, _ := p.VolumeOf(e.Dataset); of != id || e.Dataset == p.Dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	return p, s.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
+	return p, rc.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
-func (s *Service) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashEntry) (*record.Volume, error) {
-	d, err := s.cfg.ZFS.Get(ctx, e.Dataset)
+func (rc *Reclaimer) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashEntry) (*record.Volume, error) {
+	d, err := rc.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return nil, pool.WrapError(err, "read %s", e.Dataset)
 	}
@@ -124,24 +124,24 @@ func (s *Service) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashE
 }
 
 // Discard removes a volume from the trash for good. It succeeds if the volume has left the trash.
-func (s *Service) Discard(ctx context.Context, e report.TrashEntry) error {
-	p, locked, err := s.lockTrashed("empty trash", e)
+func (rc *Reclaimer) Discard(ctx context.Context, e report.TrashEntry) error {
+	p, locked, err := rc.lockTrashed("empty trash", e)
 	if err != nil {
 		return err
 	}
 	return locked.Do(ctx, func(ctx context.Context) error {
-		r, err := s.readTrashed(ctx, p, e)
+		r, err := rc.readTrashed(ctx, p, e)
 		if r == nil {
 			return err
 		}
-		list, err := s.readTrash(ctx, p, []*record.Volume{r})
+		list, err := rc.readTrash(ctx, p, []*record.Volume{r})
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		if err := s.discard(ctx, p, list[0]); err != nil {
+		if err := rc.discard(ctx, p, list[0]); err != nil {
 			return err
 		}
-		s.pools.Log(r.ID).Info("removed volume from the trash on request")
+		rc.pools.Log(r.ID).Info("removed volume from the trash on request")
 		return nil
 	})
 }
@@ -154,35 +154,35 @@ type Restored struct {
 
 // Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
 // fault.Exists if another dataset has taken the name.
-func (s *Service) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
-	p, locked, err := s.lockTrashed("restore", e)
+func (rc *Reclaimer) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
+	p, locked, err := rc.lockTrashed("restore", e)
 	if err != nil {
 		return Restored{}, err
 	}
 	return op.Get(ctx, locked, func(ctx context.Context) (Restored, error) {
-		r, err := s.readTrashed(ctx, p, e)
+		r, err := rc.readTrashed(ctx, p, e)
 		if r == nil {
 			return Restored{}, cmp.Or(err, fault.New(fault.NotFound, "volume %s is no longer in the trash: check `tarn volumes`", e.ID))
 		}
-		return s.restore(ctx, p, r)
+		return rc.restore(ctx, p, r)
 	})
 }
 
 // restore gives the tombstone r its original name. After an interruption, the volume is either
 // still in the trash or usable.
-func (s *Service) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
+func (rc *Reclaimer) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
 	v, why := r.Recoverable()
 	if why != "" {
 		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.ID, why)
 	}
 	result, to := Restored{Volume: v}, p.Dataset(r.ID.Component)
-	if _, err := s.cfg.ZFS.Get(ctx, to); err == nil {
+	if _, err := rc.cfg.ZFS.Get(ctx, to); err == nil {
 		return result, fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.ID)
 	} else if !errors.Is(err, zfs.ErrNotExist) {
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	if r.IsEncrypted() {
-		release, err := s.keys.Lock(ctx, r.KeyLockID())
+		release, err := rc.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {
 			return result, err
 		}
@@ -192,29 +192,29 @@ func (s *Service) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (
 		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
 			r.ID, d.EncryptionRoot(), d.Name)
 	}
-	warning, err := s.reserveAgain(ctx, r, to)
+	warning, err := rc.ReserveAgain(ctx, r, to)
 	if err != nil {
 		return result, err
 	}
 	if warning != "" {
 		result.Warnings = append(result.Warnings, warning)
 	}
-	if err := s.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !s.pools.DatasetExists(ctx, to)) {
+	if err := rc.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !rc.pools.DatasetExists(ctx, to)) {
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	p.Index.RestoreTombstone(r, to)
-	s.pools.Log(r.ID).Info("restored volume from the trash")
-	if err := s.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
+	rc.pools.Log(r.ID).Info("restored volume from the trash")
+	if err := rc.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.ID, volume.PropDeleted, err))
 	}
 	return result, nil
 }
 
-// reserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
+// ReserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
 // warning with the command for the dataset's final name.
-func (s *Service) reserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
+func (rc *Reclaimer) ReserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
 	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
-		if err := s.resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
+		if err := rc.pools.Resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
 			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
 				r.ID, reserve.Name, reserve.Value, finalName), nil
 		} else if err != nil {

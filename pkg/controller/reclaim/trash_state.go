@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"slices"
@@ -35,9 +35,9 @@ type trashState struct {
 	recent   []report.Eviction
 }
 
-// pauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
-func (s *Service) pauseEvictions(p *pool.Pool) (resume func()) {
-	t := s.trashes[p]
+// PauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
+func (rc *Reclaimer) PauseEvictions(p *pool.Pool) (resume func()) {
+	t := rc.trashes[p]
 	t.pauses.Add(1)
 	return func() { t.pauses.Add(-1) }
 }
@@ -71,25 +71,25 @@ func (t *trashState) evictions() uint64 {
 	return t.evicted
 }
 
-// trashResult returns the last known state of the trash. It runs no command.
-func (s *Service) trashResult(p *pool.Pool) report.Trash {
+// Trash returns the last known state of the trash. It runs no command.
+func (rc *Reclaimer) Trash(p *pool.Pool) report.Trash {
 	records := inTrash(p.Index.ListTombstones())
-	t := s.trashes[p]
+	t := rc.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+s.cfg.ReconcileInterval })
+	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+rc.cfg.ReconcileInterval })
 	return report.Trash{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
-func (s *Service) reportEviction(p *pool.Pool, e trashed) {
-	s.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
+func (rc *Reclaimer) reportEviction(p *pool.Pool, e trashed) {
+	rc.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
-	t := s.trashes[p]
+	t := rc.trashes[p]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
-func hasTrash(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }
+func HasTrash(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }

@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"context"
@@ -13,10 +13,10 @@ import (
 
 // isSnapshotNeeded reports whether a linked clone or an unfinished copy still depends on the
 // snapshot h. The copy can be in any pool.
-func (s *Service) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) bool {
+func (rc *Reclaimer) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) bool {
 	_, name, _ := zfs.CutSnapshot(h.Name)
 	if strings.HasPrefix(name, record.CopyPrefix) {
-		for _, other := range s.pools.All() {
+		for _, other := range rc.pools.All() {
 			if other.Index.IsNeededByCopy(name) {
 				return true
 			}
@@ -25,36 +25,36 @@ func (s *Service) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) bool {
 	return strings.HasPrefix(name, record.ClonePrefix) && p.Index.IsClone(h.UUID())
 }
 
-// sweep destroys the datasets of deleted volumes once nothing depends on them. It also
+// Sweep destroys the datasets of deleted volumes once nothing depends on them. It also
 // destroys internal snapshots that remain after an interrupted call. Failures are logged,
 // and the next reconcile retries.
-func (s *Service) sweep(ctx context.Context, p *pool.Pool, own []record.HiddenSnapshot) {
+func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, own []record.HiddenSnapshot) {
 	listed := map[string]bool{}
 	for _, h := range own {
 		listed[h.UUID()] = true
-		if s.isSnapshotNeeded(p, h) || p.Index.IsDeferred(h.UUID()) {
+		if rc.isSnapshotNeeded(p, h) || p.Index.IsDeferred(h.UUID()) {
 			continue
 		}
-		err := s.destroyHidden(ctx, p, h)
-		if !errors.Is(err, fault.Busy) && s.logOnce.IsNewError(h.Name, err) {
-			s.pools.Log(h.Volume).WithError(err).WithField("snapshot", h.Name).Warn("cannot destroy hidden snapshot, will retry")
+		err := rc.destroyHidden(ctx, p, h)
+		if !errors.Is(err, fault.Busy) && rc.logOnce.IsNewError(h.Name, err) {
+			rc.pools.Log(h.Volume).WithError(err).WithField("snapshot", h.Name).Warn("cannot destroy hidden snapshot, will retry")
 		}
 	}
 	p.Index.PruneDeferred(listed)
-	s.cleanTrash(ctx, p)
-	if err := s.cleanTombstones(ctx, p); s.logOnce.IsNewError("tombstones "+p.Name, err) {
-		s.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
+	rc.cleanTrash(ctx, p)
+	if err := rc.cleanTombstones(ctx, p); rc.logOnce.IsNewError("tombstones "+p.Name, err) {
+		rc.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
 	}
 }
 
 // destroyHidden marks an internal snapshot for deferred destruction. It locks the volume, so
 // that no CreateVolume call can clone the snapshot at the same time.
-func (s *Service) destroyHidden(ctx context.Context, p *pool.Pool, h record.HiddenSnapshot) error {
-	return s.pools.Background("destroy hidden snapshot", p.Name, h.Volume.String()).Do(ctx, func(ctx context.Context) error {
-		if s.isSnapshotNeeded(p, h) {
+func (rc *Reclaimer) destroyHidden(ctx context.Context, p *pool.Pool, h record.HiddenSnapshot) error {
+	return rc.pools.Background("destroy hidden snapshot", p.Name, h.Volume.String()).Do(ctx, func(ctx context.Context) error {
+		if rc.isSnapshotNeeded(p, h) {
 			return nil
 		}
-		err := s.cfg.ZFS.DestroyDeferred(ctx, h.Name)
+		err := rc.cfg.ZFS.DestroyDeferred(ctx, h.Name)
 		if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrNoParent) {
 			return nil // the snapshot was already destroyed, or its volume was renamed
 		}

@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"context"
@@ -14,25 +14,25 @@ import (
 // moveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
 // has snapshots or clones. The volume's name can then be reused, and the ids of its
 // snapshots remain valid.
-func (s *Service) moveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if err := s.renewTakenUUID(ctx, p, r); err != nil {
+func (rc *Reclaimer) moveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := rc.renewTakenUUID(ctx, p, r); err != nil {
 		return err
 	}
 	from, to := r.Dataset.Name, p.Tombstone(r)
 	if canmount, _ := r.Dataset.Value("canmount"); canmount == "on" && !p.CanMove(r.Dataset) {
 		// This tombstone still inherits a mount point, so `zfs mount -a` would mount it.
-		if err := s.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
+		if err := rc.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
 			return pool.WrapError(err, "delete volume %s", r.ID)
 		}
 	}
-	err := s.cfg.ZFS.Rename(ctx, from, to)
+	err := rc.cfg.ZFS.Rename(ctx, from, to)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := s.pools.CreateContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
+		if err := rc.pools.CreateContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
 			return err
 		}
-		err = s.cfg.ZFS.Rename(ctx, from, to)
+		err = rc.cfg.ZFS.Rename(ctx, from, to)
 	}
-	if err != nil && (errors.Is(err, zfs.ErrExists) || !s.pools.DatasetExists(ctx, to)) {
+	if err != nil && (errors.Is(err, zfs.ErrExists) || !rc.pools.DatasetExists(ctx, to)) {
 		if errors.Is(err, zfs.ErrNoSpace) {
 			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.Parent)
 		}
@@ -46,36 +46,36 @@ func (s *Service) moveToTombstones(ctx context.Context, p *pool.Pool, r *record.
 
 // renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
 // with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
-func (s *Service) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+func (rc *Reclaimer) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !volume.ValidUUID(r.UUID) || p.Index.CurrentDataset(r.UUID, "") == "" {
 		return nil
 	}
 	uuid := volume.NewUUID()
-	if err := s.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
+	if err := rc.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
 		return pool.WrapError(err, "delete volume %s", r.ID)
 	}
 	r.UUID = uuid
 	return nil
 }
 
-// destroyUnusedTombstones destroys the tombstone with the given index key, provided that
+// DestroyUnusedTombstones destroys the tombstone with the given index key, provided that
 // nothing depends on it. If that tombstone was a clone of another tombstone, the step is
 // repeated for the origin.
 //
 // Datasets are never destroyed recursively. This protects snapshots that the index does not
 // know, such as those of other tools. Failures are logged, and the next reconcile retries.
-func (s *Service) destroyUnusedTombstones(ctx context.Context, p *pool.Pool, key string) {
+func (rc *Reclaimer) DestroyUnusedTombstones(ctx context.Context, p *pool.Pool, key string) {
 	for key != "" {
 		r, free := p.Index.UnusedTombstone(key)
 		if !free {
 			return
 		}
-		err := s.destroy(ctx, r)
+		err := rc.Destroy(ctx, r)
 		switch {
 		case errors.Is(err, zfs.ErrDependents):
 			return
 		case err != nil && !errors.Is(err, zfs.ErrNotExist):
-			s.pools.Log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
+			rc.pools.Log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
 			return
 		}
 		key = p.Index.RemoveTombstone(key)

@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"context"
@@ -19,36 +19,36 @@ const metadataBytes = 512 << 10
 
 var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 
-// spaceNeeds holds the bytes that a call takes from each pool.
-type spaceNeeds map[*pool.Pool]int64
+// SpaceNeeds holds the bytes that a call takes from each pool.
+type SpaceNeeds map[*pool.Pool]int64
 
 // needsFunc computes the needs of a call that has failed for lack of space.
-type needsFunc func(context.Context) (spaceNeeds, error)
+type needsFunc func(context.Context) (SpaceNeeds, error)
 
-func needsBytes(p *pool.Pool, bytes int64) needsFunc {
-	return func(context.Context) (spaceNeeds, error) { return spaceNeeds{p: bytes}, nil }
+func NeedsBytes(p *pool.Pool, bytes int64) needsFunc {
+	return func(context.Context) (SpaceNeeds, error) { return SpaceNeeds{p: bytes}, nil }
 }
 
 func lacksSpace(err error) bool {
 	return errors.Is(err, zfs.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// withRoom runs a call. If the call fails for lack of space and the trash can make it fit,
-// withRoom evicts deleted volumes and repeats the call. Errors of the eviction are
+// WithRoom runs a call. If the call fails for lack of space and the trash can make it fit,
+// WithRoom evicts deleted volumes and repeats the call. Errors of the eviction are
 // fault.Unavailable, so that the orchestrator retries. The caller must not hold the lock of a trash.
-func (s *Service) withRoom(ctx context.Context, call func() error, needs needsFunc) error {
+func (rc *Reclaimer) WithRoom(ctx context.Context, call func() error, needs needsFunc) error {
 	// The call is repeated once without a new eviction, because ZFS may have been freeing blocks.
 	for idleRounds := 0; ; {
-		before := s.countEvictions()
+		before := rc.countEvictions()
 		refusal := call()
-		if !lacksSpace(refusal) || !s.usesTrash() {
+		if !lacksSpace(refusal) || !rc.usesTrash() {
 			return refusal
 		}
-		fits, err := s.makeRoom(ctx, needs)
+		fits, err := rc.makeRoom(ctx, needs)
 		if err != nil {
 			return fault.New(fault.Unavailable, "cannot free the space of deleted volumes: %v; retry later", err)
 		}
-		if s.countEvictions() == before {
+		if rc.countEvictions() == before {
 			idleRounds++
 		}
 		if !fits || idleRounds > 1 {
@@ -57,50 +57,50 @@ func (s *Service) withRoom(ctx context.Context, call func() error, needs needsFu
 	}
 }
 
-func (s *Service) countEvictions() (n uint64) {
-	for _, p := range s.pools.All() {
-		n += s.trashes[p].evictions()
+func (rc *Reclaimer) countEvictions() (n uint64) {
+	for _, p := range rc.pools.All() {
+		n += rc.trashes[p].evictions()
 	}
 	return n
 }
 
 // usesTrash reports whether a pool has deleted volumes, or may still be freeing evicted ones.
-func (s *Service) usesTrash() bool {
-	return slices.ContainsFunc(s.pools.All(), func(p *pool.Pool) bool {
-		trash := s.trashResult(p)
+func (rc *Reclaimer) usesTrash() bool {
+	return slices.ContainsFunc(rc.pools.All(), func(p *pool.Pool) bool {
+		trash := rc.Trash(p)
 		return trash.Volumes > 0 || len(trash.Recent) > 0
 	})
 }
 
 // makeRoom evicts deleted volumes until the needs are met, and waits until ZFS has freed their
 // blocks. It returns false and evicts nothing if the needs cannot be met.
-func (s *Service) makeRoom(ctx context.Context, compute needsFunc) (bool, error) {
+func (rc *Reclaimer) makeRoom(ctx context.Context, compute needsFunc) (bool, error) {
 	needs, err := compute(ctx)
 	if err != nil {
 		return false, err
 	}
 	if len(needs) > 1 {
-		if fits, err := s.couldFit(ctx, needs); !fits {
+		if fits, err := rc.CouldFit(ctx, needs); !fits {
 			return false, err
 		}
 	}
 	for p, bytes := range needs {
-		fits, err := op.Get(ctx, s.lockTrash(p), func(ctx context.Context) (bool, error) {
-			g, shortfall, err := s.readShortfall(ctx, p, bytes)
+		fits, err := op.Get(ctx, rc.lockTrash(p), func(ctx context.Context) (bool, error) {
+			g, shortfall, err := rc.readShortfall(ctx, p, bytes)
 			if err != nil {
 				return false, err
 			}
-			fits, err := s.evict(ctx, p, g, shortfall)
+			fits, err := rc.evict(ctx, p, g, shortfall)
 			if !fits {
 				return false, err
 			}
-			s.logTrashError(p, err)
+			rc.logTrashError(p, err)
 			return true, nil
 		})
 		if err != nil || !fits {
 			return false, err
 		}
-		if err := s.awaitSpace(ctx, p, bytes); err != nil {
+		if err := rc.awaitSpace(ctx, p, bytes); err != nil {
 			return false, err
 		}
 	}
@@ -109,31 +109,31 @@ func (s *Service) makeRoom(ctx context.Context, compute needsFunc) (bool, error)
 
 // readShortfall returns how many bytes a pool lacks for a call. If any are lacking, it also
 // returns the pool's trash.
-func (s *Service) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (trashGraph, int64, error) {
-	room, err := s.readSpace(ctx, p)
+func (rc *Reclaimer) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (trashGraph, int64, error) {
+	room, err := rc.readSpace(ctx, p)
 	shortfall := needed + metadataBytes - room.expected
 	if err != nil || shortfall <= 0 {
 		return trashGraph{}, 0, err
 	}
-	g, _, err := s.measureTrash(ctx, p)
+	g, _, err := rc.measureTrash(ctx, p)
 	return g, shortfall, err
 }
 
-// couldFit reports whether the needs would be met if the trash were empty.
-func (s *Service) couldFit(ctx context.Context, needs spaceNeeds) (bool, error) {
+// CouldFit reports whether the needs would be met if the trash were empty.
+func (rc *Reclaimer) CouldFit(ctx context.Context, needs SpaceNeeds) (bool, error) {
 	for p, bytes := range needs {
-		if g, shortfall, err := s.readShortfall(ctx, p, bytes); err != nil || g.gain(g.trash) < shortfall {
+		if g, shortfall, err := rc.readShortfall(ctx, p, bytes); err != nil || g.gain(g.trash) < shortfall {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-func (s *Service) awaitSpace(ctx context.Context, p *pool.Pool, needed int64) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+func (rc *Reclaimer) awaitSpace(ctx context.Context, p *pool.Pool, needed int64) error {
+	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
 	for range freeingBackoff.Attempts(ctx) {
-		if room, err := s.readSpace(ctx, p); err != nil || room.available >= min(room.expected, needed+metadataBytes) {
+		if room, err := rc.readSpace(ctx, p); err != nil || room.available >= min(room.expected, needed+metadataBytes) {
 			return err
 		}
 	}

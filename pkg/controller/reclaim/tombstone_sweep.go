@@ -1,4 +1,4 @@
-package controller
+package reclaim
 
 import (
 	"context"
@@ -15,41 +15,41 @@ import (
 // cleanTombstones destroys the datasets of deleted volumes (tombstones) that the driver no
 // longer needs. Other tools might have created snapshots of these datasets, so it first
 // lists the snapshots of all tombstones.
-func (s *Service) cleanTombstones(ctx context.Context, p *pool.Pool) error {
+func (rc *Reclaimer) cleanTombstones(ctx context.Context, p *pool.Pool) error {
 	free := p.Index.UnusedTombstones()
 	if len(free) == 0 {
 		return nil
 	}
 	below := p.CommonAncestor(slices.Collect(maps.Values(free)))
-	uses, err := s.tombstoneSnapshots(ctx, p, below)
+	uses, err := rc.tombstoneSnapshots(ctx, p, below)
 	if err != nil {
 		return err
 	}
-	foreign, err := s.foreignSnapshotFilter(ctx, p, below)
+	foreign, err := rc.foreignSnapshotFilter(ctx, p, below)
 	if err != nil {
 		return err
 	}
 	for key, dataset := range free {
-		err := s.pools.Background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
-			if err := s.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
+		err := rc.pools.Background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
+			if err := rc.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
 				return err
 			}
-			s.destroyUnusedTombstones(ctx, p, key)
+			rc.DestroyUnusedTombstones(ctx, p, key)
 			return nil
 		})
-		if !errors.Is(err, errHeld) && s.logOnce.IsNewError(dataset, err) {
-			s.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
+		if !errors.Is(err, errHeld) && rc.logOnce.IsNewError(dataset, err) {
+			rc.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
 		}
 	}
 	return nil
 }
 
 // tombstoneSnapshots lists the snapshots of tombstones, by dataset.
-func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below string) (map[string][]zfs.Dataset, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+func (rc *Reclaimer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below string) (map[string][]zfs.Dataset, error) {
+	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
-	list, err := op.Get(ctx, s.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
-		return s.cfg.ZFS.SnapshotUses(ctx, below)
+	list, err := op.Get(ctx, rc.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return rc.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
 		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
@@ -68,14 +68,14 @@ func (s *Service) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below st
 //
 // The snapshots are read from ZFS and not from the index, because an outdated index could
 // cause a CSI snapshot to be destroyed.
-func (s *Service) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, below string) (func(name string) bool, error) {
-	if !s.cfg.DeleteForeignSnapshots {
+func (rc *Reclaimer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, below string) (func(name string) bool, error) {
+	if !rc.cfg.DeleteForeignSnapshots {
 		return func(string) bool { return false }, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
-	marked, err := op.Get(ctx, s.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
-		return s.cfg.ZFS.Snapshots(ctx, below)
+	marked, err := op.Get(ctx, rc.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return rc.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
 		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
@@ -96,14 +96,14 @@ var errHeld = errors.New("tombstone still has snapshots")
 // destroyForeignSnapshots destroys the given snapshots of a deleted volume. It destroys
 // nothing and returns errHeld if any snapshot has a clone or a `zfs hold`, or if the filter
 // function returns false for any snapshot.
-func (s *Service) destroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
+func (rc *Reclaimer) destroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
 	for _, d := range snapshots {
 		if !foreign(d.Name) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0 {
 			return errHeld
 		}
 	}
 	for _, d := range snapshots {
-		if err := s.cfg.ZFS.Destroy(ctx, d.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		if err := rc.cfg.ZFS.Destroy(ctx, d.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return pool.WrapError(err, "destroy the foreign snapshot %s", d.Name)
 		}
 	}

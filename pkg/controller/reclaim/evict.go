@@ -1,0 +1,85 @@
+package reclaim
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
+// It also returns all volumes in the trash.
+func (rc *Reclaimer) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph, []trashed, error) {
+	if !HasTrash(p) {
+		return trashGraph{}, nil, nil
+	}
+	tombstones := p.Index.ListTombstones()
+	below := p.CommonAncestor(datasetNames(tombstones))
+	if hasLiveOrigin(tombstones) {
+		below = p.Parent
+	}
+	found, err := rc.readDescendants(ctx, p, below)
+	if err != nil {
+		return trashGraph{}, nil, err
+	}
+	list := rc.trashEntries(tombstones, found)
+	g := newTrashGraph(tombstones, list, found, rc.cfg.DeleteForeignSnapshots)
+	rc.trashes[p].setSizes(list, g.freeable())
+	return g, list, nil
+}
+
+// hasLiveOrigin reports whether one of the tombstones is a linked clone of a live volume.
+func hasLiveOrigin(tombstones []*record.Volume) bool {
+	deleted := map[string]bool{}
+	for _, r := range tombstones {
+		deleted[r.UUID] = true
+	}
+	return slices.ContainsFunc(tombstones, func(r *record.Volume) bool { return r.Source.Origin != "" && !deleted[r.Source.Origin] })
+}
+
+// evict frees the given number of bytes, and reports whether it did. It destroys nothing if even
+// an empty trash would not free them. If a volume cannot be destroyed, evict plans again without
+// that volume. The caller must have read g while holding the lock of the trash.
+func (rc *Reclaimer) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64) (bool, error) {
+	var failures error
+	for bytes > 0 {
+		steps := g.plan(bytes)
+		if len(steps) == 0 {
+			return false, failures
+		}
+		for _, step := range steps {
+			name := step.record.Dataset.Name
+			if err := rc.destroyEvicted(ctx, p, step.tombstoneNode); err != nil {
+				failures = errors.Join(failures, pool.WrapError(err, "evict %s", name))
+				g.keep(name)
+				break
+			}
+			bytes -= step.freedBytes
+			g.remove(name)
+		}
+	}
+	return true, failures
+}
+
+// destroyEvicted destroys a tombstone whose clones are gone.
+func (rc *Reclaimer) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
+	for _, snapshot := range n.snapshots {
+		if endsWithClones(snapshot) {
+			continue
+		}
+		if err := rc.cfg.ZFS.Destroy(ctx, snapshot.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := rc.Destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		return err
+	}
+	p.Index.RemoveTombstone(n.record.IndexKey())
+	if n.entry != nil {
+		rc.reportEviction(p, *n.entry)
+	}
+	return nil
+}
