@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // This file has one method for each CSI call. The parts document the calls.
@@ -21,4 +23,39 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, nodeID string) error 
 // Delete calls [reclaim.Reclaimer.Delete].
 func (s *Service) Delete(ctx context.Context, volumeID string) error {
 	return s.reclaimer.Delete(ctx, volumeID)
+}
+
+// CreateSnapshot calls [snapshot.Store.Create].
+func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, parameters map[string]string) (volume.Snapshot, error) {
+	return s.snapshots.Create(ctx, name, volumeID, parameters)
+}
+
+// GetSnapshot calls [snapshot.Store.Get].
+func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Snapshot, error) {
+	return s.snapshots.Get(ctx, snapshotID)
+}
+
+// ListSnapshots calls [snapshot.Store.List].
+func (s *Service) ListSnapshots(ctx context.Context, f snapshot.Filter, limit int, token string) ([]volume.Snapshot, string, error) {
+	return s.snapshots.List(ctx, f, limit, token)
+}
+
+// DeleteSnapshot calls [snapshot.Store.Delete].
+func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
+	return s.snapshots.Delete(ctx, snapshotID)
+}
+
+// CreateGroup calls [snapshot.Store.CreateGroup].
+func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []string, parameters map[string]string) (volume.Group, error) {
+	return s.snapshots.CreateGroup(ctx, name, volumeIDs, parameters)
+}
+
+// GetGroup calls [snapshot.Store.GetGroup].
+func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
+	return s.snapshots.GetGroup(ctx, groupID, snapshotIDs)
+}
+
+// DeleteGroup calls [snapshot.Store.DeleteGroup].
+func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
+	return s.snapshots.DeleteGroup(ctx, groupID, snapshotIDs)
 }

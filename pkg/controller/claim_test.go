@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -27,7 +28,7 @@ func (e *env) wantClaimable(r controller.CreateRequest, claim int64) {
 	e.start()
 	reread, err := e.GetGroup(ctx, group.ID, nil)
 	must(e.t, err)
-	listed, _, err := e.ListSnapshots(ctx, controller.SnapshotFilter{}, 0, "")
+	listed, _, err := e.ListSnapshots(ctx, snapshot.Filter{}, 0, "")
 	must(e.t, err)
 	for _, n := range append(listed, single, group.Snapshots[0], reread.Snapshots[0]) {
 		if n.SizeBytes != claim {

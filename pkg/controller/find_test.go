@@ -6,6 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -57,7 +58,7 @@ func TestAnUnknownPoolIsRetriedUnlessItIsRetired(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.RetiredPools = []string{"retired"} })
 	ctx := t.Context()
 	deletions := func(pool string) []error {
-		_, _, listed := e.ListSnapshots(ctx, controller.SnapshotFilter{SnapshotID: pool + "/v@s"}, 0, "")
+		_, _, listed := e.ListSnapshots(ctx, snapshot.Filter{SnapshotID: pool + "/v@s"}, 0, "")
 		return []error{e.Delete(ctx, pool+"/v"), e.DeleteSnapshot(ctx, pool+"/v@s"), e.DeleteGroup(ctx, pool+"/group/g", nil), listed}
 	}
 	lookups := func(pool string) []error {

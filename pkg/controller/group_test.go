@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -57,7 +57,7 @@ func TestGroup(t *testing.T) {
 			if diff := cmp.Diff(first, g); diff != "" {
 				t.Errorf("%s GetGroup differs:\n%s", when, diff)
 			}
-			list, _, err := e.ListSnapshots(t.Context(), controller.SnapshotFilter{}, 0, "")
+			list, _, err := e.ListSnapshots(t.Context(), snapshot.Filter{}, 0, "")
 			must(t, err)
 			if diff := cmp.Diff(first.Snapshots, list); diff != "" {
 				t.Errorf("%s the listing differs:\n%s", when, diff)
@@ -188,7 +188,7 @@ func TestUnindexedGroup(t *testing.T) {
 			if err == nil {
 				t.Fatal("it did not fail")
 			}
-			members := e.snapshots(controller.SnapshotFilter{})
+			members := e.snapshots(snapshot.Filter{})
 			if len(members) != 2 {
 				t.Fatalf("snapshots are %q", members)
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 )
 
 // The tour in test/faults/steps interrupts every RPC at every side effect. The
@@ -119,7 +120,7 @@ func TestSnapshotsInterruptedAtEachStep(t *testing.T) {
 		{"delete a snapshot", del("tank/v@t")},
 		{"delete the volume", func(e *env, _ string) (any, error) { return nil, e.Delete(e.t.Context(), "tank/v") }},
 		{"list", func(e *env, _ string) (any, error) {
-			list, _, err := e.ListSnapshots(e.t.Context(), controller.SnapshotFilter{}, 0, "")
+			list, _, err := e.ListSnapshots(e.t.Context(), snapshot.Filter{}, 0, "")
 			return list, err
 		}},
 		{"delete the last snapshot", del("tank/v@s")},

@@ -78,27 +78,6 @@ func (c creation) removeCreated(ctx context.Context, p *pool.Pool) error {
 	return nil
 }
 
-// snapshotOrFind creates the snapshots in spec. If the zfs command fails for an unknown
-// reason, such as a signal, the snapshots might exist anyway, and the orchestrator would
-// never delete them.
-//
-// After such a failure, snapshotOrFind therefore looks for the snapshots. It returns
-// zfs.ErrExists if they exist, and fault.Unavailable if the lookup fails.
-func (s *Service) snapshotOrFind(ctx context.Context, spec zfs.SnapshotSpec) error {
-	err := s.cfg.ZFS.Snapshot(ctx, spec)
-	if !fault.IsFinal(err) || errors.Is(err, zfs.ErrExists) || fault.Kind(pool.WrapError(err, "take snapshot")) != nil {
-		return err
-	}
-	_, readErr := s.cfg.ZFS.Get(ctx, spec.Names[0]) // ZFS takes all snapshots or none
-	switch {
-	case readErr == nil:
-		return zfs.ErrExists
-	case errors.Is(readErr, zfs.ErrNotExist):
-		return err
-	}
-	return fault.New(fault.Unavailable, "cannot take snapshot %s: %w; checking whether the snapshot exists also failed (%v): retry", spec.Names[0], err, readErr)
-}
-
 // failureLifetime is how long the error of a failed copy is stored. By default,
 // external-provisioner retries at least every five minutes, so this covers three retries.
 const failureLifetime = 15 * time.Minute

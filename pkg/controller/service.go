@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -80,6 +81,7 @@ type Service struct {
 	cfg       Config
 	pools     *pool.Set
 	rules     class.Rules
+	snapshots *snapshot.Store
 	reclaimer *reclaim.Reclaimer
 	publisher *publish.Publisher
 	keys      *keyring.Keyring
@@ -131,6 +133,7 @@ func New(cfg Config) (*Service, error) {
 	s.publisher = publish.New(publish.Config{Pools: cfg.Pools, Naming: cfg.Naming, MasterKey: cfg.MasterKey, ManagedKey: cfg.ManagedKey, NodeNetworks: cfg.NodeNetworks, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Secrets: cfg.Secrets, Log: cfg.Log}, s.pools, s.keys)
 	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher)
+	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.reclaimer)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
@@ -27,7 +27,7 @@ func (e *env) snapshot(name, volumeID string) volume.Snapshot {
 }
 
 // snapshots returns the listed snapshot ids.
-func (e *env) snapshots(f controller.SnapshotFilter) []string {
+func (e *env) snapshots(f snapshot.Filter) []string {
 	e.t.Helper()
 	list, _, err := e.ListSnapshots(e.t.Context(), f, 0, "")
 	must(e.t, err)
@@ -40,7 +40,7 @@ func (e *env) snapshots(f controller.SnapshotFilter) []string {
 
 func (e *env) wantSnapshots(want ...string) {
 	e.t.Helper()
-	if got := e.snapshots(controller.SnapshotFilter{}); !slices.Equal(got, want) {
+	if got := e.snapshots(snapshot.Filter{}); !slices.Equal(got, want) {
 		e.t.Errorf("snapshots are %q, want %q", got, want)
 	}
 }
@@ -173,7 +173,7 @@ func TestTombstone(t *testing.T) {
 		wantKind(t, err, fault.Exists, "deleted volume of the same name")
 		e.snapshot("u", v.ID)
 		e.wantSnapshots("tank/v@s", "tank/v@t", "tank/v@u")
-		if got := e.snapshots(controller.SnapshotFilter{VolumeID: "tank/v"}); len(got) != 3 {
+		if got := e.snapshots(snapshot.Filter{VolumeID: "tank/v"}); len(got) != 3 {
 			t.Errorf("snapshots of the id are %q", got)
 		}
 		must(t, e.DeleteSnapshot(t.Context(), "tank/v@t"))
@@ -210,7 +210,7 @@ func TestOddSnapshotIDs(t *testing.T) {
 		}
 		_, err := e.GetSnapshot(t.Context(), id)
 		wantKind(t, err, fault.NotFound)
-		if got := e.snapshots(controller.SnapshotFilter{SnapshotID: id}); len(got) != 0 {
+		if got := e.snapshots(snapshot.Filter{SnapshotID: id}); len(got) != 0 {
 			t.Errorf("%q lists %q", id, got)
 		}
 	}
@@ -229,7 +229,7 @@ func TestListSnapshots(t *testing.T) {
 		}
 	}
 	page := func(limit int, token string) (got, next string) {
-		list, next, err := e.ListSnapshots(t.Context(), controller.SnapshotFilter{}, limit, token)
+		list, next, err := e.ListSnapshots(t.Context(), snapshot.Filter{}, limit, token)
 		must(t, err)
 		for _, n := range list {
 			got += n.ID[len("tank/a@"):] + " "
@@ -248,25 +248,25 @@ func TestListSnapshots(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		f    controller.SnapshotFilter
+		f    snapshot.Filter
 		want string
 	}{
-		{controller.SnapshotFilter{VolumeID: "tank/a"}, "tank/a@a1 tank/a@a2"},
-		{controller.SnapshotFilter{VolumeID: "tank/none"}, ""},
-		{controller.SnapshotFilter{VolumeID: "other/a"}, ""},
-		{controller.SnapshotFilter{SnapshotID: "tank/a@a1"}, "tank/a@a1"},
-		{controller.SnapshotFilter{SnapshotID: "tank/a@a1", VolumeID: "tank/a"}, "tank/a@a1"},
-		{controller.SnapshotFilter{SnapshotID: "tank/a@a1", VolumeID: "tank/b"}, ""},
+		{snapshot.Filter{VolumeID: "tank/a"}, "tank/a@a1 tank/a@a2"},
+		{snapshot.Filter{VolumeID: "tank/none"}, ""},
+		{snapshot.Filter{VolumeID: "other/a"}, ""},
+		{snapshot.Filter{SnapshotID: "tank/a@a1"}, "tank/a@a1"},
+		{snapshot.Filter{SnapshotID: "tank/a@a1", VolumeID: "tank/a"}, "tank/a@a1"},
+		{snapshot.Filter{SnapshotID: "tank/a@a1", VolumeID: "tank/b"}, ""},
 	} {
 		if got := strings.Join(e.snapshots(c.f), " "); got != c.want {
 			t.Errorf("%+v: %q", c.f, got)
 		}
 	}
 	for _, token := range []string{"x", "tank/a", "other/a@a1"} {
-		_, _, err := e.ListSnapshots(t.Context(), controller.SnapshotFilter{}, 0, token)
+		_, _, err := e.ListSnapshots(t.Context(), snapshot.Filter{}, 0, token)
 		wantKind(t, err, fault.Aborted)
 	}
-	_, _, err := e.ListSnapshots(t.Context(), controller.SnapshotFilter{}, -1, "")
+	_, _, err := e.ListSnapshots(t.Context(), snapshot.Filter{}, -1, "")
 	wantKind(t, err, fault.Invalid)
 }
 
@@ -279,7 +279,7 @@ func TestSnapshotsOfAClosedPool(t *testing.T) {
 		func() error { _, err := e.GetSnapshot(t.Context(), "other/v@s"); return err }(),
 		func() error { _, err := e.CreateSnapshot(t.Context(), "s", "other/v", nil); return err }(),
 		func() error {
-			_, _, err := e.ListSnapshots(t.Context(), controller.SnapshotFilter{}, 0, "")
+			_, _, err := e.ListSnapshots(t.Context(), snapshot.Filter{}, 0, "")
 			return err
 		}(),
 	} {
@@ -386,8 +386,8 @@ func TestSnapshotBudgets(t *testing.T) {
 		e.wantCommands("CreateSnapshot", 2, func() { e.snapshot("s", v.ID) })
 		e.wantCommands("CreateSnapshot again", 1, func() { e.snapshot("s", v.ID) })
 		e.wantCommands("GetSnapshot", 1, func() { _, err := e.GetSnapshot(ctx, "tank/v@s"); must(t, err) })
-		e.wantCommands("ListSnapshots", 1, func() { e.snapshots(controller.SnapshotFilter{}) })
-		e.wantCommands("ListSnapshots of one", 1, func() { e.snapshots(controller.SnapshotFilter{SnapshotID: "tank/v@s"}) })
+		e.wantCommands("ListSnapshots", 1, func() { e.snapshots(snapshot.Filter{}) })
+		e.wantCommands("ListSnapshots of one", 1, func() { e.snapshots(snapshot.Filter{SnapshotID: "tank/v@s"}) })
 		e.wantCommands("DeleteSnapshot", 2, func() { must(t, e.DeleteSnapshot(ctx, "tank/v@s")) })
 		for i := range others {
 			must(t, e.DeleteSnapshot(ctx, fmt.Sprint("tank/v@other", i)))

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -51,7 +52,7 @@ type origin struct {
 	// The bytes field is the capacity of the source. The data field is the amount of data in the
 	// source (the ZFS property "referenced").
 	bytes, data int64
-	// snapshotBytes is the space that a snapshot of a source volume takes from the pool.
+	// SnapshotBytes is the space that a snapshot of a source volume takes from the pool.
 	snapshotBytes int64
 	// claimed is the size that was requested for the source. It never exceeds the source's
 	// actual size.
@@ -86,10 +87,10 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 		return &origin{
 			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
 			params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
-			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshotBytes(rec.Dataset),
+			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.SnapshotBytes(rec.Dataset),
 		}, nil
 	}
-	n, err := s.findSnapshot(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
+	n, err := s.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
 	if err != nil {
 		return nil, err
 	}

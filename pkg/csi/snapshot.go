@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -53,7 +53,7 @@ func (s *Controller) DeleteSnapshot(ctx context.Context, req *csi.DeleteSnapshot
 
 // ListSnapshots lists the snapshots of all pools.
 func (s *Controller) ListSnapshots(ctx context.Context, req *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
-	filter := controller.SnapshotFilter{SnapshotID: req.GetSnapshotId(), VolumeID: req.GetSourceVolumeId()}
+	filter := snapshot.Filter{SnapshotID: req.GetSnapshotId(), VolumeID: req.GetSourceVolumeId()}
 	list, next, err := s.Volumes.ListSnapshots(ctx, filter, int(req.GetMaxEntries()), req.GetStartingToken())
 	if err != nil {
 		return nil, err

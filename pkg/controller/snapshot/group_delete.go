@@ -1,4 +1,4 @@
-package controller
+package snapshot
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 //
 // It returns fault.Invalid if snapshotIDs is not empty and differs from the members, and
 // fault.Precondition while a member is in use on the storage host.
-func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
+func (s *Store) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
 	id, err := s.pools.ParseGroupID(groupID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
@@ -53,7 +53,7 @@ func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs [
 
 // groupVolumes returns the source volumes of a group. It combines the index with
 // snapshotIDs, because the index may lack a group whose creation was interrupted.
-func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volume.ID, error) {
+func (s *Store) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volume.ID, error) {
 	p, err := s.pools.Usable(id.Pool)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (s *Service) groupVolumes(id volume.GroupID, snapshotIDs []string) ([]volum
 }
 
 // removeGroup deletes the members one by one. A retry completes an interrupted deletion.
-func (s *Service) removeGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, volumes []volume.ID) error {
+func (s *Store) removeGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, volumes []volume.ID) error {
 	for _, v := range volumes {
 		_, n, err := s.findSnapshotToDelete(ctx, record.GroupSnapshotID(id, v.Component))
 		if fault.Kind(err) == fault.NotFound {

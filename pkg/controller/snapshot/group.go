@@ -1,4 +1,4 @@
-package controller
+package snapshot
 
 import (
 	"context"
@@ -24,7 +24,7 @@ import (
 // It returns fault.Invalid if the volumes are in different pools or exceed the group size
 // limit, and fault.NotFound if a volume is missing. It returns fault.Exists if the existing
 // group has different source volumes.
-func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []string, parameters map[string]string) (volume.Group, error) {
+func (s *Store) CreateGroup(ctx context.Context, name string, volumeIDs []string, parameters map[string]string) (volume.Group, error) {
 	if name == "" {
 		return volume.Group{}, fault.New(fault.Invalid, "the group snapshot name is empty")
 	}
@@ -46,7 +46,7 @@ func (s *Service) CreateGroup(ctx context.Context, name string, volumeIDs []stri
 }
 
 // parseGroupVolumes parses volume ids, which must be unique and in the same pool.
-func (s *Service) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
+func (s *Store) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 	if len(volumeIDs) == 0 {
 		return nil, fault.New(fault.Invalid, "no source volume is given")
 	}
@@ -70,7 +70,7 @@ func (s *Service) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 
 // lockGroup returns a Runner that locks the given volumes and the group's name. The lock on the
 // name applies across all pools, because group names must be unique across pools.
-func (s *Service) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
+func (s *Store) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
 	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, volumes...)
 }
 
@@ -107,7 +107,7 @@ func (g *group) missingMember() (volume.SnapshotID, bool) {
 	return volume.SnapshotID{}, false
 }
 
-func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string, volumes []volume.ID) (*group, error) {
+func (s *Store) takeGroup(ctx context.Context, id volume.GroupID, name string, volumes []volume.ID) (*group, error) {
 	p, err := s.pools.Usable(id.Pool)
 	if err != nil {
 		return nil, err
@@ -132,12 +132,12 @@ func (s *Service) takeGroup(ctx context.Context, id volume.GroupID, name string,
 }
 
 // newGroup takes the snapshots atomically.
-func (s *Service) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, name string, records []*record.Volume) (*group, error) {
+func (s *Store) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, name string, records []*record.Volume) (*group, error) {
 	g := &group{id: id, record: record.Group{Name: name, Members: map[string]record.GroupMember{}}, claims: record.Claims{}, created: time.Now().UTC()}
 	var names []string
 	var needed int64
 	for _, rec := range records {
-		needed += snapshotBytes(rec.Dataset)
+		needed += SnapshotBytes(rec.Dataset)
 		g.record.Members[rec.ID.Component] = record.GroupMember{UUID: rec.UUID, Bytes: rec.SizeBytes}
 		g.claims.AddClaim(rec.ID.Component, rec)
 		names = append(names, rec.Dataset.Name+"@"+id.Member())
@@ -163,7 +163,7 @@ func (s *Service) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID,
 }
 
 // checkGroupNameFree returns an error if a group in another pool has the same name.
-func (s *Service) checkGroupNameFree(ctx context.Context, id volume.GroupID) error {
+func (s *Store) checkGroupNameFree(ctx context.Context, id volume.GroupID) error {
 	for _, name := range s.pools.Names() {
 		other := volume.GroupID{Pool: name, Component: id.Component}
 		p, err := s.pools.Usable(name)
@@ -183,7 +183,7 @@ func (s *Service) checkGroupNameFree(ctx context.Context, id volume.GroupID) err
 
 // checkSameGroup returns fault.Exists unless g is a complete snapshot of exactly these
 // volumes. A volume that was recreated under the same name does not match.
-func (s *Service) checkSameGroup(ctx context.Context, p *pool.Pool, g *group, volumes []volume.ID) error {
+func (s *Store) checkSameGroup(ctx context.Context, p *pool.Pool, g *group, volumes []volume.ID) error {
 	var want []string
 	for _, v := range volumes {
 		want = append(want, v.Component)
@@ -215,7 +215,7 @@ func (s *Service) checkSameGroup(ctx context.Context, p *pool.Pool, g *group, vo
 // readIndexedGroup reads a group snapshot. It returns nil if the group is not in the index.
 // Reading one member from ZFS is enough, because each member describes the whole group. The
 // last argument lists the volumes that the caller has already locked.
-func (s *Service) readIndexedGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, locked []volume.ID) (*group, error) {
+func (s *Store) readIndexedGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, locked []volume.ID) (*group, error) {
 	members, err := p.Index.Members(p.Name, id.Component)
 	if err != nil {
 		return nil, err
@@ -243,7 +243,7 @@ func bySnapshotID(a, b volume.SnapshotID) int { return strings.Compare(a.String(
 
 // indexExistingGroup indexes and returns a group that exists in ZFS but not in the index,
 // for example after an interrupted call.
-func (s *Service) indexExistingGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, records []*record.Volume) (*group, error) {
+func (s *Store) indexExistingGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, records []*record.Volume) (*group, error) {
 	var volumes []volume.ID
 	for _, r := range records {
 		volumes = append(volumes, r.ID)
@@ -268,7 +268,7 @@ func (s *Service) indexExistingGroup(ctx context.Context, p *pool.Pool, id volum
 
 // GetGroup returns a group, or fault.NotFound. It returns fault.Invalid if snapshotIDs is
 // not empty and differs from the group's members.
-func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
+func (s *Store) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
 	id, err := s.pools.ParseGroupID(groupID)
 	if err != nil {
 		return volume.Group{}, err

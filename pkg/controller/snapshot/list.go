@@ -1,4 +1,4 @@
-package controller
+package snapshot
 
 import (
 	"context"
@@ -12,12 +12,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// SnapshotFilter restricts a listing. Empty fields match every snapshot.
-type SnapshotFilter struct{ SnapshotID, VolumeID string }
+// Filter restricts a listing. Empty fields match every snapshot.
+type Filter struct{ SnapshotID, VolumeID string }
 
-// ListSnapshots returns the snapshots that match the filter, sorted by id and paginated like
+// List returns the snapshots that match the filter, sorted by id and paginated like
 // List. An unknown id in the filter yields an empty list.
-func (s *Service) ListSnapshots(ctx context.Context, f SnapshotFilter, limit int, token string) ([]volume.Snapshot, string, error) {
+func (s *Store) List(ctx context.Context, f Filter, limit int, token string) ([]volume.Snapshot, string, error) {
 	if err := volume.CheckPage(limit, token, s.pools.ParseSnapshotID); err != nil {
 		return nil, "", err
 	}
@@ -31,9 +31,9 @@ func (s *Service) ListSnapshots(ctx context.Context, f SnapshotFilter, limit int
 
 // filterSnapshots returns the snapshots that match f. If f specifies a snapshot, only that
 // snapshot is read. If f specifies a volume, only that volume's pool is listed.
-func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volume.Snapshot, error) {
+func (s *Store) filterSnapshots(ctx context.Context, f Filter) ([]volume.Snapshot, error) {
 	if f.SnapshotID != "" {
-		n, err := s.GetSnapshot(ctx, f.SnapshotID)
+		n, err := s.Get(ctx, f.SnapshotID)
 		if err != nil {
 			return nil, fault.IgnoreNotFound(err)
 		}
@@ -69,7 +69,7 @@ func (s *Service) filterSnapshots(ctx context.Context, f SnapshotFilter) ([]volu
 
 // listSnapshots returns the snapshots in a pool that were created through CSI. It runs one
 // zfs command.
-func (s *Service) listSnapshots(ctx context.Context, name string) ([]*record.Snapshot, error) {
+func (s *Store) listSnapshots(ctx context.Context, name string) ([]*record.Snapshot, error) {
 	p, err := s.pools.Usable(name)
 	if err != nil {
 		return nil, err

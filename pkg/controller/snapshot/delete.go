@@ -1,4 +1,4 @@
-package controller
+package snapshot
 
 import (
 	"context"
@@ -12,12 +12,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// DeleteSnapshot deletes a snapshot without affecting its clones. It succeeds if the
+// Delete deletes a snapshot without affecting its clones. It succeeds if the
 // snapshot does not exist or was not taken by this driver.
 //
 // It returns fault.Invalid for a member of a group, and fault.Precondition while the
 // snapshot is in use on the storage host.
-func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
+func (s *Store) Delete(ctx context.Context, snapshotID string) error {
 	id, err := s.pools.ParseSnapshotID(snapshotID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
@@ -38,9 +38,9 @@ func (s *Service) DeleteSnapshot(ctx context.Context, snapshotID string) error {
 	})
 }
 
-// findSnapshotToDelete is like findSnapshot, but it also succeeds if the properties are
+// findSnapshotToDelete is like Find, but it also succeeds if the properties are
 // invalid or the encryption key is not loaded. The caller must have locked the volume.
-func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID) (*pool.Pool, *record.Snapshot, error) {
+func (s *Store) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID) (*pool.Pool, *record.Snapshot, error) {
 	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, nil, err
@@ -55,7 +55,7 @@ func (s *Service) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID
 // removeSnapshot destroys a snapshot and its replica, if any. A volume that was restored from a
 // backup has the same snapshots as the tombstone of its original, with the same IDs. The index
 // holds the snapshot of the tombstone.
-func (s *Service) removeSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
+func (s *Store) removeSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	live := p.Dataset(snap.ID.Volume.Component)
 	if at, _, err := p.Index.Snapshot(p.Name, snap.ID); err == nil && at.Replicated && index.LocationOf(snap).Dataset != live {
 		replica, err := s.readAt(ctx, p, snap.ID, live)
@@ -72,7 +72,7 @@ func (s *Service) removeSnapshot(ctx context.Context, p *pool.Pool, snap *record
 
 // destroyOrHideSnapshot destroys a snapshot. If a clone or a `zfs hold` prevents that, it calls
 // hideSnapshot instead.
-func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
+func (s *Store) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	err := zfs.ErrDependents
 	if len(snap.Dataset.Clones()) == 0 && snap.Dataset.Bytes("userrefs") == 0 {
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
@@ -93,7 +93,7 @@ func (s *Service) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap 
 // hideSnapshot renames a snapshot so that its name can be reused. It then marks the snapshot
 // for deferred destruction. If the call is interrupted after the rename, the next reconcile
 // marks the snapshot.
-func (s *Service) hideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
+func (s *Store) hideSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
 	dataset, _, _ := zfs.CutSnapshot(snap.Dataset.Name)
 	uuid := volume.NewUUID()
 	hidden := dataset + "@" + record.DeletedPrefix + uuid
