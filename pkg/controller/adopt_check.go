@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -89,7 +90,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	}
 	if a.former != nil && a.request.SizeBytes == 0 && bytes < used {
 		// ZFS lets the last write exceed the quota, but refuses to set that quota on a replica.
-		bytes = max(used+quotaSlack, a.former.CreatedBytes)
+		bytes = max(used+provision.QuotaSlack, a.former.CreatedBytes)
 	}
 	if bytes == 0 {
 		bytes = min(used+d.Bytes("available"), volume.MaxBytes)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -73,7 +74,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			must(t, e.Reconcile(t.Context()))
 			e.wantOrphans()
 			e.snapshot("s", v.ID)
-			bytes, _, err := e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 128 << 20}})
+			bytes, _, err := e.Expand(t.Context(), provision.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 128 << 20}})
 			must(t, err)
 			if bytes != 128<<20 {
 				t.Errorf("%d bytes", bytes)

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -58,4 +59,29 @@ func (s *Service) GetGroup(ctx context.Context, groupID string, snapshotIDs []st
 // DeleteGroup calls [snapshot.Store.DeleteGroup].
 func (s *Service) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []string) error {
 	return s.snapshots.DeleteGroup(ctx, groupID, snapshotIDs)
+}
+
+// Create calls [provision.Provisioner.Create].
+func (s *Service) Create(ctx context.Context, req provision.CreateRequest) (volume.Volume, error) {
+	return s.provisioner.Create(ctx, req)
+}
+
+// Expand calls [provision.Provisioner.Expand].
+func (s *Service) Expand(ctx context.Context, req provision.ExpandRequest) (bytes int64, node bool, err error) {
+	return s.provisioner.Expand(ctx, req)
+}
+
+// Modify calls [provision.Provisioner.Modify].
+func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[string]string) error {
+	return s.provisioner.Modify(ctx, volumeID, mutable)
+}
+
+// Validate calls [provision.Provisioner.Validate].
+func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.Capability, mutable map[string]string) (string, error) {
+	return s.provisioner.Validate(ctx, volumeID, caps, mutable)
+}
+
+// Capacity calls [provision.Provisioner.Capacity].
+func (s *Service) Capacity(ctx context.Context, parameters map[string]string, caps []volume.Capability) (available, least, most int64, err error) {
+	return s.provisioner.Capacity(ctx, parameters, caps)
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -16,7 +16,7 @@ import (
 
 // wantClaimable checks that r can restore and clone tank/v with the size claim,
 // and that no such volume is smaller than its source.
-func (e *env) wantClaimable(r controller.CreateRequest, claim int64) {
+func (e *env) wantClaimable(r provision.CreateRequest, claim int64) {
 	e.t.Helper()
 	ctx := e.t.Context()
 	source, err := e.Get(ctx, "tank/v")
@@ -37,7 +37,7 @@ func (e *env) wantClaimable(r controller.CreateRequest, claim int64) {
 	}
 	r.Name = "c"
 	for _, s := range []volume.Source{ofSnapshot(single.ID), ofSnapshot(group.Snapshots[0].ID), ofVolume(source.ID)} {
-		for _, clone := range []controller.CreateRequest{from(r, s), full(r, s)} {
+		for _, clone := range []provision.CreateRequest{from(r, s), full(r, s)} {
 			c := e.create(sized(clone, claim, 0))
 			if got := max(e.number("c", "volsize"), e.number("c", "refquota")); got != source.CapacityBytes {
 				e.t.Errorf("the clone of %s has %d bytes, want %d", s, got, source.CapacityBytes)
@@ -55,7 +55,7 @@ func (e *env) wantClaimable(r controller.CreateRequest, claim int64) {
 }
 
 func TestClaimedSizeCanBeClaimedAgain(t *testing.T) {
-	for _, r := range []controller.CreateRequest{request("v", "nfs"), request("v", "iscsi"), with(request("v", "iscsi"), "fsType", "xfs")} {
+	for _, r := range []provision.CreateRequest{request("v", "nfs"), request("v", "iscsi"), with(request("v", "iscsi"), "fsType", "xfs")} {
 		for _, claim := range []int64{1, 10 << 20, 1e9, 1_000_013_824, gib - 1, gib} {
 			t.Run(fmt.Sprint(r.Parameters, claim), func(t *testing.T) {
 				e := newEnv(t)

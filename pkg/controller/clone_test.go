@@ -13,12 +13,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // from returns a request to create a volume from a source, with the source's size.
-func from(r controller.CreateRequest, s volume.Source) controller.CreateRequest {
+func from(r provision.CreateRequest, s volume.Source) provision.CreateRequest {
 	r.Source, r.Size = s, volume.Range{}
 	return r
 }
@@ -26,7 +26,7 @@ func from(r controller.CreateRequest, s volume.Source) controller.CreateRequest 
 func ofSnapshot(id string) volume.Source { return volume.Source{SnapshotID: id} }
 func ofVolume(id string) volume.Source   { return volume.Source{VolumeID: id} }
 
-func sized(r controller.CreateRequest, required, limit int64) controller.CreateRequest {
+func sized(r provision.CreateRequest, required, limit int64) provision.CreateRequest {
 	r.Size = volume.Range{RequiredBytes: required, LimitBytes: limit}
 	return r
 }
@@ -200,7 +200,7 @@ func TestCloneRefusals(t *testing.T) {
 	ext4 := i
 	ext4.Capabilities = []volume.Capability{{Type: volume.Mount, Mode: volume.SingleNodeWriter, FSType: "ext4"}}
 	for _, c := range []struct {
-		r    controller.CreateRequest
+		r    provision.CreateRequest
 		kind error
 		says string
 	}{

@@ -3,7 +3,7 @@ package controller_test
 import (
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -60,7 +60,7 @@ func TestACopyIsFormattedOnlyIfItsSourceWasNeverUsed(t *testing.T) {
 func TestOnlyANewDiskWithParametersGetsARoot(t *testing.T) {
 	e := newEnv(t)
 	for _, c := range []struct {
-		request controller.CreateRequest
+		request provision.CreateRequest
 		want    string
 	}{
 		{request("plain", "iscsi"), ""},

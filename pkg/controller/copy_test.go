@@ -11,14 +11,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // full asks for a full copy.
-func full(r controller.CreateRequest, s volume.Source) controller.CreateRequest {
+func full(r provision.CreateRequest, s volume.Source) provision.CreateRequest {
 	return with(from(r, s), "cloneMode", "full")
 }
 

@@ -8,13 +8,14 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 func TestEncryptionParameters(t *testing.T) {
 	e := newEnv(t)
-	refused := func(r controller.CreateRequest, kind error, text string) {
+	refused := func(r provision.CreateRequest, kind error, text string) {
 		t.Helper()
 		_, err := e.Create(t.Context(), r)
 		wantKind(t, err, kind, text)

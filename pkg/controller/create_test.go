@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -94,7 +94,7 @@ func TestCreateAgain(t *testing.T) {
 		smaller.Size = volume.Range{LimitBytes: gib - 1}
 		other.Capabilities = []volume.Capability{mounted(volume.SingleNodeReaderOnly)}
 		for _, c := range []struct {
-			r    controller.CreateRequest
+			r    provision.CreateRequest
 			says string
 		}{
 			{larger, "its size was"},

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -109,15 +110,15 @@ func asBlock(m volume.AccessMode) volume.Capability {
 const gib = 1 << 30
 
 // request returns a request for a volume of 1 GiB.
-func request(name, protocol string) controller.CreateRequest {
-	return controller.CreateRequest{
+func request(name, protocol string) provision.CreateRequest {
+	return provision.CreateRequest{
 		Name: name, Size: volume.Range{RequiredBytes: gib},
 		Capabilities: []volume.Capability{mounted(volume.SingleNodeWriter)},
 		Parameters:   map[string]string{"protocol": protocol},
 	}
 }
 
-func with(r controller.CreateRequest, key, value string) controller.CreateRequest {
+func with(r provision.CreateRequest, key, value string) provision.CreateRequest {
 	m := map[string]string{key: value}
 	for k, v := range r.Parameters {
 		if k != key {
@@ -128,7 +129,7 @@ func with(r controller.CreateRequest, key, value string) controller.CreateReques
 	return r
 }
 
-func (e *env) create(r controller.CreateRequest) volume.Volume {
+func (e *env) create(r provision.CreateRequest) volume.Volume {
 	e.t.Helper()
 	v, err := e.Create(e.t.Context(), r)
 	must(e.t, err)

@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
 
-func larger(id string, required, limit int64) controller.ExpandRequest {
-	return controller.ExpandRequest{VolumeID: id, Size: volume.Range{RequiredBytes: required, LimitBytes: limit}}
+func larger(id string, required, limit int64) provision.ExpandRequest {
+	return provision.ExpandRequest{VolumeID: id, Size: volume.Range{RequiredBytes: required, LimitBytes: limit}}
 }
 
 // number returns a numeric property of the volume's dataset.

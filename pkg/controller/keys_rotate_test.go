@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -40,7 +41,7 @@ func newKeyedHost(t *testing.T) keyedHost {
 	return h
 }
 
-func keyedRequest(name, source string) controller.CreateRequest {
+func keyedRequest(name, source string) provision.CreateRequest {
 	r := with(request(name, volume.NFS), "encryption", "on")
 	r.Source.VolumeID = source
 	return r

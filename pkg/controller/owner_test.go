@@ -8,10 +8,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-func ownedBy(claim, namespace, name string) controller.CreateRequest {
+func ownedBy(claim, namespace, name string) provision.CreateRequest {
 	r := with(request("v", volume.NFS), "csi.storage.k8s.io/pvc/name", claim)
 	r = with(r, "csi.storage.k8s.io/pvc/namespace", namespace)
 	return with(r, "csi.storage.k8s.io/pv/name", name)
@@ -23,7 +24,7 @@ func TestOwnerIsKeptAndNotCompared(t *testing.T) {
 	e.create(r)
 	want := map[string]string{"tarn:owner": `{"claim":"data","namespace":"shop","volume":"pvc-1"}`}
 	e.wantOwn("v", want, "tarn:owner")
-	for _, again := range []controller.CreateRequest{request("v", volume.NFS), ownedBy("other", "", "pvc-2")} {
+	for _, again := range []provision.CreateRequest{request("v", volume.NFS), ownedBy("other", "", "pvc-2")} {
 		e.create(again)
 		e.wantOwn("v", want, "tarn:owner")
 	}
@@ -52,7 +53,7 @@ func TestOddOwners(t *testing.T) {
 // PersistentVolumes.
 func TestEphemeralVolumesAreMarked(t *testing.T) {
 	e := newEnv(t)
-	ephemeral := func(name string) controller.CreateRequest {
+	ephemeral := func(name string) provision.CreateRequest {
 		r := with(request(name, volume.NFS), class.ParamEphemeral, "true")
 		return with(with(r, class.ParamPodName, "web-0"), class.ParamPodNamespace, "shop")
 	}
@@ -61,7 +62,7 @@ func TestEphemeralVolumesAreMarked(t *testing.T) {
 		t.Errorf("its context is %v", v.Context)
 	}
 	e.wantOwn("e", map[string]string{"tarn:owner": `{"pod":"web-0","namespace":"shop"}`}, "tarn:owner")
-	for name, r := range map[string]controller.CreateRequest{"v": ephemeral("v"), "e": request("e", volume.NFS)} {
+	for name, r := range map[string]provision.CreateRequest{"v": ephemeral("v"), "e": request("e", volume.NFS)} {
 		if _, err := e.Create(t.Context(), r); !errors.Is(err, fault.Exists) {
 			t.Errorf("%s is taken for the other kind: %v", name, err)
 		}

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -70,7 +70,7 @@ func TestWrongMountOptionsAreRefusedAtCreation(t *testing.T) {
 	for options, advice := range map[string]string{"hard soft": "commas", "bind": "leave it out", "-o hard": "without -o"} {
 		flags := request("v", "nfs")
 		flags.Capabilities[0].MountFlags = []string{options}
-		for _, r := range []controller.CreateRequest{flags, with(request("v", "nfs"), "mountOptions", options)} {
+		for _, r := range []provision.CreateRequest{flags, with(request("v", "nfs"), "mountOptions", options)} {
 			_, err := e.Create(t.Context(), r)
 			wantKind(t, err, fault.Invalid, "mountOptions", advice)
 			e.wantDatasets()

@@ -4,16 +4,16 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Classes of other drivers select NFS by its filesystem type.
 func TestFilesystemTypeNFSSelectsNFS(t *testing.T) {
-	request := func(fsType string) controller.CreateRequest {
+	request := func(fsType string) provision.CreateRequest {
 		return withoutParameters("v", formattedAs(fsType, volume.SingleNodeWriter))
 	}
-	for name, r := range map[string]controller.CreateRequest{
+	for name, r := range map[string]provision.CreateRequest{
 		"parameter":               with(request(""), "fsType", "nfs"),
 		"other spelling":          with(request(""), "fstype", " NFS4"),
 		"capability":              request("nfs"),
@@ -31,7 +31,7 @@ func TestFilesystemTypeNFSSelectsNFS(t *testing.T) {
 			e.create(with(request(""), "protocol", "nfs")) // the stored form is the same
 		})
 	}
-	for _, r := range []controller.CreateRequest{
+	for _, r := range []provision.CreateRequest{
 		with(with(request(""), "fsType", "nfs"), "protocol", "iscsi"),
 		with(request("nfs"), "protocol", "iscsi"),
 		with(withoutParameters("v", asBlock(volume.SingleNodeWriter)), "fsType", "nfs"),

@@ -6,12 +6,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-func withoutParameters(name string, caps ...volume.Capability) controller.CreateRequest {
-	return controller.CreateRequest{Name: name, Capabilities: caps}
+func withoutParameters(name string, caps ...volume.Capability) provision.CreateRequest {
+	return provision.CreateRequest{Name: name, Capabilities: caps}
 }
 
 func formattedAs(fsType string, m volume.AccessMode) volume.Capability {
@@ -24,7 +24,7 @@ func TestProtocolIsInferred(t *testing.T) {
 	mutable.Mutable = map[string]string{"zfs.recordsize": "16K"}
 	for first, other := range map[string]string{"nfs": "iscsi", "iscsi": "nfs"} {
 		for name, c := range map[string]struct {
-			r    controller.CreateRequest
+			r    provision.CreateRequest
 			want string
 		}{
 			"nothing":         {plain, first},
@@ -79,7 +79,7 @@ func TestProtocolComesFromTheSource(t *testing.T) {
 		e.snapshot("s", "tank/v")
 		plain := withoutParameters("c", mounted(volume.SingleNodeWriter))
 		for _, s := range []volume.Source{ofSnapshot("tank/v@s"), ofVolume("tank/v")} {
-			for _, r := range []controller.CreateRequest{from(plain, s), full(plain, s)} {
+			for _, r := range []provision.CreateRequest{from(plain, s), full(plain, s)} {
 				for range 2 {
 					if c := e.create(r); c.Context["protocol"] != protocol {
 						t.Errorf("from %s: the context is %v", s, c.Context)

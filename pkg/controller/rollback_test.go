@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -37,7 +37,7 @@ func TestRollbackRemovesOnlyNewVolumes(t *testing.T) {
 		e.create(request("v", protocol))
 		e.snapshot("s", "tank/v")
 		c, s, v := request("c", protocol), ofSnapshot("tank/v@s"), ofVolume("tank/v")
-		for _, r := range []controller.CreateRequest{c, from(c, s), from(c, v), full(c, s), full(c, v)} {
+		for _, r := range []provision.CreateRequest{c, from(c, s), from(c, v), full(c, s), full(c, v)} {
 			create := func() error {
 				_, err := e.Create(t.Context(), r)
 				return err

@@ -14,9 +14,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -78,23 +78,19 @@ type Config struct {
 
 // Service serves the volumes of every configured pool.
 type Service struct {
-	cfg       Config
-	pools     *pool.Set
-	rules     class.Rules
-	snapshots *snapshot.Store
-	reclaimer *reclaim.Reclaimer
-	publisher *publish.Publisher
-	keys      *keyring.Keyring
+	cfg         Config
+	pools       *pool.Set
+	rules       class.Rules
+	provisioner *provision.Provisioner
+	snapshots   *snapshot.Store
+	reclaimer   *reclaim.Reclaimer
+	publisher   *publish.Publisher
+	keys        *keyring.Keyring
 
-	logOnce  op.LogOnce
-	foreign  foreignExports
-	failures copyFailures
+	logOnce op.LogOnce
+	foreign foreignExports
 	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
 	awaitedKMS sync.Map
-
-	// stopping is canceled by Drain to interrupt running copies.
-	stopping context.Context
-	stop     context.CancelFunc
 
 	mu      sync.Mutex
 	started bool
@@ -108,7 +104,6 @@ type Service struct {
 func New(cfg Config) (*Service, error) {
 	s := &Service{cfg: cfg}
 	s.heartbeat = op.NewHeartbeat("the reconcile", (pool.MaxListFactor+1)*cfg.Operation+heartbeatGrace)
-	s.stopping, s.stop = context.WithCancel(context.Background())
 	var err error
 	s.pools, err = pool.NewSet(cfg.Pools, pool.Options{
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable,
@@ -134,6 +129,7 @@ func New(cfg Config) (*Service, error) {
 	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher)
 	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.reclaimer)
+	s.provisioner = provision.New(provision.Config{ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.rules, s.keys, s.reclaimer, s.snapshots)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -158,21 +154,6 @@ func (s *Service) Close() error { return s.pools.Close() }
 // Drain waits for running operations. It interrupts copies, which resume when the request is
 // retried.
 func (s *Service) Drain(ctx context.Context) error {
-	s.stop()
+	s.provisioner.Stop()
 	return s.pools.Wait(ctx)
-}
-
-// loadWithParent reads a volume and its parent dataset. Unlike load, it does not check
-// that the volume's uuid is unique.
-func (s *Service) loadWithParent(ctx context.Context, id volume.ID) (*record.Volume, zfs.Dataset, error) {
-	p, err := s.pools.Usable(id.Pool)
-	if err != nil {
-		return nil, zfs.Dataset{}, err
-	}
-	d, above, err := s.cfg.ZFS.GetWithParent(ctx, p.Dataset(id.Component))
-	if err != nil {
-		return nil, zfs.Dataset{}, pool.WrapError(err, "read volume %s", id)
-	}
-	r, err := record.ParseUsable(id, d)
-	return r, above, err
 }

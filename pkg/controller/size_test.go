@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -130,7 +130,7 @@ func TestCapacityLimitsAreExact(t *testing.T) {
 		for _, thin := range []string{"true", "false"} {
 			t.Run(c.name+" thin="+thin, func(t *testing.T) {
 				e := newEnv(t)
-				r := controller.CreateRequest{Name: "v", Parameters: c.parameters, Capabilities: c.caps}
+				r := provision.CreateRequest{Name: "v", Parameters: c.parameters, Capabilities: c.caps}
 				if c.caps == nil {
 					r.Capabilities = []volume.Capability{mounted(volume.SingleNodeWriter)}
 				}

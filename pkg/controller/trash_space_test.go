@@ -10,18 +10,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 const mebibyte = 1 << 20
 
-func thickRequest(name, protocol string, bytes int64) controller.CreateRequest {
+func thickRequest(name, protocol string, bytes int64) provision.CreateRequest {
 	return sized(with(request(name, protocol), "thin", "false"), bytes, 0)
 }
 
 // fill creates a volume with the given amount of data.
-func (e *env) fill(r controller.CreateRequest, bytes int64) volume.Volume {
+func (e *env) fill(r provision.CreateRequest, bytes int64) volume.Volume {
 	e.t.Helper()
 	v := e.create(r)
 	must(e.t, e.Pool.Write(parent+"/"+r.Name, bytes))
@@ -227,7 +228,7 @@ func TestTrashAsksZFSForTheReservationOfAZvol(t *testing.T) {
 	e.trash("a", 600*mebibyte)
 	_, err := e.Create(t.Context(), thickRequest("claim", volume.ISCSI, 600*mebibyte))
 	wantKind(t, err, fault.Exhausted)
-	_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 600 * mebibyte}})
+	_, _, err = e.Expand(t.Context(), provision.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 600 * mebibyte}})
 	wantKind(t, err, fault.Range)
 	e.wantTrash("a")
 }
@@ -235,7 +236,7 @@ func TestTrashAsksZFSForTheReservationOfAZvol(t *testing.T) {
 func TestTrashIsKeptForAClaimThatCannotFit(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(e *env)
-		request controller.CreateRequest
+		request provision.CreateRequest
 	}{
 		"the parent reserves space": {
 			func(e *env) { must(e.t, e.Pool.Put(parent, "refreservation", fmt.Sprint(300*mebibyte))) },

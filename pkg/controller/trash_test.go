@@ -14,13 +14,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-func keptFor7d(r controller.CreateRequest) controller.CreateRequest {
+func keptFor7d(r provision.CreateRequest) provision.CreateRequest {
 	return with(r, "keepDeleted", "7d")
 }
 
@@ -163,10 +164,10 @@ func TestTrashYieldsToReservations(t *testing.T) {
 			t.Errorf("the capacity is %d: %v", available, err)
 		}
 		v := e.create(sized(r, 3*gib, 0))
-		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 9 * gib}})
+		_, _, err = e.Expand(t.Context(), provision.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 9 * gib}})
 		wantKind(t, err, fault.Range)
 		e.wantTrash("b", "c")
-		_, _, err = e.Expand(t.Context(), controller.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 5 * gib}})
+		_, _, err = e.Expand(t.Context(), provision.ExpandRequest{VolumeID: v.ID, Size: volume.Range{RequiredBytes: 5 * gib}})
 		must(t, err)
 		e.wantTrash("c")
 	})

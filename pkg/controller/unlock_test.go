@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -31,7 +32,7 @@ func withPlugin(t *testing.T) func(*controller.Config) {
 }
 
 // withKey returns a request for an encrypted volume with further keys and values.
-func withKey(name, protocol string, pairs ...string) controller.CreateRequest {
+func withKey(name, protocol string, pairs ...string) provision.CreateRequest {
 	r := with(request(name, protocol), "encryption", "on")
 	for i := 0; i < len(pairs); i += 2 {
 		r = with(r, pairs[i], pairs[i+1])

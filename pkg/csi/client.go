@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -60,7 +60,7 @@ func (c *Client) Get(ctx context.Context, volumeID string) (volume.Volume, error
 }
 
 // Create calls CreateVolume without a content source.
-func (c *Client) Create(ctx context.Context, req controller.CreateRequest) (volume.Volume, error) {
+func (c *Client) Create(ctx context.Context, req provision.CreateRequest) (volume.Volume, error) {
 	m := &csi.CreateVolumeRequest{
 		Name:              req.Name,
 		CapacityRange:     &csi.CapacityRange{RequiredBytes: req.Size.RequiredBytes, LimitBytes: req.Size.LimitBytes},

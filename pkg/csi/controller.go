@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -59,7 +60,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Volumes.Create(ctx, controller.CreateRequest{
+	v, err := s.Volumes.Create(ctx, provision.CreateRequest{
 		Name: req.GetName(),
 		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),

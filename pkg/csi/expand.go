@@ -6,7 +6,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -20,7 +20,7 @@ func (s *Controller) ControllerExpandVolume(ctx context.Context, req *csi.Contro
 	if req.GetCapacityRange() == nil {
 		return nil, fault.New(fault.Invalid, "capacity_range is missing")
 	}
-	r := controller.ExpandRequest{
+	r := provision.ExpandRequest{
 		VolumeID: req.GetVolumeId(),
 		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),

@@ -22,7 +22,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -40,7 +40,7 @@ const (
 // or a client of another process's socket.
 type Controller interface {
 	Get(ctx context.Context, volumeID string) (volume.Volume, error)
-	Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error)
+	Create(ctx context.Context, r provision.CreateRequest) (volume.Volume, error)
 	Publish(ctx context.Context, r publish.Request) (map[string]string, error)
 	Unpublish(ctx context.Context, volumeID, nodeID string) error
 	Delete(ctx context.Context, volumeID string) error

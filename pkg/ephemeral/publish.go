@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -88,7 +88,7 @@ func (s *Service) createRecord(ctx context.Context, req *Request) (*record, erro
 func (s *Service) provision(ctx context.Context, req *Request, rec *record) error {
 	parameters := req.podParameters()
 	maps.Copy(parameters, rec.Parameters)
-	v, err := s.Controller.Create(ctx, controller.CreateRequest{
+	v, err := s.Controller.Create(ctx, provision.CreateRequest{
 		Name:         nameOf(rec.Handle),
 		Size:         volume.Range{RequiredBytes: rec.Bytes, LimitBytes: rec.LimitBytes},
 		Capabilities: []volume.Capability{req.Capability},

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/csi"
@@ -70,7 +70,7 @@ func (g *gate) Get(ctx context.Context, id string) (volume.Volume, error) {
 	return g.Controller.Get(ctx, id)
 }
 
-func (g *gate) Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error) {
+func (g *gate) Create(ctx context.Context, r provision.CreateRequest) (volume.Volume, error) {
 	if err := g.pass(); err != nil {
 		return volume.Volume{}, err
 	}
@@ -362,7 +362,7 @@ func TestLostAnswerAboutAPodsVolume(t *testing.T) {
 // lossy creates volumes but loses the responses.
 type lossy struct{ ephemeral.Controller }
 
-func (l lossy) Create(ctx context.Context, r controller.CreateRequest) (volume.Volume, error) {
+func (l lossy) Create(ctx context.Context, r provision.CreateRequest) (volume.Volume, error) {
 	if v, err := l.Controller.Create(ctx, r); err != nil {
 		return v, err
 	}

@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -22,7 +22,7 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 			return v, err
 		}
 	}
-	o, err := c.loadOrigin(ctx, *c.from, !c.Params.Full)
+	o, err := c.provisioner.loadOrigin(ctx, *c.from, !c.Params.Full)
 	if fault.Kind(err) == fault.NotFound {
 		if v, found, errBefore := c.findExisting(ctx, p); found || errBefore != nil {
 			return v, errBefore
@@ -70,24 +70,6 @@ func (c creation) withSourceSize(o *origin) (creation, error) {
 	var err error
 	c.bytes, err = o.checkCompatible(c.Params, c.request.Capabilities, c.request.Size)
 	return c, err
-}
-
-// findExisting looks for a volume that an earlier call to Create has already created. The
-// boolean result reports whether the volume was found.
-func (c creation) findExisting(ctx context.Context, p *pool.Pool) (volume.Volume, bool, error) {
-	d, err := c.cfg.ZFS.Get(ctx, p.Dataset(c.id.Component))
-	if errors.Is(err, zfs.ErrNotExist) {
-		return volume.Volume{}, false, nil
-	}
-	if err != nil {
-		return volume.Volume{}, false, pool.WrapError(err, "read volume %s", c.id)
-	}
-	r, ours := record.Read(c.id, d)
-	if !ours {
-		return volume.Volume{}, false, nil
-	}
-	v, err := c.reuseExisting(ctx, p, r)
-	return v, true, err
 }
 
 // createLinkedClone creates a volume that shares blocks with its source.

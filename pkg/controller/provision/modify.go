@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -19,16 +19,16 @@ import (
 // It returns fault.Invalid if a parameter is unknown or immutable, or if ZFS refuses a
 // value. When ZFS refuses one value, it may already have applied others, so Modify restores
 // the previous values.
-func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[string]string) error {
-	id, err := s.pools.ParseVolumeID(volumeID)
+func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[string]string) error {
+	id, err := pr.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return err
 	}
 	if len(mutable) == 0 {
 		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(class.MutableParameters(""), ", "))
 	}
-	return s.pools.Change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := s.pools.Load(ctx, id, pool.AllProperties) // Lookup omits most of the mutable properties
+	return pr.pools.Change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
+		_, rec, err := pr.pools.Load(ctx, id, pool.AllProperties) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err
 		}
@@ -36,12 +36,12 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 		if err != nil {
 			return err
 		}
-		if err := s.modify(ctx, rec, want); err != nil {
+		if err := pr.modify(ctx, rec, want); err != nil {
 			return err
 		}
-		s.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.Dataset), want), rec.Dataset.EncryptionRoot() != "")
+		pr.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.Dataset), want), rec.Dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
-			return s.remount(ctx, rec, atime != "off")
+			return pr.remount(ctx, rec, atime != "off")
 		}
 		return nil
 	})
@@ -50,17 +50,17 @@ func (s *Service) Modify(ctx context.Context, volumeID string, mutable map[strin
 // remount applies the atime property to a mounted volume. Modify calls it even if the
 // property is unchanged, because an interrupted call may have set the property without
 // remounting.
-func (s *Service) remount(ctx context.Context, r *record.Volume, atime bool) error {
-	dir, mounted, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
+func (pr *Provisioner) remount(ctx context.Context, r *record.Volume, atime bool) error {
+	dir, mounted, err := pr.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 	if err != nil || !mounted {
 		return err
 	}
-	return pool.WrapError(s.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.ID)
+	return pool.WrapError(pr.cfg.Host.Remount(ctx, dir, atime), "modify volume %s", r.ID)
 }
 
 // modify sets the given ZFS properties on the volume. It skips properties that already have
 // the desired value.
-func (s *Service) modify(ctx context.Context, r *record.Volume, want map[string]string) error {
+func (pr *Provisioner) modify(ctx context.Context, r *record.Volume, want map[string]string) error {
 	var list []zfs.Setting
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if have, _ := r.Dataset.Own(name); have != want[name] {
@@ -70,7 +70,7 @@ func (s *Service) modify(ctx context.Context, r *record.Volume, want map[string]
 	if len(list) == 0 {
 		return nil
 	}
-	err := s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
+	err := pr.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
 	if err == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (s *Service) modify(ctx context.Context, r *record.Volume, want map[string]
 	if fault.Kind(refused) == fault.NotFound || fault.Kind(refused) == fault.Unavailable {
 		return refused
 	}
-	if err := s.pools.RestoreProperties(ctx, r, list); err != nil {
+	if err := pr.pools.RestoreProperties(ctx, r, list); err != nil {
 		return fault.New(fault.Unavailable, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}
 	return refused

@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -23,15 +23,15 @@ type sourceID struct {
 
 // parseSource parses a source and checks that its pool is configured. It returns nil for the
 // zero Source.
-func (s *Service) parseSource(r volume.Source) (*sourceID, error) {
+func (pr *Provisioner) parseSource(r volume.Source) (*sourceID, error) {
 	switch {
 	case r.SnapshotID != "" && r.VolumeID != "":
 		return nil, fault.New(fault.Invalid, "the content source must be a snapshot or a volume, not both")
 	case r.SnapshotID != "":
-		id, err := s.pools.ParseSnapshotID(r.SnapshotID)
+		id, err := pr.pools.ParseSnapshotID(r.SnapshotID)
 		return &sourceID{volume: id.Volume, snapshot: id.Component}, err
 	case r.VolumeID != "":
-		id, err := s.pools.ParseVolumeID(r.VolumeID)
+		id, err := pr.pools.ParseVolumeID(r.VolumeID)
 		return &sourceID{volume: id}, err
 	}
 	return nil, nil
@@ -61,11 +61,11 @@ type origin struct {
 	unused bool
 }
 
-// quotaSlack is the extra space that a new volume gets if its source contains more data than
+// QuotaSlack is the extra space that a new volume gets if its source contains more data than
 // the source's quota allows. This can happen because ZFS lets the last write exceed the
 // quota. The new volume cannot use the same quota, because ZFS refuses to set a quota that
 // is smaller than the existing data.
-const quotaSlack = 1 << 20
+const QuotaSlack = 1 << 20
 
 // setSnapshot selects d as the snapshot to clone or copy.
 func (o *origin) setSnapshot(d zfs.Dataset) {
@@ -78,9 +78,9 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 // loadOrigin reads the snapshot or volume from which a new volume is created. It returns
 // fault.NotFound if this source does not exist. The argument locked must be true if the
 // caller has locked the source volume.
-func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
+func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
 	if id.snapshot == "" {
-		_, rec, err := s.pools.Load(ctx, id.volume, pool.OnlyUsable)
+		_, rec, err := pr.pools.Load(ctx, id.volume, pool.OnlyUsable)
 		if err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (s *Service) loadOrigin(ctx context.Context, id sourceID, locked bool) (*or
 			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.SnapshotBytes(rec.Dataset),
 		}, nil
 	}
-	n, err := s.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
+	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (o *origin) size(p class.Params, caps []volume.Capability, r volume.Range) 
 	}
 	block, needs := p.BlockBytes(), o.bytes
 	if p.Kind() == volume.Filesystem && o.data > o.bytes {
-		needs = o.data + quotaSlack
+		needs = o.data + QuotaSlack
 	}
 	bytes := class.RoundUp(max(r.RequiredBytes, needs, volume.MinBytes), block)
 	if !r.Contains(bytes) {

@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -61,7 +61,7 @@ func (c creation) createFullCopy(ctx context.Context, p *pool.Pool, o *origin) (
 func (c creation) transfer(ctx context.Context, p *pool.Pool, o *origin) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(c.stopping, func() {
+	defer context.AfterFunc(c.provisioner.stopping, func() {
 		cancel(fault.New(fault.Unavailable, "the driver is stopping: retry to resume the copy"))
 	})()
 	p.Index.BeginCopy(c.id, func() {

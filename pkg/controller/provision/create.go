@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -7,7 +7,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -32,7 +34,7 @@ type CreateRequest struct {
 // satisfied, and fault.NotFound if the source is missing. It returns fault.Exists if the
 // existing volume does not match the request, and the message says which field differs.
 // Create rolls back its changes after any error that the orchestrator treats as final.
-func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume, error) {
+func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Volume, error) {
 	if req.Name == "" {
 		return volume.Volume{}, fault.New(fault.Invalid, "the volume name is empty")
 	}
@@ -40,7 +42,7 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 	if req.Parameters, err = class.Normalize(req.Parameters, class.KnownParameters()); err != nil {
 		return volume.Volume{}, err
 	}
-	allowed, err := s.rules.Variants(req.Parameters, req.Mutable, req.Capabilities)
+	allowed, err := pr.rules.Variants(req.Parameters, req.Mutable, req.Capabilities)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -51,12 +53,12 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 	if err := req.Size.Check(); err != nil {
 		return volume.Volume{}, err
 	}
-	from, err := s.parseSource(req.Source)
+	from, err := pr.parseSource(req.Source)
 	if err != nil {
 		return volume.Volume{}, err
 	}
 	c := creation{
-		Service: s,
+		provisioner: pr, cfg: &pr.cfg, pools: pr.pools, keys: pr.keys, reclaimer: pr.reclaimer,
 		id:      volume.ID{Pool: params.Pool, Component: volume.NameComponent(req.Name)},
 		request: req,
 		Variant: allowed[0],
@@ -76,14 +78,14 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 	case from != nil:
 		spec.Shared = []string{from.volume.String()}
 	}
-	return op.Get(ctx, s.pools.Change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
-		if err := s.failures.take(c.id, req); err != nil {
+	return op.Get(ctx, pr.pools.Change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
+		if err := pr.failures.take(c.id, req); err != nil {
 			return volume.Volume{}, err
 		}
 		v, err := c.runWithRoom(detached)
 		if c.isFullCopy() && fault.IsFinal(err) && ctx.Err() != nil {
-			s.pools.Log(c.id).WithError(err).Warn("copy failed after its request had ended")
-			s.failures.keep(c.id, req, err)
+			pr.pools.Log(c.id).WithError(err).Warn("copy failed after its request had ended")
+			pr.failures.keep(c.id, req, err)
 		}
 		return v, err
 	})
@@ -91,7 +93,13 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (volume.Volume,
 
 // creation contains the validated request and the state of one call to Create.
 type creation struct {
-	*Service
+	provisioner *Provisioner
+	// cfg, pools, keys and reclaimer are those of the provisioner.
+	cfg       *Config
+	pools     *pool.Set
+	keys      *keyring.Keyring
+	reclaimer *reclaim.Reclaimer
+
 	id      volume.ID
 	request CreateRequest
 	// variant is the protocol and parameter set in use. It is chosen from the candidates in the
@@ -205,90 +213,11 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	return spec, nil
 }
 
-// resolveConflict handles a dataset that already has the name of the new volume.
-func (c creation) resolveConflict(ctx context.Context, p *pool.Pool, spec zfs.Spec) (volume.Volume, error) {
-	d, err := c.cfg.ZFS.Get(ctx, spec.Name)
-	if err != nil {
-		return volume.Volume{}, pool.WrapError(err, "read volume %s", c.id)
-	}
-	r, ours := record.Read(c.id, d)
-	if !ours {
-		return c.recreatePartial(ctx, p, d, spec)
-	}
-	return c.reuseExisting(ctx, p, r)
-}
-
-// reuseExisting returns an existing volume if it matches the request. If the creation of the
-// volume was interrupted, reuseExisting first performs the remaining steps.
-func (c creation) reuseExisting(ctx context.Context, p *pool.Pool, r *record.Volume) (volume.Volume, error) {
-	if r.Err != nil {
-		return volume.Volume{}, r.Err
-	}
-	c = c.withProtocol(r.Params.Protocol)
-	if c.from != nil {
-		c = c.withSourceParams(r.Params)
-	}
-	if c.Params.KMS == "" {
-		c.Params.KMS = r.Params.KMS
-	}
-	if diff := c.difference(r); diff != "" {
-		return volume.Volume{}, fault.New(fault.Exists, "volume %s exists and was created by a different request: %s", c.id, diff)
-	}
-	if r.NeedsAdminKey() {
-		return volume.Volume{}, r.AdminKeyError()
-	}
-	if err := c.complete(ctx, p, r); err != nil {
-		// Convert a final error into a retryable error. After a final error, the orchestrator would
-		// wrongly assume that the volume does not exist.
-		if fault.IsFinal(err) && fault.Kind(err) != fault.Precondition {
-			err = fault.New(fault.Unavailable, "volume %s exists but is not ready: %w", c.id, err)
-		}
-		return volume.Volume{}, err
-	}
-	return r.Describe(), nil
-}
-
-// recreatePartial destroys an unfinished dataset and creates it again. A dataset is
-// unfinished if power was lost before the kernel set its properties. Such a dataset cannot
-// be reused, because its block size may differ from the requested block size.
-func (c creation) recreatePartial(ctx context.Context, p *pool.Pool, d zfs.Dataset, spec zfs.Spec) (volume.Volume, error) {
-	if err := c.removePartial(ctx, d); err != nil {
-		return volume.Volume{}, err
-	}
-	if err := c.cfg.ZFS.Create(ctx, spec); err != nil {
-		return volume.Volume{}, pool.WrapError(err, "create volume %s", c.id)
-	}
-	return c.finish(ctx, p, spec.Name)
-}
-
-// removePartial destroys d if it is empty and has no user properties. Otherwise it returns
-// fault.Exists.
-func (c creation) removePartial(ctx context.Context, d zfs.Dataset) error {
-	foreign := fault.New(fault.Exists, "dataset %s exists and was not created by this driver: rename it, or choose another name", d.Name)
-	if !d.HasNoUserProperties() {
-		return foreign
-	}
-	empty, err := c.cfg.Host.LooksEmpty(ctx, d)
-	if err != nil {
-		return pool.WrapError(err, "inspect dataset %s", d.Name)
-	}
-	if !empty {
-		return foreign
-	}
-	if err := c.cfg.ZFS.Destroy(ctx, d.Name); err != nil {
-		if errors.Is(err, zfs.ErrDependents) {
-			return foreign
-		}
-		return pool.WrapError(err, "replace the unfinished dataset %s", d.Name)
-	}
-	return nil
-}
-
 // finish returns the new volume. For NFS, it first mounts the dataset and sets the owner and
 // mode of its root directory.
 func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (volume.Volume, error) {
 	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
-	c.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
+	c.provisioner.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
 	if c.Params.Encrypted {
 		done, err := c.keys.UseDataset(ctx, c.id, dataset)
 		if err != nil {
@@ -317,25 +246,4 @@ func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (vol
 		return volume.Volume{}, pool.WrapError(err, "set owner and mode of volume %s", c.id)
 	}
 	return v, nil
-}
-
-// complete performs the remaining steps of an interrupted creation.
-func (c creation) complete(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	done, err := c.keys.Use(ctx, r)
-	if err != nil {
-		// The volume exists, so return an error that makes the orchestrator retry.
-		return fault.New(fault.Unavailable, "%w", err)
-	}
-	defer done()
-	if err := c.grow(ctx, r); err != nil {
-		return err
-	}
-	if r.Params.Kind() == volume.Disk {
-		return nil
-	}
-	dir, err := p.EnsureMounted(ctx, r)
-	if err != nil || c.from != nil {
-		return err
-	}
-	return pool.WrapError(c.cfg.Host.SetRoot(ctx, dir, r.Params.Root), "set owner and mode of volume %s", c.id)
 }

@@ -1,4 +1,4 @@
-package controller
+package provision
 
 import (
 	"context"
@@ -32,8 +32,8 @@ type ExpandRequest struct {
 // If the range cannot be satisfied or the pool lacks space, Expand returns fault.Range and
 // changes nothing. It avoids fault.Exhausted, because after that error external-resizer does
 // not let the user request a smaller size.
-func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, node bool, err error) {
-	id, err := s.pools.ParseVolumeID(req.VolumeID)
+func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int64, node bool, err error) {
+	id, err := pr.pools.ParseVolumeID(req.VolumeID)
 	if err != nil {
 		return 0, false, err
 	}
@@ -43,15 +43,15 @@ func (s *Service) Expand(ctx context.Context, req ExpandRequest) (bytes int64, n
 	if req.Size == (volume.Range{}) {
 		return 0, false, fault.New(fault.Invalid, "the capacity range is empty: set required_bytes or limit_bytes")
 	}
-	r, err := op.Get(ctx, s.pools.Change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
-		rec, parent, err := s.loadWithParent(ctx, id)
+	r, err := op.Get(ctx, pr.pools.Change(op.Spec{What: "ControllerExpandVolume"}, id), func(ctx context.Context) (expansion, error) {
+		rec, parent, err := pr.loadWithParent(ctx, id)
 		if err == nil && req.Capability != nil {
 			err = class.CheckCapability(rec.Params.Protocol, *req.Capability)
 		}
 		if err != nil {
 			return expansion{}, err
 		}
-		size, err := s.expandWithRoom(ctx, rec, parent, req.Size)
+		size, err := pr.expandWithRoom(ctx, rec, parent, req.Size)
 		return expansion{size, rec.Params.Kind() == volume.Disk}, err
 	})
 	return r.bytes, r.onNode, err
@@ -64,24 +64,24 @@ type expansion struct {
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
-func (s *Service) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
+func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
 	id, first := r.ID, true
-	err = s.reclaimer.WithRoom(ctx, func() (err error) {
+	err = pr.reclaimer.WithRoom(ctx, func() (err error) {
 		if !first {
-			if r, parent, err = s.loadWithParent(ctx, id); err != nil {
+			if r, parent, err = pr.loadWithParent(ctx, id); err != nil {
 				return err
 			}
 		}
 		first = false
-		bytes, err = s.expand(ctx, r, parent, size)
+		bytes, err = pr.expand(ctx, r, parent, size)
 		return err
 	}, func(ctx context.Context) (reclaim.SpaceNeeds, error) {
 		wanted, err := r.ExpandedSize(size)
 		if err != nil {
 			return nil, err
 		}
-		p := s.pools.Find(id.Pool)
-		reserved, err := reservedBytes(ctx, s.cfg.Host, p, r.Params, wanted)
+		p := pr.pools.Find(id.Pool)
+		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
 		return reclaim.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	})
 	return bytes, err
@@ -89,7 +89,7 @@ func (s *Service) expandWithRoom(ctx context.Context, r *record.Volume, parent z
 
 // expand grows a volume to satisfy the range. It also repairs the reservation of a thick
 // volume after an interrupted call.
-func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (int64, error) {
+func (pr *Provisioner) expand(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (int64, error) {
 	bytes, err := r.ExpandedSize(size)
 	if err != nil {
 		return 0, err
@@ -110,7 +110,7 @@ func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Datas
 	}
 	if r.Dataset.Type() == zfs.Volume {
 		// A zvol stores its size in its encrypted data, so resizing needs the key.
-		done, err := s.keys.Use(ctx, r)
+		done, err := pr.keys.Use(ctx, r)
 		if err != nil {
 			// Do not return fault.Precondition, which external-resizer takes to mean that the volume
 			// is in use.
@@ -118,8 +118,8 @@ func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Datas
 		}
 		defer done()
 	}
-	if err := s.pools.Resize(ctx, r, list); err != nil {
-		return 0, s.undoExpansion(ctx, r, bytes, err)
+	if err := pr.pools.Resize(ctx, r, list); err != nil {
+		return 0, pr.undoExpansion(ctx, r, bytes, err)
 	}
 	return bytes, nil
 }
@@ -130,14 +130,14 @@ func (s *Service) expand(ctx context.Context, r *record.Volume, parent zfs.Datas
 //
 // After any other failure, the state of the dataset is unknown. Nothing is restored, and a
 // retry completes the expansion.
-func (s *Service) undoExpansion(ctx context.Context, r *record.Volume, bytes int64, cause error) error {
+func (pr *Provisioner) undoExpansion(ctx context.Context, r *record.Volume, bytes int64, cause error) error {
 	// ZFS refuses a size with ErrNoSpace if the pool is full, and with ErrBadValue if the new
 	// quota is smaller than the space already in use.
 	if !errors.Is(cause, zfs.ErrNoSpace) && !errors.Is(cause, zfs.ErrBadValue) {
 		return pool.WrapError(cause, "expand volume %s to %s", r.ID, volume.Size(bytes))
 	}
 	refused := fault.New(fault.Range, "cannot expand volume %s to %s: %w", r.ID, volume.Size(bytes), cause)
-	if err := s.pools.Resize(ctx, r, r.SizeBefore()); err != nil {
+	if err := pr.pools.Resize(ctx, r, r.SizeBefore()); err != nil {
 		return fault.New(fault.Range, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}
 	return refused
@@ -158,4 +158,19 @@ func availableSpace(d, parent zfs.Dataset) (int64, bool) {
 		return 0, false
 	}
 	return parent.Bytes("available") - parent.Bytes("usedbyrefreservation"), true
+}
+
+// loadWithParent reads a volume and its parent dataset. Unlike load, it does not check
+// that the volume's uuid is unique.
+func (pr *Provisioner) loadWithParent(ctx context.Context, id volume.ID) (*record.Volume, zfs.Dataset, error) {
+	p, err := pr.pools.Usable(id.Pool)
+	if err != nil {
+		return nil, zfs.Dataset{}, err
+	}
+	d, above, err := pr.cfg.ZFS.GetWithParent(ctx, p.Dataset(id.Component))
+	if err != nil {
+		return nil, zfs.Dataset{}, pool.WrapError(err, "read volume %s", id)
+	}
+	r, err := record.ParseUsable(id, d)
+	return r, above, err
 }

@@ -1,0 +1,54 @@
+package provision
+
+import (
+	"context"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/kms"
+)
+
+// Config holds the settings and dependencies of a Provisioner.
+type Config struct {
+	ZFS  pool.ZFS
+	Host pool.Host
+	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
+	// imported is not an error. The exports of such a pool are removed after StaleAfter.
+	Movable pool.MovableHost
+	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
+	KMS kms.Clients
+	// Operation is the timeout of a call that changes a pool or an export.
+	Operation time.Duration
+	Log       logrus.FieldLogger
+}
+
+// Provisioner creates, clones, copies, expands and modifies volumes.
+type Provisioner struct {
+	cfg       Config
+	pools     *pool.Set
+	rules     class.Rules
+	keys      *keyring.Keyring
+	reclaimer *reclaim.Reclaimer
+	snapshots *snapshot.Store
+
+	failures copyFailures
+	// stopping is canceled by Stop to interrupt running copies.
+	stopping context.Context
+	stop     context.CancelFunc
+}
+
+// New returns a Provisioner.
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, reclaimer *reclaim.Reclaimer, snapshots *snapshot.Store) *Provisioner {
+	pr := &Provisioner{cfg: cfg, pools: pools, rules: rules, keys: keys, reclaimer: reclaimer, snapshots: snapshots}
+	pr.stopping, pr.stop = context.WithCancel(context.Background())
+	return pr
+}
+
+// Stop interrupts the running copies, which resume when their requests are retried.
+func (pr *Provisioner) Stop() { pr.stop() }
