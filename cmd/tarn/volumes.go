@@ -66,7 +66,7 @@ are reported on stderr and set the exit status to 1.`,
 		if *asPV {
 			return printPersistentVolumes(c, cfg.DriverName, volumes, classes)
 		}
-		list, err := volumes.Inventory(c.Context())
+		list, err := volumes.Observer().Inventory(c.Context())
 		table := printVolumes
 		if out.format == formatWide {
 			table = printWideVolumes

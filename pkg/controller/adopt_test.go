@@ -241,7 +241,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 					}
 					break
 				}
-				list, err := e.look().Inventory(t.Context())
+				list, err := e.look().Observer().Inventory(t.Context())
 				must(t, err)
 				if len(list) > 0 {
 					// The adoption is complete. Only the final read was interrupted.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -84,4 +85,24 @@ func (s *Service) Validate(ctx context.Context, volumeID string, caps []volume.C
 // Capacity calls [provision.Provisioner.Capacity].
 func (s *Service) Capacity(ctx context.Context, parameters map[string]string, caps []volume.Capability) (available, least, most int64, err error) {
 	return s.provisioner.Capacity(ctx, parameters, caps)
+}
+
+// Get calls [health.Observer.Get].
+func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
+	return s.observer.Get(ctx, volumeID)
+}
+
+// List calls [health.Observer.List].
+func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
+	return s.observer.List(ctx, limit, token)
+}
+
+// Health calls [health.Observer.Health].
+func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Condition, error) {
+	return s.observer.Health(ctx, volumeID)
+}
+
+// ListHealth calls [health.Observer.ListHealth].
+func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
+	return s.observer.ListHealth(ctx, limit, token)
 }

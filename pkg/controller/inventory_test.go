@@ -48,7 +48,7 @@ func lines(list []report.Entry) []string {
 
 func (e *env) wantInventory(want ...string) []report.Entry {
 	e.t.Helper()
-	list, err := e.look().Inventory(e.t.Context())
+	list, err := e.look().Observer().Inventory(e.t.Context())
 	must(e.t, err)
 	if diff := cmp.Diff(want, lines(list)); diff != "" {
 		e.t.Errorf("the inventory differs (-want +got)\n%s", diff)
@@ -110,7 +110,7 @@ func TestInventoryCounts(t *testing.T) {
 			commands++
 		}
 	})
-	list, err := e.look().Inventory(t.Context())
+	list, err := e.look().Observer().Inventory(t.Context())
 	must(t, err)
 	if commands != 3 {
 		t.Errorf("%d commands", commands)
@@ -146,7 +146,7 @@ func TestInventoryOfDamagedVolumes(t *testing.T) {
 	e.cfg.Exporters = nil
 	for _, state := range []string{"", "FAULTED"} {
 		e.Pool.SetState(state)
-		list, err := e.look().Inventory(t.Context())
+		list, err := e.look().Observer().Inventory(t.Context())
 		wantKind(t, err, fault.Unavailable)
 		if len(list) > 0 {
 			t.Errorf("%+v", list)
@@ -154,7 +154,7 @@ func TestInventoryOfDamagedVolumes(t *testing.T) {
 	}
 	e.Pool.SetState("ONLINE")
 	e.cfg.Driver = "another.driver"
-	_, err := e.look().Inventory(t.Context())
+	_, err := e.look().Observer().Inventory(t.Context())
 	wantKind(t, err, fault.Precondition, "belongs to driver")
 }
 

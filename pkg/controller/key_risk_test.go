@@ -129,7 +129,7 @@ func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 	h.wantHealth("tank/c")
 
 	h.plugin.Replace()
-	list, err := h.Inventory(t.Context())
+	list, err := h.Observer().Inventory(t.Context())
 	must(t, err)
 	if got := list[0].Conditions; len(got) != 1 || !strings.Contains(got[0].Message, "tarn keys rekey") {
 		t.Errorf("`tarn volumes` shows %+v", got)

@@ -106,7 +106,7 @@ func TestKeysRewrapFollowsARotation(t *testing.T) {
 	h.wantVerified()
 
 	status := h.wantStates("current current current current")
-	list, err := h.Inventory(t.Context())
+	list, err := h.Observer().Inventory(t.Context())
 	must(t, err)
 	if a, c := status.Volumes[0], status.Volumes[2]; !a.Deleted || c.EncryptionRoot != a.Dataset || c.KeyID != h.plugin.KeyID() || list[0].KMS != "local" || list[2].KMS != "" {
 		t.Errorf("the keys are %+v and %+v, and the volumes %+v", a, c, list)

@@ -16,7 +16,7 @@ import (
 // poolOrphans lists the orphans below a pool's parent dataset. As a side effect, it fills
 // the two given sets with the uuids and the volume ids that it finds.
 func (s *Service) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[string]bool) ([]Orphan, error) {
-	if _, err := s.observeAvailablePool(ctx, p); err != nil {
+	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
 	list, err := op.Get(ctx, s.pools.Read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {

@@ -88,7 +88,7 @@ func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, e
 
 // ephemeralVolumes returns all ephemeral volumes of a pool as candidate orphans.
 func (s *Service) ephemeralVolumes(ctx context.Context, p *pool.Pool) ([]Orphan, error) {
-	if _, err := s.observeAvailablePool(ctx, p); err != nil {
+	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
 	return op.Get(ctx, s.pools.Read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {

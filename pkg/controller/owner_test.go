@@ -67,7 +67,7 @@ func TestEphemeralVolumesAreMarked(t *testing.T) {
 			t.Errorf("%s is taken for the other kind: %v", name, err)
 		}
 	}
-	list, err := e.Inventory(t.Context())
+	list, err := e.Observer().Inventory(t.Context())
 	if err != nil || len(list) != 2 || !list[0].Ephemeral || list[1].Ephemeral {
 		t.Fatalf("%+v, %v", list, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -130,8 +131,8 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 	now := was
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
 	defer cancel()
-	v, outage, err := s.observePool(ctx, p)
-	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // observePool has already handled the error
+	v, outage, err := s.observer.ObservePool(ctx, p)
+	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // ObservePool has already handled the error
 	now.State, now.Trash = state, s.reclaimer.Trash(p)
 	now.UsedBytes, now.AvailableBytes = p.Usage()
 	if now.Err = p.Err(); now.Err == nil {
@@ -148,9 +149,9 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 		now.Volumes = withConditions(was.Volumes, *outage)
 		return now
 	}
-	now.Condition = v.pool
+	now.Condition = v.Pool
 	if now.Unlisted = r.errs[p.Name]; now.Unlisted == nil {
-		v.mounts, now.Unlisted = s.cfg.Host.Mounts(ctx)
+		v.Mounts, now.Unlisted = s.cfg.Host.Mounts(ctx)
 	}
 	if now.Unlisted != nil {
 		if was.Err != nil {
@@ -160,7 +161,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 	}
 	// IsLocked covers only wrapped keys. If a key that an administrator must load is missing, the
 	// volume reports an export error instead.
-	v.keyMissing = r.isLocked
+	v.KeyMissing = r.isLocked
 	snapshots := p.Index.SnapshotsByDataset()
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
@@ -194,8 +195,8 @@ func withConditions(list []report.Volume, conditions ...volume.Condition) []repo
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool.Pool, rec *record.Volume, v observation) report.Volume {
-	e := report.Volume{Entry: s.entry(p, rec, record.Descendants{}, state.after)}
+func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
+	e := report.Volume{Entry: s.observer.Entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
 	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()
@@ -213,14 +214,14 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 		}
 		return e
 	}
-	conditions, err := s.confirmedConditions(p, rec, v, state.before, state.after)
+	conditions, err := s.observer.ConfirmedConditions(p, rec, v, state.before, state.after)
 	if err != nil {
 		e.Trouble = err.Error()
 	}
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
 		before, there := state.before[e.Protocol].ByUUID[rec.UUID]
-		if s.exportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
+		if s.observer.ExportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
 			state.countRepair(report.RepairedExport)
 		}
 	}

@@ -64,7 +64,7 @@ type recovery struct {
 }
 
 func (s *Service) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, error) {
-	if _, err := s.observeAvailablePool(ctx, p); err != nil {
+	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return recovery{}, err
 	}
 	return op.Get(ctx, s.pools.Read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {

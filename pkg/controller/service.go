@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -81,6 +82,7 @@ type Service struct {
 	cfg         Config
 	pools       *pool.Set
 	rules       class.Rules
+	observer    *health.Observer
 	provisioner *provision.Provisioner
 	snapshots   *snapshot.Store
 	reclaimer   *reclaim.Reclaimer
@@ -130,6 +132,7 @@ func New(cfg Config) (*Service, error) {
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher)
 	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.reclaimer)
 	s.provisioner = provision.New(provision.Config{ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.rules, s.keys, s.reclaimer, s.snapshots)
+	s.observer = health.New(health.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -147,6 +150,9 @@ func (s *Service) Publisher() *publish.Publisher { return s.publisher }
 
 // Reclaimer returns the part that deletes volumes, and frees their space when nothing needs it any more.
 func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
+
+// Observer returns the part that reports volumes and their conditions.
+func (s *Service) Observer() *health.Observer { return s.observer }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

@@ -234,7 +234,7 @@ func TestLifeOfAPodsVolume(t *testing.T) {
 			p.Restart()
 			p.wantAll(handle)
 		}
-		list, err := p.Volumes.Inventory(t.Context())
+		list, err := p.Volumes.Observer().Inventory(t.Context())
 		if err != nil || len(list) != 1 || !list[0].Ephemeral || list[0].Owner.String() != "pod shop/web-0" || list[0].SizeBytes != 64<<20 || list[0].Export != report.ExportOpen {
 			t.Errorf("%+v, %v", list, err)
 		}

@@ -1,4 +1,4 @@
-package controller
+package health
 
 import (
 	"context"
@@ -12,16 +12,16 @@ import (
 // List returns one page of volumes and the token for the next page. The listing covers all
 // pools and is sorted by id. A limit of zero means no limit. A token remains valid when
 // volumes are deleted. An invalid token results in fault.Aborted.
-func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
-	if err := volume.CheckPage(limit, token, s.pools.ParseVolumeID); err != nil {
+func (ob *Observer) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
+	if err := volume.CheckPage(limit, token, ob.pools.ParseVolumeID); err != nil {
 		return nil, "", err
 	}
 	var all []volume.Volume
-	for _, p := range s.pools.All() {
+	for _, p := range ob.pools.All() {
 		if err := p.Err(); err != nil {
 			return nil, "", err
 		}
-		records, err := op.Get(ctx, s.pools.Read("list", p.Name), func(ctx context.Context) ([]*record.Volume, error) { return p.ListVolumes(ctx) })
+		records, err := op.Get(ctx, ob.pools.Read("list", p.Name), func(ctx context.Context) ([]*record.Volume, error) { return p.ListVolumes(ctx) })
 		if err != nil {
 			return nil, "", err
 		}
@@ -35,13 +35,13 @@ func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.V
 
 // Get returns a volume, even if its properties are invalid. It returns fault.NotFound if the
 // volume does not exist.
-func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
-	id, err := s.pools.ParseVolumeID(volumeID)
+func (ob *Observer) Get(ctx context.Context, volumeID string) (volume.Volume, error) {
+	id, err := ob.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return volume.Volume{}, err
 	}
-	return op.Get(ctx, s.pools.Read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
-		_, r, err := s.pools.Load(ctx, id, pool.AnyState)
+	return op.Get(ctx, ob.pools.Read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
+		_, r, err := ob.pools.Load(ctx, id, pool.AnyState)
 		if err != nil {
 			return volume.Volume{}, err
 		}

@@ -1,4 +1,4 @@
-package controller
+package health
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -23,24 +22,24 @@ import (
 // Inventory changes nothing and needs no lock, so it works while the daemon is running. It
 // runs three zfs commands per pool. If a pool cannot be read, Inventory returns an error and
 // still returns the volumes of the readable pools.
-func (s *Service) Inventory(ctx context.Context) ([]report.Entry, error) {
-	before := s.publisher.ReadTables(ctx)
+func (ob *Observer) Inventory(ctx context.Context) ([]report.Entry, error) {
+	before := ob.publisher.ReadTables(ctx)
 	all := []report.Entry{}
 	var errs []error
-	for _, p := range s.pools.All() {
-		list, err := s.poolInventory(ctx, p, before)
+	for _, p := range ob.pools.All() {
+		list, err := ob.poolInventory(ctx, p, before)
 		all, errs = append(all, list...), append(errs, err)
 	}
 	slices.SortFunc(all, func(a, b report.Entry) int { return strings.Compare(a.ID, b.ID) })
 	return all, errors.Join(errs...)
 }
 
-func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[string]publish.Table) ([]report.Entry, error) {
-	v, err := s.observeAvailablePool(ctx, p)
+func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[string]publish.Table) ([]report.Entry, error) {
+	v, err := ob.ObserveAvailablePool(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.pools.Read("list volumes", p.Name), func(ctx context.Context) ([]report.Entry, error) {
+	return op.Get(ctx, ob.pools.Read("list volumes", p.Name), func(ctx context.Context) ([]report.Entry, error) {
 		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return nil, err
 		}
@@ -48,28 +47,28 @@ func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[st
 		if err != nil {
 			return nil, err
 		}
-		below, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
+		below, err := ob.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
 			return nil, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 		}
 		found := record.GroupDescendants(below)
 		if slices.ContainsFunc(records, (*record.Volume).IsEncrypted) {
-			s.keys.RefreshKMS(ctx)
-			s.keys.Probe(ctx, records)
+			ob.keys.RefreshKMS(ctx)
+			ob.keys.Probe(ctx, records)
 		}
-		v.keyMissing = func(dataset string) bool { return found.Datasets[dataset].KeyMissing() }
-		if v.mounts, err = s.cfg.Host.Mounts(ctx); err != nil {
+		v.KeyMissing = func(dataset string) bool { return found.Datasets[dataset].KeyMissing() }
+		if v.Mounts, err = ob.cfg.Host.Mounts(ctx); err != nil {
 			return nil, err
 		}
-		after := s.publisher.ReadTables(ctx)
+		after := ob.publisher.ReadTables(ctx)
 		var all []report.Entry
 		for _, r := range records {
-			conditions, err := s.confirmedConditions(p, r, v, before, after)
+			conditions, err := ob.ConfirmedConditions(p, r, v, before, after)
 			if err != nil {
 				return nil, err
 			}
-			e := s.entry(p, r, found, after)
-			e.Locked = r.IsEncrypted() && v.keyMissing(r.Dataset.Name)
+			e := ob.Entry(p, r, found, after)
+			e.Locked = r.IsEncrypted() && v.KeyMissing(r.Dataset.Name)
 			e.Conditions = append(e.Conditions, conditions...)
 			all = append(all, e)
 		}
@@ -77,17 +76,8 @@ func (s *Service) poolInventory(ctx context.Context, p *pool.Pool, before map[st
 	})
 }
 
-// observeAvailablePool is like observePool, but returns an outage as fault.Unavailable.
-func (s *Service) observeAvailablePool(ctx context.Context, p *pool.Pool) (observation, error) {
-	v, outage, err := s.observePool(ctx, p)
-	if outage != nil {
-		return v, fault.New(fault.Unavailable, "%s", outage.Message)
-	}
-	return v, err
-}
-
-// entry returns the Entry of a volume, without its conditions.
-func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]publish.Table) report.Entry {
+// Entry returns the Entry of a volume, without its conditions.
+func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]publish.Table) report.Entry {
 	e := report.Entry{
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
@@ -110,15 +100,15 @@ func (s *Service) entry(p *pool.Pool, r *record.Volume, found record.Descendants
 	e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
 	st, there := tables[e.Protocol].ByUUID[r.UUID]
 	e.Clients = append(e.Clients, st.Clients...)
-	e.Export = s.exportState(p, r, tables[e.Protocol], st, there)
+	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, there)
 	return e
 }
 
-// exportState returns the value of Entry.Export for a volume.
-func (s *Service) exportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, there bool) string {
+// ExportState returns the value of Entry.Export for a volume.
+func (ob *Observer) ExportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, there bool) string {
 	published := len(r.Publications) > 0
 	switch {
-	case r.Err != nil || published && (table.Err != nil || s.cfg.Exporters[r.Params.Protocol] == nil):
+	case r.Err != nil || published && (table.Err != nil || ob.cfg.Exporters[r.Params.Protocol] == nil):
 		return report.ExportUnknown
 	case !published && there:
 		return report.ExportStray
@@ -128,7 +118,7 @@ func (s *Service) exportState(p *pool.Pool, r *record.Volume, table publish.Tabl
 		return report.ExportMissing
 	}
 	word := report.ExportOpen
-	for _, c := range s.exportConditions(p, r, st) {
+	for _, c := range ob.exportConditions(p, r, st) {
 		if c.Reason == report.NotExported && c.Severity == volume.Inaccessible || c.Reason == report.CHAPPairMissing && c.Severity == volume.Inaccessible {
 			return report.ExportMissing
 		}
