@@ -104,7 +104,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		work.Go(func() error { volumes.Run(background); return nil })
 		if k8s != nil {
 			mon.sources.CSIDriver = k8s.watcher.Fields
-			work.Go(func() error { k8s.run(background, c, volumes.Last, mon.metrics); return nil })
+			work.Go(func() error { k8s.run(background, c, volumes.Reconciler().Last, mon.metrics); return nil })
 			work.Go(func() error { k8s.trackClaims(background, c, volumes); return nil })
 		}
 		defer drainOperations(log, volumes.Drain, drainTimeout)

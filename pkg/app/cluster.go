@@ -9,6 +9,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
@@ -77,8 +80,12 @@ func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() re
 }
 
 // trackClaims keeps the recorded claims of the volumes up to date until ctx is canceled.
-func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes kube.ClaimRecords) {
-	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: volumes, Log: k.log}).Run(ctx)
+func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes *controller.Service) {
+	records := struct {
+		*reconcile.Reconciler
+		*provision.Provisioner
+	}{volumes.Reconciler(), volumes.Provisioner()}
+	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: records, Log: k.log}).Run(ctx)
 }
 
 func (k *cluster) recordEvents(ctx context.Context, c config.Config, lastResult func() report.Reconcile, onSend func(error)) {

@@ -36,10 +36,10 @@ func newMonitor(c config.Config, log logrus.FieldLogger) *monitor {
 }
 
 func (o *monitor) addController(s *controller.Service) {
-	o.sources.LastReconcile = s.Last
+	o.sources.LastReconcile = s.Reconciler().Last
 	o.sources.KMS = s.Keys().KMSStatus
 	o.sources.Operations["storage"] = s.Pools().Operations
-	o.loops = append(o.loops, s.Stuck)
+	o.loops = append(o.loops, s.Reconciler().Stuck)
 }
 
 func (o *monitor) addNode(s *node.Service, h *health) {

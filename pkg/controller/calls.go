@@ -106,3 +106,18 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
 	return s.observer.ListHealth(ctx, limit, token)
 }
+
+// Run calls [reconcile.Reconciler.Run].
+func (s *Service) Run(ctx context.Context) {
+	s.reconciler.Run(ctx)
+}
+
+// Ready calls [reconcile.Reconciler.Ready].
+func (s *Service) Ready() error {
+	return s.reconciler.Ready()
+}
+
+// Reconcile calls [reconcile.Reconciler.Reconcile].
+func (s *Service) Reconcile(ctx context.Context) error {
+	return s.reconciler.Reconcile(ctx)
+}

@@ -19,6 +19,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
+const (
+	// removeWorkers is the number of exports that a drain removes concurrently. It is high, because
+	// one edit of etab removes all waiting NFS exports.
+	removeWorkers = 1024
+	// releaseWorkers is the number of volumes that a drain unmounts concurrently.
+	releaseWorkers = 32
+)
+
 // Followers are the nodes that subscribe to this host's directory.
 type Followers interface {
 	// Missing returns those of the given nodes that are not subscribed.
@@ -222,7 +230,7 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 			return err
 		}
 		var group errgroup.Group
-		group.SetLimit(reconcileShared)
+		group.SetLimit(removeWorkers)
 		for _, st := range list {
 			if sources[st.Source] || uuids[st.UUID] {
 				// Remove closes the sessions of a target before its LUN vanishes. A node therefore
@@ -240,7 +248,7 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 		}
 	}
 	var group errgroup.Group
-	group.SetLimit(reconcileWorkers)
+	group.SetLimit(releaseWorkers)
 	for _, r := range records {
 		if r.Dataset.Type() == zfs.Volume {
 			group.Go(func() error { return s.releaseZvol(ctx, r) })

@@ -157,13 +157,13 @@ func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	defer cancel()
 	await := func(what string, done func(report.Reconcile) bool) {
 		for range zfs.BusyBackoff.Attempts(ctx) {
-			if done(h.Last()) {
+			if done(h.Reconciler().Last()) {
 				return
 			}
 		}
 		t.Fatalf("no reconcile has %s", what)
 	}
-	rounds := h.Last().Rounds
+	rounds := h.Reconciler().Last().Rounds
 	daemon.Go(func() { h.Run(ctx) })
 	await("run", func(r report.Reconcile) bool { return r.Rounds > rounds })
 	h.plugin.Replace()

@@ -256,7 +256,7 @@ func TestStandbyIsQuietAndKnowsNoVolume(t *testing.T) {
 	must(t, m.Reconcile(ctx))
 	m.wantStates("exported exported")
 	m.wantExported()
-	if last := m.Last(); !m.Standby() || len(last.Pools)+len(last.Lost) > 0 || m.Pool.Calls() != calls {
+	if last := m.Reconciler().Last(); !m.Standby() || len(last.Pools)+len(last.Lost) > 0 || m.Pool.Calls() != calls {
 		t.Errorf("standby is %t after %d commands, with the result %+v", m.Standby(), m.Pool.Calls()-calls, last)
 	}
 	_, health := m.Health(ctx, m.disk.ID)

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -84,10 +84,10 @@ func TestRecordedClaimFollowsItsVolumeIntoTheTrash(t *testing.T) {
 	e := newEnv(t)
 	v := e.create(keptFor7d(ownedBy("prime-0b6e1c52-7a3d-4f19-9c44-5d2e8a7f6b10", "populator", "pvc-1")))
 	uuid := e.own("v", "tarn:uuid")["tarn:uuid"]
-	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "data", PersistentVolume: "pvc-1"}))
-	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: "an earlier volume", Namespace: "shop", Claim: "old"}))
+	must(t, e.Provisioner().RecordClaim(t.Context(), report.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "data", PersistentVolume: "pvc-1"}))
+	must(t, e.Provisioner().RecordClaim(t.Context(), report.Binding{VolumeID: v.ID, UUID: "an earlier volume", Namespace: "shop", Claim: "old"}))
 	must(t, e.Delete(t.Context(), v.ID))
-	must(t, e.RecordClaim(t.Context(), controller.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "late"}))
+	must(t, e.Provisioner().RecordClaim(t.Context(), report.Binding{VolumeID: v.ID, UUID: uuid, Namespace: "shop", Claim: "late"}))
 	if o := e.restore("shop/data").Volume.Owner; o.Volume != "pvc-1" {
 		t.Errorf("the owner is %+v", o)
 	}

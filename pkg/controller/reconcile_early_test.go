@@ -62,7 +62,7 @@ func TestTargetsAreRestoredDuringTheListing(t *testing.T) {
 	})
 	e.cfg.ZFS = &gated{ZFS: e.cfg.ZFS, verb: "children", gate: enabled, entered: make(chan struct{}, 64)}
 	e.start()
-	if last := e.Last(); last.Err != nil || last.Repairs[report.RepairedExport] != 1 {
+	if last := e.Reconciler().Last(); last.Err != nil || last.Repairs[report.RepairedExport] != 1 {
 		t.Errorf("the reconcile returned %v and the repairs %v", last.Err, last.Repairs)
 	}
 }

@@ -21,7 +21,7 @@ func (e *env) round() report.Reconcile {
 	if err := e.Reconcile(e.t.Context()); err != nil {
 		e.t.Logf("reconcile: %v", err)
 	}
-	return e.Last()
+	return e.Reconciler().Last()
 }
 
 func find(t *testing.T, r report.Reconcile, id string) report.Volume {
@@ -103,7 +103,7 @@ func TestReconcileCountsRepairs(t *testing.T) {
 	}
 	must(t, e.ZFS().Inherit(t.Context(), parent+"/v", "tarn:node.worker-a"))
 	e.start() // clears the publication cache
-	if r := e.Last(); r.Repairs[report.RemovedExport] != 1 || r.Unwanted[volume.NFS] != 0 {
+	if r := e.Reconciler().Last(); r.Repairs[report.RemovedExport] != 1 || r.Unwanted[volume.NFS] != 0 {
 		t.Errorf("the reconcile result is %+v", r)
 	}
 }
@@ -183,7 +183,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	must(t, s.Unpublish(t.Context(), closes.ID, nodeA))
 	close(gate)
 	<-ended
-	r := s.Last()
+	r := s.Reconciler().Last()
 	if o := find(t, r, opens.ID); o.Export != report.ExportNone || len(o.Conditions) != 0 {
 		t.Errorf("what was opened is %+v", o)
 	}
@@ -194,7 +194,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 		t.Errorf("repairs: %v", r.Repairs)
 	}
 	must(t, s.Reconcile(t.Context()))
-	r = s.Last()
+	r = s.Reconciler().Last()
 	if o, c := find(t, r, opens.ID), find(t, r, closes.ID); !o.Exported() || c.Published() || c.Export != report.ExportNone || len(r.Repairs) != 0 {
 		t.Errorf("the next reconcile saw %+v and %+v, and repaired %v", o, c, r.Repairs)
 	}
@@ -213,12 +213,12 @@ func TestLastDoesNotWaitForAPool(t *testing.T) {
 	defer s.Close()
 	go func() { _ = s.Reconcile(context.Background()); close(ended) }()
 	<-entered
-	if r := s.Last(); !r.Ended.IsZero() || len(s.Pools().Operations()) == 0 || s.Stuck() != nil {
+	if r := s.Reconciler().Last(); !r.Ended.IsZero() || len(s.Pools().Operations()) == 0 || s.Reconciler().Stuck() != nil {
 		t.Errorf("the reconcile result is %+v, running %v", r, s.Pools().Operations())
 	}
 	close(gate)
 	<-ended
-	if r := s.Last(); len(r.Pools[0].Volumes) != 1 || r.Pools[0].Volumes[0].ID != v.ID {
+	if r := s.Reconciler().Last(); len(r.Pools[0].Volumes) != 1 || r.Pools[0].Volumes[0].ID != v.ID {
 		t.Errorf("the reconcile result is %+v", r)
 	}
 }

@@ -3,14 +3,12 @@ package controller
 import (
 	"context"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
@@ -18,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
-	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
@@ -82,35 +80,24 @@ type Service struct {
 	cfg         Config
 	pools       *pool.Set
 	rules       class.Rules
+	reconciler  *reconcile.Reconciler
 	observer    *health.Observer
 	provisioner *provision.Provisioner
 	snapshots   *snapshot.Store
 	reclaimer   *reclaim.Reclaimer
 	publisher   *publish.Publisher
 	keys        *keyring.Keyring
-
-	logOnce op.LogOnce
-	foreign foreignExports
-	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
-	awaitedKMS sync.Map
-
-	mu      sync.Mutex
-	started bool
-	servers error // set if the servers of all protocols were down in the last reconcile
-	last    report.Reconcile
-
-	heartbeat *op.Heartbeat
 }
 
 // New returns a service. It does not access the pools.
 func New(cfg Config) (*Service, error) {
 	s := &Service{cfg: cfg}
-	s.heartbeat = op.NewHeartbeat("the reconcile", (pool.MaxListFactor+1)*cfg.Operation+heartbeatGrace)
+	heartbeat := reconcile.NewHeartbeat(cfg.Operation)
 	var err error
 	s.pools, err = pool.NewSet(cfg.Pools, pool.Options{
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable,
 		MountsVolumes: cfg.Exporters[volume.NFS] != nil, Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance,
-		Heartbeat: s.heartbeat, Log: cfg.Log,
+		Heartbeat: heartbeat, Log: cfg.Log,
 		// These calls point upwards, to a part that does not exist yet.
 		OnOpen: func(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 			s.publisher.AdmitMasterKey(ctx, p, parent)
@@ -133,6 +120,7 @@ func New(cfg Config) (*Service, error) {
 	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.reclaimer)
 	s.provisioner = provision.New(provision.Config{ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.rules, s.keys, s.reclaimer, s.snapshots)
 	s.observer = health.New(health.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
+	s.reconciler = reconcile.New(reconcile.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher, s.reclaimer, s.observer, heartbeat)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -153,6 +141,12 @@ func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
 
 // Observer returns the part that reports volumes and their conditions.
 func (s *Service) Observer() *health.Observer { return s.observer }
+
+// Reconciler returns the part that makes the kernel's exports, mounts and keys match the stored publications.
+func (s *Service) Reconciler() *reconcile.Reconciler { return s.reconciler }
+
+// Provisioner returns the part that creates, clones, copies, expands and modifies volumes.
+func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

@@ -109,7 +109,7 @@ func TestTrashCountsChainsOfClones(t *testing.T) {
 					}
 					e.deleteAll(names...)
 					must(t, e.Reconcile(t.Context()))
-					if got := e.Last().Pools[0].Trash.FreeableBytes / mebibyte; got != 200 {
+					if got := e.Reconciler().Last().Pools[0].Trash.FreeableBytes / mebibyte; got != 200 {
 						t.Errorf("%d MiB are freeable", got)
 					}
 					e.create(thickRequest("claim", protocol, 300*mebibyte))

@@ -54,7 +54,7 @@ func (e *env) wantTrash(want ...string) {
 	for _, entry := range e.Reclaimer().ListTrash(e.t.Context()).Entries {
 		got = append(got, strings.TrimPrefix(entry.ID, "tank/"))
 	}
-	if n := e.Last().Pools[0].Trash.Volumes; !slices.Equal(got, want) || n != len(want) {
+	if n := e.Reconciler().Last().Pools[0].Trash.Volumes; !slices.Equal(got, want) || n != len(want) {
 		e.t.Fatalf("the trash has %q and reports %d volumes, want %q", got, n, want)
 	}
 }
@@ -145,7 +145,7 @@ func TestTrashEvictsOnlyTheOldestThatFreeSpace(t *testing.T) {
 	e.cfg.Host = host
 	e.start()
 	e.wantTrash("held", "new")
-	if r := e.Last().Pools[0].Trash; r.Evicted != 1 || r.Recent[0].ID != "tank/old" || r.FreeableBytes/gib != 1 {
+	if r := e.Reconciler().Last().Pools[0].Trash; r.Evicted != 1 || r.Recent[0].ID != "tank/old" || r.FreeableBytes/gib != 1 {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -121,7 +121,7 @@ func TestMisbehavingKMS(t *testing.T) {
 				wantKind(t, err, c.unlock, "cannot unlock volume tank/v", `KMS "a"`, "key-1", c.text)
 				e.wantOpened()
 				e.wantHealth(v.ID, "I "+report.EncryptionKeyMissing)
-				if seen := e.Last().Pools[0].Volumes[0]; !seen.Locked || len(seen.Conditions) != 1 || !strings.Contains(seen.Trouble, c.text) {
+				if seen := e.Reconciler().Last().Pools[0].Volumes[0]; !seen.Locked || len(seen.Conditions) != 1 || !strings.Contains(seen.Trouble, c.text) {
 					t.Errorf("the reconcile reports %+v", seen)
 				}
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
@@ -75,10 +74,10 @@ func readVolume(ctx context.Context, api Getter, driver string, v report.Entry) 
 	return found, true, nil
 }
 
-// ClaimRecords is the part of controller.Service that a ClaimTracker uses.
+// ClaimRecords reads and changes the claims that the controller has recorded.
 type ClaimRecords interface {
 	Last() report.Reconcile
-	RecordClaim(ctx context.Context, b controller.Binding) error
+	RecordClaim(ctx context.Context, b report.Binding) error
 }
 
 // ClaimTracker keeps the claim that is recorded on each volume up to date. A volume populator or
@@ -166,7 +165,7 @@ func (t *ClaimTracker) check(ctx context.Context, v report.Entry) (time.Duration
 	pv, _, err := readVolume(ctx, t.API, t.Driver, v)
 	claim := pv.claim
 	if err == nil && claim.Name != "" && (claim.Name != v.Owner.Claim || claim.Namespace != v.Owner.Namespace) {
-		err = t.Volumes.RecordClaim(ctx, controller.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: claim.Namespace, Claim: claim.Name, PersistentVolume: pv.Name})
+		err = t.Volumes.RecordClaim(ctx, report.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: claim.Namespace, Claim: claim.Name, PersistentVolume: pv.Name})
 	}
 	if err != nil || isTemporaryClaim(cmp.Or(claim.Name, v.Owner.Claim)) {
 		return shortClaimInterval, err

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -22,7 +21,7 @@ const primeClaim = "prime-0b6e1c52-7a3d-4f19-9c44-5d2e8a7f6b10"
 type tracked struct {
 	*world
 	tracker  *ClaimTracker
-	bindings []controller.Binding
+	bindings []report.Binding
 	refusal  error
 }
 
@@ -34,7 +33,7 @@ func newTracked(t *testing.T) *tracked {
 
 func (w *tracked) Last() report.Reconcile { return w.round }
 
-func (w *tracked) RecordClaim(_ context.Context, b controller.Binding) error {
+func (w *tracked) RecordClaim(_ context.Context, b report.Binding) error {
 	if w.refusal == nil {
 		w.bindings = append(w.bindings, b)
 	}
@@ -53,7 +52,7 @@ func (w *tracked) pass(d time.Duration) error {
 	return w.tracker.runPass(context.Background(), w.now)
 }
 
-func (w *tracked) wantAfter(t *testing.T, d time.Duration, want ...controller.Binding) {
+func (w *tracked) wantAfter(t *testing.T, d time.Duration, want ...report.Binding) {
 	t.Helper()
 	w.bindings = nil
 	if err := w.pass(d); err != nil || !slices.Equal(w.bindings, want) {
@@ -61,7 +60,7 @@ func (w *tracked) wantAfter(t *testing.T, d time.Duration, want ...controller.Bi
 	}
 }
 
-var shopData = controller.Binding{VolumeID: "tank/pvc-1", UUID: "uuid-pvc-1", Namespace: "shop", Claim: "data", PersistentVolume: "pvc-1"}
+var shopData = report.Binding{VolumeID: "tank/pvc-1", UUID: "uuid-pvc-1", Namespace: "shop", Claim: "data", PersistentVolume: "pvc-1"}
 
 func TestTrackerFollowsAPopulator(t *testing.T) {
 	for _, claim := range []string{primeClaim, strings.Replace(primeClaim, "prime", "tmp-pvc", 1)} {

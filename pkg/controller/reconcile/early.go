@@ -1,4 +1,4 @@
-package controller
+package reconcile
 
 import (
 	"context"
@@ -18,9 +18,9 @@ import (
 // listed. It verifies the targets only after all of them are written. Verifying one target
 // therefore never delays a node that waits for another target.
 type earlyTargets struct {
-	*Service
+	rc    *Reconciler
 	p     *pool.Pool
-	state *reconcileState
+	state *round
 	// slots limits the number of running writers.
 	slots   chan struct{}
 	writers sync.WaitGroup
@@ -39,8 +39,8 @@ type earlyExporter interface {
 	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
 }
 
-func (s *Service) newEarlyTargets(p *pool.Pool, state *reconcileState) *earlyTargets {
-	return &earlyTargets{Service: s, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
+func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets {
+	return &earlyTargets{rc: rc, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
 
 // reader returns the function that lists the pool. Restoring targets early needs
@@ -48,14 +48,14 @@ func (s *Service) newEarlyTargets(p *pool.Pool, state *reconcileState) *earlyTar
 // ScanChildren only for the first listing after the daemon starts or the pool moves.
 func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
 	if e.p.KnownVolumes() != nil {
-		return e.cfg.ZFS.Children
+		return e.rc.cfg.ZFS.Children
 	}
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
-		exporter, ok := e.cfg.Exporters[volume.ISCSI].(earlyExporter)
+		exporter, ok := e.rc.cfg.Exporters[volume.ISCSI].(earlyExporter)
 		if !ok {
-			return e.cfg.ZFS.ScanChildren(listing, parent, func(zfs.Dataset) {})
+			return e.rc.cfg.ZFS.ScanChildren(listing, parent, func(zfs.Dataset) {})
 		}
-		exporters := maps.Clone(e.cfg.Exporters)
+		exporters := maps.Clone(e.rc.cfg.Exporters)
 		exporters[volume.ISCSI] = exporter.WithoutReadBack()
 		var open openZvols
 		if len(e.state.before[volume.ISCSI].ByUUID) == 0 {
@@ -64,7 +64,7 @@ func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
 			open = exporter.OpenDevices(listing, zfs.DevicePath(parent))
 		}
 		defer open.closeAll()
-		return e.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
+		return e.rc.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
 			// Close the zvol as early as possible, because it blocks zfs destroy and zfs unload-key.
 			if closeZvol := open.take(d.Name); !e.start(ctx, d, exporters, closeZvol) {
 				closeZvol()
@@ -94,8 +94,8 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		// This wait ends, because each writer that holds a slot has a timeout.
 		e.slots <- struct{}{}
 		defer func() { <-e.slots }()
-		if err := e.reconcileVolume(ctx, r, nil, exporters); err != nil {
-			e.recordExport(e.state, r, err)
+		if err := e.rc.reconcileVolume(ctx, r, nil, exporters); err != nil {
+			e.rc.recordExport(e.state, r, err)
 			return
 		}
 		e.mu.Lock()
@@ -118,7 +118,7 @@ func (e *earlyTargets) finish(ctx context.Context) {
 	e.ended = true
 	e.mu.Unlock()
 	e.writers.Wait()
-	e.reconcileEach(ctx, e.written, reconcileWorkers, nil, e.state)
+	e.rc.reconcileEach(ctx, e.written, reconcileWorkers, nil, e.state)
 }
 
 // openZvols holds open devices by path.

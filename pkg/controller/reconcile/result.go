@@ -1,17 +1,15 @@
-package controller
+package reconcile
 
 import (
 	"context"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -22,64 +20,23 @@ const maxLost = 100
 
 // Last returns the result of the last reconcile without blocking. The caller must not modify
 // it.
-func (s *Service) Last() report.Reconcile {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
+func (rc *Reconciler) Last() report.Reconcile {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	return rc.last
 }
 
 // Stuck returns an error if Run has stopped making progress.
-func (s *Service) Stuck() error { return s.heartbeat.Stuck() }
-
-// reconcileState collects the results of a running reconcile.
-type reconcileState struct {
-	began time.Time
-	// before and after are the kernel's exports at the start and the end of the reconcile.
-	before, after map[string]publish.Table
-
-	mu         sync.Mutex
-	records    map[string][]*record.Volume // by pool
-	errs       map[string]error            // by pool
-	exportErrs map[string]error            // by uuid
-	locked     map[string]bool             // by dataset
-	repairs    map[report.Repair]uint64
-	lost       map[string]bool // uuids of published volumes that have disappeared
-}
-
-func newReconcileState(before map[string]publish.Table) *reconcileState {
-	return &reconcileState{
-		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
-		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
-	}
-}
-
-// recordPool stores the result of reconcilePool.
-func (r *reconcileState) recordPool(name string, records []*record.Volume, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.records[name], r.errs[name] = records, err
-}
-
-func (r *reconcileState) recordExportError(uuid string, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.exportErrs[uuid] = err
-}
-
-func (r *reconcileState) countRepair(kind report.Repair) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.repairs[kind]++
-}
+func (rc *Reconciler) Stuck() error { return rc.heartbeat.Stuck() }
 
 // storeResult builds the Reconcile that Last returns.
-func (s *Service) storeResult(ctx context.Context, state *reconcileState, err error) {
-	old := s.Last()
+func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) {
+	old := rc.Last()
 	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
 	if err != nil {
 		now.Failed++
 	}
-	for _, p := range s.pools.All() {
+	for _, p := range rc.pools.All() {
 		if p.ImportState().IsAbsent() {
 			continue
 		}
@@ -87,7 +44,7 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 		if i := slices.IndexFunc(old.Pools, func(r report.Pool) bool { return r.Name == p.Name }); i >= 0 {
 			was = old.Pools[i]
 		}
-		now.Pools = append(now.Pools, s.poolResult(ctx, state, p, was))
+		now.Pools = append(now.Pools, rc.poolResult(ctx, state, p, was))
 	}
 	now.Lost = lostVolumes(old, now, state.lost)
 	for protocol, table := range state.after {
@@ -98,9 +55,9 @@ func (s *Service) storeResult(ctx context.Context, state *reconcileState, err er
 		now.Repairs[kind] += n
 	}
 	now.Ended, now.Took = time.Now(), time.Since(state.began)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last = now
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	rc.last = now
 }
 
 // lostVolumes returns the new value of Reconcile.Lost. The map "gone" contains the
@@ -127,13 +84,13 @@ func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry
 
 // poolResult builds the result for one pool. The last argument is the pool's result from the
 // previous reconcile.
-func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Pool, was report.Pool) report.Pool {
+func (rc *Reconciler) poolResult(ctx context.Context, r *round, p *pool.Pool, was report.Pool) report.Pool {
 	now := was
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
-	v, outage, err := s.observer.ObservePool(ctx, p)
-	state, _ := s.cfg.Host.PoolState(ctx, p.Parent) // ObservePool has already handled the error
-	now.State, now.Trash = state, s.reclaimer.Trash(p)
+	v, outage, err := rc.observer.ObservePool(ctx, p)
+	state, _ := rc.cfg.Host.PoolState(ctx, p.Parent) // ObservePool has already handled the error
+	now.State, now.Trash = state, rc.reclaimer.Trash(p)
 	now.UsedBytes, now.AvailableBytes = p.Usage()
 	if now.Err = p.Err(); now.Err == nil {
 		now.Err = err
@@ -151,7 +108,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 	}
 	now.Condition = v.Pool
 	if now.Unlisted = r.errs[p.Name]; now.Unlisted == nil {
-		v.Mounts, now.Unlisted = s.cfg.Host.Mounts(ctx)
+		v.Mounts, now.Unlisted = rc.cfg.Host.Mounts(ctx)
 	}
 	if now.Unlisted != nil {
 		if was.Err != nil {
@@ -166,7 +123,7 @@ func (s *Service) poolResult(ctx context.Context, r *reconcileState, p *pool.Poo
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
 	for _, rec := range records {
-		seen := s.volumeResult(ctx, r, p, rec, v)
+		seen := rc.volumeResult(ctx, r, p, rec, v)
 		seen.Snapshots = snapshots[rec.Dataset.Name]
 		now.Snapshots[seen.Protocol] += seen.Snapshots
 		now.Volumes = append(now.Volumes, seen)
@@ -195,33 +152,33 @@ func withConditions(list []report.Volume, conditions ...volume.Condition) []repo
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
-	e := report.Volume{Entry: s.observer.Entry(p, rec, record.Descendants{}, state.after)}
+func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
+	e := report.Volume{Entry: rc.observer.Entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
 	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()
 	}
 	if e.Protocol == volume.ISCSI && e.Published() {
-		e.Sessions = s.sessions(ctx, rec.UUID)
+		e.Sessions = rc.sessions(ctx, rec.UUID)
 	}
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
 	// export is correct.
-	if s.pools.HasChanged(rec.ID) || s.pools.IsLocked(rec.ID) {
+	if rc.pools.HasChanged(rec.ID) || rc.pools.IsLocked(rec.ID) {
 		e.Export = report.ExportNone
 		if e.Published() {
 			e.Export = report.ExportOpen
 		}
 		return e
 	}
-	conditions, err := s.observer.ConfirmedConditions(p, rec, v, state.before, state.after)
+	conditions, err := rc.observer.ConfirmedConditions(p, rec, v, state.before, state.after)
 	if err != nil {
 		e.Trouble = err.Error()
 	}
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
 		before, there := state.before[e.Protocol].ByUUID[rec.UUID]
-		if s.observer.ExportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
+		if rc.observer.ExportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
 			state.countRepair(report.RepairedExport)
 		}
 	}
@@ -229,16 +186,16 @@ func (s *Service) volumeResult(ctx context.Context, state *reconcileState, p *po
 }
 
 // sessions counts the initiators that are logged in to a volume.
-func (s *Service) sessions(ctx context.Context, uuid string) int {
-	e, ok := s.cfg.Exporters[volume.ISCSI].(interface {
+func (rc *Reconciler) sessions(ctx context.Context, uuid string) int {
+	e, ok := rc.cfg.Exporters[volume.ISCSI].(interface {
 		Sessions(ctx context.Context, uuid string) ([]string, error)
 	})
 	if !ok {
 		return 0
 	}
 	list, err := e.Sessions(ctx, uuid)
-	if s.logOnce.IsNewError("sessions", err) {
-		s.cfg.Log.WithError(err).Warn("cannot read the iSCSI sessions of a volume")
+	if rc.logOnce.IsNewError("sessions", err) {
+		rc.cfg.Log.WithError(err).Warn("cannot read the iSCSI sessions of a volume")
 	}
 	return len(list)
 }

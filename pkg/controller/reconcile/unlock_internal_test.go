@@ -1,4 +1,4 @@
-package controller
+package reconcile
 
 import (
 	"testing"
@@ -11,15 +11,15 @@ import (
 
 func TestReturningKMSWakesTheReconcileOnce(t *testing.T) {
 	client := fakekms.Start(t).Client(t, "a", time.Minute) // unhealthy until its first status
-	s := &Service{cfg: Config{KMS: kms.Clients{client}}, heartbeat: op.NewHeartbeat("test", time.Minute)}
-	(&unlockPass{Service: s, client: client}).recordOutage(t.Context())
-	if s.hasKMSReturned() {
+	rc := &Reconciler{cfg: Config{KMS: kms.Clients{client}}, heartbeat: op.NewHeartbeat("test", time.Minute)}
+	(&unlockPass{rc: rc, client: client}).recordOutage(t.Context())
+	if rc.hasKMSReturned() {
 		t.Error("the KMS returned before it answered")
 	}
 	if _, err := client.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if woken, _ := s.waitForChange(t.Context(), time.Minute, ""); !woken || s.hasKMSReturned() {
+	if woken, _ := rc.waitForChange(t.Context(), time.Minute, ""); !woken || rc.hasKMSReturned() {
 		t.Errorf("woken: %t, want exactly once", woken)
 	}
 }

@@ -1,4 +1,4 @@
-package controller
+package reconcile
 
 import (
 	"context"
@@ -40,16 +40,16 @@ func (f *foreignExports) update(protocol string, list []string) []string {
 
 // reportForeign logs the iSCSI targets and NFS exports that this instance does not manage.
 // Each of them is logged only once.
-func (s *Service) reportForeign(ctx context.Context) {
-	for _, protocol := range s.publisher.Protocols() {
-		e, ok := s.cfg.Exporters[protocol].(publish.ForeignLister)
+func (rc *Reconciler) reportForeign(ctx context.Context) {
+	for _, protocol := range rc.publisher.Protocols() {
+		e, ok := rc.cfg.Exporters[protocol].(publish.ForeignLister)
 		if !ok {
 			continue
 		}
 		others, err := e.ListForeign(ctx)
 		if err != nil {
-			if s.logOnce.IsNewError("foreign "+protocol, err) {
-				s.cfg.Log.WithError(err).WithField("protocol", protocol).Error("cannot list the kernel's exports")
+			if rc.logOnce.IsNewError("foreign "+protocol, err) {
+				rc.cfg.Log.WithError(err).WithField("protocol", protocol).Error("cannot list the kernel's exports")
 			}
 			continue
 		}
@@ -58,8 +58,8 @@ func (s *Service) reportForeign(ctx context.Context) {
 			names[i] = o.Name
 		}
 		slices.Sort(names)
-		if fresh := s.foreign.update(protocol, names); len(fresh) > 0 {
-			s.cfg.Log.WithField("protocol", protocol).WithField("count", len(fresh)).WithField("exports", fresh[:min(len(fresh), maxForeign)]).
+		if fresh := rc.foreign.update(protocol, names); len(fresh) > 0 {
+			rc.cfg.Log.WithField("protocol", protocol).WithField("count", len(fresh)).WithField("exports", fresh[:min(len(fresh), maxForeign)]).
 				Info("ignoring exports that this driver does not manage")
 		}
 	}

@@ -1,4 +1,4 @@
-package controller
+package reconcile
 
 import (
 	"context"
@@ -20,8 +20,8 @@ import (
 
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
-func (s *Service) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *reconcileState) error {
-	keys, err := s.readKeyStates(ctx, p, records)
+func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *round) error {
+	keys, err := rc.readKeyStates(ctx, p, records)
 	var ready []*record.Volume
 	byKMS := map[string][]*record.Volume{}
 	for _, r := range records {
@@ -36,39 +36,39 @@ func (s *Service) unlockAndExport(ctx context.Context, p *pool.Pool, records []*
 		}
 	}
 	var group errgroup.Group
-	group.Go(func() error { return s.reconcileVolumes(ctx, ready, state) })
+	group.Go(func() error { return rc.reconcileVolumes(ctx, ready, state) })
 	for name, list := range byKMS {
-		u := &unlockPass{Service: s, p: p, client: s.cfg.KMS.Find(name), states: keys, state: state}
+		u := &unlockPass{rc: rc, p: p, client: rc.cfg.KMS.Find(name), states: keys, state: state}
 		group.Go(func() error { return u.run(ctx, list) })
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	s.relockIdle(ctx, p, records, keys, state)
+	rc.relockIdle(ctx, p, records, keys, state)
 	return err
 }
 
 // readKeyStates calls States with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
-func (s *Service) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
+func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
 	if !slices.ContainsFunc(slices.Concat(records, p.Index.ListTombstones()), (*record.Volume).IsEncrypted) {
 		return nil, nil
 	}
-	defer s.heartbeat.Beat()
-	ctx, cancel := context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
+	defer rc.heartbeat.Beat()
+	ctx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
-	return op.Get(ctx, s.pools.Read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
-		return s.keys.States(ctx, p)
+	return op.Get(ctx, rc.pools.Read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
+		return rc.keys.States(ctx, p)
 	})
 }
 
 // unlockPass unlocks the volumes of one pool and KMS during one reconcile.
 type unlockPass struct {
-	*Service
+	rc     *Reconciler
 	p      *pool.Pool
 	client *kms.Client // nil if the KMS is not configured
 	states map[string]zfs.KeyState
-	state  *reconcileState
+	state  *round
 	// loaded is the set of encryption roots that this pass has unlocked.
 	loaded sync.Map
 	// outage is set once the KMS is found to be down. The remaining volumes then fail without
@@ -88,7 +88,7 @@ func (u *unlockPass) run(ctx context.Context, list []*record.Volume) error {
 		}
 	}
 	u.unlockEach(ctx, published)
-	err := u.reconcileVolumes(ctx, slices.DeleteFunc(published, func(r *record.Volume) bool { return u.state.isLocked(r.Dataset.Name) }), u.state)
+	err := u.rc.reconcileVolumes(ctx, slices.DeleteFunc(published, func(r *record.Volume) bool { return u.state.isLocked(r.Dataset.Name) }), u.state)
 	u.unlockEach(ctx, idle)
 	return err
 }
@@ -98,10 +98,10 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 	group.SetLimit(keyring.Workers)
 	for _, r := range list {
 		group.Go(func() error {
-			err := u.pools.Background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
+			err := u.rc.pools.Background("unlock", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error { return u.unlockAndMount(ctx, r) })
 			u.state.recordExportError(r.UUID, err)
-			if u.logOnce.IsNewError("unlock "+r.UUID, err) {
-				u.pools.Log(r.ID).WithError(err).Error("cannot unlock volume, will retry")
+			if u.rc.logOnce.IsNewError("unlock "+r.UUID, err) {
+				u.rc.pools.Log(r.ID).WithError(err).Error("cannot unlock volume, will retry")
 			}
 			return nil
 		})
@@ -112,12 +112,12 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 // unlockAndMount unlocks a volume, and mounts it if it is published over NFS. Mounting early
 // lets a single edit of etab export all of these volumes.
 func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err error) {
-	if u.pools.HasChanged(r.ID) {
-		if _, r, err = u.pools.Load(ctx, r.ID, pool.OnlyUsable); err != nil || !r.WantsKey() {
+	if u.rc.pools.HasChanged(r.ID) {
+		if _, r, err = u.rc.pools.Load(ctx, r.ID, pool.OnlyUsable); err != nil || !r.WantsKey() {
 			return fault.IgnoreNotFound(err)
 		}
 	}
-	u.pools.Publications().Update(r)
+	u.rc.pools.Publications().Update(r)
 	if err := u.unlock(ctx, r); err != nil {
 		return r.UnlockError(err)
 	}
@@ -132,7 +132,7 @@ func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err 
 // listing, which avoids another read. That record can be outdated, so a second attempt reads
 // the dataset again.
 func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
-	release, err := u.keys.Lock(ctx, r.KeyLockID())
+	release, err := u.rc.keys.Lock(ctx, r.KeyLockID())
 	if err != nil {
 		return err
 	}
@@ -146,10 +146,10 @@ func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
 		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.KMSName(), k.Current.KeyID, *outage)
 	}
 	if err == nil {
-		err = u.keys.TryKeys(ctx, root, k, u.cfg.ZFS.LoadKey)
+		err = u.rc.keys.TryKeys(ctx, root, k, u.rc.cfg.ZFS.LoadKey)
 	}
 	if err != nil && fault.Kind(err) != fault.Unavailable {
-		err = u.keys.UnlockDataset(ctx, r.Dataset.Name)
+		err = u.rc.keys.UnlockDataset(ctx, r.Dataset.Name)
 	}
 	if err == nil {
 		u.loaded.Store(root, true)
@@ -163,7 +163,7 @@ func (u *unlockPass) recordOutage(ctx context.Context) {
 	outage := ctx.Err()
 	if err := u.client.Status().Err; err != nil {
 		outage = err
-		u.awaitedKMS.Store(u.client, true)
+		u.rc.awaitedKMS.Store(u.client, true)
 	}
 	if outage != nil {
 		u.outage.Store(&outage)
@@ -172,9 +172,9 @@ func (u *unlockPass) recordOutage(ctx context.Context) {
 
 // hasKMSReturned reports whether a KMS has recovered from an outage that kept volumes locked.
 // Each recovery is reported only once.
-func (s *Service) hasKMSReturned() (returned bool) {
-	for _, c := range s.cfg.KMS {
-		if c.Status().Err == nil && s.awaitedKMS.CompareAndDelete(c, true) {
+func (rc *Reconciler) hasKMSReturned() (returned bool) {
+	for _, c := range rc.cfg.KMS {
+		if c.Status().Err == nil && rc.awaitedKMS.CompareAndDelete(c, true) {
 			returned = true
 		}
 	}
@@ -183,7 +183,7 @@ func (s *Service) hasKMSReturned() (returned bool) {
 
 // relockIdle unloads the keys of unpublished volumes that have the parameter relock. Such a
 // key can still be loaded after a crash or a failed relock.
-func (s *Service) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *reconcileState) {
+func (rc *Reconciler) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *round) {
 	byRoot := map[string][]*record.Volume{}
 	for _, r := range slices.Concat(records, p.Index.ListTombstones()) {
 		if key := keys[r.Dataset.Name]; key.Loaded {
@@ -194,25 +194,12 @@ func (s *Service) relockIdle(ctx context.Context, p *pool.Pool, records []*recor
 		if slices.ContainsFunc(sharers, (*record.Volume).WantsKey) {
 			continue
 		}
-		s.keys.LogRelockError(sharers[0], s.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
-			locked, err := s.keys.Relock(ctx, sharers[0])
+		rc.keys.LogRelockError(sharers[0], rc.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
+			locked, err := rc.keys.Relock(ctx, sharers[0])
 			for _, r := range sharers {
 				state.setLocked(r, locked)
 			}
 			return err
 		}))
 	}
-}
-
-func (r *reconcileState) setLocked(rec *record.Volume, locked bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.locked[rec.Dataset.Name] = locked
-}
-
-// IsLocked reports whether the dataset has a wrapped key that is not loaded.
-func (r *reconcileState) isLocked(dataset string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.locked[dataset]
 }

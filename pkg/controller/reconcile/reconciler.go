@@ -1,0 +1,69 @@
+package reconcile
+
+import (
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/health"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/kms"
+)
+
+// Config holds the settings and dependencies of a Reconciler.
+type Config struct {
+	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
+	Exporters map[string]export.Exporter
+	ZFS       pool.ZFS
+	Host      pool.Host
+	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
+	// imported is not an error. The exports of such a pool are removed after StaleAfter.
+	Movable    pool.MovableHost
+	StaleAfter time.Duration
+	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
+	KMS kms.Clients
+	// Operation is the timeout of a call that changes a pool or an export.
+	Operation time.Duration
+	// ReconcileInterval is the pause after a successful
+	ReconcileInterval time.Duration
+	Log               logrus.FieldLogger
+}
+
+// Reconciler makes the kernel's exports, mounts and keys match the stored publications.
+type Reconciler struct {
+	cfg       Config
+	pools     *pool.Set
+	keys      *keyring.Keyring
+	publisher *publish.Publisher
+	reclaimer *reclaim.Reclaimer
+	observer  *health.Observer
+	heartbeat *op.Heartbeat
+
+	logOnce op.LogOnce
+	foreign foreignExports
+	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
+	awaitedKMS sync.Map
+
+	mu      sync.Mutex
+	started bool
+	servers error // set if the servers of all protocols were down in the last reconcile
+	last    report.Reconcile
+}
+
+// New returns a Reconciler.
+func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.Publisher, reclaimer *reclaim.Reclaimer, observer *health.Observer, heartbeat *op.Heartbeat) *Reconciler {
+	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat}
+}
+
+// NewHeartbeat returns the heartbeat that a Reconciler and its pools share. The argument is the
+// operation timeout.
+func NewHeartbeat(operation time.Duration) *op.Heartbeat {
+	return op.NewHeartbeat("the reconcile", (pool.MaxListFactor+1)*operation+heartbeatGrace)
+}

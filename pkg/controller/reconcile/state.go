@@ -1,0 +1,81 @@
+package reconcile
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// round collects the results of a running reconcile.
+type round struct {
+	began time.Time
+	// before and after are the kernel's exports at the start and the end of the reconcile.
+	before, after map[string]publish.Table
+
+	mu         sync.Mutex
+	records    map[string][]*record.Volume // by pool
+	errs       map[string]error            // by pool
+	exportErrs map[string]error            // by uuid
+	locked     map[string]bool             // by dataset
+	repairs    map[report.Repair]uint64
+	lost       map[string]bool // uuids of published volumes that have disappeared
+}
+
+func newRound(before map[string]publish.Table) *round {
+	return &round{
+		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
+		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
+	}
+}
+
+// recordMissingKeys records the datasets that a reconcile could not mount because their key
+// is not loaded.
+func (r *round) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var locked []string
+	for _, rec := range records {
+		if errors.Is(r.exportErrs[rec.UUID], zfs.ErrNoKey) {
+			locked = append(locked, rec.Dataset.Name)
+		}
+	}
+	p.SetLocked(locked)
+}
+
+// recordPool stores the result of reconcilePool.
+func (r *round) recordPool(name string, records []*record.Volume, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.records[name], r.errs[name] = records, err
+}
+
+func (r *round) recordExportError(uuid string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.exportErrs[uuid] = err
+}
+
+func (r *round) countRepair(kind report.Repair) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.repairs[kind]++
+}
+
+func (r *round) setLocked(rec *record.Volume, locked bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.locked[rec.Dataset.Name] = locked
+}
+
+// IsLocked reports whether the dataset has a wrapped key that is not loaded.
+func (r *round) isLocked(dataset string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.locked[dataset]
+}

@@ -1,0 +1,77 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/export"
+)
+
+// removeStray removes each export of this driver instance whose volume is unpublished or no
+// longer exists. It stores the remaining exports in state.after.
+//
+// The argument complete reports whether every pool was read. If it is false, the export of
+// an unknown volume is not removed, because the volume could be in a pool that is not
+// imported.
+func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, complete bool) {
+	state.after = map[string]publish.Table{}
+	for _, protocol := range rc.publisher.Protocols() {
+		e := rc.cfg.Exporters[protocol]
+		list, err := e.List(ctx)
+		table := publish.Table{ByUUID: map[string]export.Status{}, Err: state.before[protocol].Down}
+		if table.Err == nil {
+			table.Err = err
+		}
+		if err != nil {
+			state.after[protocol] = table
+			if rc.logOnce.IsNewError("list "+protocol, err) {
+				rc.cfg.Log.WithError(err).WithField("protocol", protocol).Error("cannot list the kernel's exports")
+			}
+			continue
+		}
+		for _, st := range list {
+			table.ByUUID[st.UUID] = st
+			rec := known[st.UUID]
+			// Skip the export if its volume is published, is damaged, or might be in a pool that could
+			// not be read. reconcileVolume updates the exports of published volumes.
+			if rc.pools.Publications().Has(st.UUID) || rec == nil && !complete || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
+				continue
+			}
+			entry := rc.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
+			if err := rc.removeExport(ctx, e, st, known); err != nil {
+				table.Unwanted++
+				if rc.logOnce.IsNewError("export "+st.UUID, err) {
+					entry.WithError(err).Error("cannot remove stray export")
+				}
+				continue
+			}
+			delete(table.ByUUID, st.UUID)
+			state.countRepair(report.RemovedExport)
+			entry.Warn("removed stray export")
+		}
+		state.after[protocol] = table
+	}
+}
+
+// removeExport removes a stray export. If the exported volume still exists, the volume is
+// locked during the removal.
+func (rc *Reconciler) removeExport(ctx context.Context, e export.Exporter, st export.Status, known map[string]*record.Volume) error {
+	uuid := st.UUID
+	key := "export " + uuid
+	if r := known[uuid]; r != nil {
+		key = r.ID.String()
+	}
+	return rc.pools.Background("remove stray export", "", key).Do(ctx, func(ctx context.Context) error {
+		if rc.pools.Publications().Has(uuid) {
+			return nil
+		}
+		if err := rc.publisher.CheckAbandoned(ctx, st); err != nil {
+			return err
+		}
+		return e.Remove(ctx, uuid)
+	})
+}

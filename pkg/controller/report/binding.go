@@ -1,0 +1,4 @@
+package report
+
+// Binding describes the claim to which a volume's PersistentVolume is bound.
+type Binding struct{ VolumeID, UUID, Namespace, Claim, PersistentVolume string }
