@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 )
 
 func poolCommand() *cobra.Command {
@@ -41,7 +41,7 @@ If a call or a node takes longer than --timeout, the pool stays in service.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := config.Bind(c.Flags())
-	var r controller.DrainRequest
+	var r move.DrainRequest
 	c.Flags().DurationVar(&r.Timeout, "timeout", time.Minute, "how long to wait for running calls, and then for the nodes")
 	c.Flags().BoolVar(&r.Force, "force", false, "continue although nodes do not acknowledge and can get I/O errors, or although volumes could not be unlocked again")
 	undo := c.Flags().Bool("undo", false, "serve a drained pool on this host again")
@@ -78,7 +78,7 @@ If a call or a node takes longer than --timeout, the pool stays in service.`,
 }
 
 // nextSteps returns the instructions that follow a drain.
-func nextSteps(found controller.DrainResult, stateDir string) string {
+func nextSteps(found move.DrainResult, stateDir string) string {
 	text := fmt.Sprintf("Pool %s is drained. The nodes hold their I/O until a host serves the pool.\n", found.Zpool)
 	if found.HasSecrets {
 		text += fmt.Sprintf("First copy the files in %s to the other host, or the nodes cannot log in there.\n", filepath.Join(stateDir, "chap"))

@@ -79,7 +79,7 @@ func (d *hostDirectory) run(ctx context.Context) error {
 			if err := d.publish(ctx); once.IsNewError("publish", err) {
 				d.log.WithError(err).Error("cannot update the directory")
 			}
-			standby := d.volumes.Standby()
+			standby := d.volumes.Mover().Standby()
 			if standby && !wasStandby {
 				d.sidecars.dismiss()
 			}
@@ -104,7 +104,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 		addKeyIDs(identity[p.Name], d.volumes.Keys().KMSStatus())
 	}
 	hostID := directory.HostID(os.DirFS("/")) // read each time: an administrator can run zgenhostid later
-	d.reports = d.volumes.Reports(ctx)
+	d.reports = d.volumes.Mover().Reports(ctx)
 	for i, r := range d.reports {
 		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
 	}
@@ -190,7 +190,7 @@ func QueryDirectories(ctx context.Context, c config.Config, log logrus.FieldLogg
 // on a standby host, which is a host whose pools are all on other hosts.
 func readyOrStandby(volumes *controller.Service, ready func() error) func() error {
 	return func() error {
-		if volumes != nil && volumes.Standby() {
+		if volumes != nil && volumes.Mover().Standby() {
 			return nil
 		}
 		return ready()

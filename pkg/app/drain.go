@@ -8,24 +8,25 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
 
 // DrainPool and UndoDrain are the calls that `tarn pool drain` sends to the daemon. Each
 // progress report is one line of text.
 const (
-	DrainPool admin.Method[controller.DrainRequest, string, controller.DrainResult] = "pool/drain"
-	UndoDrain admin.Method[controller.DrainRequest, string, controller.DrainResult] = "pool/undo-drain"
+	DrainPool admin.Method[move.DrainRequest, string, move.DrainResult] = "pool/drain"
+	UndoDrain admin.Method[move.DrainRequest, string, move.DrainResult] = "pool/undo-drain"
 )
 
 // handleDrains registers the calls of tarn pool drain. If the directory is off, d is nil and
 // the controller refuses both calls.
 func handleDrains(commands *admin.Server, volumes *controller.Service, d *hostDirectory) {
-	DrainPool.Handle(commands, func(ctx context.Context, r controller.DrainRequest, report func(string)) (controller.DrainResult, error) {
-		return volumes.DrainPool(ctx, r, d, report)
+	DrainPool.Handle(commands, func(ctx context.Context, r move.DrainRequest, report func(string)) (move.DrainResult, error) {
+		return volumes.Mover().Drain(ctx, r, d, report)
 	})
-	UndoDrain.Handle(commands, func(ctx context.Context, r controller.DrainRequest, report func(string)) (controller.DrainResult, error) {
-		found, err := volumes.UndoDrain(ctx, r.Pool)
+	UndoDrain.Handle(commands, func(ctx context.Context, r move.DrainRequest, report func(string)) (move.DrainResult, error) {
+		found, err := volumes.Mover().UndoDrain(ctx, r.Pool)
 		if err != nil {
 			return found, err
 		}
@@ -34,7 +35,7 @@ func handleDrains(commands *admin.Server, volumes *controller.Service, d *hostDi
 		defer cancel()
 		served := false
 		op.Every(ctx, reportInterval, func() bool {
-			healthy := slices.DeleteFunc(volumes.Reports(ctx), func(r directory.Report) bool {
+			healthy := slices.DeleteFunc(volumes.Mover().Reports(ctx), func(r directory.Report) bool {
 				return !r.State.Healthy() || !slices.Contains(found.Pools, r.Pool)
 			})
 			served = len(healthy) == len(found.Pools)*len(volumes.Publisher().Protocols())

@@ -67,7 +67,7 @@ func TestDrainKeepsTheLastCopyOfAKeyUnlessForced(t *testing.T) {
 			wantKind(t, m.drain(false), fault.Precondition, "tank/v", "tarn keys rekey", "--force", "not drained")
 			m.wantServed()
 			must(t, m.drain(true))
-			_, err := m.UndoDrain(t.Context(), "tank")
+			_, err := m.Mover().UndoDrain(t.Context(), "tank")
 			must(t, err)
 			must(t, m.Reconcile(t.Context()))
 			m.rekey("tank/v")

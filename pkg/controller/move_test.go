@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -65,7 +66,7 @@ func (m *moving) setGUID(guid string, err error) {
 }
 
 func (m *moving) drain(force bool) error {
-	_, err := m.DrainPool(m.t.Context(), controller.DrainRequest{Pool: "tank", Timeout: time.Minute, Force: force}, m, func(string) {})
+	_, err := m.Mover().Drain(m.t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Minute, Force: force}, m, func(string) {})
 	return err
 }
 
@@ -73,7 +74,7 @@ func (m *moving) drain(force bool) error {
 func (m *moving) wantStates(want string) {
 	m.t.Helper()
 	var got []string
-	for _, r := range m.Reports(m.t.Context()) {
+	for _, r := range m.Mover().Reports(m.t.Context()) {
 		got = append(got, string(r.State))
 	}
 	if strings.Join(got, " ") != want {
@@ -100,7 +101,7 @@ func TestReportsFollowThePoolWithoutCommands(t *testing.T) {
 		m.Pool.SetState(state)
 		m.wantStates(want + " " + want)
 	}
-	r := m.Reports(t.Context())
+	r := m.Mover().Reports(t.Context())
 	if got := fmt.Sprintln(r[0].Addresses, r[1].Addresses, r[0].GUID, m.Pool.Calls()-calls); got != "[192.0.2.10:3260] [192.0.2.10:2049] 42 0\n" {
 		t.Errorf("addresses, GUID and number of commands: %s", got)
 	}
@@ -110,7 +111,7 @@ func TestReportsHaveTheCurrentGUID(t *testing.T) {
 	m := newMoving(t)
 	want := func(want string) {
 		t.Helper()
-		if r := m.Reports(t.Context())[0]; r.GUID+" "+r.Import != want {
+		if r := m.Mover().Reports(t.Context())[0]; r.GUID+" "+r.Import != want {
 			t.Errorf("the GUID and the import are %q and %q, want %q", r.GUID, r.Import, want)
 		}
 	}
@@ -195,7 +196,7 @@ func TestDrainNeedsTheNodesUnlessForced(t *testing.T) {
 		t.Errorf("the forced drain waited for %q", m.awaited)
 	}
 	m.wantOpened()
-	_, err := m.UndoDrain(t.Context(), "tank")
+	_, err := m.Mover().UndoDrain(t.Context(), "tank")
 	must(t, err)
 	m.wantStates("restoring restoring")
 	must(t, m.Reconcile(t.Context()))
@@ -203,9 +204,9 @@ func TestDrainNeedsTheNodesUnlessForced(t *testing.T) {
 }
 
 func TestDrainRefusesWhatCannotMove(t *testing.T) {
-	_, err := newEnv(t).DrainPool(t.Context(), controller.DrainRequest{Pool: "tank"}, nil, nil)
+	_, err := newEnv(t).Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank"}, nil, nil)
 	wantKind(t, err, fault.Precondition, "--directory-address")
-	_, err = newMoving(t).UndoDrain(t.Context(), "tnak")
+	_, err = newMoving(t).Mover().UndoDrain(t.Context(), "tnak")
 	wantKind(t, err, fault.NotFound, "use one of tank")
 }
 
@@ -230,7 +231,7 @@ func TestDrainLetsRunningCallsEnd(t *testing.T) {
 	var created, drained error
 	calls.Go(func() { _, created = m.Create(t.Context(), request("slow", volume.NFS)) })
 	<-began
-	_, err := m.DrainPool(t.Context(), controller.DrainRequest{Pool: "tank", Timeout: time.Millisecond, Force: true}, m, func(string) {})
+	_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond, Force: true}, m, func(string) {})
 	wantKind(t, err, fault.Busy, "CreateVolume is still running")
 
 	calls.Go(func() { drained = m.drain(false) })
@@ -256,8 +257,8 @@ func TestStandbyIsQuietAndKnowsNoVolume(t *testing.T) {
 	must(t, m.Reconcile(ctx))
 	m.wantStates("exported exported")
 	m.wantExported()
-	if last := m.Reconciler().Last(); !m.Standby() || len(last.Pools)+len(last.Lost) > 0 || m.Pool.Calls() != calls {
-		t.Errorf("standby is %t after %d commands, with the result %+v", m.Standby(), m.Pool.Calls()-calls, last)
+	if last := m.Reconciler().Last(); !m.Mover().Standby() || len(last.Pools)+len(last.Lost) > 0 || m.Pool.Calls() != calls {
+		t.Errorf("standby is %t after %d commands, with the result %+v", m.Mover().Standby(), m.Pool.Calls()-calls, last)
 	}
 	_, health := m.Health(ctx, m.disk.ID)
 	_, got := m.Get(ctx, "tank/other")
@@ -326,7 +327,7 @@ func TestDrainWaitsForACopyOutOfThePool(t *testing.T) {
 	case err := <-copied:
 		t.Fatalf("the copy did not start: %v", err)
 	}
-	_, err := m.DrainPool(t.Context(), controller.DrainRequest{Pool: "tank", Timeout: time.Millisecond}, m, func(string) {})
+	_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond}, m, func(string) {})
 	close(proceed)
 	must(t, <-copied)
 	wantKind(t, err, fault.Busy, `copy from pool "tank"`, "not drained")

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -80,6 +81,7 @@ type Service struct {
 	cfg         Config
 	pools       *pool.Set
 	rules       class.Rules
+	mover       *move.Mover
 	reconciler  *reconcile.Reconciler
 	observer    *health.Observer
 	provisioner *provision.Provisioner
@@ -121,6 +123,7 @@ func New(cfg Config) (*Service, error) {
 	s.provisioner = provision.New(provision.Config{ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.rules, s.keys, s.reclaimer, s.snapshots)
 	s.observer = health.New(health.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher, s.reclaimer, s.observer, heartbeat)
+	s.mover = move.New(move.Config{Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.keys, s.publisher)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -147,6 +150,9 @@ func (s *Service) Reconciler() *reconcile.Reconciler { return s.reconciler }
 
 // Provisioner returns the part that creates, clones, copies, expands and modifies volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
+
+// Mover returns the part that drains a pool for a move, and reports the pools to the directory.
+func (s *Service) Mover() *move.Mover { return s.mover }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

@@ -1,4 +1,4 @@
-package controller
+package move
 
 import (
 	"context"
@@ -37,7 +37,7 @@ type Followers interface {
 	Await(ctx context.Context, pools, nodes []string) error
 }
 
-// DrainRequest holds the arguments of DrainPool.
+// DrainRequest holds the arguments of Drain.
 type DrainRequest struct {
 	// Pool is the name of a configured pool or of its ZFS pool.
 	Pool string `json:"pool"`
@@ -57,52 +57,52 @@ type DrainResult struct {
 	HasSecrets bool `json:"hasSecrets,omitempty"`
 }
 
-// DrainPool prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for
+// Drain prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for
 // running calls, tells the nodes to pause their I/O, and removes the exports. If a call or a
 // node takes too long, the pool stays in service. After any later failure, the pool stays
 // drained and a retry continues the work.
-func (s *Service) DrainPool(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
-	return s.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool.Pool) error {
+func (m *Mover) Drain(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
+	return m.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool.Pool) error {
 		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })
-		if err := s.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
+		if err := m.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
 			return fmt.Errorf("%w; the pool was not drained", err)
 		}
 		for _, p := range fresh {
 			p.ReadGUID(ctx)
 		}
-		records, err := s.quiesce(ctx, r, found, nodes, progress)
+		records, err := m.quiesce(ctx, r, found, nodes, progress)
 		if err != nil {
 			if len(fresh) == len(pools) {
 				err = fmt.Errorf("%w; the pool was not drained", err)
 			}
-			return errors.Join(err, s.pools.AdmitCalls(fresh))
+			return errors.Join(err, m.pools.AdmitCalls(fresh))
 		}
 		progress("removing the exports")
-		if err := s.release(ctx, pools, records); err != nil {
+		if err := m.release(ctx, pools, records); err != nil {
 			return fmt.Errorf("%w; the nodes still wait: repeat the command, or run it with --undo", err)
 		}
-		s.cfg.Log.WithField("zpool", found.Zpool).Info("drained the pool")
+		m.cfg.Log.WithField("zpool", found.Zpool).Info("drained the pool")
 		return nil
 	})
 }
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
-func (s *Service) UndoDrain(ctx context.Context, name string) (DrainResult, error) {
-	return s.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool.Pool) error { return s.pools.AdmitCalls(pools) })
+func (m *Mover) UndoDrain(ctx context.Context, name string) (DrainResult, error) {
+	return m.withZpool(ctx, name, func(_ context.Context, _ DrainResult, pools []*pool.Pool) error { return m.pools.AdmitCalls(pools) })
 }
 
 // withZpool calls fn with all configured pools that are in the same ZFS pool as the named pool,
 // because they can only move together. No other drain of that ZFS pool runs meanwhile.
-func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool.Pool) error) (DrainResult, error) {
+func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Context, DrainResult, []*pool.Pool) error) (DrainResult, error) {
 	found := DrainResult{Zpool: name}
-	if p := s.pools.Find(name); p != nil {
+	if p := m.pools.Find(name); p != nil {
 		found.Zpool = zfs.PoolOf(p.Parent)
 	}
-	if s.cfg.Movable == nil {
+	if m.cfg.Movable == nil {
 		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
 	}
 	var pools []*pool.Pool
-	for _, p := range s.pools.All() {
+	for _, p := range m.pools.All() {
 		if zfs.PoolOf(p.Parent) != found.Zpool {
 			continue
 		}
@@ -113,22 +113,22 @@ func (s *Service) withZpool(ctx context.Context, name string, fn func(context.Co
 			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
-		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && s.cfg.Exporters[volume.ISCSI] != nil
+		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.cfg.Exporters[volume.ISCSI] != nil
 	}
 	if len(pools) == 0 {
-		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(s.pools.Names(), ", "))
+		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(m.pools.Names(), ", "))
 	}
-	return found, s.pools.Exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
+	return found, m.pools.Exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
 
 // checkKeysCanMove returns an error if `zpool export` would discard the last usable copy of a key.
 // With force, it only warns.
-func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, force bool, progress func(string)) error {
+func (m *Mover) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, force bool, progress func(string)) error {
 	for _, p := range pools {
 		if err := p.Err(); err != nil {
 			return err
 		}
-		names, err := s.keys.LastKeyCopies(ctx, p)
+		names, err := m.keys.LastKeyCopies(ctx, p)
 		if len(names) > 0 {
 			err = fault.New(fault.Precondition, "no host could unlock these volumes after the move: %s; see `tarn keys verify`, and rescue them with `tarn keys rekey`", volume.ShortList(names))
 		}
@@ -144,11 +144,11 @@ func (s *Service) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, forc
 
 // quiesce waits for the running calls of the pools, marks the pools as drained, and waits for
 // the nodes to pause their I/O. It returns the volumes of the pools.
-func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult, nodes Followers, progress func(string)) ([]*record.Volume, error) {
+func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, nodes Followers, progress func(string)) ([]*record.Volume, error) {
 	progress("waiting for running calls")
 	var records []*record.Volume
 	for _, name := range found.Pools {
-		list, err := s.closePool(ctx, s.pools.Find(name), r.Timeout)
+		list, err := m.closePool(ctx, m.pools.Find(name), r.Timeout)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 		users = slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) })
 	}
 	for _, name := range found.Pools {
-		if err := s.pools.Find(name).MarkDrained(); err != nil {
+		if err := m.pools.Find(name).MarkDrained(); err != nil {
 			return nil, err
 		}
 	}
@@ -185,7 +185,7 @@ func (s *Service) quiesce(ctx context.Context, r DrainRequest, found DrainResult
 }
 
 // closePool refuses new calls, waits for the running calls and lists the volumes.
-func (s *Service) closePool(ctx context.Context, p *pool.Pool, timeout time.Duration) ([]*record.Volume, error) {
+func (m *Mover) closePool(ctx context.Context, p *pool.Pool, timeout time.Duration) ([]*record.Volume, error) {
 	if err := p.Err(); err != nil && !p.ImportState().Drained {
 		return nil, err
 	}
@@ -194,17 +194,17 @@ func (s *Service) closePool(ctx context.Context, p *pool.Pool, timeout time.Dura
 	if err := p.StopCalls(wait); err != nil {
 		return nil, fault.New(fault.Busy, "%w; try again later, or with a longer --timeout", err)
 	}
-	ctx, cancel = context.WithTimeout(ctx, s.pools.ListTimeout(p.Name))
+	ctx, cancel = context.WithTimeout(ctx, m.pools.ListTimeout(p.Name))
 	defer cancel()
 	return p.ListVolumes(ctx)
 }
 
 // release removes the exports and mounts that keep the ZFS pool busy. The publications stay
 // recorded, so that the next host creates the same exports.
-func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*record.Volume) error {
-	ctx, cancel := context.WithTimeout(ctx, pool.MaxListFactor*s.cfg.Operation)
+func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*record.Volume) error {
+	ctx, cancel := context.WithTimeout(ctx, pool.MaxListFactor*m.cfg.Operation)
 	defer cancel()
-	mounts, err := s.cfg.Host.Mounts(ctx)
+	mounts, err := m.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return err
 	}
@@ -223,8 +223,8 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 	for _, p := range pools {
 		p.MarkUnserved()
 	}
-	for _, protocol := range s.publisher.Protocols() {
-		e := s.cfg.Exporters[protocol]
+	for _, protocol := range m.publisher.Protocols() {
+		e := m.cfg.Exporters[protocol]
 		list, err := e.List(ctx)
 		if err != nil {
 			return err
@@ -243,7 +243,7 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 		}
 	}
 	if len(dirs) > 0 {
-		if err := s.cfg.Movable.ReleasePool(ctx, slices.Collect(maps.Values(dirs))); err != nil {
+		if err := m.cfg.Movable.ReleasePool(ctx, slices.Collect(maps.Values(dirs))); err != nil {
 			return err
 		}
 	}
@@ -251,9 +251,9 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 	group.SetLimit(releaseWorkers)
 	for _, r := range records {
 		if r.Dataset.Type() == zfs.Volume {
-			group.Go(func() error { return s.releaseZvol(ctx, r) })
+			group.Go(func() error { return m.releaseZvol(ctx, r) })
 		} else if dirs[r] != "" {
-			group.Go(func() error { return s.pools.Unmount(ctx, r) })
+			group.Go(func() error { return m.pools.Unmount(ctx, r) })
 		}
 	}
 	return group.Wait()
@@ -261,12 +261,12 @@ func (s *Service) release(ctx context.Context, pools []*pool.Pool, records []*re
 
 // releaseZvol waits until nothing on this host uses a zvol. udev opens a zvol briefly after
 // the target has closed it.
-func (s *Service) releaseZvol(ctx context.Context, r *record.Volume) error {
+func (m *Mover) releaseZvol(ctx context.Context, r *record.Volume) error {
 	wait, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err = s.cfg.Host.ReleaseDevice(ctx, r.Device()); err == nil {
+		if err = m.cfg.Host.ReleaseDevice(ctx, r.Device()); err == nil {
 			return nil
 		}
 	}

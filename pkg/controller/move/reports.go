@@ -1,4 +1,4 @@
-package controller
+package move
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 )
 
 // Standby reports whether all pools are on other hosts.
-func (s *Service) Standby() bool {
-	return !slices.ContainsFunc(s.pools.All(), func(p *pool.Pool) bool { return !p.ImportState().IsAbsent() })
+func (m *Mover) Standby() bool {
+	return !slices.ContainsFunc(m.pools.All(), func(p *pool.Pool) bool { return !p.ImportState().IsAbsent() })
 }
 
 // Reports returns the state of each pool and protocol for the directory. The caller adds the
@@ -20,12 +20,12 @@ func (s *Service) Standby() bool {
 //
 // Reports omits a pool whose state is unknown, as after a restart of the daemon. Nodes change
 // nothing if a report is missing, whereas an unhealthy report would stop their I/O.
-func (s *Service) Reports(ctx context.Context) []directory.Report {
+func (m *Mover) Reports(ctx context.Context) []directory.Report {
 	var list []directory.Report
-	for _, p := range s.pools.All() {
+	for _, p := range m.pools.All() {
 		st := p.Locate()
-		health, err := s.cfg.Host.PoolState(ctx, p.Parent)
-		for _, protocol := range s.publisher.Protocols() {
+		health, err := m.cfg.Host.PoolState(ctx, p.Parent)
+		for _, protocol := range m.publisher.Protocols() {
 			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.GUID, Import: st.ImportID}
 			for _, a := range p.Endpoints(protocol) {
 				r.Addresses = append(r.Addresses, a.String())
