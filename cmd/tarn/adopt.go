@@ -63,7 +63,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		}
 		if *asPV {
 			c.PrintErrln("adopted", v.ID)
-			recovered, err := volumes.Recoverable(c.Context(), v.ID)
+			recovered, err := volumes.Finder().Recoverable(c.Context(), v.ID)
 			if err != nil {
 				return fmt.Errorf("%w; `tarn volumes --pv-yaml` prints the PersistentVolume", err)
 			}

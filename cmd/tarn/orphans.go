@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -48,9 +48,9 @@ The column REMOVABLE shows what --remove does with each orphan:
 		if err != nil {
 			return err
 		}
-		list, err := volumes.Orphans(c.Context())
+		list, err := volumes.Finder().List(c.Context())
 		err = errors.Join(printAs(out, list, printOrphans), err)
-		wanted := controller.Removable(list)
+		wanted := orphan.Removable(list)
 		if !*remove || len(wanted) == 0 {
 			return err
 		}
@@ -59,7 +59,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 				return errors.Join(err, refused)
 			}
 		}
-		removed, removeErr := volumes.RemoveOrphans(c.Context(), wanted)
+		removed, removeErr := volumes.Finder().Remove(c.Context(), wanted)
 		for _, o := range removed {
 			c.PrintErrln("removed", o.Kind, o.Name)
 		}
@@ -90,7 +90,7 @@ func confirm(ctx context.Context, count int) error {
 }
 
 // printOrphans writes the table of `tarn orphans`.
-func printOrphans(w io.Writer, list []controller.Orphan) error {
+func printOrphans(w io.Writer, list []orphan.Orphan) error {
 	rows := [][]string{{"KIND", "NAME", "BYTES", "REMOVABLE", "WHY"}}
 	for _, o := range list {
 		bytes := "-"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -51,7 +51,7 @@ func TestTheTableOfKeys(t *testing.T) {
 func TestTablesContainNoControlCharacters(t *testing.T) {
 	const text = "a\x1b[2J\r\n\t\f\u009b\u202e\xffz"
 	var out strings.Builder
-	err := errors.Join(printOrphans(&out, []controller.Orphan{{Name: text, Why: text}}),
+	err := errors.Join(printOrphans(&out, []orphan.Orphan{{Name: text, Why: text}}),
 		printVolumes(&out, []report.Entry{{Protocol: text, PublishedTo: []string{text}, Conditions: []volume.Condition{{Message: text}}}}))
 	if got := out.String(); err != nil || strings.ContainsAny(got, "\x1b\r\t\f\u009b\u202e") || strings.Count(got, "\n") != 4 {
 		t.Errorf("got %q, %v", got, err)

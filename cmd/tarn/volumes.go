@@ -79,7 +79,7 @@ are reported on stderr and set the exit status to 1.`,
 // printPersistentVolumes prints PersistentVolume manifests to stdout. Warnings and skipped
 // volumes go to stderr.
 func printPersistentVolumes(c *cobra.Command, driver string, volumes *controller.Service, classes kube.Classes) error {
-	list, skipped, err := volumes.ListRecoverable(c.Context())
+	list, skipped, err := volumes.Finder().ListRecoverable(c.Context())
 	objects, warnings := kube.PersistentVolumes(driver, list, classes)
 	for _, l := range skipped {
 		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), volume.EscapeLine(l.Why))

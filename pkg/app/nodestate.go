@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -25,7 +25,7 @@ type nodeState struct {
 	dir, pods string
 }
 
-func newNodeState(c config.Config, naming volume.IQNScheme, runner *run.Runner) controller.NodeState {
+func newNodeState(c config.Config, naming volume.IQNScheme, runner *run.Runner) orphan.NodeState {
 	l := nodeState{naming: naming, pods: ephemeralDir(c)}
 	if c.Mode != config.All {
 		return l

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -144,7 +145,7 @@ func (a *adoption) checkNotMounted(ctx context.Context) error {
 		}
 	}
 	if len(open) > 0 {
-		return fault.New(fault.Precondition, "%s cannot be adopted: it is mounted at %s and exported (%s): remove the export, then run `zfs unmount %s`", a.dataset.Name, dir, joinNames(open), a.dataset.Name)
+		return fault.New(fault.Precondition, "%s cannot be adopted: it is mounted at %s and exported (%s): remove the export, then run `zfs unmount %s`", a.dataset.Name, dir, report.JoinNames(open), a.dataset.Name)
 	}
 	return fault.New(fault.Precondition, "%s cannot be adopted: it is mounted at %s: stop the processes that use it, then run `zfs unmount %s`", a.dataset.Name, dir, a.dataset.Name)
 }
@@ -186,7 +187,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: cannot inspect its device (%w): check that volmode is not none", d.Name, err)
 	}
 	if len(users) > 0 {
-		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: it is used by %s: release the device first", d.Name, joinNames(users))
+		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: it is used by %s: release the device first", d.Name, report.JoinNames(users))
 	}
 	p, err := a.baseParams()
 	if err != nil {

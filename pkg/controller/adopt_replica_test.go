@@ -42,7 +42,7 @@ func (e *env) adopt(dataset, name string) (v volume.Volume, warnings string) {
 
 func (e *env) recoverable(id string) record.Recoverable {
 	e.t.Helper()
-	v, err := e.look().Recoverable(e.t.Context(), id)
+	v, err := e.look().Finder().Recoverable(e.t.Context(), id)
 	must(e.t, err)
 	return v
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -105,7 +106,7 @@ func TestEncryptedDatasetWithoutPropertiesIsReplaced(t *testing.T) {
 	e.addKMS("a")
 	must(t, e.Pool.Create(t.Context(), zfs.Spec{Name: parent + "/.incoming/.copy.v", Key: zfs.NewKey()}))
 	e.powerCycle()
-	if list, err := e.Orphans(t.Context()); err != nil || len(controller.Removable(list)) != 1 {
+	if list, err := e.Finder().List(t.Context()); err != nil || len(orphan.Removable(list)) != 1 {
 		t.Errorf("the orphans are %+v, %v", list, err)
 	}
 	e.create(withKey("v", "nfs"))
@@ -124,10 +125,10 @@ func TestDeleteEncryptedCloneWithSnapshots(t *testing.T) {
 		must(t, e.Delete(t.Context(), v.ID))
 		e.powerCycle()
 		e.wantSnapshots(s.ID)
-		list, err := e.Orphans(t.Context())
+		list, err := e.Finder().List(t.Context())
 		must(t, err)
 		for _, o := range list {
-			if o.Kind == controller.OrphanDataset {
+			if o.Kind == orphan.KindDataset {
 				t.Errorf("a tombstone is reported as %+v", o)
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -18,7 +18,7 @@ func TestUnreadableVolumeKeepsItsExport(t *testing.T) {
 					must(t, e.Pool.Put(parent+"/"+name, property, "two\nlines"))
 				}
 				both := e.opened()
-				if list, words := e.orphans(); len(controller.Removable(list)) > 0 {
+				if list, words := e.orphans(); len(orphan.Removable(list)) > 0 {
 					t.Errorf("removable orphans: %q", words)
 				}
 				e.start()

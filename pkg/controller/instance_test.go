@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -39,9 +40,9 @@ func TestOrphansKeepExportsOfAnotherDaemon(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Instance = sharedInstance{} })
 	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
-	list, err := e.Orphans(t.Context())
+	list, err := e.Finder().List(t.Context())
 	must(t, err)
-	if len(list) != 1 || list[0].Removal != controller.RemovalForeign || !strings.Contains(list[0].Why, "other pools") {
+	if len(list) != 1 || list[0].Removal != orphan.RemovalForeign || !strings.Contains(list[0].Why, "other pools") {
 		t.Errorf("the orphans are %+v", list)
 	}
 }

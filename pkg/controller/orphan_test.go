@@ -10,17 +10,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // orphans lists the orphans as "kind name removal", without the parent prefix.
-func (e *env) orphans() ([]controller.Orphan, []string) {
+func (e *env) orphans() ([]orphan.Orphan, []string) {
 	e.t.Helper()
-	list, err := e.look().Orphans(e.t.Context())
+	list, err := e.look().Finder().List(e.t.Context())
 	must(e.t, err)
 	var words []string
 	for _, o := range list {
@@ -29,7 +29,7 @@ func (e *env) orphans() ([]controller.Orphan, []string) {
 	return list, words
 }
 
-func (e *env) wantOrphans(want ...string) []controller.Orphan {
+func (e *env) wantOrphans(want ...string) []orphan.Orphan {
 	e.t.Helper()
 	list, got := e.orphans()
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -74,14 +74,14 @@ func TestForeignOrphansStay(t *testing.T) {
 		"snapshots v foreign", "target " + "iqn.2003-01.org.example:theirs foreign", "target " + e.Naming.Target(strayUUID) + "x foreign",
 	}
 	list := e.wantOrphans(want...)
-	if len(controller.Removable(list)) > 0 {
-		t.Errorf("to be removed: %+v", controller.Removable(list))
+	if len(orphan.Removable(list)) > 0 {
+		t.Errorf("to be removed: %+v", orphan.Removable(list))
 	}
 	must(t, e.Close())
 	for i := range list {
-		list[i].Removal = controller.RemovalYes // as if another listing had said so
+		list[i].Removal = orphan.RemovalYes // as if another listing had said so
 	}
-	removed, err := e.look().RemoveOrphans(t.Context(), list)
+	removed, err := e.look().Finder().Remove(t.Context(), list)
 	must(t, err)
 	if len(removed) > 0 || !slices.Equal(before, e.Pool.Names()) || !slices.Equal(targets, e.Targets()) || !slices.Equal(exports, e.Exports()) {
 		t.Errorf("removed %+v", removed)
@@ -105,7 +105,7 @@ func TestStrayExportsAreRemoved(t *testing.T) {
 	}
 	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
 	list := e.wantOrphans("dataset gone foreign", "export "+strayUUID+" yes", "target "+e.Naming.Target(uuid)+" yes")
-	removed, err := e.look().RemoveOrphans(t.Context(), controller.Removable(list))
+	removed, err := e.look().Finder().Remove(t.Context(), orphan.Removable(list))
 	must(t, err)
 	if len(removed) != 2 {
 		t.Errorf("removed %+v", removed)
@@ -142,7 +142,7 @@ func TestNoExportIsStrayThatMayHaveAVolume(t *testing.T) {
 	}
 	e.cfg.Pools = append([]pool.Config{}, all...)
 	e.cfg.Pools[1].Parent = "tank/nowhere"
-	list, err := e.look().Orphans(t.Context())
+	list, err := e.look().Finder().List(t.Context())
 	wantKind(t, err, fault.Unavailable, "tank/nowhere")
 	if len(list) > 0 {
 		t.Errorf("with a pool that cannot be read: %+v", list)
@@ -166,15 +166,15 @@ func TestTombstonesAreExplained(t *testing.T) {
 	}
 	list, _ := e.orphans()
 	want := []struct{ kind, why string }{
-		{controller.OrphanSnapshots, "made by another tool: backup"}, {controller.OrphanSnapshots, "made by another tool: backup"},
-		{controller.OrphanTombstone, "kept for snapshot s-a"}, {controller.OrphanTombstone, "still has snapshots from other tools"}, {controller.OrphanTombstone, "kept for snapshot s-c"},
+		{orphan.KindSnapshots, "made by another tool: backup"}, {orphan.KindSnapshots, "made by another tool: backup"},
+		{orphan.KindTombstone, "kept for snapshot s-a"}, {orphan.KindTombstone, "still has snapshots from other tools"}, {orphan.KindTombstone, "kept for snapshot s-c"},
 	}
 	if len(list) != len(want) {
 		t.Fatalf("%+v", list)
 	}
 	for i, w := range want {
 		o := list[i]
-		if o.Kind != w.kind || !strings.Contains(o.Why, w.why) || o.Removal == controller.RemovalYes || o.Kind == controller.OrphanTombstone && o.Bytes < 3<<20 {
+		if o.Kind != w.kind || !strings.Contains(o.Why, w.why) || o.Removal == orphan.RemovalYes || o.Kind == orphan.KindTombstone && o.Bytes < 3<<20 {
 			t.Errorf("%+v, want %s: %s", o, w.kind, w.why)
 		}
 	}
@@ -185,14 +185,14 @@ func TestTombstonesAreExplained(t *testing.T) {
 		t.Fatalf("%q", words)
 	}
 	// While a daemon runs, only the daemon may destroy the tombstone.
-	removed, err := e.look().RemoveOrphans(t.Context(), controller.Removable(free))
+	removed, err := e.look().Finder().Remove(t.Context(), orphan.Removable(free))
 	wantKind(t, err, fault.Unavailable, "another process serves", "stop the daemon")
 	if len(removed) > 0 {
 		t.Errorf("removed %+v", removed)
 	}
 	must(t, e.Close())
 	other := e.look()
-	removed, err = other.RemoveOrphans(t.Context(), controller.Removable(free))
+	removed, err = other.Finder().Remove(t.Context(), orphan.Removable(free))
 	must(t, err)
 	must(t, other.Close())
 	if len(removed) != 1 || slices.Contains(e.Pool.Names(), list[3].Name) || !slices.Contains(e.Pool.Names(), list[2].Name) {
@@ -211,7 +211,7 @@ func TestUnfinishedWorkIsRemoved(t *testing.T) {
 	list := e.wantOrphans("copy .incoming/.copy.w stopped", "dataset .untouched.x stopped")
 	must(t, e.Close())
 	other := e.look()
-	removed, err := other.RemoveOrphans(t.Context(), controller.Removable(list))
+	removed, err := other.Finder().Remove(t.Context(), orphan.Removable(list))
 	must(t, err)
 	must(t, other.Close())
 	if len(removed) != 2 {
@@ -275,7 +275,7 @@ func TestNodeLeftoversAreListed(t *testing.T) {
 		staged:   map[string]string{"/staging/live": v.ID, "/staging/gone": "tank/gone", "/staging/other": "elsewhere/gone"},
 	}
 	list := e.wantOrphans("session iqn.gone kept", "stage /staging/gone kept")
-	if len(controller.Removable(list)) > 0 {
+	if len(orphan.Removable(list)) > 0 {
 		t.Errorf("to be removed: %+v", list)
 	}
 }

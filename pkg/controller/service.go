@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -58,7 +59,7 @@ type Config struct {
 	// Devices is only used by Adopt.
 	Devices Devices
 	// NodeState is only used by Orphans. It is nil unless the host is also a node.
-	NodeState NodeState
+	NodeState orphan.NodeState
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
 	// The driver does so only if the volume has been deleted and nothing else depends on it.
 	DeleteForeignSnapshots bool
@@ -81,6 +82,7 @@ type Service struct {
 	cfg         Config
 	pools       *pool.Set
 	rules       class.Rules
+	finder      *orphan.Finder
 	mover       *move.Mover
 	reconciler  *reconcile.Reconciler
 	observer    *health.Observer
@@ -124,6 +126,7 @@ func New(cfg Config) (*Service, error) {
 	s.observer = health.New(health.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.keys, s.publisher)
+	s.finder = orphan.New(orphan.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, NodeState: cfg.NodeState, Operation: cfg.Operation}, s.pools, s.publisher, s.reclaimer, s.observer)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -153,6 +156,9 @@ func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
 
 // Mover returns the part that drains a pool for a move, and reports the pools to the directory.
 func (s *Service) Mover() *move.Mover { return s.mover }
+
+// Finder returns the part that finds and removes what belongs to no volume, and lists the volumes that can be recovered.
+func (s *Service) Finder() *orphan.Finder { return s.finder }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

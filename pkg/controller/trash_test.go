@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
@@ -96,7 +97,7 @@ func TestTrashOutlivesDependentsAndExpires(t *testing.T) {
 		must(t, e.Delete(t.Context(), v.ID))
 	}
 	must(t, e.DeleteSnapshot(t.Context(), snaps[0]))
-	if orphans, err := e.Orphans(t.Context()); err != nil || len(controller.Removable(orphans)) > 0 {
+	if orphans, err := e.Finder().List(t.Context()); err != nil || len(orphan.Removable(orphans)) > 0 {
 		t.Errorf("got %v, %v", orphans, err)
 	}
 	must(t, e.Pool.TakeSnapshot(e.trashed("a").Dataset+"@autosnap"))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -118,7 +118,7 @@ func unpublishByHand(t *testing.T, both []*testVolume) {
 // orphans returns the output of `tarn orphans` as "kind removal" by name.
 func orphans(t *testing.T, args ...string) map[string]string {
 	t.Helper()
-	var list []controller.Orphan
+	var list []orphan.Orphan
 	if err := json.Unmarshal([]byte(tarn(t, append([]string{"orphans", "--json"}, args...)...)), &list); err != nil {
 		t.Fatal(err)
 	}

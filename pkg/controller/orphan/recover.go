@@ -1,4 +1,4 @@
-package controller
+package orphan
 
 import (
 	"context"
@@ -21,12 +21,12 @@ type Skipped struct{ Dataset, Why string }
 //
 // ListRecoverable changes nothing and runs three commands per pool. If a pool cannot be
 // read, it returns an error together with the results from the other pools.
-func (s *Service) ListRecoverable(ctx context.Context) ([]record.Recoverable, []Skipped, error) {
+func (f *Finder) ListRecoverable(ctx context.Context) ([]record.Recoverable, []Skipped, error) {
 	var all []record.Recoverable
 	var skipped []Skipped
 	var errs []error
-	for _, p := range s.pools.All() {
-		found, err := s.poolRecoverable(ctx, p)
+	for _, p := range f.pools.All() {
+		found, err := f.poolRecoverable(ctx, p)
 		all, skipped, errs = append(all, found.volumes...), append(skipped, found.skipped...), append(errs, err)
 	}
 	slices.SortFunc(all, func(a, b record.Recoverable) int { return strings.Compare(a.ID, b.ID) })
@@ -35,14 +35,14 @@ func (s *Service) ListRecoverable(ctx context.Context) ([]record.Recoverable, []
 }
 
 // Recoverable describes one volume. Like ListRecoverable, it needs no open pool.
-func (s *Service) Recoverable(ctx context.Context, volumeID string) (record.Recoverable, error) {
-	id, err := s.pools.ParseVolumeID(volumeID)
+func (f *Finder) Recoverable(ctx context.Context, volumeID string) (record.Recoverable, error) {
+	id, err := f.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return record.Recoverable{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Operation)
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.Operation)
 	defer cancel()
-	d, err := s.cfg.ZFS.Get(ctx, s.pools.Find(id.Pool).Dataset(id.Component))
+	d, err := f.cfg.ZFS.Get(ctx, f.pools.Find(id.Pool).Dataset(id.Component))
 	if err != nil {
 		return record.Recoverable{}, pool.WrapError(err, "read volume %s", id)
 	}
@@ -63,11 +63,11 @@ type recovery struct {
 	skipped []Skipped
 }
 
-func (s *Service) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, error) {
-	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
+func (f *Finder) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, error) {
+	if _, err := f.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return recovery{}, err
 	}
-	return op.Get(ctx, s.pools.Read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
+	return op.Get(ctx, f.pools.Read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
 		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return found, err
 		}
@@ -75,7 +75,7 @@ func (s *Service) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, 
 		if err != nil {
 			return found, err
 		}
-		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
+		list, err := f.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
 			return found, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 		}

@@ -1,4 +1,4 @@
-package controller
+package orphan
 
 import (
 	"context"
@@ -32,31 +32,31 @@ type nodeUsage struct {
 	podsKnown        bool
 }
 
-func (s *Service) readNodeUsage(ctx context.Context) (l nodeUsage, err error) {
-	if s.cfg.NodeState == nil {
+func (f *Finder) readNodeUsage(ctx context.Context) (l nodeUsage, err error) {
+	if f.cfg.NodeState == nil {
 		return l, nil
 	}
 	var err1, err2, err3 error
-	l.sessions, err1 = s.cfg.NodeState.Sessions(ctx)
-	l.staged, err2 = s.cfg.NodeState.Staged(ctx)
-	l.pods, l.podsKnown, err3 = s.cfg.NodeState.Pods(ctx)
+	l.sessions, err1 = f.cfg.NodeState.Sessions(ctx)
+	l.staged, err2 = f.cfg.NodeState.Staged(ctx)
+	l.pods, l.podsKnown, err3 = f.cfg.NodeState.Pods(ctx)
 	return l, errors.Join(err1, err2, err3)
 }
 
 // orphans returns the iSCSI sessions and stage records whose volume does not exist. They are
 // marked RemovalKept, because only the node service can check whether they are safe to
 // remove.
-func (l nodeUsage) orphans(s *Service, uuids, ids map[string]bool) []Orphan {
+func (l nodeUsage) orphans(pools *pool.Set, uuids, ids map[string]bool) []Orphan {
 	var all []Orphan
 	for iqn, uuid := range l.sessions {
 		if !uuids[uuid] {
-			all = append(all, Orphan{Kind: OrphanSession, Name: iqn, Removal: RemovalKept,
+			all = append(all, Orphan{Kind: KindSession, Name: iqn, Removal: RemovalKept,
 				Why: "an iSCSI session or node record of a volume that does not exist: the node service removes it in its next sweep, unless it is in use"})
 		}
 	}
 	for path, id := range l.staged {
-		if v, err := volume.ParseID(id); err == nil && s.pools.Find(v.Pool) != nil && !ids[id] {
-			all = append(all, Orphan{Kind: OrphanStage, Name: path, Removal: RemovalKept,
+		if v, err := volume.ParseID(id); err == nil && pools.Find(v.Pool) != nil && !ids[id] {
+			all = append(all, Orphan{Kind: KindStage, Name: path, Removal: RemovalKept,
 				Why: fmt.Sprintf("volume %s is staged here but does not exist: NodeUnstageVolume removes the stage record", v)})
 		}
 	}
@@ -69,17 +69,17 @@ func (l nodeUsage) orphans(s *Service, uuids, ids map[string]bool) []Orphan {
 // The node writes a record before it creates a volume, and removes the record after it
 // deletes the volume. The records are read both before and after the volumes are listed, so
 // that a concurrent creation or deletion does not look like an orphan.
-func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, error) {
+func (f *Finder) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, error) {
 	if !before.podsKnown {
 		return nil, nil
 	}
 	var found []Orphan
 	var errs []error
-	for _, p := range s.pools.All() {
-		list, err := s.ephemeralVolumes(ctx, p)
+	for _, p := range f.pools.All() {
+		list, err := f.ephemeralVolumes(ctx, p)
 		found, errs = append(found, list...), append(errs, err)
 	}
-	after, _, err := s.cfg.NodeState.Pods(ctx)
+	after, _, err := f.cfg.NodeState.Pods(ctx)
 	if err != nil {
 		return nil, errors.Join(append(errs, err)...)
 	}
@@ -87,11 +87,11 @@ func (s *Service) podOrphans(ctx context.Context, before nodeUsage) ([]Orphan, e
 }
 
 // ephemeralVolumes returns all ephemeral volumes of a pool as candidate orphans.
-func (s *Service) ephemeralVolumes(ctx context.Context, p *pool.Pool) ([]Orphan, error) {
-	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
+func (f *Finder) ephemeralVolumes(ctx context.Context, p *pool.Pool) ([]Orphan, error) {
+	if _, err := f.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, s.pools.Read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {
+	return op.Get(ctx, f.pools.Read("list volumes of pods", p.Name), func(ctx context.Context) ([]Orphan, error) {
 		records, err := p.ListVolumes(ctx)
 		if err != nil {
 			return nil, err
@@ -99,7 +99,7 @@ func (s *Service) ephemeralVolumes(ctx context.Context, p *pool.Pool) ([]Orphan,
 		var all []Orphan
 		for _, r := range records {
 			if r.Params.Ephemeral {
-				all = append(all, Orphan{Kind: OrphanPod, Name: r.Dataset.Name, Removal: RemovalKept, volume: r.ID,
+				all = append(all, Orphan{Kind: KindPod, Name: r.Dataset.Name, Removal: RemovalKept, volume: r.ID,
 					Why: fmt.Sprintf("the node service on this host has no record of the ephemeral volume of %s: if the pod is gone, run `tarn unpublish %s NODE` and `zfs destroy %s`",
 						record.ReadOwner(r.Dataset), r.ID, r.Dataset.Name)})
 			}

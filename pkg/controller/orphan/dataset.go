@@ -1,29 +1,29 @@
-package controller
+package orphan
 
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // poolOrphans lists the orphans below a pool's parent dataset. As a side effect, it fills
 // the two given sets with the uuids and the volume ids that it finds.
-func (s *Service) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[string]bool) ([]Orphan, error) {
-	if _, err := s.observer.ObserveAvailablePool(ctx, p); err != nil {
+func (f *Finder) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[string]bool) ([]Orphan, error) {
+	if _, err := f.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return nil, err
 	}
-	list, err := op.Get(ctx, s.pools.Read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+	list, err := op.Get(ctx, f.pools.Read("list orphans", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		if err := p.LoadParentMountpoint(ctx); err != nil {
 			return nil, err
 		}
-		list, err := s.cfg.ZFS.Inventory(ctx, p.Parent)
+		list, err := f.cfg.ZFS.Inventory(ctx, p.Parent)
 		return list, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
 	})
 	if err != nil {
@@ -64,13 +64,13 @@ func classify(p *pool.Pool, d zfs.Dataset, found record.Descendants) (Orphan, bo
 	case dir == record.IncomingDir && (marked || partial) && !strings.Contains(name, "/"):
 		return copyOrphan(p, d)
 	case !nested && zfs.IsProbeName(dir):
-		return Orphan{Kind: OrphanDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true
+		return Orphan{Kind: KindDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true
 	}
 	id := volume.ID{Pool: p.Name, Component: rest}
 	if _, err := volume.ParseID(id.String()); err == nil && marked {
 		return Orphan{}, false
 	}
-	return Orphan{Kind: OrphanDataset, Name: d.Name, Removal: RemovalForeign, Why: foreignReason(d, nested, marked)}, true
+	return Orphan{Kind: KindDataset, Name: d.Name, Removal: RemovalForeign, Why: foreignReason(d, nested, marked)}, true
 }
 
 // foreignReason returns the text of Orphan.Why for a dataset that the driver does not
@@ -91,7 +91,7 @@ func foreignReason(d zfs.Dataset, nested, marked bool) string {
 
 // tombstoneOrphan describes a tombstone and its dependents.
 func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
-	o := Orphan{Kind: OrphanTombstone, Name: d.Name, Removal: RemovalKept}
+	o := Orphan{Kind: KindTombstone, Name: d.Name, Removal: RemovalKept}
 	var ours, foreign []string
 	for _, snapshot := range snapshots {
 		_, name, _ := zfs.CutSnapshot(snapshot.Name)
@@ -108,9 +108,9 @@ func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 	case record.ReadTrashMark(d) != nil:
 		o.Why = "a deleted volume in the trash: see `tarn trash list`"
 	case len(ours) > 0:
-		o.Why = "a deleted volume that is kept for " + joinNames(ours)
+		o.Why = "a deleted volume that is kept for " + report.JoinNames(ours)
 	case len(foreign) > 0:
-		o.Why = "a deleted volume that still has snapshots from other tools. Destroy them with `zfs destroy`, or set deleteForeignSnapshots. The snapshots are: " + joinNames(foreign)
+		o.Why = "a deleted volume that still has snapshots from other tools. Destroy them with `zfs destroy`, or set deleteForeignSnapshots. The snapshots are: " + report.JoinNames(foreign)
 	default:
 		o.Removal, o.Why = RemovalStopped, "a deleted volume without dependents: the daemon destroys it in the next reconcile"
 	}
@@ -123,7 +123,7 @@ func copyOrphan(p *pool.Pool, d zfs.Dataset) (Orphan, bool) {
 	if !partial {
 		whole = d.Name
 	}
-	o := Orphan{Kind: OrphanCopy, Name: d.Name, Removal: RemovalStopped,
+	o := Orphan{Kind: KindCopy, Name: d.Name, Removal: RemovalStopped,
 		volume: volume.ID{Pool: p.Name, Component: strings.TrimPrefix(whole, p.Dataset(record.IncomingDir)+"/")}}
 	o.Why = fmt.Sprintf("an unfinished copy: CreateVolume of %s resumes it, DeleteVolume removes it", o.volume)
 	if _, err := volume.ParseID(o.volume.String()); err != nil {
@@ -147,18 +147,9 @@ func foreignSnapshots(d zfs.Dataset, snapshots []zfs.Dataset) (Orphan, bool) {
 	if len(names) == 0 {
 		return Orphan{}, false
 	}
-	o := Orphan{Kind: OrphanSnapshots, Name: d.Name, Bytes: each, Removal: RemovalForeign, Why: "made by another tool: " + joinNames(names)}
+	o := Orphan{Kind: KindSnapshots, Name: d.Name, Bytes: each, Removal: RemovalForeign, Why: "made by another tool: " + report.JoinNames(names)}
 	if len(names) == len(snapshots) {
 		o.Bytes = d.Bytes("usedbysnapshots") // includes blocks shared between snapshots
 	}
 	return o, true
-}
-
-// joinNames sorts, escapes and joins names for a message.
-func joinNames(names []string) string {
-	sorted := slices.Sorted(slices.Values(names))
-	for i, name := range sorted {
-		sorted[i] = volume.Printable(name)
-	}
-	return volume.ShortList(sorted)
 }

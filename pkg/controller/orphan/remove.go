@@ -1,4 +1,4 @@
-package controller
+package orphan
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Removable returns the orphans that RemoveOrphans can remove.
+// Removable returns the orphans that Remove can remove.
 func Removable(list []Orphan) []Orphan {
 	var some []Orphan
 	for _, o := range list {
@@ -22,15 +22,15 @@ func Removable(list []Orphan) []Orphan {
 	return some
 }
 
-// RemoveOrphans removes the given orphans, after checking that they are still orphaned. It
+// Remove removes the given orphans, after checking that they are still orphaned. It
 // never destroys a dataset recursively.
 //
 // Removing an orphan that is marked RemovalStopped requires the pool locks. If a running
-// daemon holds the locks, RemoveOrphans skips such orphans, removes the rest and returns an
+// daemon holds the locks, Remove skips such orphans, removes the rest and returns an
 // error.
-func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed []Orphan, err error) {
-	lockErr := s.acquireAllPools()
-	now, err := s.Orphans(ctx)
+func (f *Finder) Remove(ctx context.Context, wanted []Orphan) (removed []Orphan, err error) {
+	lockErr := f.acquireAllPools()
+	now, err := f.List(ctx)
 	errs := []error{err}
 	still := map[string]Orphan{}
 	for _, o := range Removable(now) {
@@ -43,7 +43,7 @@ func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed [
 		}
 		err := lockErr
 		if o.Removal == RemovalYes || lockErr == nil {
-			err = s.removeOrphan(ctx, o)
+			err = f.removeOrphan(ctx, o)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("cannot remove %s %s: %w", o.Kind, o.Name, err))
@@ -56,8 +56,8 @@ func (s *Service) RemoveOrphans(ctx context.Context, wanted []Orphan) (removed [
 
 // acquireAllPools locks every pool. Close releases the locks. The call fails if a running
 // daemon manages any of the pools.
-func (s *Service) acquireAllPools() error {
-	for _, p := range s.pools.All() {
+func (f *Finder) acquireAllPools() error {
+	for _, p := range f.pools.All() {
 		if err := p.Acquire(); err != nil {
 			return fault.New(fault.KindOr(err, fault.Unavailable), "cannot lock the pool: %w; stop the daemon and retry", err)
 		}
@@ -65,21 +65,21 @@ func (s *Service) acquireAllPools() error {
 	return nil
 }
 
-func (s *Service) removeOrphan(ctx context.Context, o Orphan) error {
+func (f *Finder) removeOrphan(ctx context.Context, o Orphan) error {
 	switch o.Kind {
-	case OrphanExport, OrphanTarget:
-		return s.cfg.Exporters[o.protocol].Remove(ctx, o.uuid)
-	case OrphanCopy:
+	case KindExport, KindTarget:
+		return f.cfg.Exporters[o.protocol].Remove(ctx, o.uuid)
+	case KindCopy:
 		return o.pool.DropIncoming(ctx, o.volume)
 	}
-	d, err := s.cfg.ZFS.Get(ctx, o.Name)
+	d, err := f.cfg.ZFS.Get(ctx, o.Name)
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return pool.WrapError(err, "read %s", o.Name)
 	}
-	err = s.reclaimer.Destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
+	err = f.reclaimer.Destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}
