@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -30,7 +30,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := config.Bind(c.Flags())
-	var req controller.AdoptRequest
+	var req adopt.Request
 	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi for a zvol (required, except for the replica of a volume)")
 	c.Flags().StringVar(&req.Name, "name", "", "name of the volume (default: the last part of the dataset's name)")
 	c.Flags().StringVar(&req.Pool, "pool-name", "", "configured pool to adopt into, if several share the dataset's ZFS pool")
@@ -57,7 +57,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		if err != nil {
 			return err
 		}
-		v, err := volumes.Adopt(c.Context(), req)
+		v, err := volumes.Adopter().Adopt(c.Context(), req)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -50,7 +50,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			} else {
 				e.disk(at, "ext4")
 			}
-			v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: at, Protocol: protocol, Name: "new"})
+			v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: at, Protocol: protocol, Name: "new"})
 			must(t, err)
 			if v.ID != "tank/new" || v.CapacityBytes != 64<<20 || v.Context["protocol"] != protocol {
 				t.Errorf("%+v", v)
@@ -79,7 +79,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			if bytes != 128<<20 {
 				t.Errorf("%d bytes", bytes)
 			}
-			_, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: parent + "/new", Protocol: protocol})
+			_, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: parent + "/new", Protocol: protocol})
 			wantKind(t, err, fault.Exists, "a volume already")
 			must(t, e.Unpublish(t.Context(), v.ID, nodeA))
 			must(t, e.DeleteSnapshot(t.Context(), v.ID+"@s"))
@@ -93,7 +93,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	e := newEnv(t)
 	e.disk("tank/v", "ext3")
-	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/v", Protocol: volume.ISCSI, FSType: "ext3"})
+	v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/v", Protocol: volume.ISCSI, FSType: "ext3"})
 	must(t, err)
 	if v.ID != "tank/v" || v.Context["fsType"] != "ext3" {
 		t.Errorf("%+v", v)
@@ -105,24 +105,24 @@ func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	if again := e.create(r); again.ID != v.ID {
 		t.Errorf("%+v", again)
 	}
-	_, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/none", Protocol: volume.ISCSI})
+	_, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/none", Protocol: volume.ISCSI})
 	wantKind(t, err, fault.NotFound)
 }
 
 // A refused adoption changes no property.
 func TestAdoptRefuses(t *testing.T) {
-	nfs := func(dataset string) controller.AdoptRequest {
-		return controller.AdoptRequest{Dataset: dataset, Protocol: volume.NFS}
+	nfs := func(dataset string) adopt.Request {
+		return adopt.Request{Dataset: dataset, Protocol: volume.NFS}
 	}
-	iscsi := func(dataset string) controller.AdoptRequest {
-		return controller.AdoptRequest{Dataset: dataset, Protocol: volume.ISCSI}
+	iscsi := func(dataset string) adopt.Request {
+		return adopt.Request{Dataset: dataset, Protocol: volume.ISCSI}
 	}
-	sized := func(r controller.AdoptRequest, bytes int64) controller.AdoptRequest { r.SizeBytes = bytes; return r }
-	typed := func(r controller.AdoptRequest, fsType string) controller.AdoptRequest { r.FSType = fsType; return r }
-	named := func(r controller.AdoptRequest, name string) controller.AdoptRequest { r.Name = name; return r }
+	sized := func(r adopt.Request, bytes int64) adopt.Request { r.SizeBytes = bytes; return r }
+	typed := func(r adopt.Request, fsType string) adopt.Request { r.FSType = fsType; return r }
+	named := func(r adopt.Request, name string) adopt.Request { r.Name = name; return r }
 	for name, c := range map[string]struct {
 		prepare func(e *env)
-		request controller.AdoptRequest
+		request adopt.Request
 		kind    error
 		words   string
 	}{
@@ -152,7 +152,7 @@ func TestAdoptRefuses(t *testing.T) {
 		"no pool":   {func(*env) {}, nfs("other/m"), fault.Precondition, "zfs send"},
 		"hidden":    {func(e *env) { must(t, e.Pool.Make(parent+"/.tombstones/m")) }, nfs(parent + "/.tombstones/m"), fault.Precondition, "driver"},
 		"snapshot":  {func(*env) {}, nfs("tank/m@s"), fault.Invalid, "filesystem or zvol"},
-		"protocol":  {func(*env) {}, controller.AdoptRequest{Dataset: "tank/m", Protocol: "smb"}, fault.Invalid, "iscsi, nfs"},
+		"protocol":  {func(*env) {}, adopt.Request{Dataset: "tank/m", Protocol: "smb"}, fault.Invalid, "iscsi, nfs"},
 		"volume":    {func(e *env) { e.create(request("m", volume.NFS)) }, named(nfs(parent+"/m"), "n"), fault.Exists, "already"},
 		"in use": {func(e *env) {
 			e.publish(to(e.create(request("m", volume.ISCSI)), nodeA))
@@ -166,7 +166,7 @@ func TestAdoptRefuses(t *testing.T) {
 			c.prepare(e)
 			before := e.marked("tank/m")
 			names := e.Pool.Names()
-			_, err := e.look().Adopt(t.Context(), c.request)
+			_, err := e.look().Adopter().Adopt(t.Context(), c.request)
 			wantKind(t, err, c.kind, c.words)
 			if !slices.Equal(before, e.marked("tank/m")) || !slices.Equal(names, e.Pool.Names()) {
 				t.Errorf("it was %q and is %q", before, e.marked("tank/m"))
@@ -185,7 +185,7 @@ func TestAdoptIsUndoneWhereTheRenameIsRefused(t *testing.T) {
 	if err := e.Pool.Write(parent+"/full", 16<<20); err == nil {
 		t.Fatal("16 MiB went into 8 MiB")
 	}
-	_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/m", Protocol: volume.NFS, SizeBytes: 4 << 20})
+	_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/m", Protocol: volume.NFS, SizeBytes: 4 << 20})
 	wantKind(t, err, fault.Exhausted)
 	if strings.Contains(err.Error(), "cannot restore the previous properties") {
 		t.Error(err)
@@ -231,9 +231,9 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 				} else {
 					e.disk(at, "ext4")
 				}
-				r := controller.AdoptRequest{Dataset: at, Protocol: protocol, Name: "v"}
+				r := adopt.Request{Dataset: at, Protocol: protocol, Name: "v"}
 				e.Pool.CutAfter(step, errors.New("killed"))
-				_, err := e.look().Adopt(t.Context(), r)
+				_, err := e.look().Adopter().Adopt(t.Context(), r)
 				e.Pool.Heal()
 				if err == nil {
 					if step < 2 {
@@ -249,7 +249,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 						t.Errorf("%s %s, step %d: half a volume: %+v", at, protocol, step, list)
 					}
 					e.publish(to(volume.Volume{ID: "tank/v"}, nodeA))
-					_, err := e.look().Adopt(t.Context(), r)
+					_, err := e.look().Adopter().Adopt(t.Context(), r)
 					if err == nil || !strings.Contains(err.Error(), "tarn volumes") {
 						t.Errorf("%s %s: again: %v", at, protocol, err)
 					}
@@ -260,7 +260,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 				} else if err == nil {
 					must(t, e.Delete(t.Context(), "tank/v"))
 				}
-				v, err := e.look().Adopt(t.Context(), r)
+				v, err := e.look().Adopter().Adopt(t.Context(), r)
 				must(t, err)
 				e.publish(to(v, nodeA))
 				e.wantHealth(v.ID)
@@ -273,7 +273,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 func TestAdoptedSizes(t *testing.T) {
 	e := newEnv(t)
 	e.home("tank/free")
-	v, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/free", Protocol: volume.NFS})
+	v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/free", Protocol: volume.NFS})
 	must(t, err)
 	d, err := e.Pool.Get(t.Context(), parent+"/free")
 	must(t, err)
@@ -281,7 +281,7 @@ func TestAdoptedSizes(t *testing.T) {
 		t.Errorf("%+v, refquota %s", v, have)
 	}
 	e.disk("tank/raw", "")
-	v, err = e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/raw", Protocol: volume.ISCSI, Block: true})
+	v, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/raw", Protocol: volume.ISCSI, Block: true})
 	must(t, err)
 	p := to(v, nodeA)
 	p.Capability = asBlock(volume.SingleNodeWriter)

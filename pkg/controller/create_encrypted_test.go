@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -147,7 +148,7 @@ func TestAdoptKeepsTheWrappedKey(t *testing.T) {
 	e.create(withKey("v", "nfs", "relock", "yes"))
 	must(t, e.Pool.Rename(t.Context(), parent+"/v", "tank/backup"))
 	must(t, e.Pool.Receive("tank/backup"))
-	v, err := e.Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/backup", Protocol: "nfs"})
+	v, err := e.Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/backup", Protocol: "nfs"})
 	must(t, err)
 	e.powerCycle()
 	e.wantKeyLoaded("backup", false)

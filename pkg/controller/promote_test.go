@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -26,7 +27,7 @@ func TestPromotedCloneKeepsTheKeyOfADeletedVolume(t *testing.T) {
 			must(t, e.Reclaimer().Discard(t.Context(), entry))
 		}
 		e.wantDatasets()
-		_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: "tank/mine", Protocol: volume.NFS})
+		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/mine", Protocol: volume.NFS})
 		must(t, err)
 		e.wantData("mine", volume.NFS, "orders")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
@@ -57,7 +58,7 @@ type Config struct {
 	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
 	KMS kms.Clients
 	// Devices is only used by Adopt.
-	Devices Devices
+	Devices adopt.Devices
 	// NodeState is only used by Orphans. It is nil unless the host is also a node.
 	NodeState orphan.NodeState
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
@@ -82,6 +83,7 @@ type Service struct {
 	cfg         Config
 	pools       *pool.Set
 	rules       class.Rules
+	adopter     *adopt.Adopter
 	finder      *orphan.Finder
 	mover       *move.Mover
 	reconciler  *reconcile.Reconciler
@@ -127,6 +129,7 @@ func New(cfg Config) (*Service, error) {
 	s.reconciler = reconcile.New(reconcile.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log}, s.pools, s.keys, s.publisher, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.keys, s.publisher)
 	s.finder = orphan.New(orphan.Config{Naming: cfg.Naming, Exporters: cfg.Exporters, ZFS: cfg.ZFS, NodeState: cfg.NodeState, Operation: cfg.Operation}, s.pools, s.publisher, s.reclaimer, s.observer)
+	s.adopter = adopt.New(adopt.Config{Driver: cfg.Driver, Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Devices: cfg.Devices}, s.pools, s.rules, s.keys, s.publisher, s.reclaimer)
 	if cfg.ManagedKey && cfg.MasterKey != nil {
 		s.publisher.SetMasterKey(cfg.MasterKey)
 	}
@@ -159,6 +162,9 @@ func (s *Service) Mover() *move.Mover { return s.mover }
 
 // Finder returns the part that finds and removes what belongs to no volume, and lists the volumes that can be recovered.
 func (s *Service) Finder() *orphan.Finder { return s.finder }
+
+// Adopter returns the part that turns an existing dataset into a volume.
+func (s *Service) Adopter() *adopt.Adopter { return s.adopter }
 
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -15,7 +16,7 @@ import (
 func TestAdoptOfAPath(t *testing.T) {
 	e := newEnv(t)
 	adopt := func(typed, protocol string) error {
-		_, err := e.look().Adopt(t.Context(), controller.AdoptRequest{Dataset: typed, Protocol: protocol})
+		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: typed, Protocol: protocol})
 		return err
 	}
 	e.home("tank/data")

@@ -1,4 +1,4 @@
-package controller
+package adopt
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// AdoptRequest describes an existing dataset to convert into a volume.
-type AdoptRequest struct {
+// Request describes an existing dataset to convert into a volume.
+type Request struct {
 	Dataset string
 	// Protocol is optional for the replica of a volume.
 	Protocol string
@@ -62,12 +62,12 @@ type Devices interface {
 //
 // Adopt returns fault.NotFound if the dataset does not exist, fault.Exists if the name is
 // taken, and fault.Precondition if the dataset is in use or unsuitable.
-func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, error) {
+func (ad *Adopter) Adopt(ctx context.Context, r Request) (volume.Volume, error) {
 	var err error
-	if r.Dataset, err = s.datasetName(ctx, r.Dataset); err != nil {
+	if r.Dataset, err = ad.datasetName(ctx, r.Dataset); err != nil {
 		return volume.Volume{}, err
 	}
-	a := adoption{Service: s, request: r}
+	a := adoption{ad: ad, request: r}
 	if r.Protocol != "" {
 		if err := a.checkProtocol(); err != nil {
 			return volume.Volume{}, err
@@ -76,7 +76,7 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, err
 	if err := a.choosePool(); err != nil {
 		return volume.Volume{}, err
 	}
-	v, err := op.Get(ctx, s.pools.Read("adopt", a.p.Name), a.run)
+	v, err := op.Get(ctx, ad.pools.Read("adopt", a.p.Name), a.run)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -90,8 +90,8 @@ func (s *Service) Adopt(ctx context.Context, r AdoptRequest) (volume.Volume, err
 
 // adoption contains the state of one call to Adopt.
 type adoption struct {
-	*Service
-	request AdoptRequest
+	ad      *Adopter
+	request Request
 	p       *pool.Pool
 	id      volume.ID
 	// The field "name" is the volume name. The field "to" is the name that the dataset has after
@@ -114,8 +114,8 @@ func (a *adoption) checkProtocol() error {
 	switch protocol := a.request.Protocol; {
 	case protocol == "":
 		return fault.New(fault.Invalid, "--protocol is missing: nfs for a filesystem, iscsi for a zvol")
-	case a.cfg.Exporters[protocol] == nil:
-		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.publisher.Protocols(), ", "))
+	case a.ad.cfg.Exporters[protocol] == nil:
+		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.ad.publisher.Protocols(), ", "))
 	}
 	return nil
 }
@@ -128,11 +128,11 @@ func (a *adoption) choosePool() error {
 	if !below || strings.Contains(whole, "@") {
 		return fault.New(fault.Invalid, "%q cannot become a volume: specify a filesystem or zvol, such as tank/data", volume.Printable(whole))
 	}
-	if a.request.Pool != "" && a.pools.Find(a.request.Pool) == nil {
-		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.pools.Names(), ", "))
+	if a.request.Pool != "" && a.ad.pools.Find(a.request.Pool) == nil {
+		return fault.New(fault.Invalid, "no pool %q is configured; the pools are %s", volume.Printable(a.request.Pool), strings.Join(a.ad.pools.Names(), ", "))
 	}
 	var candidates []string
-	for _, p := range a.pools.All() {
+	for _, p := range a.ad.pools.All() {
 		if strings.HasPrefix(p.Parent+"/", whole+"/") {
 			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.Name)
 		}
@@ -147,7 +147,7 @@ func (a *adoption) choosePool() error {
 	switch {
 	case a.p != nil:
 	case len(candidates) == 1:
-		a.p = a.pools.Find(candidates[0])
+		a.p = a.ad.pools.Find(candidates[0])
 	case len(candidates) == 0:
 		return fault.New(fault.Precondition, "%s cannot be adopted: this driver has no parent dataset in zpool %s; check the dataset name, or copy the dataset to a configured pool with `zfs send` and `zfs receive` first", whole, zpool)
 	default:
@@ -192,7 +192,9 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 		return volume.Volume{}, err
 	}
 	if a.needsCloneMove() {
-		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error { return a.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: old}) })
+		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error {
+			return a.ad.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: old})
+		})
 		if errors.Is(err, errChangedDuringMove) {
 			a.warn("%s was kept, because %v", a.dataset.Name, err)
 		} else if err != nil {
@@ -224,7 +226,7 @@ func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
 		return err
 	}
 	if a.encryption.Encrypted && a.dataset.Type() == zfs.Filesystem {
-		if err := a.cfg.Host.FinishAccounting(ctx, a.dataset.Name); err != nil {
+		if err := a.ad.cfg.Host.FinishAccounting(ctx, a.dataset.Name); err != nil {
 			return pool.WrapError(err, "prepare %s for its first mount", a.dataset.Name)
 		}
 	}
@@ -241,7 +243,7 @@ func (a *adoption) needsCloneMove() bool {
 	return path.Dir(d.Name) != a.p.Parent && !a.p.CanMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
 }
 
-func (a *adoption) cloneMove() cloneMove { return cloneMove{a.cfg.ZFS, a.dataset.Name, a.to} }
+func (a *adoption) cloneMove() cloneMove { return cloneMove{a.ad.cfg.ZFS, a.dataset.Name, a.to} }
 
 // findInterruptedMove returns the UUID of the volume that an earlier call has created with a
 // cloneMove, or "". It removes a clone that lost its properties in a power loss.
@@ -249,7 +251,7 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 	if !a.needsCloneMove() {
 		return "", nil
 	}
-	d, err := a.cfg.ZFS.Get(ctx, a.to)
+	d, err := a.ad.cfg.ZFS.Get(ctx, a.to)
 	if errors.Is(err, zfs.ErrNotExist) {
 		return "", nil
 	}
@@ -257,152 +259,16 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 		return "", pool.WrapError(err, "read %s", a.to)
 	}
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
-		return "", pool.WrapError(a.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
+		return "", pool.WrapError(a.ad.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
 	return record.UUIDOf(d), nil
 }
 
 func (a *adoption) readDataset(ctx context.Context) error {
-	d, err := a.cfg.ZFS.Get(ctx, a.request.Dataset)
+	d, err := a.ad.cfg.ZFS.Get(ctx, a.request.Dataset)
 	if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrNoParent) {
 		return fault.New(fault.NotFound, "dataset %s does not exist; if it was adopted before, `tarn volumes` shows it", volume.Printable(a.request.Dataset))
 	}
 	a.dataset = d
 	return pool.WrapError(err, "read %s", a.request.Dataset)
-}
-
-// convert sets the missing properties and then turns the dataset into a volume in one atomic
-// step. After a failure, convert restores the previous values of those properties.
-func (a *adoption) convert(ctx context.Context, marks, native []zfs.Setting) error {
-	from := a.request.Dataset
-	refuse := func(err error, set []zfs.Setting) error {
-		err = pool.WrapError(err, "adopt %s as volume %s", from, a.id)
-		set = slices.Clone(set)
-		for _, name := range []string{"mountpoint", "canmount"} { // dropStale can change these, so restore them as well
-			if a.hasNoMountpoint() && !slices.ContainsFunc(set, func(s zfs.Setting) bool { return s.Name == name }) {
-				set = append(set, zfs.Setting{Name: name})
-			}
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pool.CleanupTimeout)
-		defer cancel()
-		if undo := a.pools.RestoreProperties(ctx, &record.Volume{Dataset: a.dataset}, set); undo != nil {
-			return fault.New(fault.KindOr(err, fault.Precondition), "%w; cannot restore the previous properties: %v", err, undo)
-		}
-		return err
-	}
-	if err := a.dropStale(ctx, marks); err != nil {
-		return refuse(err, nil)
-	}
-	all := slices.Concat(native, marks)
-	if a.isInPlace() {
-		last := marks[0] // the name property makes the dataset a volume, so set it last
-		all = slices.Concat(native, marks[1:])
-		if err := a.cfg.ZFS.SetAll(ctx, from, all); err != nil {
-			return refuse(err, all)
-		}
-		if err := a.cfg.ZFS.Set(ctx, from, last); err != nil {
-			return refuse(err, append(all, last))
-		}
-		return nil
-	}
-	if err := a.cfg.ZFS.SetAll(ctx, from, all); err != nil {
-		return refuse(err, all)
-	}
-	if err := a.cfg.ZFS.Rename(ctx, from, a.to); err != nil {
-		return refuse(err, all)
-	}
-	return nil
-}
-
-// dropStale removes outdated driver properties from the dataset. For example, a dataset from
-// `zfs receive` can still list its publications on the sending host. If the mountpoint is
-// "none" or "legacy", dropStale resets it to the inherited value.
-func (a *adoption) dropStale(ctx context.Context, marks []zfs.Setting) error {
-	kept := map[string]bool{}
-	for _, m := range marks {
-		kept[m.Name] = true
-	}
-	var stale []string
-	for _, name := range a.dataset.OwnPropertyNames(volume.PropPrefix) {
-		if !kept[name] {
-			stale = append(stale, name)
-		}
-	}
-	if a.hasNoMountpoint() {
-		// Set canmount=noauto first. Otherwise ZFS mounts the dataset as soon as the mountpoint is
-		// reset (zfsprops(7), mountpoint).
-		if err := a.cfg.ZFS.Set(ctx, a.request.Dataset, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
-			return pool.WrapError(err, "keep %s from being mounted", a.request.Dataset)
-		}
-		stale = append(stale, "mountpoint")
-	}
-	for _, name := range stale {
-		if err := a.cfg.ZFS.Inherit(ctx, a.request.Dataset, name); err != nil {
-			return pool.WrapError(err, "remove %s from %s", name, a.request.Dataset)
-		}
-	}
-	return nil
-}
-
-// hasNoMountpoint reports whether the dataset's own mountpoint is "none" or "legacy".
-func (a *adoption) hasNoMountpoint() bool {
-	own, set := a.dataset.Own("mountpoint")
-	return set && !strings.HasPrefix(own, "/")
-}
-
-// readBack verifies that the dataset is now a usable volume with the given uuid.
-func (a *adoption) readBack(ctx context.Context, uuid string) (*record.Volume, error) {
-	d, err := a.cfg.ZFS.Get(ctx, a.to)
-	if err != nil {
-		return nil, pool.WrapError(err, "read volume %s", a.id)
-	}
-	r, err := record.ParseUsable(a.id, d)
-	if err != nil {
-		return nil, err
-	}
-	if r.UUID != uuid {
-		return nil, fault.New(fault.Aborted, "another process changed %s during the adoption: see `tarn volumes`", a.to)
-	}
-	return r, nil
-}
-
-// VolumeSettings returns the user properties of the new volume. The first element is the
-// name property.
-func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
-	if p.Encrypted && !a.encryption.Encrypted {
-		a.warn("the original of volume %s had its own key, but this dataset has no wrapped key: send encrypted volumes with `zfs send --raw --props`", a.id)
-	}
-	p.Encryption = a.encryption
-	list, err := record.VolumeSettings(a.name, uuid, p, caps, bytes)
-	var kept []zfs.Setting
-	if err == nil && a.former != nil {
-		kept, err = a.former.Settings(a.name)
-	}
-	return slices.Concat(list, kept, a.keySettings), err
-}
-
-// baseParams returns the parameters of the former volume, or else the defaults.
-func (a *adoption) baseParams() (class.Params, error) {
-	var p class.Params
-	var err error
-	if a.former != nil {
-		p = a.former.Params
-	} else if p, err = a.rules.Parse(a.request.Protocol, nil); err != nil {
-		return p, err
-	}
-	p.Pool, p.Thin = a.p.Name, p.Thin && a.dataset.Bytes("refreservation") == 0
-	return p, nil
-}
-
-// ChangedSettings returns only the settings that differ from the dataset's own values. An
-// inherited value would change with the parent. Unchanged settings must be skipped, because ZFS
-// briefly removes the zvol's device whenever volmode is set.
-func (a *adoption) changedSettings(list []zfs.Setting) []zfs.Setting {
-	var rest []zfs.Setting
-	for _, set := range list {
-		if have, _ := a.dataset.Own(set.Name); have != set.Value {
-			rest = append(rest, set)
-		}
-	}
-	return rest
 }

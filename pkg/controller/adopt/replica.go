@@ -1,4 +1,4 @@
-package controller
+package adopt
 
 import (
 	"context"
@@ -42,7 +42,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	if !record.IsIdleReplica(d) {
 		return refusal
 	}
-	for _, p := range a.pools.All() {
+	for _, p := range a.ad.pools.All() {
 		if slices.Contains([]string{p.Parent, p.Dataset(record.TombstoneDir), p.Dataset(record.IncomingDir)}, above) {
 			return refusal
 		}
@@ -50,7 +50,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	// A backup of a whole parent includes the driver's mark. A daemon makes the mark local
 	// when it starts to serve such a parent.
 	for name := above; name != "." && name != a.p.Parent; name = path.Dir(name) {
-		ancestor, err := a.cfg.ZFS.Get(ctx, name)
+		ancestor, err := a.ad.cfg.ZFS.Get(ctx, name)
 		if err != nil {
 			return pool.WrapError(err, "read %s", name)
 		}
@@ -64,15 +64,15 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 // tidyReplica gives a new volume the state that `zfs receive` does not preserve. The volume works
 // without these steps, so their failures are only warnings.
 func (a *adoption) tidyReplica(ctx context.Context, r *record.Volume) {
-	warning, err := a.reclaimer.ReserveAgain(ctx, r, r.Dataset.Name)
+	warning, err := a.ad.reclaimer.ReserveAgain(ctx, r, r.Dataset.Name)
 	if warning != "" {
 		a.warn("%s", warning)
 	}
-	snapshots, unlisted := a.cfg.ZFS.Snapshots(ctx, a.p.Parent)
+	snapshots, unlisted := a.ad.cfg.ZFS.Snapshots(ctx, a.p.Parent)
 	err = errors.Join(err, unlisted)
 	for _, d := range snapshots {
 		if of, name, _ := zfs.CutSnapshot(d.Name); of == r.Dataset.Name && record.IsHiddenName(name) {
-			if failed := a.cfg.ZFS.DestroyDeferred(ctx, d.Name); !errors.Is(failed, zfs.ErrNotExist) {
+			if failed := a.ad.cfg.ZFS.DestroyDeferred(ctx, d.Name); !errors.Is(failed, zfs.ErrNotExist) {
 				err = errors.Join(err, failed)
 			}
 		}

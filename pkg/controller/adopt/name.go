@@ -1,4 +1,4 @@
-package controller
+package adopt
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 // datasetName converts user input into a dataset name. The input can be a dataset name,
 // optionally with a trailing slash, or a device path in /dev/zvol. Any other path is
 // rejected as ambiguous, because several datasets can have the same mountpoint.
-func (s *Service) datasetName(ctx context.Context, typed string) (string, error) {
+func (ad *Adopter) datasetName(ctx context.Context, typed string) (string, error) {
 	if zvol, ok := strings.CutPrefix(typed, zfs.DevicePath("")); ok {
 		typed = strings.ReplaceAll(zvol, "+", " ")
 	}
 	if !strings.HasPrefix(typed, "/") && !strings.HasPrefix(typed, ".") {
 		return strings.TrimRight(typed, "/"), nil
 	}
-	mounts, err := s.cfg.Host.Mounts(ctx)
+	mounts, err := ad.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package controller
+package adopt
 
 import (
 	"context"
@@ -42,14 +42,14 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if want := record.DatasetTypes[volume.KindOf(a.request.Protocol)]; d.Type() != want {
 		return refuse("protocol %s needs a %s, but the dataset is a %s", a.request.Protocol, want, d.Type())
 	}
-	parent, err := a.cfg.ZFS.Get(ctx, a.p.Parent)
+	parent, err := a.ad.cfg.ZFS.Get(ctx, a.p.Parent)
 	if err != nil {
 		return pool.WrapError(err, "read parent %s", a.p.Parent)
 	}
-	if mark := record.ReadDriverMark(parent); !mark.Own || mark.Driver != a.cfg.Driver {
+	if mark := record.ReadDriverMark(parent); !mark.Own || mark.Driver != a.ad.cfg.Driver {
 		return refuse("parent %s belongs to no driver yet: start the daemon once to initialize the parent dataset", a.p.Parent)
 	}
-	children, err := a.cfg.ZFS.Inventory(ctx, d.Name)
+	children, err := a.ad.cfg.ZFS.Inventory(ctx, d.Name)
 	if err != nil {
 		return pool.WrapError(err, "list the children of %s", d.Name)
 	}
@@ -59,7 +59,7 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	if a.isInPlace() {
 		return nil
 	}
-	switch _, err := a.cfg.ZFS.Get(ctx, a.to); {
+	switch _, err := a.ad.cfg.ZFS.Get(ctx, a.to); {
 	case err == nil:
 		return fault.New(fault.Exists, "the name is taken: %s exists; choose a different volume name with --name", a.to)
 	case !errors.Is(err, zfs.ErrNotExist):
@@ -128,12 +128,12 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 
 // checkNotMounted returns an error if the filesystem is mounted on this host.
 func (a *adoption) checkNotMounted(ctx context.Context) error {
-	dir, mounted, err := a.cfg.Host.MountedAt(ctx, a.dataset.Name)
+	dir, mounted, err := a.ad.cfg.Host.MountedAt(ctx, a.dataset.Name)
 	if err != nil || !mounted {
 		return err
 	}
 	var open []string
-	if e, ok := a.cfg.Exporters[volume.NFS].(publish.ForeignLister); ok {
+	if e, ok := a.ad.cfg.Exporters[volume.NFS].(publish.ForeignLister); ok {
 		list, err := e.ListForeign(ctx)
 		if err != nil {
 			return err
@@ -162,7 +162,7 @@ func (a *adoption) checkMountpoint(ctx context.Context) error {
 	if err := pool.CheckSharePath(dir); err != nil {
 		return fault.New(fault.Precondition, "%s cannot be adopted: %w, for example with %s", a.dataset.Name, err, remedy)
 	}
-	mounts, err := a.cfg.Host.Mounts(ctx)
+	mounts, err := a.ad.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if a.request.SizeBytes != 0 && a.request.SizeBytes != bytes {
 		return nil, nil, fault.New(fault.Invalid, "cannot resize during adoption: a zvol keeps its size of %s; omit --size and expand the volume later", volume.Size(bytes))
 	}
-	users, err := a.cfg.Devices.Users(device)
+	users, err := a.ad.cfg.Devices.Users(device)
 	if err != nil {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: cannot inspect its device (%w): check that volmode is not none", d.Name, err)
 	}
@@ -229,7 +229,7 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device
 // fsTypeOn returns the filesystem type on a zvol. It fails if the type is unsupported or
 // differs from the request, because nodes would refuse to mount the volume.
 func (a *adoption) fsTypeOn(ctx context.Context, device string) (string, error) {
-	fsType, what, err := a.cfg.Devices.Filesystem(ctx, device)
+	fsType, what, err := a.ad.cfg.Devices.Filesystem(ctx, device)
 	switch {
 	case err != nil:
 		return "", err

@@ -1,4 +1,4 @@
-package controller
+package adopt
 
 import (
 	"cmp"
@@ -29,12 +29,12 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 		return err
 	}
 	// The root can be a volume, whose key the daemon may be changing.
-	release, err := a.keys.Lock(ctx, sharedKeyID(holders))
+	release, err := a.ad.keys.Lock(ctx, sharedKeyID(holders))
 	if err != nil {
 		return err
 	}
 	defer release()
-	root, err := a.cfg.ZFS.Get(ctx, a.dataset.EncryptionRoot())
+	root, err := a.ad.cfg.ZFS.Get(ctx, a.dataset.EncryptionRoot())
 	if err != nil {
 		return pool.WrapError(err, "read the encryption root of %s", a.dataset.Name)
 	}
@@ -70,7 +70,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 	names := []string{root}
 	if !strings.HasPrefix(d.Name, root+"/") {
 		zpool, _, _ := strings.Cut(root, "/")
-		states, err := a.cfg.ZFS.KeyStates(ctx, zpool)
+		states, err := a.ad.cfg.ZFS.KeyStates(ctx, zpool)
 		if err != nil {
 			return nil, pool.WrapError(err, "find the datasets that share the key of %s", d.Name)
 		}
@@ -79,7 +79,7 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 	}
 	var holders []zfs.Dataset
 	for _, name := range names {
-		other, err := a.cfg.ZFS.Lookup(ctx, name)
+		other, err := a.ad.cfg.ZFS.Lookup(ctx, name)
 		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return nil, pool.WrapError(err, "read %s", name)
 		}
@@ -102,9 +102,9 @@ func sharedKeyID(holders []zfs.Dataset) string {
 
 // findKeyRecord returns the first record that opens the encryption root, and loads the key.
 func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders []zfs.Dataset) (record.Key, error) {
-	try := a.cfg.ZFS.CheckKey
+	try := a.ad.cfg.ZFS.CheckKey
 	if root.KeyMissing() {
-		try = a.cfg.ZFS.LoadKey
+		try = a.ad.cfg.ZFS.LoadKey
 	}
 	var first error
 	tried := map[string]bool{}
@@ -113,7 +113,7 @@ func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders 
 		k, err := record.ReadKey(d)
 		if err == nil && !tried[stored] {
 			tried[stored] = true
-			if err = a.keys.TryKeys(ctx, root.Name, k, try); err == nil {
+			if err = a.ad.keys.TryKeys(ctx, root.Name, k, try); err == nil {
 				return k, nil
 			}
 		}
@@ -133,12 +133,12 @@ func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k rec
 	}
 	own, err := record.ReadKey(root)
 	if err == nil {
-		err = a.keys.TryKeys(ctx, root.Name, own, a.cfg.ZFS.CheckKey)
+		err = a.ad.keys.TryKeys(ctx, root.Name, own, a.ad.cfg.ZFS.CheckKey)
 	}
 	if fault.Kind(err) != fault.Precondition {
 		return err
 	}
-	return a.keys.WriteRecord(ctx, root, k)
+	return a.ad.keys.WriteRecord(ctx, root, k)
 }
 
 // waitForDevice waits until udev has created the device link of a zvol that was just unlocked.
@@ -147,7 +147,7 @@ func (a *adoption) waitForDevice(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		if _, err := a.cfg.Devices.Users(zfs.DevicePath(a.dataset.Name)); err == nil {
+		if _, err := a.ad.cfg.Devices.Users(zfs.DevicePath(a.dataset.Name)); err == nil {
 			return
 		}
 	}

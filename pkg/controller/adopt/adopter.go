@@ -1,0 +1,37 @@
+package adopt
+
+import (
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/export"
+)
+
+// Config holds the settings and dependencies of an Adopter.
+type Config struct {
+	// Driver is the driver name. It is stored on each parent dataset to mark ownership.
+	Driver string
+	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
+	Exporters map[string]export.Exporter
+	ZFS       pool.ZFS
+	Host      pool.Host
+	// Devices is only used by Adopt.
+	Devices Devices
+}
+
+// Adopter turns an existing dataset into a volume.
+type Adopter struct {
+	cfg       Config
+	pools     *pool.Set
+	rules     class.Rules
+	keys      *keyring.Keyring
+	publisher *publish.Publisher
+	reclaimer *reclaim.Reclaimer
+}
+
+// New returns an Adopter.
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, publisher *publish.Publisher, reclaimer *reclaim.Reclaimer) *Adopter {
+	return &Adopter{cfg: cfg, pools: pools, rules: rules, keys: keys, publisher: publisher, reclaimer: reclaimer}
+}
