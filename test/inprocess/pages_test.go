@@ -51,7 +51,8 @@ func (z crowded) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, e
 // is full, so a client that ignores next_token gets whatever fits into a message.
 func TestListsFitAMessage(t *testing.T) {
 	const entries = 40_000
-	o := newOrchestrator(t, "nfs", inZFS(func(z pool.ZFS) pool.ZFS { return crowded{z, entries - 1} }))
+	o := newOrchestrator(t, "nfs", inZFS(func(z pool.ZFS) pool.ZFS { return crowded{z, entries - 1} }),
+		func(p *Parts) { p.Operation = 5 * time.Minute }) // the race detector makes such a listing slow
 	ctx, name := t.Context(), strings.Repeat("n", 40)
 	o.parameters["mountOptions"] = "hard,noatime,rsize=1048576,wsize=1048576"
 	o.must(o.make(name, o.parameters))
