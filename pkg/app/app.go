@@ -6,18 +6,22 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
 )
 
 // drainTimeout is how long shutdown waits for running calls.
@@ -39,6 +43,27 @@ func NewLog(c config.Config, to io.Writer) (*logrus.Logger, error) {
 		log.SetFormatter(&logrus.JSONFormatter{})
 	}
 	return log, nil
+}
+
+// daemon holds what the steps of Run share.
+type daemon struct {
+	cfg      config.Config
+	log      *logrus.Logger
+	keys     keys
+	tlsFiles *certs.Source
+	mon      *monitor
+	tracer   *trace.Tracer
+	runner   *run.Runner
+	identity *csi.Identity
+	// volumes and node are nil if the mode lacks their service.
+	volumes *controller.Service
+	node    *csi.Node
+
+	// work runs the background loops, which end when stop is called.
+	work errgroup.Group
+	stop context.CancelFunc
+	// cleanups run in reverse order when Run returns.
+	cleanups []func()
 }
 
 // Run serves CSI requests until ctx is canceled, then waits for running operations.
@@ -77,85 +102,117 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	defer closeTracer(tracer, log) // runs after all sources of spans have stopped
 	runner := run.New(log, mon.metrics.Child, tracer.Child)
 	mon.sources.Children = runner.Live
-	identity := &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }}
-	var ctrl *csi.Controller
-	var node *csi.Node
 
 	// Running calls need the background work during shutdown, so canceling ctx must not stop
 	// that work.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	var work errgroup.Group
-
-	var commands admin.Server
-	var volumes *controller.Service
+	d := &daemon{
+		cfg: c, log: log, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
+		identity: &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
+	}
+	defer d.cleanUp()
 	if c.Mode != config.Node {
-		volumes, err = daemonVolumes(c, keys.master, runner, log)
-		if err != nil {
+		if err := d.startController(background, k8s); err != nil {
 			return err
 		}
-		defer volumes.Close() //nolint:errcheck // the process is exiting
-		if err := k8s.keepKeys(c, keys.master, volumes, log); err != nil {
-			return err
-		}
-		ctrl = &csi.Controller{Volumes: volumes}
-		identity.Ready = volumes.Ready
-		mon.addController(volumes)
-		work.Go(func() error { volumes.Run(background); return nil })
-		if k8s != nil {
-			mon.sources.CSIDriver = k8s.watcher.Fields
-			work.Go(func() error { k8s.run(background, c, volumes.Reconciler().Last, mon.metrics); return nil })
-			work.Go(func() error { k8s.trackClaims(background, c, volumes); return nil })
-		}
-		defer drainOperations(log, volumes.Drain, drainTimeout)
 	}
 	if c.Mode != config.Controller {
-		n, pools, err := newNode(c, keys, runner, log)
-		if err != nil {
+		if err := d.startNode(background); err != nil {
 			return err
 		}
-		defer drainOperations(log, n.Drain, nodeDrainTimeout)
-		pods, closeClient, err := newEphemeral(c, n, volumes, log)
-		if err != nil {
-			return err
-		}
-		defer closeClient() //nolint:errcheck // the process is exiting
-		node = &csi.Node{Node: n, Ephemeral: pods, MaxVolumes: c.MaxVolumesPerNode, Topology: c.Topology}
-		health := newHealth(n.Ready)
-		mon.addNode(n, health)
-		pools.start(background, &work, n, tlsFiles, mon)
-		work.Go(func() error { health.run(background); return nil })
-		work.Go(func() error { n.Run(background); return nil })
-		if keys.fetcher != nil {
-			work.Go(func() error { keys.fetcher.Run(background); return nil })
-		}
-		identity.Ready = chainChecks(identity.Ready, health.last)
 	}
+	return d.serve(ctx, background, httpListener)
+}
 
+func (d *daemon) atExit(cleanup func()) { d.cleanups = append(d.cleanups, cleanup) }
+
+func (d *daemon) cleanUp() {
+	for _, cleanup := range slices.Backward(d.cleanups) {
+		cleanup()
+	}
+}
+
+// startController builds the controller service and starts its loops. k8s is nil outside a cluster.
+func (d *daemon) startController(background context.Context, k8s *cluster) error {
+	volumes, err := daemonVolumes(d.cfg, d.keys.master, d.runner, d.log)
+	if err != nil {
+		return err
+	}
+	d.atExit(func() { _ = volumes.Close() }) // the process is exiting
+	if err := k8s.keepKeys(d.cfg, d.keys.master, volumes, d.log); err != nil {
+		return err
+	}
+	d.volumes = volumes
+	d.identity.Ready = volumes.Ready
+	d.mon.addController(volumes)
+	d.work.Go(func() error { volumes.Run(background); return nil })
+	if k8s != nil {
+		d.mon.sources.CSIDriver = k8s.watcher.Fields
+		d.work.Go(func() error { k8s.run(background, d.cfg, volumes.Reconciler().Last, d.mon.metrics); return nil })
+		d.work.Go(func() error { k8s.trackClaims(background, d.cfg, volumes); return nil })
+	}
+	d.atExit(func() { drainOperations(d.log, volumes.Drain, drainTimeout) })
+	return nil
+}
+
+// startNode builds the node service and starts its loops. It must run after startController,
+// because ephemeral volumes use the controller of the same process.
+func (d *daemon) startNode(background context.Context) error {
+	n, pools, err := newNode(d.cfg, d.keys, d.runner, d.log)
+	if err != nil {
+		return err
+	}
+	d.atExit(func() { drainOperations(d.log, n.Drain, nodeDrainTimeout) })
+	pods, closeClient, err := newEphemeral(d.cfg, n, d.volumes, d.log)
+	if err != nil {
+		return err
+	}
+	d.atExit(func() { _ = closeClient() }) // the process is exiting
+	d.node = &csi.Node{Node: n, Ephemeral: pods, MaxVolumes: d.cfg.MaxVolumesPerNode, Topology: d.cfg.Topology}
+	health := newHealth(n.Ready)
+	d.mon.addNode(n, health)
+	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
+	d.work.Go(func() error { health.run(background); return nil })
+	d.work.Go(func() error { n.Run(background); return nil })
+	if d.keys.fetcher != nil {
+		d.work.Go(func() error { d.keys.fetcher.Run(background); return nil })
+	}
+	d.identity.Ready = chainChecks(d.identity.Ready, health.last)
+	return nil
+}
+
+// serve answers requests on all sockets until ctx ends, and then stops the background loops.
+// httpListener may be nil.
+func (d *daemon) serve(ctx, background context.Context, httpListener net.Listener) error {
+	c, log, mon, volumes := d.cfg, d.log, d.mon, d.volumes
 	listener, err := listen(c.Endpoint)
 	if err != nil {
 		return err
 	}
-	hosted, err := listenDirectory(c, volumes, tlsFiles, log)
+	hosted, err := listenDirectory(c, volumes, d.tlsFiles, log)
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer
-		work.Go(func() error { return hosted.run(background) })
+		d.work.Go(func() error { return hosted.run(background) })
 	}
+	var ctrl *csi.Controller
 	if volumes != nil {
+		ctrl = &csi.Controller{Volumes: volumes}
+		var commands admin.Server
 		handleKeys(&commands, volumes)
 		handleFind(&commands, volumes)
 		handleTrash(&commands, volumes)
 		handleDrains(&commands, volumes, hosted)
-		work.Go(func() error { return serveAdmin(background, c, &commands, log) })
+		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
-	work.Go(func() error { serveSummary(background, c, log); return nil })
+	d.work.Go(func() error { serveSummary(background, c, log); return nil })
 	if httpListener != nil {
-		http := mon.server(readyOrStandby(volumes, identity.Ready))
-		work.Go(func() error {
+		http := mon.server(readyOrStandby(volumes, d.identity.Ready))
+		d.work.Go(func() error {
 			err := serveHTTP(background, httpListener, http)
 			if err != nil {
 				log.WithError(err).Error("HTTP server stopped; volumes are not affected")
@@ -164,8 +221,8 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		})
 		log.WithField("address", httpListener.Addr().String()).Info("listening for metrics, health and status page requests")
 	}
-	server := grpc.NewServer(append(limit.SocketOptions(), tracer.Server(), grpc.ChainUnaryInterceptor(mon.metrics.Unary, tracer.Unary, csi.Interceptor(log, c.OperationTimeout)))...)
-	csi.Register(server, identity, ctrl, node)
+	server := grpc.NewServer(append(limit.SocketOptions(), d.tracer.Server(), grpc.ChainUnaryInterceptor(mon.metrics.Unary, d.tracer.Unary, csi.Interceptor(log, c.OperationTimeout)))...)
+	csi.Register(server, d.identity, ctrl, d.node)
 	mon.metrics.InitCalls(server.GetServiceInfo())
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": Version}).Info("serving")
 
@@ -178,8 +235,8 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		stopServer(server)
 		err = <-served
 	}
-	stop()
-	return errors.Join(err, work.Wait())
+	d.stop()
+	return errors.Join(err, d.work.Wait())
 }
 
 // stopServer stops the server gracefully, or by force after drainTimeout.
