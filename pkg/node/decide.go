@@ -74,15 +74,15 @@ func decideMounted(stage *stageOp, state *pathState) (pathPlan, error) {
 	top := state.mounts[len(state.mounts)-1]
 	replace := func(why string) (pathPlan, error) { return pathPlan{replaceMount, why}, nil }
 	switch {
-	case stage.Protocol != volume.NFS && top.FSType != stage.FSType:
+	case stage.kind() != volume.Filesystem && top.FSType != stage.FSType:
 		return pathPlan{}, fault.New(fault.Exists, "volume %s is staged at %s with fs type %s: unstage it first", stage.VolumeID, stage.StagingPath, top.FSType)
 	case len(state.mounts) > 1:
 		return replace("it is mounted there more than once")
-	case stage.Protocol == volume.ISCSI && !state.attached:
+	case stage.kind() == volume.Disk && !state.attached:
 		return replace("its disk is gone")
 	case !top.current:
 		return replace("its disk has reconnected with a different device number")
-	case stage.Protocol == volume.ISCSI && top.Root != "/":
+	case stage.kind() == volume.Disk && top.Root != "/":
 		return replace("only a subdirectory is mounted there")
 	case !stage.ReadOnly && isFilesystemReadOnly(top.Info):
 		return replace("its filesystem has become read-only")

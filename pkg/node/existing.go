@@ -15,8 +15,6 @@ import (
 // deviceNumber identifies a block device.
 type deviceNumber struct{ major, minor int }
 
-func isNFS(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
-
 // isDeviceBind reports whether the mount looks like a bind mount of a device node. The
 // source of such a mount is a path inside a devtmpfs or tmpfs.
 func isDeviceBind(i mount.Info) bool {
@@ -54,15 +52,15 @@ func (s *Service) isVolumeDisk(n deviceNumber, rec *stageRecord) bool {
 
 // isVolumeMount reports whether i is a mount of the volume's filesystem.
 func (s *Service) isVolumeMount(i mount.Info, rec *stageRecord) bool {
-	if rec.Protocol == volume.NFS {
-		return isNFS(i.FSType) && i.Source == rec.Source
+	if rec.kind() == volume.Filesystem {
+		return volume.IsNFSFilesystem(i.FSType) && i.Source == rec.Source
 	}
 	return s.isVolumeDisk(deviceNumber{i.Major, i.Minor}, rec)
 }
 
 // isVolumeDeviceBind reports whether i is a bind mount of the volume's device node.
 func (s *Service) isVolumeDeviceBind(i mount.Info, rec *stageRecord) bool {
-	if rec.Protocol != volume.ISCSI || !isDeviceBind(i) {
+	if rec.kind() != volume.Disk || !isDeviceBind(i) {
 		return false
 	}
 	major, minor, err := s.Host.DeviceNumber(i.Target)
@@ -95,7 +93,7 @@ func (s *Service) findDevice(ctx context.Context, rec *stageRecord) (attach.Devi
 }
 
 func (s *Service) setDevice(rec *stageRecord, d attach.Device) {
-	if rec.Protocol == volume.NFS {
+	if rec.kind() == volume.Filesystem {
 		rec.Source = d.Path
 		return
 	}
@@ -176,7 +174,7 @@ func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n de
 		VolumeID: volumeID, StagingPath: stagingPath, Type: volume.Mount.String(),
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
-	if isNFS(i.FSType) && s.Attachers[volume.NFS] != nil {
+	if volume.IsNFSFilesystem(i.FSType) && s.Attachers[volume.NFS] != nil {
 		server, share, ok := strings.Cut(i.Source, ":/")
 		if ok {
 			rec.Protocol, rec.FSType, rec.Source = volume.NFS, fsTypeNFS, i.Source

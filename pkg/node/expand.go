@@ -88,7 +88,7 @@ func (s *Service) expand(ctx context.Context, r *ExpandRequest) (int64, error) {
 	if r.Type != 0 && r.Type.String() != p.record.Type {
 		return 0, fault.New(fault.Invalid, "volume %s has access type %s at %s, but the request specifies access type %s", r.VolumeID, p.record.Type, r.Path, r.Type)
 	}
-	if p.isNFS() {
+	if p.record.kind() == volume.Filesystem {
 		u, err := s.usage(ctx, p)
 		if err == nil && u.Bytes.Total+nfsRounding < r.RequiredBytes {
 			err = fault.New(fault.Range, "the NFS server reports volume %s as %s, but %s is required: expand the volume on the controller first, or free space in its pool",

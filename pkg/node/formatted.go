@@ -52,7 +52,7 @@ func (rs recordStore) markFormatted(serial string) error {
 func (rs recordStore) markOlderStages() error {
 	all, err := rs.listStages("")
 	for _, r := range all {
-		if !r.MarksFormatted && r.Protocol == volume.ISCSI && !r.isBlock() && r.Boot != "" && r.State == "" && volume.ValidUUID(r.Target.Serial) {
+		if !r.MarksFormatted && r.kind() == volume.Disk && !r.isBlock() && r.Boot != "" && r.State == "" && volume.ValidUUID(r.Target.Serial) {
 			err = errors.Join(err, rs.markFormatted(r.Target.Serial))
 		}
 	}
@@ -95,7 +95,7 @@ func (rs recordStore) pruneFormatted(keep int) error {
 // rememberFormatted marks the volume's disk as formatted, unless its publish context already
 // forbids formatting.
 func (s *Service) rememberFormatted(stage *stageOp) error {
-	if stage.Protocol != volume.ISCSI || stage.format == volume.FormatNever {
+	if stage.kind() != volume.Disk || stage.format == volume.FormatNever {
 		return nil
 	}
 	// Pruning lists thousands of files, so it runs only after a marker was added.

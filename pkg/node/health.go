@@ -162,7 +162,7 @@ func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *sta
 	case !r.ReadOnly && isFilesystemReadOnly(i):
 		list.add(volume.Degraded, "FilesystemReadOnly", "the filesystem has become read-only after an error: unpublish the volume and stage it again")
 	}
-	if r.Protocol != volume.NFS {
+	if r.kind() != volume.Filesystem {
 		count, err := s.Filesystems.ErrorCount(i.Major, i.Minor)
 		if err != nil {
 			return err

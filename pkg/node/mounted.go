@@ -76,8 +76,6 @@ func notAtPathError(volumeID, path, why string) error {
 	return fault.New(fault.NotFound, "volume %s is not staged or published at %s: %s", volumeID, volume.Printable(path), why)
 }
 
-func (p *mountedVolume) isNFS() bool { return p.record.Protocol == volume.NFS }
-
 // attachedDisk returns the volume's disk, which must be attached.
 func (s *Service) attachedDisk(ctx context.Context, p *mountedVolume) (attach.Device, error) {
 	d, attached, err := s.findDevice(ctx, p.record)

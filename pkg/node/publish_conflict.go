@@ -26,7 +26,7 @@ func (s *Service) isPublicationMount(i mount.Info, rec *publishRecord) bool {
 		// Compare the filesystem type in addition to the device number. Filesystems without a disk,
 		// such as NFS, get a temporary device number that the kernel can reuse for an unrelated
 		// mount.
-		sameType := i.FSType == rec.FSType || isNFS(i.FSType) && rec.FSType == fsTypeNFS
+		sameType := i.FSType == rec.FSType || volume.IsNFSFilesystem(i.FSType) && rec.FSType == fsTypeNFS
 		return sameType && i.Major == rec.Major && i.Minor == rec.Minor && i.Root == rec.Root
 	}
 	if !isDeviceBind(i) {

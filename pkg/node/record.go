@@ -43,6 +43,8 @@ type stageRecord struct {
 	Minor int    `json:"minor,omitempty"`
 }
 
+func (r *stageRecord) kind() volume.Kind { return volume.KindOf(r.Protocol) }
+
 func (r *stageRecord) isBlock() bool { return r.Type == volume.Block.String() }
 
 // isSameVolume reports whether the two records refer to the same disk or export. It ignores

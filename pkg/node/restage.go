@@ -11,7 +11,7 @@ import (
 // again. It fails if an iSCSI volume is still mounted at another path. Remounting would not
 // help in that case, because all mounts of a disk share the same broken filesystem state.
 func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before *stageRecord, why string) error {
-	if stage.Protocol == volume.ISCSI {
+	if stage.kind() == volume.Disk {
 		for _, r := range []*stageRecord{&stage.stageRecord, before} {
 			path, err := s.findOtherMount(ctx, r, false)
 			if err != nil {

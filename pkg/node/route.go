@@ -14,9 +14,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// nfsPort is the port of every NFS server in a publish context.
-const nfsPort = 2049
-
 // Directory looks up the current host of each pool. It is implemented by *follow.Table.
 type Directory interface {
 	// Locate returns at least one address of a pool. If no directory server has reported the
@@ -39,7 +36,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	if s.Directory == nil {
 		return nil
 	}
-	if stage.Protocol == volume.ISCSI && s.Attachers[volume.ISCSI].Reachable(ctx, stage.Target) == nil {
+	if stage.kind() == volume.Disk && s.Attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
 		return s.keepRoute(stage)
 	}
 	published := publishedAddresses(stage.Target)
@@ -55,7 +52,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	stage.Target.Pool, stage.located = id.Pool, true
-	if stage.Protocol == volume.NFS {
+	if stage.kind() == volume.Filesystem {
 		stage.Target.Server = current[0].Addr().String()
 		return nil
 	}
@@ -95,7 +92,7 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 		if slices.ContainsFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, r) }) {
 			return true, nil
 		}
-		if a := s.Attachers[r.Protocol]; r.Protocol == volume.ISCSI && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
+		if a := s.Attachers[r.Protocol]; r.kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
 			return true, nil
 		}
 	}
@@ -156,7 +153,7 @@ func (s *Service) locationHealth(list *conditions, staged []*stageRecord) {
 func publishedAddresses(t attach.Target) []netip.AddrPort {
 	var list []netip.AddrPort
 	if a, err := netip.ParseAddr(t.Server); err == nil {
-		list = append(list, netip.AddrPortFrom(a, nfsPort))
+		list = append(list, netip.AddrPortFrom(a, volume.DefaultNFSPort))
 	}
 	for _, portal := range t.Portals {
 		host, port, _ := volume.SplitPortal(portal)

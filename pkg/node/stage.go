@@ -153,7 +153,7 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	s.setDevice(&stage.stageRecord, d)
-	if stage.Protocol == volume.NFS {
+	if stage.kind() == volume.Filesystem {
 		return s.mountNFS(ctx, stage, d.Path)
 	}
 	return s.mountDisk(ctx, stage, d)
@@ -254,7 +254,7 @@ func (s *Service) detachUnused(ctx context.Context, rec *stageRecord) error {
 	if err != nil {
 		return err
 	}
-	if rec.Protocol == volume.ISCSI {
+	if rec.kind() == volume.Disk {
 		if err := s.Filesystems.RemoveOverlay(ctx, rec.Target.Serial); err != nil {
 			return err
 		}

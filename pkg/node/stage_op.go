@@ -89,7 +89,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if err := stage.applyCapability(capability, attributes); err != nil {
 		return nil, c, err
 	}
-	if c.Protocol == volume.NFS {
+	if stage.kind() == volume.Filesystem {
 		return stage, c, nil
 	}
 	if stage.Type == volume.Mount.String() && capability.Mode.MultiNode() && !capability.Mode.ReaderOnly() {
@@ -102,7 +102,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 // back to the volume's attributes.
 func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string]string) error {
 	if c.Type == volume.Block {
-		if stage.Protocol == volume.NFS {
+		if stage.kind() == volume.Filesystem {
 			return fault.New(fault.Invalid, "an NFS volume cannot be used as a block device: use protocol iscsi")
 		}
 		return nil
@@ -112,13 +112,13 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 		stage.FSType = input.Word(attributes[volume.ContextFSType])
 	}
 	switch {
-	case stage.Protocol == volume.NFS && volume.NFSAccepts(stage.FSType):
+	case stage.kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
 		stage.FSType = fsTypeNFS
-	case stage.Protocol == volume.NFS:
+	case stage.kind() == volume.Filesystem:
 		return fault.New(fault.Invalid, "an NFS volume cannot have filesystem %q: omit the fs type", volume.Printable(stage.FSType))
 	case stage.FSType == "":
 		stage.FSType = volume.DefaultFilesystem
-	case stage.Protocol == volume.ISCSI && !volume.IsDiskFilesystem(stage.FSType):
+	case stage.kind() == volume.Disk && !volume.IsDiskFilesystem(stage.FSType):
 		return fault.New(fault.Invalid, "filesystem %q is not supported: use ext4, ext3 or xfs", volume.Printable(stage.FSType))
 	}
 	var readOnly bool
@@ -133,7 +133,7 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 }
 
 func (s *Service) credentials(c volume.PublishContext, secrets map[string]string) (*chap.Credentials, error) {
-	if c.Protocol != volume.ISCSI {
+	if !volume.ProtocolNamed(c.Protocol).Credentials {
 		return nil, nil
 	}
 	var pair chap.Credentials
@@ -164,7 +164,7 @@ func (s *Service) credentials(c volume.PublishContext, secrets map[string]string
 // mountOptions returns the options of the staging mount.
 func (s *Service) mountOptions(stage *stageOp) (options, sensitive []string) {
 	options, sensitive = slices.Clone(stage.options), slices.Clone(stage.sensitive)
-	if stage.Protocol == volume.NFS {
+	if stage.kind() == volume.Filesystem {
 		// Add the NFS defaults to whichever list contains the user's mount options. The user's
 		// options are never split across the two lists.
 		if len(sensitive) > 0 {

@@ -47,7 +47,7 @@ func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged [
 	portals := map[string]*count{}
 	for _, r := range staged {
 		a := s.Attachers[r.Protocol]
-		if r.Protocol == volume.NFS || a == nil {
+		if r.kind() == volume.Filesystem || a == nil {
 			continue
 		}
 		err := a.Reachable(ctx, r.Target)
@@ -88,7 +88,7 @@ func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []
 	}
 	paths := map[string]string{}
 	for _, r := range staged {
-		at := slices.IndexFunc(table, func(i mount.Info) bool { return r.Protocol == volume.NFS && s.isVolumeMount(i, r) })
+		at := slices.IndexFunc(table, func(i mount.Info) bool { return r.kind() == volume.Filesystem && s.isVolumeMount(i, r) })
 		if at >= 0 {
 			paths[nfsServerName(r.Target)] = table[at].Target
 		}

@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
-// DefaultISCSIPort is the well-known port of an iSCSI portal (RFC 7143).
-const DefaultISCSIPort = 3260
+// The well-known ports of an NFS server (RFC 7530) and an iSCSI portal (RFC 7143).
+const (
+	DefaultNFSPort   = 2049
+	DefaultISCSIPort = 3260
+)
 
 // SplitPortal parses HOST, HOST:PORT, [IPV6]:PORT, [IPV6] or IPV6. It returns the
 // host without brackets, and DefaultISCSIPort if s has no port.

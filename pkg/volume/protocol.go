@@ -30,8 +30,8 @@ type Protocol struct {
 }
 
 var protocols = []Protocol{
-	{Name: NFS, Kind: Filesystem, Port: 2049},
-	{Name: ISCSI, Kind: Disk, Port: 3260, Credentials: true},
+	{Name: NFS, Kind: Filesystem, Port: DefaultNFSPort},
+	{Name: ISCSI, Kind: Disk, Port: DefaultISCSIPort, Credentials: true},
 }
 
 // AddProtocol adds a protocol to the table. It is for tests, and must be called during the
