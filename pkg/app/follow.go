@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,16 +12,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi/redirect"
-	"github.com/tarn-csi/tarn/pkg/attach/nfs/forward"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/follow"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // following keeps a node's volumes connected when their pool moves to another storage host.
@@ -31,7 +28,7 @@ type following struct {
 	log     logrus.FieldLogger
 }
 
-// newFollowing sets up iSCSI redirects and NFS forwarding, and adds them to n. It returns nil
+// newFollowing sets up the follower of each protocol, and adds it to n. It returns nil
 // if the node has never used a directory. If the node used one that is no longer configured,
 // staged volumes keep their last addresses, and new volumes connect directly to their host.
 func newFollowing(c config.Config, n *node.Config) *following {
@@ -41,19 +38,9 @@ func newFollowing(c config.Config, n *node.Config) *following {
 		return nil
 	}
 	followers := map[string]attach.Follower{}
-	if direct, ok := n.Attachers[volume.ISCSI].(*iscsi.Attacher); ok {
-		sessions := iscsi.NewFollower(direct, redirect.New(n.Naming.BaseIQN(), c.Directory.RedirectPort, f.log), c.Directory.ISCSIOutage)
-		n.Attachers[volume.ISCSI], followers[volume.ISCSI] = sessions, sessions
-		f.loops = append(f.loops, func(ctx context.Context) error { return sessions.Run(ctx, f.log) })
-	}
-	if n.Attachers[volume.NFS] != nil {
-		v4, v6 := c.Directory.NFSNetworks()
-		rules := forward.Open(forward.Config{Driver: c.DriverName, Node: n.NodeID, IPv4: v4, IPv6: v6, RunDir: c.RunDir, Log: f.log})
-		n.NFSForwarder, followers[volume.NFS] = rules, rules
-		f.loops = append(f.loops, func(ctx context.Context) error {
-			rules.Run(ctx)
-			return nil
-		})
+	for _, protocol := range slices.Sorted(maps.Keys(n.Attachers)) {
+		follower, loop := nodeProtocols[protocol].follower(c, n)
+		followers[protocol], f.loops = follower, append(f.loops, loop)
 	}
 	f.table = follow.Open(path, followers, f.log)
 	if len(f.servers) > 0 {

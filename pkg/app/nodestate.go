@@ -5,52 +5,54 @@ import (
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/node"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// nodeState lists this host's iSCSI sessions, staged volumes and ephemeral volumes. If the
+// nodeState lists this host's sessions, staged volumes and ephemeral volumes. If the
 // storage host is also a node, the controller searches these lists for orphans.
 type nodeState struct {
-	attached func(context.Context) ([]attach.Attachment, error)
-	naming   volume.IQNScheme
+	// attachers is nil if this process does not run the node service.
+	attachers func() (map[string]attach.Attacher, error)
 	// dir is the directory of the stage records. It is "" if this process does not run the node
 	// service. pods is the directory of the ephemeral volume records, which can be written by a
 	// separate node process.
 	dir, pods string
 }
 
-func newNodeState(c config.Config, naming volume.IQNScheme, runner *run.Runner) orphan.NodeState {
-	l := nodeState{naming: naming, pods: ephemeralDir(c)}
-	if c.Mode != config.All {
-		return l
-	}
-	l.dir = filepath.Join(c.StateDir, "node")
-	if c.Serves(volume.ISCSI) {
-		l.attached = iscsi.New(runner, iscsi.Config{}).Attachments
+func newNodeState(c config.Config, runner *run.Runner) orphan.NodeState {
+	l := nodeState{pods: ephemeralDir(c)}
+	if c.Mode == config.All {
+		l.dir = filepath.Join(c.StateDir, "node")
+		l.attachers = func() (map[string]attach.Attacher, error) { return newAttachers(c, c.NodeName, runner) }
 	}
 	return l
 }
 
-// Sessions maps the target IQN of each iSCSI session to its volume UUID. It skips targets
-// that do not belong to this Tarn instance.
+// Sessions maps the key of each attached target of this Tarn instance to its volume's UUID.
 func (l nodeState) Sessions(ctx context.Context) (map[string]string, error) {
-	if l.attached == nil {
+	if l.attachers == nil {
 		return nil, nil
 	}
-	list, err := l.attached(ctx)
+	attachers, err := l.attachers()
 	if err != nil {
 		return nil, err
 	}
 	sessions := map[string]string{}
-	for _, a := range list {
-		if uuid, ours := l.naming.UUID(a.IQN); ours {
-			sessions[a.IQN] = uuid
+	for _, a := range attachers {
+		disks, isDisk := a.(attach.DiskAttacher)
+		if !isDisk {
+			continue
+		}
+		list, err := disks.Attachments(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, found := range list {
+			sessions[found.Target.Key()] = found.Target.Serial
 		}
 	}
 	return sessions, nil

@@ -13,8 +13,6 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -122,7 +120,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		Movable:           movable,
 		StaleAfter:        staleAfter,
 		Devices:           hostDevices{blockdev.New(runner), mount.NewFilesystems(runner)},
-		NodeState:         newNodeState(c, naming, runner),
+		NodeState:         newNodeState(c, runner),
 		Secrets:           chap.Store{Dir: filepath.Join(c.StateDir, "chap")},
 		Operation:         c.OperationTimeout,
 		ReconcileInterval: c.ReconcileInterval,
@@ -136,24 +134,16 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 }
 
 func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger) (*node.Service, *following, error) {
-	naming, err := c.Naming()
-	if err != nil {
-		return nil, nil, err
-	}
 	id, err := nodeID(c)
 	if err != nil {
 		return nil, nil, err
 	}
-	attachers := map[string]attach.Attacher{}
-	if c.Serves(volume.NFS) {
-		attachers[volume.NFS] = nfs.New(runner)
-	}
-	if c.Serves(volume.ISCSI) {
-		attachers[volume.ISCSI] = iscsi.New(runner, iscsi.Config{ReplacementTimeout: c.ISCSIOutage})
+	attachers, err := newAttachers(c, id.Name, runner)
+	if err != nil {
+		return nil, nil, err
 	}
 	cfg := node.Config{
 		NodeID:        id,
-		Naming:        naming,
 		NodeKey:       k.node,
 		KeySource:     k.source(),
 		StateDir:      filepath.Join(c.StateDir, "node"),

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Each pool may have a network of its own. Nothing is sent to the portals.
@@ -19,5 +20,13 @@ func TestNodeIDNamesTheAddressesTowardsAllPortals(t *testing.T) {
 	c.Pools = nil
 	if id, err := nodeID(c); err == nil {
 		t.Errorf("without a route the node is %v", id)
+	}
+}
+
+func TestEveryProtocolHasANodeSide(t *testing.T) {
+	for _, protocol := range volume.Protocols() {
+		if p := nodeProtocols[protocol]; p.attacher == nil || p.follower == nil {
+			t.Errorf("nodeProtocols lacks a constructor for %s", protocol)
+		}
 	}
 }

@@ -1,8 +1,9 @@
 // Package attach defines how a node connects to and disconnects from a published volume.
-// Mounting is left to the caller.
+// Mounting is left to the caller. Each protocol implements [Attacher] in a folder of its own.
 package attach
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
@@ -15,9 +16,9 @@ type Target struct {
 	// Server and Share identify an NFS export.
 	Server string `json:"server,omitempty"`
 	Share  string `json:"share,omitempty"`
-	// IQN, Portals, LUN and Serial identify an iSCSI disk. A portal is HOST or HOST:PORT. An
-	// IPv6 address needs brackets only if a port follows. The node uses the disk only if its
-	// serial number equals Serial.
+	// Portals and Serial identify a disk of any protocol. iSCSI adds IQN and LUN. A portal is HOST
+	// or HOST:PORT. An IPv6 address needs brackets only if a port follows. Serial is the volume's
+	// UUID, which the disk must report as its serial number.
 	IQN     string   `json:"iqn,omitempty"`
 	Portals []string `json:"portals,omitempty"`
 	LUN     int      `json:"lun,omitempty"`
@@ -30,6 +31,10 @@ type Target struct {
 	Pool string `json:"pool,omitempty"`
 }
 
+// Key identifies the attachment of a disk on a node, whatever its addresses. It is the target's
+// name, or the serial if the protocol has no names. A filesystem has no attachment, so its key is "".
+func (t Target) Key() string { return cmp.Or(t.IQN, t.Serial) }
+
 // Device is an attached volume.
 type Device struct {
 	// Path is the mount source: HOST:/share or the path of a block device.
@@ -38,20 +43,15 @@ type Device struct {
 	Major, Minor uint32
 }
 
-// Attachment describes an iSCSI target for which the node has sessions or open-iscsi
-// records. These sessions and records were not necessarily created by Tarn.
-type Attachment struct {
-	IQN string
-	// Server is the target's address, or "" if it is unknown.
-	Server string
-	// Sessions is the total number of sessions. Lost is the number of sessions that are not
-	// logged in.
-	Sessions, Lost int
-}
-
 // Attacher attaches the volumes of one protocol. Calls for one volume are
 // serialised by the caller.
 type Attacher interface {
+	// Parse returns the target in a publish context of this protocol, and the source of the node's
+	// credentials. The target of a disk must have a valid UUID as its Serial.
+	//
+	// It returns fault.Invalid for a missing or malformed key, and fault.Precondition if the
+	// context is not meant for this node.
+	Parse(publishContext map[string]string) (Target, chap.Mode, error)
 	// Attach connects to the volume and returns the device to mount. It is idempotent and rolls
 	// back its changes on failure.
 	//
@@ -61,7 +61,7 @@ type Attacher interface {
 	Attach(ctx context.Context, t Target, c *chap.Credentials) (Device, error)
 	// Find returns the volume's device, or false if the volume is not attached.
 	Find(ctx context.Context, t Target) (Device, bool, error)
-	// Detach flushes the device and removes the device, its session and its open-iscsi records.
+	// Detach flushes the device and removes the device, its session and its saved login settings.
 	// It then verifies that they are gone. The caller must unmount the volume first. Detach is
 	// idempotent.
 	Detach(ctx context.Context, t Target) error

@@ -16,6 +16,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -39,6 +40,7 @@ const mib = 1 << 20
 func newEnv(t *testing.T) *env {
 	t.Helper()
 	e := &env{Node: fakenode.New(t), t: t, key: chap.NodeKey(chap.Key("master"), nodeName)}
+	e.Names = iscsi.Names{Scheme: naming(t), Node: nodeName}
 	e.stateDir = filepath.Join(e.Dir, "state")
 	e.start()
 	t.Cleanup(func() {
@@ -63,7 +65,6 @@ func (e *env) config() Config {
 	log.SetLevel(logrus.TraceLevel)
 	return Config{
 		NodeID:   volume.NodeID{Name: nodeName, Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.21")}},
-		Naming:   naming(e.t),
 		NodeKey:  e.key,
 		StateDir: e.stateDir,
 		Attachers: map[string]attach.Attacher{

@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -21,31 +19,31 @@ func isDeviceBind(i mount.Info) bool {
 	return (i.FSType == "devtmpfs" || i.FSType == "tmpfs") && i.Root != "/"
 }
 
-// targetOf returns the iSCSI target and LUN that a device currently belongs to. A device
+// targetOf returns the protocol and the target that a device currently belongs to. A device
 // with major number 0 has no target, because the kernel uses that number for filesystems
 // without a disk.
-func (s *Service) targetOf(n deviceNumber) (iqn string, lun int, ok bool) {
+func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok bool) {
 	if n.major == 0 {
-		return "", 0, false
+		return "", attach.Target{}, false
 	}
 	for _, protocol := range s.protocols() {
-		if t, is := s.Attachers[protocol].(targetResolver); is {
-			if iqn, lun, ok = t.TargetOfDevice(n.major, n.minor); ok {
-				return iqn, lun, true
+		if a, isDisk := s.Attachers[protocol].(attach.DiskAttacher); isDisk {
+			if t, ok := a.TargetOfDevice(n.major, n.minor); ok {
+				return protocol, t, true
 			}
 		}
 	}
-	return "", 0, false
+	return "", attach.Target{}, false
 }
 
 // isVolumeDisk reports whether device n is the volume's disk. It normally compares the
-// device's iSCSI target with the target in the stage record. If the device no longer has a
+// device's target with the target in the stage record. If the device no longer has a
 // target, isVolumeDisk compares device numbers instead. A device number that was recorded
 // before the last reboot never matches.
 func (s *Service) isVolumeDisk(n deviceNumber, rec *stageRecord) bool {
 	n = s.origin(n)
-	if iqn, lun, ok := s.targetOf(n); ok {
-		return iqn == rec.Target.IQN && lun == rec.Target.LUN
+	if _, t, ok := s.targetOf(n); ok {
+		return t.Key() == rec.Target.Key() && t.LUN == rec.Target.LUN
 	}
 	return rec.Boot == s.boot && n == deviceNumber{rec.Major, rec.Minor}
 }
@@ -167,29 +165,21 @@ func (s *Service) findOtherMount(ctx context.Context, rec *stageRecord, nodes bo
 }
 
 // recoverRecord rebuilds a lost stage record from an entry of the mount table. The mount
-// must be of an NFS export or of one of this driver's iSCSI disks. Otherwise recoverRecord
+// must be of an NFS export or of one of this driver's disks. Otherwise recoverRecord
 // returns fault.Precondition and does not try to guess from the volume ID or the path.
 func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n deviceNumber) (*stageRecord, error) {
 	rec := &stageRecord{
 		VolumeID: volumeID, StagingPath: stagingPath, Type: volume.Mount.String(),
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
-	if volume.IsNFSFilesystem(i.FSType) && s.Attachers[volume.NFS] != nil {
-		server, share, ok := strings.Cut(i.Source, ":/")
-		if ok {
-			rec.Protocol, rec.FSType, rec.Source = volume.NFS, fsTypeNFS, i.Source
-			rec.Target = attach.Target{Server: server, Share: path.Clean("/" + share)}
-			return rec, s.checkUnclaimed(rec, i)
-		}
+	if s.recoverNFS(rec, i) {
+		return rec, s.checkUnclaimed(rec, i)
 	}
 	n = s.origin(n)
-	if iqn, lun, ok := s.targetOf(n); ok {
-		if uuid, ours := s.Naming.UUID(iqn); ours {
-			rec.Protocol = volume.ISCSI
-			rec.Target = attach.Target{IQN: iqn, LUN: lun, Serial: uuid, Initiator: s.Naming.Initiator(s.NodeID.Name)}
-			rec.Boot, rec.Major, rec.Minor = s.boot, n.major, n.minor
-			return rec, s.checkUnclaimed(rec, i)
-		}
+	if protocol, t, ok := s.targetOf(n); ok && t.Serial != "" {
+		rec.Protocol, rec.Target = protocol, t
+		rec.Boot, rec.Major, rec.Minor = s.boot, n.major, n.minor
+		return rec, s.checkUnclaimed(rec, i)
 	}
 	return nil, foreignMountError(i, "which cannot be identified as volume "+volumeID)
 }
@@ -212,7 +202,7 @@ func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*stageRe
 	return rec, err
 }
 
-// checkUnclaimed returns an error if the NFS export or iSCSI target in rec already appears
+// checkUnclaimed returns an error if the export or disk in rec already appears
 // in the stage record of another volume.
 func (s *Service) checkUnclaimed(rec *stageRecord, i mount.Info) error {
 	all, err := s.records.listStages("")
@@ -220,7 +210,7 @@ func (s *Service) checkUnclaimed(rec *stageRecord, i mount.Info) error {
 		return err
 	}
 	for _, other := range all {
-		if other.VolumeID != rec.VolumeID && other.Protocol == rec.Protocol && other.Source == rec.Source && other.Target.IQN == rec.Target.IQN {
+		if other.VolumeID != rec.VolumeID && other.Protocol == rec.Protocol && other.Source == rec.Source && other.Target.Key() == rec.Target.Key() {
 			return foreignMountError(i, "which is volume "+other.VolumeID)
 		}
 	}

@@ -56,7 +56,7 @@ func newGuest(t *testing.T) *guest {
 	log.SetOutput(io.Discard)
 	r := run.New(log)
 	g := &guest{t: t, m: mount.New(r), dir: t.TempDir(), master: chap.Key(strings.Repeat("m", chap.KeySize))}
-	g.initiator = iscsi.New(r, iscsi.Config{})
+	g.initiator = iscsi.New(r, iscsi.Config{Names: iscsi.Names{Scheme: naming(t), Node: nodeName}})
 	g.iscsi = lio.New(lio.Config{
 		FS: configfs.NewHost(configfs.Root), Naming: naming(t), LockPath: filepath.Join(g.dir, "lock"), Log: log, Runner: r})
 	g.nfs = nfsd.New(r, nfsd.HostPaths, naming(t).BaseIQN(), log)
@@ -72,7 +72,6 @@ func (g *guest) start(r *run.Runner) {
 	var err error
 	g.s, err = New(Config{
 		NodeID:   volume.NodeID{Name: nodeName, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}},
-		Naming:   naming(g.t),
 		NodeKey:  chap.NodeKey(g.master, nodeName),
 		StateDir: filepath.Join(g.dir, "state"),
 		Attachers: map[string]attach.Attacher{

@@ -7,7 +7,7 @@ import (
 )
 
 // StagedVolume summarizes a stage record.
-type StagedVolume struct{ VolumeID, StagingPath, IQN string }
+type StagedVolume struct{ VolumeID, StagingPath string }
 
 // ListStaged reads the stage records in dir, which must be the node's Config.StateDir.
 // ListStaged changes nothing and is safe to call while the node service runs.
@@ -21,7 +21,7 @@ func ListStaged(dir string) ([]StagedVolume, error) {
 	}
 	var list []StagedVolume
 	for _, r := range records {
-		list = append(list, StagedVolume{VolumeID: r.VolumeID, StagingPath: r.StagingPath, IQN: r.Target.IQN})
+		list = append(list, StagedVolume{VolumeID: r.VolumeID, StagingPath: r.StagingPath})
 	}
 	return list, nil
 }

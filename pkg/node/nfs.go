@@ -2,11 +2,20 @@ package node
 
 import (
 	"context"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+const (
+	// filesystemProtocol is the only protocol of the kind volume.Filesystem that the node can mount.
+	filesystemProtocol = volume.NFS
+	// fsTypeNFS is the filesystem type for all NFS versions. The mount options select the version.
+	fsTypeNFS = "nfs"
 )
 
 // NFSForwarder lets NFS mounts follow their pool. It is implemented by *forward.Table.
@@ -36,6 +45,18 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 		return mountFrom(direct)
 	}
 	return s.NFSForwarder.Mount(ctx, stage.Target, slices.Concat(s.mountOptions(stage)), mountFrom)
+}
+
+// recoverNFS completes a lost stage record from a mount. It returns false if the mount is not an
+// NFS export, or if NFS is disabled.
+func (s *Service) recoverNFS(rec *stageRecord, i mount.Info) bool {
+	server, share, ok := strings.Cut(i.Source, ":/")
+	if !ok || !volume.IsNFSFilesystem(i.FSType) || s.Attachers[volume.NFS] == nil {
+		return false
+	}
+	rec.Protocol, rec.FSType, rec.Source = volume.NFS, fsTypeNFS, i.Source
+	rec.Target = attach.Target{Server: server, Share: path.Clean("/" + share)}
+	return true
 }
 
 // recoverForwarded sets Source and Target.Pool in a record if the volume is mounted through its

@@ -73,33 +73,10 @@ type Filesystems interface {
 	ErrorCount(major, minor int) (int64, error)
 }
 
-// targetResolver is an optional interface of an Attacher. Its method returns the iSCSI
-// target that a device belongs to. The ok result is false if the device does not exist or is
-// not an iSCSI disk.
-type targetResolver interface {
-	TargetOfDevice(major, minor int) (iqn string, lun int, ok bool)
-}
-
-// orphanFinder is an optional interface of an Attacher. An Attacher implements it if its
-// attachments, such as iSCSI sessions, continue to exist after the daemon exits.
-type orphanFinder interface {
-	// Attachments lists all targets that have a session or an open-iscsi node record on this
-	// node. The list includes targets that other software attached. Attachments does not contact
-	// any server.
-	Attachments(ctx context.Context) ([]attach.Attachment, error)
-	// DetachOrphan removes the sessions and open-iscsi node records that connect the initiator
-	// to an orphaned target. It returns a description of each removed item. It returns
-	// fault.Precondition if the target might still be in use.
-	DetachOrphan(ctx context.Context, iqn, initiator string) (removed []string, err error)
-}
-
 // Config holds the settings and dependencies of a Service.
 type Config struct {
-	// NodeID identifies this node. The initiator name and CHAP passwords are derived from its
-	// name.
+	// NodeID identifies this node. Its CHAP passwords are derived from its name.
 	NodeID volume.NodeID
-	// Naming builds the initiator name and recognizes the targets of this driver instance.
-	Naming volume.IQNScheme
 	// NodeKey is needed only for volumes with the CHAP mode "derived". It may be nil.
 	NodeKey chap.Key
 	// KeySource, if not nil, is called instead of reading NodeKey. It is for nodes whose key can
@@ -107,7 +84,7 @@ type Config struct {
 	KeySource func() (chap.Key, error)
 	// StateDir is a persistent host directory for the records. New creates it if necessary.
 	StateDir string
-	// Attachers are keyed by protocol: "nfs", "iscsi".
+	// Attachers are keyed by protocol. A disk protocol needs an attach.DiskAttacher.
 	Attachers   map[string]attach.Attacher
 	Mounter     Mounter
 	Filesystems Filesystems
@@ -156,6 +133,11 @@ func New(cfg Config) (*Service, error) {
 		return nil, fault.New(fault.Invalid, "state directory %q is not an absolute path", cfg.StateDir)
 	case len(cfg.Attachers) == 0 || cfg.Mounter == nil || cfg.Filesystems == nil || cfg.Host == nil:
 		return nil, fault.New(fault.Invalid, "the node service needs at least one protocol, a mounter, and filesystem and host tools")
+	}
+	for protocol, a := range cfg.Attachers {
+		if _, isDisk := a.(attach.DiskAttacher); protocol != filesystemProtocol && (!isDisk || volume.KindOf(protocol) != volume.Disk) {
+			return nil, fault.New(fault.Invalid, "the node service cannot use protocol %s: it needs NFS, or a disk protocol with a disk attacher", protocol)
+		}
 	}
 	if cfg.NFSOptions == nil {
 		cfg.NFSOptions = slices.Clone[[]string]

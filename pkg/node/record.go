@@ -51,7 +51,7 @@ func (r *stageRecord) isBlock() bool { return r.Type == volume.Block.String() }
 // portal and server addresses, because a volume's address can change.
 func (r *stageRecord) isSameVolume(other *stageRecord) bool {
 	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share &&
-		r.Target.IQN == other.Target.IQN && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
+		r.Target.Key() == other.Target.Key() && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
 }
 
 // conflictingField returns the name of the first field in which two stage records conflict,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -57,20 +58,19 @@ func (s *Service) origin(n deviceNumber) deviceNumber {
 	return n
 }
 
-// removeOrphanedOverlay removes the overlay from the disk of an orphaned iSCSI target,
+// removeOrphanedOverlay removes the overlay from the disk of an orphaned target,
 // because an overlay keeps the disk busy and prevents the logout. It does nothing if the
 // disk or the overlay is mounted. An overlay that is open, or mounted in another namespace,
 // is protected by the kernel, which refuses to remove it.
-func (s *Service) removeOrphanedOverlay(ctx context.Context, iqn string) error {
+func (s *Service) removeOrphanedOverlay(ctx context.Context, orphan attach.Target) error {
 	table, err := s.Mounter.Mounts(ctx)
 	if err != nil {
 		return err
 	}
 	for _, i := range table {
-		if target, _, ok := s.targetOf(s.origin(deviceNumber{i.Major, i.Minor})); ok && target == iqn {
+		if _, t, ok := s.targetOf(s.origin(deviceNumber{i.Major, i.Minor})); ok && t.Key() == orphan.Key() {
 			return nil
 		}
 	}
-	serial, _ := s.Naming.UUID(iqn) // cannot fail, because listOrphans has already parsed this IQN
-	return s.Filesystems.RemoveOverlay(ctx, serial)
+	return s.Filesystems.RemoveOverlay(ctx, orphan.Serial)
 }

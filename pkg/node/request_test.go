@@ -136,13 +136,15 @@ func TestUndoRequestsThatAreRefused(t *testing.T) {
 func TestNewRejectsInvalidConfig(t *testing.T) {
 	e := newEnv(t)
 	for name, change := range map[string]func(*Config){
-		"no name":     func(c *Config) { c.NodeID = volume.NodeID{} },
-		"no state":    func(c *Config) { c.StateDir = "" },
-		"relative":    func(c *Config) { c.StateDir = "state" },
-		"no protocol": func(c *Config) { c.Attachers = map[string]attach.Attacher{} },
-		"no mounter":  func(c *Config) { c.Mounter = nil },
-		"no tools":    func(c *Config) { c.Filesystems = nil },
-		"no host":     func(c *Config) { c.Host = nil },
+		"no name":          func(c *Config) { c.NodeID = volume.NodeID{} },
+		"no state":         func(c *Config) { c.StateDir = "" },
+		"relative":         func(c *Config) { c.StateDir = "state" },
+		"no protocol":      func(c *Config) { c.Attachers = map[string]attach.Attacher{} },
+		"unknown protocol": func(c *Config) { c.Attachers["smb"] = e.initiator() },
+		"no disk attacher": func(c *Config) { c.Attachers[volume.ISCSI] = c.Attachers[volume.NFS] },
+		"no mounter":       func(c *Config) { c.Mounter = nil },
+		"no tools":         func(c *Config) { c.Filesystems = nil },
+		"no host":          func(c *Config) { c.Host = nil },
 	} {
 		c := e.config()
 		change(&c)

@@ -30,7 +30,7 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	}
 	return s.withLock(ctx, "NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), func(ctx context.Context) error {
 		return pendingIfRecorded(s.stage(ctx, stage), s.records.readStage, rec.VolumeID, rec.StagingPath)
-	}, targetKeys(stage.Target.IQN)...)
+	}, targetKeys(stage.Target)...)
 }
 
 // stage reads the state of the staging path, chooses an action and carries it out. After

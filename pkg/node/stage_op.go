@@ -3,7 +3,6 @@ package node
 import (
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
@@ -11,14 +10,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// fsTypeNFS is the filesystem type for all NFS versions. The mount options select the
-// version.
-const fsTypeNFS = "nfs"
-
 // stageOp is the state of one Stage call. The embedded stageRecord is saved to disk. The
 // other fields exist only in memory.
 type stageOp struct {
 	stageRecord
+	// chap is the source of credentials, which are nil if the target requires none.
+	chap        chap.Mode
 	credentials *chap.Credentials
 	// These two lists contain the user's mount options, except for "ro" and "rw". The values in
 	// the sensitive list must not be logged.
@@ -48,7 +45,7 @@ func (s *Service) newStageOp(req *StageRequest) (*stageOp, error) {
 		return nil, fault.New(fault.Precondition, "volume %s is published to this node with access mode %s and cannot be staged with access mode %s: publish it with the requested mode",
 			req.VolumeID, c.Mode, req.Capability.Mode)
 	}
-	if stage.credentials, err = s.credentials(c, req.Secrets); err != nil {
+	if stage.credentials, err = s.credentials(stage, req.Secrets); err != nil {
 		return nil, err
 	}
 	return stage, nil
@@ -64,7 +61,8 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if p := input.Word(attributes[volume.ContextProtocol]); p != "" && p != c.Protocol {
 		return nil, c, fault.New(fault.Invalid, "the volume's protocol is %q, but the publish context has %q", volume.Printable(p), c.Protocol)
 	}
-	if _, err := s.attacher(c.Protocol); err != nil {
+	a, err := s.attacher(c.Protocol)
+	if err != nil {
 		return nil, c, err
 	}
 	stage := &stageOp{stageRecord: stageRecord{
@@ -73,19 +71,13 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 		Protocol:       c.Protocol,
 		Type:           capability.Type.String(),
 		WriteProtected: c.ReadOnly,
-		Target:         attach.Target{Server: c.Server, Share: c.Share, IQN: c.IQN, Portals: c.Portals, LUN: c.LUN, Serial: c.Serial},
 	}}
+	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
+		return nil, c, err
+	}
 	stage.format, stage.root = c.Format, c.Root
 	stage.noWrites = c.ReadOnly || capability.Mode.ReaderOnly()
 	stage.ReadOnly = stage.noWrites
-	if c.Protocol == volume.ISCSI {
-		stage.Target.Initiator = s.Naming.Initiator(s.NodeID.Name)
-		if c.Initiator != stage.Target.Initiator {
-			return nil, c, fault.New(fault.Precondition,
-				"the target allows initiator %s, but this node's initiator is %s: set the same --instance and iqn prefix on the controller and on the node",
-				c.Initiator, stage.Target.Initiator)
-		}
-	}
 	if err := stage.applyCapability(capability, attributes); err != nil {
 		return nil, c, err
 	}
@@ -132,12 +124,9 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 	return err
 }
 
-func (s *Service) credentials(c volume.PublishContext, secrets map[string]string) (*chap.Credentials, error) {
-	if !volume.ProtocolNamed(c.Protocol).Credentials {
-		return nil, nil
-	}
+func (s *Service) credentials(stage *stageOp, secrets map[string]string) (*chap.Credentials, error) {
 	var pair chap.Credentials
-	switch c.CHAP {
+	switch stage.chap {
 	case chap.None:
 		return nil, nil
 	case chap.Secrets:
@@ -156,7 +145,7 @@ func (s *Service) credentials(c volume.PublishContext, secrets map[string]string
 		if len(key) == 0 {
 			return nil, fault.New(fault.Precondition, "the target requires a derived CHAP password, but this node has no key: configure the node's CHAP key file")
 		}
-		pair = chap.Derive(key, s.NodeID.Name, c.Serial)
+		pair = chap.Derive(key, s.NodeID.Name, stage.Target.Serial)
 	}
 	return &pair, nil
 }

@@ -62,7 +62,7 @@ func (s *Service) Sweep(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(sweepWorkers)
 	for _, o := range orphans {
-		current[o.IQN] = true
+		current[o.Target.Key()] = true
 		group.Go(func() error { s.removeOrphan(ctx, o); return nil })
 	}
 	s.orphanErrors.Retain(current)
@@ -72,7 +72,7 @@ func (s *Service) Sweep(ctx context.Context) error {
 // orphan is an attachment without a stage record.
 type orphan struct {
 	attach.Attachment
-	orphanFinder
+	attacher attach.DiskAttacher
 }
 
 // listOrphans returns this driver instance's attachments that have no stage record. It reads
@@ -81,7 +81,7 @@ type orphan struct {
 func (s *Service) listOrphans(ctx context.Context) ([]orphan, error) {
 	var all []orphan
 	for _, protocol := range s.protocols() {
-		l, ok := s.Attachers[protocol].(orphanFinder)
+		l, ok := s.Attachers[protocol].(attach.DiskAttacher)
 		if !ok {
 			continue
 		}
@@ -90,9 +90,7 @@ func (s *Service) listOrphans(ctx context.Context) ([]orphan, error) {
 			return nil, err
 		}
 		for _, a := range list {
-			if _, ours := s.Naming.UUID(a.IQN); ours {
-				all = append(all, orphan{a, l})
-			}
+			all = append(all, orphan{a, l})
 		}
 	}
 	s.counters.setSessions(all)
@@ -105,14 +103,14 @@ func (s *Service) listOrphans(ctx context.Context) ([]orphan, error) {
 	}
 	var orphans []orphan
 	for _, o := range all {
-		if !claimed[o.IQN] {
+		if !claimed[o.Target.Key()] {
 			orphans = append(orphans, o)
 		}
 	}
 	return orphans, nil
 }
 
-// stagedTargets returns the target IQNs from all stage records. It includes the records of
+// stagedTargets returns the keys of the targets in all stage records. It includes the records of
 // volumes that are no longer mounted, because Unstage is responsible for detaching those
 // volumes.
 func (s *Service) stagedTargets() (map[string]bool, error) {
@@ -122,7 +120,7 @@ func (s *Service) stagedTargets() (map[string]bool, error) {
 	}
 	claimed := map[string]bool{}
 	for _, r := range records {
-		claimed[r.Target.IQN] = true
+		claimed[r.Target.Key()] = true
 	}
 	return claimed, nil
 }
@@ -135,19 +133,19 @@ func (s *Service) removeOrphan(all context.Context, o orphan) {
 	defer cancel()
 	defer s.heartbeat.Beat()
 	err := s.Operations.Do(ctx, op.Spec{
-		What: "sweep", Keys: targetKeys(o.IQN), Group: "orphans at " + o.Server, Background: true,
+		What: "sweep", Keys: targetKeys(o.Target), Group: "orphans at " + o.Server, Background: true,
 	}, func(ctx context.Context) error {
 		claimed, err := s.stagedTargets()
-		if err != nil || claimed[o.IQN] {
+		if err != nil || claimed[o.Target.Key()] {
 			return err
 		}
-		if err := s.removeOrphanedOverlay(ctx, o.IQN); err != nil {
+		if err := s.removeOrphanedOverlay(ctx, o.Target); err != nil {
 			return err
 		}
-		gone, err := o.DetachOrphan(ctx, o.IQN, s.Naming.Initiator(s.NodeID.Name))
+		gone, err := o.attacher.DetachOrphan(ctx, o.Target)
 		if len(gone) > 0 {
 			s.counters.addRemoved()
-			s.Log.WithFields(logrus.Fields{"target": o.IQN, "removed": gone}).
+			s.Log.WithFields(logrus.Fields{"target": o.Target.Key(), "removed": gone}).
 				Warn("removed an orphaned iSCSI session or node record")
 		}
 		return err
@@ -155,16 +153,16 @@ func (s *Service) removeOrphan(all context.Context, o orphan) {
 	switch {
 	case err == nil, errors.Is(err, fault.Busy), all.Err() != nil:
 		return
-	case s.orphanErrors.Changed(o.IQN, fmt.Sprint(fault.Kind(err))):
-		s.Log.WithError(err).WithField("target", o.IQN).Warn("cannot remove an orphaned iSCSI session or node record")
+	case s.orphanErrors.Changed(o.Target.Key(), fmt.Sprint(fault.Kind(err))):
+		s.Log.WithError(err).WithField("target", o.Target.Key()).Warn("cannot remove an orphaned iSCSI session or node record")
 	}
 }
 
 // targetKeys returns the lock keys that keep Stage and Sweep from working on the same target
 // at once.
-func targetKeys(iqn string) []string {
-	if iqn == "" {
+func targetKeys(t attach.Target) []string {
+	if t.Key() == "" {
 		return nil
 	}
-	return []string{"target " + iqn}
+	return []string{"target " + t.Key()}
 }

@@ -2,7 +2,7 @@ package volume
 
 import "fmt"
 
-// These optional keys of the publish context describe the content of an iSCSI disk.
+// These optional keys of the publish context describe the content of a disk.
 const (
 	KeyFormat = "format"
 	KeyRoot   = "root"

@@ -31,12 +31,16 @@ const maxPortals = 16
 // PublishContext holds the data that a node needs to reach a volume. ControllerPublishVolume
 // returns it, and the orchestrator passes it to the node.
 type PublishContext struct {
-	// Protocol is NFS or ISCSI.
+	// Protocol is one of Protocols.
 	Protocol string
 	// ReadOnly is true if the controller granted only read access.
 	ReadOnly bool
 	// Mode is the access mode of the publication. Older controllers leave it unset.
 	Mode AccessMode
+	// Format controls whether the node may create a filesystem on a disk.
+	Format Format
+	// Root is the owner and mode of the root of a disk's new filesystem, or nil for the mkfs defaults.
+	Root *Root
 
 	// Server is the host name or IP address (without brackets) of the NFS server. Share is the
 	// absolute path of the export.
@@ -53,10 +57,6 @@ type PublishContext struct {
 	Initiator string
 	// CHAP selects the source of the node's credentials.
 	CHAP chap.Mode
-	// Format controls whether the node may create a filesystem on the disk.
-	Format Format
-	// Root is the owner and mode of a new filesystem's root, or nil for the mkfs defaults.
-	Root *Root
 }
 
 // Map encodes the context for a CSI response. ParsePublishContext decodes it.
@@ -79,6 +79,8 @@ func (c PublishContext) Map() map[string]string {
 		m[KeySerial] = c.Serial
 		m[KeyInitiator] = c.Initiator
 		m[KeyCHAP] = string(c.CHAP)
+	}
+	if KindOf(c.Protocol) == Disk {
 		c.putDisk(m)
 	}
 	return m
@@ -92,7 +94,7 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 			"the publish context is missing: pass the context that ControllerPublishVolume returned")
 	}
 	p := parser{m: m}
-	c := PublishContext{Protocol: p.need(KeyProtocol, func(s string) bool { return s == NFS || s == ISCSI })}
+	c := PublishContext{Protocol: p.need(KeyProtocol, func(s string) bool { return KindOf(s) != 0 })}
 	if s, ok := m[KeyReadOnly]; ok {
 		p.check(KeyReadOnly, s, s == "true" || s == "false")
 		c.ReadOnly = s == "true"
@@ -112,6 +114,8 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		c.Serial = p.need(KeySerial, ValidUUID)
 		c.Initiator = p.need(KeyInitiator, validIQN)
 		c.CHAP = chap.Mode(p.need(KeyCHAP, func(s string) bool { return chap.Mode(s).Valid() }))
+	}
+	if KindOf(c.Protocol) == Disk {
 		p.disk(&c)
 	}
 	if p.err != nil {

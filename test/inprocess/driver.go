@@ -173,7 +173,7 @@ func (d *Driver) start() {
 		d.t.Fatal(err)
 	}
 	n, err := node.New(node.Config{
-		NodeID: d.Node.ID, Naming: d.Storage.Naming, NodeKey: chap.NodeKey(master, d.Node.ID.Name),
+		NodeID: d.Node.ID, NodeKey: chap.NodeKey(master, d.Node.ID.Name),
 		StateDir: filepath.Join(d.Storage.Dir("state"), "node"), Attachers: p.Attachers, Mounter: p.Mounter,
 		Filesystems: p.Filesystems, Host: p.NodeHost, NFSOptions: nfs.Options, Log: d.log,
 	})

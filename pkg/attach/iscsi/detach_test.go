@@ -3,12 +3,12 @@ package iscsi
 import (
 	"context"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
@@ -101,14 +101,14 @@ func TestDetachOfAMultipathDisk(t *testing.T) {
 func TestDetachWithoutRecord(t *testing.T) {
 	w, a := attached(t)
 	w.remove("etc/nodes")
-	iqn, lun, ok := a.TargetOfDevice(8, 176)
-	if !ok || iqn != testIQN || lun != 1 {
-		t.Fatalf("TargetOfDevice = %q, %d, %v", iqn, lun, ok)
+	found, ok := a.TargetOfDevice(8, 176)
+	if !ok || !reflect.DeepEqual(found, testOrphan) {
+		t.Fatalf("TargetOfDevice = %+v, %v", found, ok)
 	}
 	// Simulate a restart of the driver.
 	a = w.attacher(io.Discard)
 	mounted(a)
-	if err := a.Detach(ctx, attach.Target{IQN: iqn}); err != nil {
+	if err := a.Detach(ctx, found); err != nil {
 		t.Error(err)
 	}
 	w.nothingLeft(t, "no record")
@@ -135,9 +135,9 @@ func TestTargetOfDevice(t *testing.T) {
 		{230, 0, ""},
 		{7, 7, ""},
 	} {
-		iqn, lun, ok := a.TargetOfDevice(c.major, c.minor)
-		if iqn != c.iqn || ok != (c.iqn != "") || ok && lun != 1 {
-			t.Errorf("%d:%d = %q, %d, %v", c.major, c.minor, iqn, lun, ok)
+		got, ok := a.TargetOfDevice(c.major, c.minor)
+		if got.IQN != c.iqn || ok != (c.iqn != "") || ok && got.LUN != 1 || (got.Serial != "") != (c.iqn == testIQN) {
+			t.Errorf("%d:%d = %+v, %v", c.major, c.minor, got, ok)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // fakes are the tools that this test binary imitates when it runs under their name. Their
@@ -118,7 +119,7 @@ func (w world) attacher(log io.Writer) *Attacher {
 	l := logrus.New()
 	l.SetOutput(log)
 	l.SetLevel(logrus.TraceLevel)
-	a := New(run.New(l), Config{LoginTimeout: time.Second})
+	a := New(run.New(l), Config{Names: testNames(), LoginTimeout: time.Second})
 	a.sys, a.dev, a.udev, a.proc = w.path("sys"), w.path("dev"), w.path("udev"), w.path("proc")
 	a.databases = []string{w.path("etc"), w.path("no-such-database")}
 	a.lock.path, a.lock.orphanAge = w.path("lock.write"), 20*time.Millisecond
@@ -226,4 +227,15 @@ func withCHAP() server {
 	s.User, s.Password = credentials.User, credentials.Password
 	s.MutualUser, s.MutualPassword = credentials.MutualUser, credentials.MutualPassword
 	return s
+}
+
+// testOrphan is the target that Attachments reports for testIQN.
+var testOrphan = attach.Target{IQN: testIQN, LUN: 1, Serial: testSerial, Initiator: testInitiator}
+
+func testNames() Names {
+	scheme, err := volume.NewIQNScheme("iqn.2026-01.io.github.tarn-csi", "a")
+	if err != nil {
+		panic(err)
+	}
+	return Names{Scheme: scheme, Node: "worker-1"}
 }

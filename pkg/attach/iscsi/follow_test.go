@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -34,10 +35,10 @@ func TestDetachOrphanOfARedirectedSession(t *testing.T) {
 	w.serve(nil)
 
 	list, err := f.Attachments(ctx)
-	if want := []attach.Attachment{{IQN: testIQN, Server: "127.64.0.1", Sessions: 1}}; err != nil || !slices.Equal(list, want) {
+	if want := []attach.Attachment{{Target: testOrphan, Server: "127.64.0.1", Sessions: 1}}; err != nil || !reflect.DeepEqual(list, want) {
 		t.Errorf("found %+v, %v", list, err)
 	}
-	removed, err := f.DetachOrphan(ctx, testIQN, testInitiator)
+	removed, err := f.DetachOrphan(ctx, testOrphan)
 	if err != nil || !slices.Equal(removed, []string{"session 1", "record 127.64.0.1,860"}) {
 		t.Errorf("removed %q, %v", removed, err)
 	}

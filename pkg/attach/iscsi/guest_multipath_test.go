@@ -61,9 +61,9 @@ func TestGuestMultipath(t *testing.T) {
 	if !strings.HasPrefix(filepath.Base(d.Path), "dm-") {
 		t.Fatalf("attached %s: %s", d.Path, machine.Sh(t, "multipath", "-ll"))
 	}
-	iqn, lun, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
-	if !ok || iqn != l.iqn || lun != 1 {
-		t.Errorf("TargetOfDevice: %s, %d, %v", iqn, lun, ok)
+	found, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
+	if !ok || found.IQN != l.iqn || found.LUN != 1 {
+		t.Errorf("TargetOfDevice: %+v, %v", found, ok)
 	}
 	if found, ok, err := a.Find(ctx, target); err != nil || !ok || found != d {
 		t.Errorf("Find: %+v, %v, %v", found, ok, err)

@@ -86,9 +86,9 @@ func TestGuestAttachFindDetach(t *testing.T) {
 	if again, err := a.Attach(ctx, target, nil); err != nil || again != d {
 		t.Errorf("again: %+v, %v", again, err)
 	}
-	iqn, lun, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
-	if !ok || iqn != l.iqn || lun != 1 {
-		t.Errorf("TargetOfDevice: %s, %d, %v", iqn, lun, ok)
+	behind, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
+	if !ok || behind.IQN != l.iqn || behind.LUN != 1 {
+		t.Errorf("TargetOfDevice: %+v, %v", behind, ok)
 	}
 	sessions, err := a.sessions(l.iqn)
 	if err != nil || len(sessions) != 1 || sessions[0].initiator != guestInitiator {
@@ -315,11 +315,11 @@ func TestGuestC25DetachWithoutRecord(t *testing.T) {
 	if err := os.RemoveAll(machine.ISCSIDatabase() + "/nodes/" + l.iqn); err != nil {
 		t.Fatal(err)
 	}
-	iqn, _, ok := guestAttacher(io.Discard).TargetOfDevice(int(d.Major), int(d.Minor))
+	found, ok := guestAttacher(io.Discard).TargetOfDevice(int(d.Major), int(d.Minor))
 	if !ok {
 		t.Fatal("the target is not found from the device")
 	}
-	if err := guestAttacher(io.Discard).Detach(ctx, attach.Target{IQN: iqn}); err != nil {
+	if err := guestAttacher(io.Discard).Detach(ctx, found); err != nil {
 		t.Error(err)
 	}
 	l.nothingLeft("detach without a record")

@@ -25,8 +25,9 @@ const (
 	defaultLoginTimeout       = 10 * time.Second
 )
 
-// Config holds the configurable timeouts.
+// Config holds the settings of an Attacher.
 type Config struct {
+	Names Names
 	// ReplacementTimeout is how long the kernel queues I/O after a session loses its connection.
 	// After this time, the I/O fails. Zero means 120 s.
 	ReplacementTimeout time.Duration
@@ -34,7 +35,7 @@ type Config struct {
 	LoginTimeout time.Duration
 }
 
-// Attacher implements attach.Attacher. It is safe for concurrent use; calls
+// Attacher implements attach.DiskAttacher. It is safe for concurrent use; calls
 // for one volume are serialised by the caller.
 type Attacher struct {
 	run *run.Runner
@@ -69,7 +70,7 @@ type Attacher struct {
 	busyTimeout time.Duration
 }
 
-var _ attach.Attacher = (*Attacher)(nil)
+var _ attach.DiskAttacher = (*Attacher)(nil)
 
 // New returns an Attacher that starts its tools with r.
 func New(r *run.Runner, cfg Config) *Attacher {
@@ -94,6 +95,9 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		busyTimeout:     20 * time.Second,
 	}
 }
+
+// Names returns Config.Names.
+func (a *Attacher) Names() Names { return a.cfg.Names }
 
 // iscsidSocket is the abstract socket of iscsid (open-iscsi, usr/mgmt_ipc.h). With socket
 // activation, systemd listens on this socket until iscsid starts.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // nodeRecord describes a file in open-iscsi's database. The file contains the login settings
@@ -32,9 +33,9 @@ func (r nodeRecord) String() string {
 	return "record " + r.portal
 }
 
-// Attachments lists the targets for which this node has a session or an open-iscsi record.
-// Partly written records and records from other programs are included. Attachments contacts
-// no server.
+// Attachments lists this driver instance's targets for which the node has a session or an
+// open-iscsi record. Partly written records and records from other programs are included.
+// Attachments contacts no server.
 func (a *Attacher) Attachments(context.Context) ([]attach.Attachment, error) {
 	sessions, err := a.sessionsWith(func(string) bool { return true })
 	if err != nil {
@@ -66,10 +67,11 @@ func (a *Attacher) Attachments(context.Context) ([]attach.Attachment, error) {
 	}
 	list := make([]attach.Attachment, 0, len(servers))
 	for iqn, server := range servers {
-		c := counts[iqn]
-		list = append(list, attach.Attachment{IQN: iqn, Server: server, Sessions: c.sessions, Lost: c.lost})
+		if t, c := a.cfg.Names.Target(iqn, volume.LUN), counts[iqn]; t.Serial != "" {
+			list = append(list, attach.Attachment{Target: t, Server: server, Sessions: c.sessions, Lost: c.lost})
+		}
 	}
-	slices.SortFunc(list, func(x, y attach.Attachment) int { return strings.Compare(x.IQN, y.IQN) })
+	slices.SortFunc(list, func(x, y attach.Attachment) int { return strings.Compare(x.Target.IQN, y.Target.IQN) })
 	return list, nil
 }
 
@@ -79,7 +81,8 @@ func (a *Attacher) Attachments(context.Context) ([]attach.Attachment, error) {
 // It returns fault.Precondition if a session or record belongs to another initiator, or if a
 // disk might be in use. Unlike Detach, it searches every process and mount namespace for
 // users of the disks.
-func (a *Attacher) DetachOrphan(ctx context.Context, iqn, initiator string) (removed []string, err error) {
+func (a *Attacher) DetachOrphan(ctx context.Context, t attach.Target) (removed []string, err error) {
+	iqn, initiator := t.IQN, t.Initiator
 	if err := errors.Join(checkName("target", iqn), checkName("initiator", initiator)); err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -20,12 +21,12 @@ func TestDetachOrphan(t *testing.T) {
 	w, a := attached(t)
 	w.dm(3, "mpatha", "mpath-3600", "sdbb")
 	w.set("etc/."+interfaceName(testInitiator)+"-"+testIQN, "node.session.auth.password = left by a crash")
-	removed, err := a.DetachOrphan(ctx, testIQN, testInitiator)
+	removed, err := a.DetachOrphan(ctx, testOrphan)
 	if want := []string{"session 1", "record 192.0.2.10,3260", "unfinished record"}; err != nil || !slices.Equal(removed, want) {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	w.nothingLeft(t, "orphan")
-	if removed, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil || len(removed) > 0 {
+	if removed, err := a.DetachOrphan(ctx, testOrphan); err != nil || len(removed) > 0 {
 		t.Errorf("again: %q, %v", removed, err)
 	}
 }
@@ -33,12 +34,12 @@ func TestDetachOrphan(t *testing.T) {
 func TestDetachOrphanOfARecordAlone(t *testing.T) {
 	w, a := attached(t)
 	w.close("session1")
-	if removed, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil || !slices.Equal(removed, []string{"record 192.0.2.10,3260"}) {
+	if removed, err := a.DetachOrphan(ctx, testOrphan); err != nil || !slices.Equal(removed, []string{"record 192.0.2.10,3260"}) {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	w.nothingLeft(t, "orphan record")
 	w.set("etc/."+interfaceName(testInitiator)+"-"+testIQN, "node.sess")
-	if removed, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil || !slices.Equal(removed, []string{"unfinished record"}) {
+	if removed, err := a.DetachOrphan(ctx, testOrphan); err != nil || !slices.Equal(removed, []string{"unfinished record"}) {
 		t.Errorf("removed %q, %v", removed, err)
 	}
 	w.nothingLeft(t, "unfinished record")
@@ -77,7 +78,7 @@ func TestDetachOrphanLeavesADiskInUse(t *testing.T) {
 	} {
 		w, a := attached(t)
 		use(w, a)
-		removed, err := a.DetachOrphan(ctx, testIQN, testInitiator)
+		removed, err := a.DetachOrphan(ctx, testOrphan)
 		if fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "in use") || len(removed) > 0 {
 			t.Errorf("%s: %q, %v", name, removed, err)
 		}
@@ -99,7 +100,7 @@ func TestDetachOrphanIsNotHeldUpByOthers(t *testing.T) {
 	w.set("proc/9/comm", "multipathd\n")
 	w.mkdir("proc/10") // an exited process
 	w.process(11, "nfs4", "/srv/pod/8:176")
-	if _, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil {
+	if _, err := a.DetachOrphan(ctx, testOrphan); err != nil {
 		t.Error(err)
 	}
 	w.nothingLeft(t, "orphan")
@@ -115,7 +116,7 @@ func TestDetachOrphanWaitsForUdev(t *testing.T) {
 				w.process(7, "devtmpfs", w.path("dev/sdbb"))
 				time.AfterFunc(udevTimeout/2, func() { w.remove("proc/7"); w.set(udevRecord, "") })
 			}
-			if _, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil {
+			if _, err := a.DetachOrphan(ctx, testOrphan); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			w.nothingLeft(t, name)
@@ -126,11 +127,11 @@ func TestDetachOrphanWaitsForUdev(t *testing.T) {
 func TestDetachOrphanLeavesAnotherInitiators(t *testing.T) {
 	const other = "iqn.2026-01.io.github.tarn-csi:a:node:worker-2"
 	w, a := attached(t)
-	if _, err := a.DetachOrphan(ctx, testIQN, other); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), testInitiator) {
+	if _, err := a.DetachOrphan(ctx, attach.Target{IQN: testIQN, Initiator: other}); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), testInitiator) {
 		t.Errorf("a session: %v", err)
 	}
 	w.close("session1")
-	if _, err := a.DetachOrphan(ctx, testIQN, other); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "interface") {
+	if _, err := a.DetachOrphan(ctx, attach.Target{IQN: testIQN, Initiator: other}); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "interface") {
 		t.Errorf("a record: %v", err)
 	}
 	if len(w.recordsLeft()) != 1 {
@@ -140,7 +141,7 @@ func TestDetachOrphanLeavesAnotherInitiators(t *testing.T) {
 	w.remove("etc/nodes")
 	for _, path := range []string{"192.0.2.10,3260,1/default", "192.0.2.10,3260"} {
 		w.set("etc/nodes/"+testIQN+"/"+path, "# BEG")
-		if removed, err := a.DetachOrphan(ctx, testIQN, testInitiator); fault.Kind(err) != fault.Precondition || len(removed) > 0 {
+		if removed, err := a.DetachOrphan(ctx, testOrphan); fault.Kind(err) != fault.Precondition || len(removed) > 0 {
 			t.Errorf("%s: %q, %v", path, removed, err)
 		}
 		w.remove("etc/nodes")
@@ -156,7 +157,7 @@ func TestDetachOrphanOfADeadServer(t *testing.T) {
 	w, a := attached(t)
 	w.set("sys/class/iscsi_session/session1/state", "FAILED\n")
 	w.set("claimed sdbb.mode", "never asked, it could hang")
-	if _, err := a.DetachOrphan(ctx, testIQN, testInitiator); err != nil {
+	if _, err := a.DetachOrphan(ctx, testOrphan); err != nil {
 		t.Error(err)
 	}
 	if calls := w.calls("blockdev"); len(calls) > 0 {
@@ -169,7 +170,7 @@ func TestDetachOrphanOfADeadServer(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	begin := time.Now()
-	if _, err := a.DetachOrphan(short, testIQN, testInitiator); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := a.DetachOrphan(short, testOrphan); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	if d := time.Since(begin); d > 5*time.Second {
@@ -183,7 +184,11 @@ func TestAttachments(t *testing.T) {
 	if list, err := a.Attachments(ctx); err != nil || len(list) > 0 {
 		t.Errorf("nothing: %v, %v", list, err)
 	}
-	const prefix = "iqn.2026-01.io.github.tarn-csi:a:"
+	const serial = "0000000000000000000000000000000" // lacks its last digit
+	const prefix = "iqn.2026-01.io.github.tarn-csi:a:" + serial
+	ours := func(digit string) attach.Target {
+		return attach.Target{IQN: prefix + digit, LUN: 1, Serial: serial + digit, Initiator: testInitiator}
+	}
 	w.open(prefix+"1", testInitiator, open())
 	w.set("sys/class/iscsi_connection/connection1:0/persistent_address", "192.0.2.11\n")
 	w.open(prefix+"2", testInitiator, open())
@@ -192,17 +197,17 @@ func TestAttachments(t *testing.T) {
 	w.set("etc/nodes/"+prefix+"2/192.0.2.12,3260", "")
 	w.set("etc/nodes/"+prefix+"3/2001:db8::1,3260", "")
 	w.set("etc/nodes/iqn.2005-10.org.example:storage/192.0.2.14,3260,1/default", "")
+	w.set("etc/nodes/iqn.2026-01.io.github.tarn-csi:b:"+testSerial+"/192.0.2.15,3260", "")
 	w.set("etc/nodes/NOT A NAME/x", "")
 	w.mkdir("etc/nodes/" + prefix + "5")
 	w.set("etc/."+interfaceName(testInitiator)+"-"+prefix+"4", "")
 	w.set("etc/.other", "")
 	got, err := a.Attachments(ctx)
 	want := []attach.Attachment{
-		{IQN: "iqn.2005-10.org.example:storage", Server: "192.0.2.14"},
-		{IQN: prefix + "1", Server: "192.0.2.11", Sessions: 1}, {IQN: prefix + "2", Server: "192.0.2.12", Sessions: 1, Lost: 1},
-		{IQN: prefix + "3", Server: "2001:db8::1"}, {IQN: prefix + "4"},
+		{Target: ours("1"), Server: "192.0.2.11", Sessions: 1}, {Target: ours("2"), Server: "192.0.2.12", Sessions: 1, Lost: 1},
+		{Target: ours("3"), Server: "2001:db8::1"}, {Target: ours("4")},
 	}
-	if err != nil || !slices.Equal(got, want) {
+	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	// Simulate a node that never loaded the iSCSI modules.

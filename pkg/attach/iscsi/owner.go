@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
 )
 
 // maxStackDepth limits the recursion through stacked block devices.
@@ -12,8 +14,12 @@ const maxStackDepth = 8
 // TargetOfDevice returns the target and LUN behind a block device. It follows partitions and
 // device-mapper devices down to the disk. It returns false if the device is not backed by
 // exactly one iSCSI LUN.
-func (a *Attacher) TargetOfDevice(major, minor int) (iqn string, lun int, ok bool) {
-	return a.target(filepath.Join(a.sys, "dev/block", fmt.Sprintf("%d:%d", major, minor)), maxStackDepth)
+func (a *Attacher) TargetOfDevice(major, minor int) (attach.Target, bool) {
+	iqn, lun, ok := a.target(filepath.Join(a.sys, "dev/block", fmt.Sprintf("%d:%d", major, minor)), maxStackDepth)
+	if !ok {
+		return attach.Target{}, false
+	}
+	return a.cfg.Names.Target(iqn, lun), true
 }
 
 func (a *Attacher) target(dir string, depth int) (iqn string, lun int, ok bool) {

@@ -29,6 +29,12 @@ var _ attach.Attacher = (*Attacher)(nil)
 // New returns an Attacher that starts its tools with r.
 func New(r *run.Runner) *Attacher { return &Attacher{run: r, filesystems: "/proc/filesystems"} }
 
+// Parse implements attach.Attacher. NFS needs no credentials.
+func (a *Attacher) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+	c, err := volume.ParsePublishContext(publishContext)
+	return attach.Target{Server: c.Server, Share: c.Share}, chap.None, err
+}
+
 // Attach returns the mount source. It does not contact the server.
 func (a *Attacher) Attach(_ context.Context, t attach.Target, _ *chap.Credentials) (attach.Device, error) {
 	source, err := Source(t.Server, t.Share)

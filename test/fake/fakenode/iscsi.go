@@ -10,10 +10,17 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Initiator is the node's iSCSI attacher.
+// Initiator is the node's iSCSI attacher. It reports no attachments, so no sweep can hide a
+// leaked session.
 type Initiator struct{ *Node }
+
+// Parse implements attach.Attacher.
+func (a Initiator) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+	return a.Names.Parse(publishContext)
+}
 
 // Attach implements attach.Attacher.
 func (a Initiator) Attach(ctx context.Context, t attach.Target, c *chap.Credentials) (attach.Device, error) {
@@ -154,40 +161,48 @@ func (a Initiator) Reachable(_ context.Context, t attach.Target) error {
 // Ready implements attach.Attacher.
 func (a Initiator) Ready(context.Context) error { return nil }
 
-// TargetOfDevice returns the target and LUN of a disk, as sysfs does.
-func (a Initiator) TargetOfDevice(major, minor int) (iqn string, lun int, ok bool) {
+// TargetOfDevice implements attach.DiskAttacher.
+func (a Initiator) TargetOfDevice(major, minor int) (attach.Target, bool) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	for iqn, d := range a.Sessions {
 		if d.Number == (Number{major, minor}) {
-			return iqn, d.LUN.Index, true
+			return a.Names.Target(iqn, d.LUN.Index), true
 		}
 	}
-	return "", 0, false
+	return attach.Target{}, false
 }
 
-// SweepingInitiator is an Initiator that also lets the driver find and remove
-// orphaned sessions. With a plain Initiator, no sweep can hide a leaked session.
+// Attachments implements attach.DiskAttacher. The list is always empty.
+func (Initiator) Attachments(context.Context) ([]attach.Attachment, error) { return nil, nil }
+
+// SweepingInitiator is an Initiator that lets the driver find orphaned sessions.
 type SweepingInitiator struct{ Initiator }
 
-// Attachments lists the targets that have a session or a node record.
+// Attachments lists the driver's targets that have a session or a node record.
 func (a SweepingInitiator) Attachments(context.Context) ([]attach.Attachment, error) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	var list []attach.Attachment
+	add := func(iqn string, sessions int) {
+		if t := a.Names.Target(iqn, volume.LUN); t.Serial != "" {
+			list = append(list, attach.Attachment{Target: t, Server: "192.0.2.10", Sessions: sessions})
+		}
+	}
 	for iqn := range a.Sessions {
-		list = append(list, attach.Attachment{IQN: iqn, Server: "192.0.2.10", Sessions: 1})
+		add(iqn, 1)
 	}
 	for iqn := range a.NodeRecords {
 		if a.Sessions[iqn] == nil {
-			list = append(list, attach.Attachment{IQN: iqn, Server: "192.0.2.10"})
+			add(iqn, 0)
 		}
 	}
 	return list, nil
 }
 
 // DetachOrphan removes the initiator's session and node record, unless the disk is in use.
-func (a SweepingInitiator) DetachOrphan(ctx context.Context, iqn, initiator string) (removed []string, err error) {
+func (a Initiator) DetachOrphan(ctx context.Context, t attach.Target) (removed []string, err error) {
+	iqn, initiator := t.Key(), t.Initiator
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	err = a.Effect("detach orphan", func() error {

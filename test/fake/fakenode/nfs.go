@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -47,6 +48,11 @@ type NFSClient struct {
 	Node *Node
 	// NotReady is the error that Ready returns.
 	NotReady error
+}
+
+// Parse implements attach.Attacher.
+func (NFSClient) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+	return nfs.New(nil).Parse(publishContext)
 }
 
 // Attach implements attach.Attacher. It refuses a share that the storage host

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -23,8 +24,9 @@ import (
 // and devices. It implements node.Mounter, node.Filesystems and all of node.Host
 // but Usage (see FilesystemBytes).
 type Node struct {
-	// ID is the node's name and address. NewConnected sets it.
-	ID volume.NodeID
+	// ID is the node's name and address, and Names are its iSCSI names. NewConnected sets both.
+	ID    volume.NodeID
+	Names iscsi.Names
 	// Dir holds the files that stand for device nodes.
 	Dir string
 
@@ -98,6 +100,7 @@ func New(t testing.TB) *Node { return newNode(t, t.TempDir()) }
 func NewConnected(t testing.TB, host *storage.Host, name, address string) *Node {
 	n := newNode(t, host.Dir("node"))
 	n.ID = volume.NodeID{Name: name, Addresses: []netip.Addr{netip.MustParseAddr(address)}}
+	n.Names = iscsi.Names{Scheme: host.Naming, Node: name}
 	n.host = host
 	return n
 }

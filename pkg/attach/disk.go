@@ -1,0 +1,31 @@
+package attach
+
+import "context"
+
+// DiskAttacher is the Attacher of a protocol whose kind is volume.Disk. Its attachments outlive
+// the daemon, so the node must be able to find them without a stage record.
+type DiskAttacher interface {
+	Attacher
+	// TargetOfDevice returns the target behind a block device, or false if the device is not a
+	// disk of this protocol. The target has a Serial only if it belongs to this driver instance.
+	// It has no addresses, so it is sufficient for every method but Attach.
+	TargetOfDevice(major, minor int) (Target, bool)
+	// Attachments lists the targets of this driver instance that the node has attached, wholly or
+	// in part. It contacts no server.
+	Attachments(ctx context.Context) ([]Attachment, error)
+	// DetachOrphan detaches the target of an Attachment that belongs to no staged volume. It
+	// returns a description of each removed item, even after an error. It returns
+	// fault.Precondition if the disk might still be in use.
+	DetachOrphan(ctx context.Context, t Target) (removed []string, err error)
+}
+
+// Attachment describes a target for which the node has sessions or saved login settings.
+type Attachment struct {
+	// Target has a Key and a Serial, but no addresses.
+	Target Target
+	// Server is the target's address, or "" if it is unknown.
+	Server string
+	// Sessions is the total number of sessions. Lost is the number of sessions that are not
+	// logged in.
+	Sessions, Lost int
+}
