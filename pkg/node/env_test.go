@@ -69,6 +69,7 @@ func (e *env) config() Config {
 		StateDir: e.stateDir,
 		Attachers: map[string]attach.Attacher{
 			volume.NFS: fakenode.NFSClient{Node: e.Node}, volume.ISCSI: e.initiator(),
+			fakenode.CableProtocol.Name: fakenode.Cable{Initiator: e.initiator().Initiator, Sweeps: true},
 		},
 		Mounter: e.Node, Filesystems: e.Node, Host: fakeHost{e.Node},
 		NFSOptions: func(o []string) []string { return append([]string{"hard"}, o...) },
@@ -136,7 +137,7 @@ type vol struct {
 	context map[string]string
 	cap     volume.Capability
 	staging string
-	iqn     string
+	key     string // of its attach.Target
 	lun     *fakenode.LUN
 	export  *fakenode.Export
 }
@@ -148,7 +149,7 @@ func (e *env) disk(name string, c volume.Capability) *vol {
 	l := &fakenode.LUN{Index: 1, Serial: uuid, Size: 100 * mib, Password: chap.Derive(e.key, nodeName, uuid).Password}
 	e.LUNs[iqn] = l
 	return &vol{
-		e: e, id: "tank/" + name, iqn: iqn, lun: l, cap: c, staging: e.path("staging/" + name),
+		e: e, id: "tank/" + name, key: iqn, lun: l, cap: c, staging: e.path("staging/" + name),
 		context: volume.PublishContext{
 			Protocol: volume.ISCSI, IQN: iqn, Portals: []string{"192.0.2.10:3260"}, LUN: 1, Serial: uuid,
 			Initiator: naming(e.t).Initiator(nodeName), CHAP: chap.Derived,
@@ -203,6 +204,9 @@ var volumes = map[string]func(*env) *vol{
 	"ext4":  func(e *env) *vol { return e.disk("pvc-ext4", ext4()) },
 	"xfs":   func(e *env) *vol { return e.disk("pvc-xfs", xfs()) },
 	"block": func(e *env) *vol { return e.disk("pvc-block", block()) },
+
+	"cable-ext4":  func(e *env) *vol { return e.cable("pvc-cable-ext4", ext4()) },
+	"cable-block": func(e *env) *vol { return e.cable("pvc-cable-block", block()) },
 }
 
 func eachKind(t *testing.T, fn func(t *testing.T, e *env, v *vol)) {
@@ -287,7 +291,7 @@ func (v *vol) wantPublished(target string, readOnly bool) {
 	sb := v.e.Superblocks[fakenode.NumberOf(i)]
 	switch {
 	case v.isBlock():
-		d := v.e.Sessions[v.iqn]
+		d := v.e.Sessions[v.key]
 		if d == nil || v.e.BoundDevices[i.ID] != d.Number {
 			v.e.t.Errorf("%s is not the volume's device: %+v", target, i)
 		} else if d.ReadOnly != readOnly {

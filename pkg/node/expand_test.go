@@ -35,7 +35,7 @@ func (v *vol) wantBytes(want int64) {
 	case v.lun == nil:
 		got = v.export.Size
 	case v.isBlock():
-		got = v.e.Sessions[v.iqn].Size
+		got = v.e.Sessions[v.key].Size
 	default:
 		got = v.lun.FSSize
 	}
@@ -189,7 +189,7 @@ func TestExpandOfALostSession(t *testing.T) {
 	v.lun.ReadError = true
 	_, err := e.expand(ExpandRequest{VolumeID: v.id, Path: target, RequiredBytes: 200 * mib})
 	wantKind(t, err, fault.Unavailable)
-	e.DropSession(v.iqn)
+	e.DropSession(v.key)
 	_, err = e.expand(ExpandRequest{VolumeID: v.id, Path: v.staging, RequiredBytes: 200 * mib})
 	wantKind(t, err, fault.Unavailable)
 	if _, err := e.stats(v.id, v.staging); !errors.Is(err, fault.Unavailable) {

@@ -61,7 +61,7 @@ func TestPublishChecksTheExistingMount(t *testing.T) {
 				return
 			}
 			e.RemoveMounts(v.staging)
-			e.DropSession(v.iqn)
+			e.DropSession(v.key)
 			must(e.t, e.stage(v.stageRequest()))
 		},
 	}
@@ -138,7 +138,7 @@ func TestOnlyTheLiveMountIsBound(t *testing.T) {
 		refused("after a reboot")
 		must(t, e.stage(v.stageRequest()))
 		if v.lun != nil {
-			e.DropSession(v.iqn)
+			e.DropSession(v.key)
 			refused("its disk is gone")
 			must(t, attachManually(e, v))
 			if !v.isBlock() {
@@ -146,9 +146,10 @@ func TestOnlyTheLiveMountIsBound(t *testing.T) {
 			}
 			must(t, e.unstage(v, v.staging))
 			must(t, e.stage(v.stageRequest()))
-			e.LUNs[v.iqn].Serial = "another"
+			serial := v.lun.Serial
+			v.lun.Serial = "another"
 			refused("the disk says another serial")
-			e.LUNs[v.iqn].Serial = v.context[volume.KeySerial]
+			v.lun.Serial = serial
 		}
 		must(t, e.publish(v.publishRequest(target)))
 		v.wantPublished(target, false)
@@ -294,7 +295,7 @@ func TestPublishUpdatesTheRecordAfterAManualRemount(t *testing.T) {
 	must(t, e.publish(v.publishRequest(target)))
 	e.RemoveMounts(target)
 	e.RemoveMounts(v.staging)
-	e.DropSession(v.iqn)
+	e.DropSession(v.key)
 	must(t, e.stage(v.stageRequest()))
 	must(t, e.Bind(t.Context(), v.staging, target, false))
 	must(t, e.publish(v.publishRequest(target)))
@@ -423,17 +424,17 @@ func TestReadOnlyBlockPublishSetsTheDeviceFlag(t *testing.T) {
 	// After the records are lost, Publish sets the device's read-only flag again.
 	must(t, e.publish(readOnly(one)))
 	e.loseState()
-	e.Sessions[v.iqn].ReadOnly = false
+	e.Sessions[v.key].ReadOnly = false
 	must(t, e.publish(readOnly(one)))
 	v.wantPublished(one, true)
 	must(t, e.unpublish(v, one))
-	if e.Sessions[v.iqn].ReadOnly {
+	if e.Sessions[v.key].ReadOnly {
 		t.Error("the device is still read-only")
 	}
 
 	// The device has gone: there is nothing to undo.
 	must(t, e.publish(readOnly(one)))
-	e.DropSession(v.iqn)
+	e.DropSession(v.key)
 	must(t, e.unpublish(v, one))
 	must(t, e.unstage(v, v.staging))
 	e.wantClean()
@@ -474,7 +475,7 @@ func TestFailedPublishIsRolledBack(t *testing.T) {
 					t.Fatalf("step %d: %v", k, err)
 				}
 				e.wantLines(target, 0)
-				if d := e.Sessions[v.iqn]; d != nil && d.ReadOnly {
+				if d := e.Sessions[v.key]; d != nil && d.ReadOnly {
 					t.Errorf("step %d: the device is left read-only", k)
 				}
 				if !slices.Contains(e.Effects, "mkdir") && !slices.Contains(e.Effects, "mkfile") || mode == fakenode.FailBefore {

@@ -49,12 +49,12 @@ func TestAnOverlayOfALostDiskIsReplaced(t *testing.T) {
 	e := newEnv(t)
 	v := e.dirtyReader()
 	must(t, e.stage(v.stageRequest()))
-	e.DropSession(v.iqn)
+	e.DropSession(v.key)
 	must(t, e.stage(v.stageRequest()))
 	if e.count("overlay") != 2 {
 		t.Errorf("effects: %v", e)
 	}
-	e.DropSession(v.iqn)
+	e.DropSession(v.key)
 	must(t, e.unstage(v, v.staging))
 	e.wantClean()
 }

@@ -14,9 +14,9 @@ import (
 func TestAfterAnOutageAndALostStateDirectory(t *testing.T) {
 	for name, trouble := range map[string]func(e *env, v *vol){
 		"the filesystem went read-only": func(e *env, v *vol) { e.FailFilesystem(v.staging) },
-		"the session ended":             func(e *env, v *vol) { e.DropSession(v.iqn) },
+		"the session ended":             func(e *env, v *vol) { e.DropSession(v.key) },
 		"the session came back": func(e *env, v *vol) {
-			e.DropSession(v.iqn)
+			e.DropSession(v.key)
 			must(e.t, attachManually(e, v))
 		},
 		"nothing": func(*env, *vol) {},
@@ -52,11 +52,8 @@ func TestAfterAnOutageAndALostStateDirectory(t *testing.T) {
 
 // attachManually logs in to the target without the driver, as an administrator would.
 func attachManually(e *env, v *vol) error {
-	c, err := volume.ParsePublishContext(v.context)
-	if err != nil {
-		return err
-	}
-	w, err := e.s.newStageOp(&StageRequest{VolumeID: v.id, StagingPath: v.staging, Capability: v.cap, PublishContext: c.Map()})
+	request := v.stageRequest()
+	w, err := e.s.newStageOp(&request)
 	if err != nil {
 		return err
 	}
@@ -71,7 +68,7 @@ func TestUnidentifiableMountIsRejected(t *testing.T) {
 	must(t, e.stage(v.stageRequest()))
 	must(t, e.publish(v.publishRequest(target)))
 	e.loseState()
-	e.DropSession(v.iqn) // the kernel can no longer map the disk to its target
+	e.DropSession(v.key) // the kernel can no longer map the disk to its target
 	wantKind(t, e.unpublish(v, target), fault.Precondition, target)
 	wantKind(t, e.unstage(v, v.staging), fault.Precondition, v.staging)
 	e.wantLines(v.staging, 1)
@@ -88,9 +85,9 @@ func TestStageReplacesABrokenMount(t *testing.T) {
 			i, _ := e.Top(v.staging)
 			e.Superblocks[fakenode.NumberOf(i)].Dead = true
 		}},
-		"disk gone": {"ext4 xfs", func(e *env, v *vol) { e.DropSession(v.iqn) }},
+		"disk gone": {"ext4 xfs", func(e *env, v *vol) { e.DropSession(v.key) }},
 		"disk under another number": {"ext4 xfs", func(e *env, v *vol) {
-			e.DropSession(v.iqn)
+			e.DropSession(v.key)
 			must(e.t, attachManually(e, v))
 		}},
 		"stacked": {"nfs ext4 xfs", func(e *env, v *vol) { e.Stack(v.staging) }},
@@ -136,7 +133,7 @@ func TestDeadFilesystemIsNotRestagedWhilePublished(t *testing.T) {
 		must(t, e.publish(v.publishRequest(target)))
 		e.FailFilesystem(v.staging)
 		if drop {
-			e.DropSession(v.iqn)
+			e.DropSession(v.key)
 		}
 		wantKind(t, e.publish(v.publishRequest(e.path("pods/uid2/mount"))), fault.Precondition)
 		wantKind(t, e.stage(v.stageRequest()), fault.Precondition, target, why)
@@ -194,7 +191,7 @@ func TestRecreatedVolumeDoesNotDetachTheOldDiskInUse(t *testing.T) {
 	v.wantPublished(target, false)
 	must(t, e.unpublish(v, target))
 	must(t, e.stage(other.stageRequest()))
-	if e.Sessions[v.iqn] != nil || e.Sessions[other.iqn] == nil {
+	if e.Sessions[v.key] != nil || e.Sessions[other.key] == nil {
 		t.Error("the old disk is attached still, or the new one is not")
 	}
 	must(t, e.unstage(other, other.staging))

@@ -362,7 +362,7 @@ func TestTwoStagingPathsOfOneVolume(t *testing.T) {
 		v.wantPublished(target, false)
 		must(t, e.unstage(v, old))
 		v.wantPublished(target, false)
-		if v.lun != nil && e.Sessions[v.iqn] == nil {
+		if v.lun != nil && e.Sessions[v.key] == nil {
 			t.Fatal("the unstage of one path has logged out under the other")
 		}
 		second := e.path("pods/uid2/mount")
@@ -388,7 +388,7 @@ func TestASecondStagingPathThatCannotJoin(t *testing.T) {
 		r := v.stageRequest()
 		change(&r)
 		wantKind(t, e.stage(r), fault.Precondition, first)
-		if e.Sessions[v.iqn] == nil {
+		if e.Sessions[v.key] == nil {
 			t.Fatalf("%s: the rollback detached the first staging path", name)
 		}
 		e.wantLines(v.staging, 0)
@@ -430,7 +430,7 @@ func TestAFailedStageWhoseUndoFailsKeepsTheRecord(t *testing.T) {
 	err := e.stage(v.stageRequest())
 	wantKind(t, err, fault.Unavailable, "run fsck by hand", "rollback failed")
 	e.FaultMode = fakenode.NoFault
-	if e.Sessions[v.iqn] == nil {
+	if e.Sessions[v.key] == nil {
 		t.Fatal("the setup did not produce the state under test")
 	}
 	must(t, e.unstage(v, v.staging))

@@ -35,7 +35,7 @@ func TestSweepRemovesAnOrphanedSession(t *testing.T) {
 	v := e.orphan("pvc-1")
 	e.sweep()
 	e.wantClean()
-	if n := strings.Count(e.log.String(), "removed an orphaned"); n != 1 || !strings.Contains(e.log.String(), v.iqn) {
+	if n := strings.Count(e.log.String(), "removed an orphaned"); n != 1 || !strings.Contains(e.log.String(), v.key) {
 		t.Errorf("logged %d times: %s", n, e.log.String())
 	}
 	e.sweep()
@@ -58,7 +58,7 @@ func TestUnstageRemovesAnOrphanedSession(t *testing.T) {
 func TestUnstageOfNothingIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnv(t)
-		e.Sessions[e.orphan("pvc-1").iqn].Stuck = true
+		e.Sessions[e.orphan("pvc-1").key].Stuck = true
 		v := e.nfs("pvc-2")
 		begin := time.Now()
 		must(t, e.s.Unstage(t.Context(), v.id, v.staging))
@@ -125,7 +125,7 @@ func TestSweepLeavesAVolumeThatWasStagedBeforeAReboot(t *testing.T) {
 func TestSweepLeavesWhatIsInUseWithoutARecord(t *testing.T) {
 	for name, use := range map[string]func(e *env, v *vol){
 		"mounted": func(*env, *vol) {},
-		"open":    func(e *env, v *vol) { e.RemoveMounts(v.staging); e.Sessions[v.iqn].Opened = true },
+		"open":    func(e *env, v *vol) { e.RemoveMounts(v.staging); e.Sessions[v.key].Opened = true },
 	} {
 		e := newEnv(t)
 		v := e.disk("pvc-1", ext4())
@@ -136,7 +136,7 @@ func TestSweepLeavesWhatIsInUseWithoutARecord(t *testing.T) {
 		for range 3 {
 			e.sweep()
 		}
-		if e.Sessions[v.iqn] == nil || e.NodeRecords[v.iqn] == "" || len(e.MountTable) != mounts {
+		if e.Sessions[v.key] == nil || e.NodeRecords[v.key] == "" || len(e.MountTable) != mounts {
 			t.Errorf("%s: it was taken away: %v", name, e.Effects)
 		}
 		if n := strings.Count(e.log.String(), "cannot remove an orphaned"); n != 1 {
@@ -185,13 +185,13 @@ func TestSweepDoesNotRaceWithAStage(t *testing.T) {
 	staged := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { staged <- e.s.Stage(ctx, v.stageRequest()) }()
-	machine.Eventually(t, "a stage", func() bool { return e.s.Operations.IsLocked("target " + v.iqn) })
+	machine.Eventually(t, "a stage", func() bool { return e.s.Operations.IsLocked("target " + v.key) })
 	// This orphan was listed before the stage began.
 	list, err := e.initiator().Attachments(ctx)
 	must(t, err)
 	e.s.removeOrphan(ctx, orphan{list[0], e.initiator()})
 	e.Mu.Lock()
-	if e.Sessions[v.iqn] == nil {
+	if e.Sessions[v.key] == nil {
 		t.Error("the session was taken from under a stage")
 	}
 	e.Mu.Unlock()
@@ -202,11 +202,11 @@ func TestSweepDoesNotRaceWithAStage(t *testing.T) {
 	if err := <-staged; err == nil {
 		t.Error("the stage did not hang")
 	}
-	machine.Eventually(t, "its end", func() bool { return !e.s.Operations.IsLocked("target " + v.iqn) })
+	machine.Eventually(t, "its end", func() bool { return !e.s.Operations.IsLocked("target " + v.key) })
 	v.lun.Hang = false
 	must(t, e.stage(v.stageRequest()))
 	e.s.removeOrphan(context.Background(), orphan{list[0], e.initiator()})
-	if e.Sessions[v.iqn] == nil {
+	if e.Sessions[v.key] == nil {
 		t.Error("the record that was written since the listing does not count")
 	}
 }
@@ -219,7 +219,7 @@ func TestSweepIsBounded(t *testing.T) {
 	for _, name := range []string{"pvc-1", "pvc-2", "pvc-3", "pvc-4", "pvc-5"} {
 		v := e.disk(name, block())
 		must(t, e.stage(v.stageRequest()))
-		e.Sessions[v.iqn].Stuck = true
+		e.Sessions[v.key].Stuck = true
 		stuck = append(stuck, v)
 	}
 	fine := e.disk("pvc-fine", block())
@@ -231,7 +231,7 @@ func TestSweepIsBounded(t *testing.T) {
 	if d := time.Since(begin); d > 3*time.Second {
 		t.Errorf("the sweep took %s", d)
 	}
-	if e.Sessions[fine.iqn] != nil {
+	if e.Sessions[fine.key] != nil {
 		t.Error("an orphan was held up by others")
 	}
 	if n := len(e.s.Operations.Running()); n != len(stuck) {
@@ -245,7 +245,7 @@ func TestSweepIsBounded(t *testing.T) {
 	begin = time.Now()
 	short, stop := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer stop()
-	held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.Operations.IsLocked("target " + v.iqn) })
+	held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.Operations.IsLocked("target " + v.key) })
 	if err := e.s.Stage(short, stuck[held].stageRequest()); err == nil || time.Since(begin) > time.Second {
 		t.Errorf("staging during a sweep of the same target: %v after %s", err, time.Since(begin))
 	}
@@ -265,7 +265,7 @@ func TestSweepNeedsEveryRecord(t *testing.T) {
 	if err := e.call(e.s.Sweep); err == nil || fault.Kind(err) != nil {
 		t.Errorf("a damaged record: %v", err)
 	}
-	if e.Sessions[v.iqn] == nil {
+	if e.Sessions[v.key] == nil {
 		t.Error("an unidentified session was logged out")
 	}
 }

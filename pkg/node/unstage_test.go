@@ -90,7 +90,7 @@ func TestWithoutARecordTheOthersRecordsAreNotInTheWay(t *testing.T) {
 		must(t, e.s.records.removeStage(&stageRecord{VolumeID: v.id, StagingPath: v.staging}))
 		must(t, e.unstage(v, v.staging))
 		e.wantLines(v.staging, 0)
-		if e.Sessions[v.iqn] != nil {
+		if e.Sessions[v.key] != nil {
 			t.Error("the session is left")
 		}
 	}
@@ -130,7 +130,7 @@ func TestAnUnmountThatIsRefusedOrLies(t *testing.T) {
 		e.Busy[v.staging], e.IgnoreUnmount = false, true
 		wantKind(t, e.unstage(v, v.staging), fault.Unavailable, "still mounted")
 		e.IgnoreUnmount = false
-		if v.lun != nil && e.Sessions[v.iqn] == nil {
+		if v.lun != nil && e.Sessions[v.key] == nil {
 			t.Error("it was logged out under the mount")
 		}
 		must(t, e.unstage(v, v.staging))

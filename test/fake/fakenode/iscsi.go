@@ -51,7 +51,7 @@ func (a Initiator) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 		case l.Serial != t.Serial:
 			return fault.New(fault.Precondition, "the disk has another serial")
 		}
-		if d = a.Sessions[t.IQN]; d != nil {
+		if d = a.Sessions[t.Key()]; d != nil {
 			d.Size = l.Size
 			return nil
 		}
@@ -59,14 +59,14 @@ func (a Initiator) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 		d = &Device{Number: Number{8, a.NextMinor}, LUN: l, Size: l.Size, Initiator: t.Initiator}
 		a.NextMinor += 16
 		d.path = filepath.Join(a.Dir, "dev", fmt.Sprintf("sd%d", d.Number.Minor))
-		a.Sessions[t.IQN] = d
-		a.NodeRecords[t.IQN] = t.Initiator
+		a.Sessions[t.Key()] = d
+		a.NodeRecords[t.Key()] = t.Initiator
 		return os.WriteFile(d.path, nil, 0o600)
 	})
 	if err != nil {
 		if created { // a failed Attach undoes its login
-			a.DropSession(t.IQN)
-			delete(a.NodeRecords, t.IQN)
+			a.DropSession(t.Key())
+			delete(a.NodeRecords, t.Key())
 		}
 		return attach.Device{}, err
 	}
@@ -81,7 +81,7 @@ func (d *Device) attached() attach.Device {
 func (a Initiator) Find(_ context.Context, t attach.Target) (attach.Device, bool, error) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	d := a.Sessions[t.IQN]
+	d := a.Sessions[t.Key()]
 	if d == nil || d.LUN.Index != t.LUN {
 		return attach.Device{}, false, nil
 	}
@@ -101,19 +101,19 @@ func (a Initiator) Detach(ctx context.Context, t attach.Target) error {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	return a.Effect("detach", func() error {
-		d := a.Sessions[t.IQN]
+		d := a.Sessions[t.Key()]
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case d == nil:
-			delete(a.NodeRecords, t.IQN)
+			delete(a.NodeRecords, t.Key())
 			return nil
 		case a.used(d.Number):
-			a.Violation("detach of %s while it is used", t.IQN)
+			a.Violation("detach of %s while it is used", t.Key())
 			return fault.New(fault.Precondition, "the disk is used")
 		}
-		a.DropSession(t.IQN)
-		delete(a.NodeRecords, t.IQN)
+		a.DropSession(t.Key())
+		delete(a.NodeRecords, t.Key())
 		return nil
 	})
 }
@@ -128,14 +128,14 @@ func (a Initiator) Rescan(ctx context.Context, t attach.Target) error {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	return a.Effect("rescan", func() error {
-		d := a.Sessions[t.IQN]
+		d := a.Sessions[t.Key()]
 		switch {
 		case d == nil:
-			return fault.New(fault.Precondition, "%s is not attached", t.IQN)
+			return fault.New(fault.Precondition, "%s is not attached", t.Key())
 		case d.LUN.Hang:
 			return a.hang(ctx, "tee")
 		case d.LUN.access() != nil:
-			return fault.New(fault.Unavailable, "the session with %s is lost", t.IQN)
+			return fault.New(fault.Unavailable, "the session with %s is lost", t.Key())
 		case d.LUN.StaleRescans > 0:
 			d.LUN.StaleRescans--
 		default:
@@ -149,11 +149,11 @@ func (a Initiator) Rescan(ctx context.Context, t attach.Target) error {
 func (a Initiator) Reachable(_ context.Context, t attach.Target) error {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	switch d := a.Sessions[t.IQN]; {
+	switch d := a.Sessions[t.Key()]; {
 	case d == nil:
-		return fault.New(fault.Precondition, "there is no session with %s", t.IQN)
+		return fault.New(fault.Precondition, "there is no session with %s", t.Key())
 	case d.LUN.access() != nil:
-		return fault.New(fault.Unavailable, "the session with %s is lost", t.IQN)
+		return fault.New(fault.Unavailable, "the session with %s is lost", t.Key())
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (a Initiator) TargetOfDevice(major, minor int) (attach.Target, bool) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	for iqn, d := range a.Sessions {
-		if d.Number == (Number{major, minor}) {
+		if !isCable(iqn) && d.Number == (Number{major, minor}) {
 			return a.Names.Target(iqn, d.LUN.Index), true
 		}
 	}

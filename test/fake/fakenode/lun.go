@@ -48,23 +48,32 @@ type LUN struct {
 // storage host unless it has a session.
 func (n *Node) findLUN(t attach.Target, credentials *chap.Credentials) (*LUN, error) {
 	if n.host == nil {
-		return n.LUNs[t.IQN], nil
+		return n.LUNs[t.Key()], nil
+	}
+	var login chap.Credentials
+	if credentials != nil {
+		login = *credentials
 	}
 	var l *LUN
-	if d := n.Sessions[t.IQN]; d != nil {
+	switch d := n.Sessions[t.Key()]; {
+	case d != nil:
 		l = d.LUN
-	} else {
-		c := &connection{host: n.host, target: t}
-		if credentials != nil {
-			c.credentials = *credentials
-		}
-		if err := c.login(); err != nil {
+	case isCable(t.Key()):
+		link := &cableLink{server: n.CableServer, target: t, credentials: login}
+		if _, _, err := link.disk(); err != nil {
 			return nil, err
 		}
-		l = &LUN{Index: t.LUN, Serial: c.session.Disks()[c.lunName()].Serial, connection: c}
+		l = &LUN{Serial: t.Serial, connection: &connection{host: n.host, link: link}}
+	default:
+		link := &iscsiLink{host: n.host, target: t, credentials: login}
+		if err := link.login(); err != nil {
+			return nil, err
+		}
+		link.serial = link.session.Disks()[link.lunName()].Serial
+		l = &LUN{Index: t.LUN, Serial: link.serial, connection: &connection{host: n.host, link: link}}
 	}
 	if err := l.access(); err != nil {
-		return nil, fault.New(fault.Unavailable, "the session with %s is lost: %w", t.IQN, err)
+		return nil, fault.New(fault.Unavailable, "the session with %s is lost: %w", t.Key(), err)
 	}
 	return l, nil
 }
@@ -80,15 +89,13 @@ func (l *LUN) access() error {
 		return nil
 	case c.closed:
 		return syscall.ENODEV
-	case !c.session.Alive() && c.login() != nil: // open-iscsi logs in again by itself
+	}
+	device, readOnly, err := c.link.disk()
+	zvol := c.host.Disk(device)
+	if err != nil || zvol == nil {
 		return syscall.EIO
 	}
-	d, ok := c.session.Disks()[c.lunName()]
-	zvol := c.host.Disk(d.Device)
-	if !ok || d.Serial != l.Serial || zvol == nil {
-		return syscall.EIO
-	}
-	l.zvol, l.WriteProtected = zvol, d.ReadOnly
+	l.zvol, l.WriteProtected = zvol, readOnly
 	l.Size, l.Content, l.FSSize = zvol.SizeBytes(), zvol.FSType(), zvol.FSBytes()
 	if l.Content == "" && !zvol.Blank() {
 		l.Content = UnknownData
@@ -110,19 +117,42 @@ func (l *LUN) grow(size int64) {
 	}
 }
 
-// connection is an iSCSI session with the storage host.
+// connection is a session with the storage host.
 type connection struct {
+	host *storage.Host
+	link interface {
+		// disk returns the path of the zvol that the session can access now.
+		disk() (device string, readOnly bool, err error)
+	}
+	closed bool
+}
+
+// iscsiLink is a connection to the storage host's iSCSI target.
+type iscsiLink struct {
 	host        *storage.Host
 	target      attach.Target
 	credentials chap.Credentials
 	session     *fakelio.Session
-	closed      bool
+	serial      string // as of the first login
 }
 
-func (c *connection) lunName() string { return fmt.Sprintf("lun_%d", c.target.LUN) }
+func (c *iscsiLink) lunName() string { return fmt.Sprintf("lun_%d", c.target.LUN) }
+
+func (c *iscsiLink) disk() (device string, readOnly bool, err error) {
+	if !c.session.Alive() { // open-iscsi logs in again by itself
+		if err := c.login(); err != nil {
+			return "", false, err
+		}
+	}
+	d, ok := c.session.Disks()[c.lunName()]
+	if !ok || d.Serial != c.serial {
+		return "", false, syscall.EIO
+	}
+	return d.Device, d.ReadOnly, nil
+}
 
 // login looks for the target on each portal, and then logs in.
-func (c *connection) login() error {
+func (c *iscsiLink) login() error {
 	t := c.target
 	portals := path.Join("target/iscsi", t.IQN, "tpgt_1/np")
 	found := false

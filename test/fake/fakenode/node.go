@@ -27,6 +27,8 @@ type Node struct {
 	// ID is the node's name and address, and Names are its iSCSI names. NewConnected sets both.
 	ID    volume.NodeID
 	Names iscsi.Names
+	// CableServer serves CableProtocol to a connected node.
+	CableServer CableServer
 	// Dir holds the files that stand for device nodes.
 	Dir string
 
@@ -36,12 +38,12 @@ type Node struct {
 	// Mu guards the fields below and the values that they point to. While the driver
 	// runs, a test must hold Mu to use them, Effect, Violation or a method of control.go.
 	Mu           sync.Mutex
-	LUNs         map[string]*LUN    // by IQN
+	LUNs         map[string]*LUN    // by Target.Key
 	Exports      map[string]*Export // by SERVER:/SHARE
 	MountTable   []mount.Info
 	BoundDevices map[int]Number // bind mounts of device nodes, by mount ID
 	Superblocks  map[Number]*Superblock
-	Sessions     map[string]*Device // by IQN
+	Sessions     map[string]*Device // by Target.Key
 	Overlays     map[string]*Device // by overlay ID
 	NodeRecords  map[string]string  // open-iscsi's node records: the initiator, by IQN
 	NextMinor    int
