@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
 // nodeState lists this host's sessions, staged volumes and ephemeral volumes. If the
@@ -68,7 +68,7 @@ func (l nodeState) Staged(context.Context) (map[string]string, error) {
 	if l.dir == "" {
 		return nil, nil
 	}
-	records, err := node.ListStaged(l.dir)
+	records, err := record.ListStaged(l.dir)
 	if err != nil {
 		return nil, err
 	}

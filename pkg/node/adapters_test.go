@@ -49,9 +49,9 @@ func (d watchedDisk) guard(what string, fn func() error) error {
 	return d.Effect(what, fn)
 }
 
-func (d watchedDisk) write(name string, data []byte) error {
+func (d watchedDisk) Write(name string, data []byte) error {
 	return d.guard("write record", func() error {
-		// Like hostDisk.write but without fsync, which these tests do not need.
+		// Like atomicfile.Replace but without fsync, which these tests do not need.
 		if err := os.WriteFile(name+".new", data, 0o600); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (d watchedDisk) write(name string, data []byte) error {
 	})
 }
 
-func (d watchedDisk) erase(name string) error {
+func (d watchedDisk) Erase(name string) error {
 	return d.guard("erase record", func() error { return os.RemoveAll(name) })
 }
 

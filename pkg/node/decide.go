@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -37,17 +38,17 @@ type pathPlan struct {
 func decidePath(stage *stageOp, state *pathState) (pathPlan, error) {
 	switch {
 	case state.conflictIsActive:
-		return pathPlan{}, differentSettingError(stage, state.record.conflictingField(&stage.stageRecord))
-	case state.record != nil && !state.record.isSameVolume(&stage.stageRecord):
+		return pathPlan{}, differentSettingError(stage, state.record.ConflictingField(&stage.Stage))
+	case state.record != nil && !state.record.IsSameVolume(&stage.Stage):
 		return pathPlan{action: detachPrevious}, nil
 	case state.otherStaged != "":
 		return pathPlan{}, fault.New(fault.Exists, "volume %s is staged at %s: unstage it first", state.otherStaged, stage.StagingPath)
 	case state.published != "":
 		return pathPlan{}, fault.New(fault.Exists, "volume %s is published at %s: stage elsewhere", state.published, stage.StagingPath)
-	case stage.isBlock() && len(state.mounts) > 0:
+	case stage.IsBlock() && len(state.mounts) > 0:
 		return pathPlan{}, fault.New(fault.Exists, "a %s filesystem from %s is already mounted at %s: unstage that filesystem, or stage the block volume elsewhere",
 			state.mounts[0].FSType, state.mounts[0].Source, stage.StagingPath)
-	case stage.isBlock():
+	case stage.IsBlock():
 		return pathPlan{action: attachOnly}, nil
 	case state.deviceErr != nil:
 		return pathPlan{}, state.deviceErr
@@ -74,15 +75,15 @@ func decideMounted(stage *stageOp, state *pathState) (pathPlan, error) {
 	top := state.mounts[len(state.mounts)-1]
 	replace := func(why string) (pathPlan, error) { return pathPlan{replaceMount, why}, nil }
 	switch {
-	case stage.kind() != volume.Filesystem && top.FSType != stage.FSType:
+	case stage.Kind() != volume.Filesystem && top.FSType != stage.FSType:
 		return pathPlan{}, fault.New(fault.Exists, "volume %s is staged at %s with fs type %s: unstage it first", stage.VolumeID, stage.StagingPath, top.FSType)
 	case len(state.mounts) > 1:
 		return replace("it is mounted there more than once")
-	case stage.kind() == volume.Disk && !state.attached:
+	case stage.Kind() == volume.Disk && !state.attached:
 		return replace("its disk is gone")
 	case !top.current:
 		return replace("its disk has reconnected with a different device number")
-	case stage.kind() == volume.Disk && top.Root != "/":
+	case stage.Kind() == volume.Disk && top.Root != "/":
 		return replace("only a subdirectory is mounted there")
 	case !stage.ReadOnly && isFilesystemReadOnly(top.Info):
 		return replace("its filesystem has become read-only")
@@ -141,7 +142,7 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 			stage.VolumeID, i.Target)
 	case i != nil:
 		return shareFilesystem, nil
-	case c.Blank, c.FSType == "" && stage.State == stateFormatting:
+	case c.Blank, c.FSType == "" && stage.State == record.StateFormatting:
 		return decideFormat(stage, state)
 	case c.FSType == "":
 		return "", fault.New(fault.Precondition,
@@ -162,7 +163,7 @@ func decideFormat(stage *stageOp, state diskState) (diskAction, error) {
 	switch {
 	case state.hadFilesystem:
 		why = "it had a filesystem before"
-	case stage.format == volume.FormatNever, stage.format == volume.FormatResume && stage.State != stateFormatting:
+	case stage.format == volume.FormatNever, stage.format == volume.FormatResume && stage.State != record.StateFormatting:
 		why = "it was written before or copied from a snapshot or volume"
 	case stage.noWrites:
 		return "", fault.New(fault.Precondition, "volume %s has no filesystem and is read-only: publish it writable once to format it", stage.VolumeID)

@@ -7,17 +7,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 )
 
-// disk is the interface through which this package creates and removes files on the host.
+// disk is the interface through which this package creates and removes mount points.
 // Tests replace it to inject failures.
 type disk interface {
-	// write replaces a file atomically and durably.
-	write(name string, data []byte) error
-	// erase removes a file that the write method created. A missing file is not an error.
-	erase(name string) error
 	// mkdir creates a directory and its parents.
 	mkdir(path string) error
 	// mkfile creates an empty file and its parent directories. It fails if the file exists.
@@ -30,10 +25,6 @@ type disk interface {
 }
 
 type hostDisk struct{}
-
-func (hostDisk) write(name string, data []byte) error { return atomicfile.Replace(name, data, 0o600) }
-
-func (hostDisk) erase(name string) error { return atomicfile.Remove(name) }
 
 func (hostDisk) mkdir(path string) error {
 	return fileFailpoint("mkdir", func() error { return os.MkdirAll(path, 0o750) })

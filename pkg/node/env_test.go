@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -85,8 +87,8 @@ func (e *env) start() {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	s.disk = watchedDisk{Node: e.Node}
-	s.records.disk = s.disk
+	watched := watchedDisk{Node: e.Node}
+	s.disk, s.records.Files = watched, watched
 	e.s = s
 }
 
@@ -144,7 +146,7 @@ type vol struct {
 
 // disk creates an iSCSI volume with a blank disk.
 func (e *env) disk(name string, c volume.Capability) *vol {
-	uuid := digest(name) + "01234567"
+	uuid := fmt.Sprintf("%.16x", sha256.Sum256([]byte(name)))
 	iqn := naming(e.t).Target(uuid)
 	l := &fakenode.LUN{Index: 1, Serial: uuid, Size: 100 * mib, Password: chap.Derive(e.key, nodeName, uuid).Password}
 	e.LUNs[iqn] = l
@@ -261,7 +263,7 @@ func (e *env) wantClean() {
 		e.t.Errorf("an overlay is left: %s", id)
 	}
 	for _, f := range entries {
-		if f.Name() == FormattedDir {
+		if f.Name() == record.FormattedDir {
 			continue // these marks must outlive an unstage
 		}
 		b, err := os.ReadFile(filepath.Join(e.stateDir, f.Name()))

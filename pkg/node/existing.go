@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -40,7 +41,7 @@ func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok
 // device's target with the target in the stage record. If the device no longer has a
 // target, isVolumeDisk compares device numbers instead. A device number that was recorded
 // before the last reboot never matches.
-func (s *Service) isVolumeDisk(n deviceNumber, rec *stageRecord) bool {
+func (s *Service) isVolumeDisk(n deviceNumber, rec *record.Stage) bool {
 	n = s.origin(n)
 	if _, t, ok := s.targetOf(n); ok {
 		return t.Key() == rec.Target.Key() && t.LUN == rec.Target.LUN
@@ -49,16 +50,16 @@ func (s *Service) isVolumeDisk(n deviceNumber, rec *stageRecord) bool {
 }
 
 // isVolumeMount reports whether i is a mount of the volume's filesystem.
-func (s *Service) isVolumeMount(i mount.Info, rec *stageRecord) bool {
-	if rec.kind() == volume.Filesystem {
+func (s *Service) isVolumeMount(i mount.Info, rec *record.Stage) bool {
+	if rec.Kind() == volume.Filesystem {
 		return volume.IsNFSFilesystem(i.FSType) && i.Source == rec.Source
 	}
 	return s.isVolumeDisk(deviceNumber{i.Major, i.Minor}, rec)
 }
 
 // isVolumeDeviceBind reports whether i is a bind mount of the volume's device node.
-func (s *Service) isVolumeDeviceBind(i mount.Info, rec *stageRecord) bool {
-	if rec.kind() != volume.Disk || !isDeviceBind(i) {
+func (s *Service) isVolumeDeviceBind(i mount.Info, rec *record.Stage) bool {
+	if rec.Kind() != volume.Disk || !isDeviceBind(i) {
 		return false
 	}
 	major, minor, err := s.Host.DeviceNumber(i.Target)
@@ -76,7 +77,7 @@ func (s *Service) attacher(protocol string) (attach.Attacher, error) {
 // findDevice returns the volume's device and reports whether the volume is attached. For an
 // attached volume, it updates the device number or NFS source in rec. It does not write rec
 // to disk.
-func (s *Service) findDevice(ctx context.Context, rec *stageRecord) (attach.Device, bool, error) {
+func (s *Service) findDevice(ctx context.Context, rec *record.Stage) (attach.Device, bool, error) {
 	a, err := s.attacher(rec.Protocol)
 	if err != nil {
 		return attach.Device{}, false, err
@@ -90,8 +91,8 @@ func (s *Service) findDevice(ctx context.Context, rec *stageRecord) (attach.Devi
 	return d, attached, err
 }
 
-func (s *Service) setDevice(rec *stageRecord, d attach.Device) {
-	if rec.kind() == volume.Filesystem {
+func (s *Service) setDevice(rec *record.Stage, d attach.Device) {
+	if rec.Kind() == volume.Filesystem {
 		rec.Source = d.Path
 		return
 	}
@@ -101,9 +102,9 @@ func (s *Service) setDevice(rec *stageRecord, d attach.Device) {
 // isStageActive reports whether the volume in a stage record is still staged. A block volume
 // is staged while it is attached. A filesystem is staged while it is mounted at the staging
 // path.
-func (s *Service) isStageActive(ctx context.Context, rec *stageRecord) (active bool, err error) {
+func (s *Service) isStageActive(ctx context.Context, rec *record.Stage) (active bool, err error) {
 	var mounts []mount.Info
-	if !rec.isBlock() {
+	if !rec.IsBlock() {
 		if mounts, err = s.Mounter.At(ctx, rec.StagingPath); err != nil {
 			return false, err
 		}
@@ -113,8 +114,8 @@ func (s *Service) isStageActive(ctx context.Context, rec *stageRecord) (active b
 
 // isStageActiveIn is like isStageActive, for a caller that has read the mounts at the staging
 // path.
-func (s *Service) isStageActiveIn(ctx context.Context, rec *stageRecord, mounts []mount.Info) (bool, error) {
-	if rec.isBlock() {
+func (s *Service) isStageActiveIn(ctx context.Context, rec *record.Stage, mounts []mount.Info) (bool, error) {
+	if rec.IsBlock() {
 		if rec.Boot != s.boot {
 			return false, nil
 		}
@@ -126,13 +127,13 @@ func (s *Service) isStageActiveIn(ctx context.Context, rec *stageRecord, mounts 
 
 // findOtherStagingPath returns a path other than rec.StagingPath where the volume is
 // currently staged. It returns "" if there is no such path.
-func (s *Service) findOtherStagingPath(ctx context.Context, rec *stageRecord) (string, error) {
-	all, err := s.records.listStages(rec.VolumeID)
+func (s *Service) findOtherStagingPath(ctx context.Context, rec *record.Stage) (string, error) {
+	all, err := s.records.ListStages(rec.VolumeID)
 	if err != nil {
 		return "", err
 	}
 	for _, other := range all {
-		if other.StagingPath == rec.StagingPath || !other.isSameVolume(rec) {
+		if other.StagingPath == rec.StagingPath || !other.IsSameVolume(rec) {
 			continue
 		}
 		if live, err := s.isStageActive(ctx, other); err != nil || live {
@@ -146,7 +147,7 @@ func (s *Service) findOtherStagingPath(ctx context.Context, rec *stageRecord) (s
 // "" if there is no such path. If the nodes argument is true, the search includes bind
 // mounts of the volume's device node. Mount propagation can create copies of the staging
 // mount, and these copies are ignored.
-func (s *Service) findOtherMount(ctx context.Context, rec *stageRecord, nodes bool) (string, error) {
+func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, nodes bool) (string, error) {
 	table, err := s.Mounter.Mounts(ctx)
 	if err != nil {
 		return "", err
@@ -167,8 +168,8 @@ func (s *Service) findOtherMount(ctx context.Context, rec *stageRecord, nodes bo
 // recoverRecord rebuilds a lost stage record from an entry of the mount table. The mount
 // must be of an NFS export or of one of this driver's disks. Otherwise recoverRecord
 // returns fault.Precondition and does not try to guess from the volume ID or the path.
-func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n deviceNumber) (*stageRecord, error) {
-	rec := &stageRecord{
+func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n deviceNumber) (*record.Stage, error) {
+	rec := &record.Stage{
 		VolumeID: volumeID, StagingPath: stagingPath, Type: volume.Mount.String(),
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
@@ -187,7 +188,7 @@ func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n de
 // recoverRecordAtTarget rebuilds a lost stage record from the mount at a target path. Unlike
 // recoverRecord, it can handle a block volume, which is published as a bind mount of a
 // device node.
-func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*stageRecord, error) {
+func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*record.Stage, error) {
 	if !isDeviceBind(i) {
 		return s.recoverRecord(volumeID, "", i, deviceNumber{i.Major, i.Minor})
 	}
@@ -204,8 +205,8 @@ func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*stageRe
 
 // checkUnclaimed returns an error if the export or disk in rec already appears
 // in the stage record of another volume.
-func (s *Service) checkUnclaimed(rec *stageRecord, i mount.Info) error {
-	all, err := s.records.listStages("")
+func (s *Service) checkUnclaimed(rec *record.Stage, i mount.Info) error {
+	all, err := s.records.ListStages("")
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -88,7 +89,7 @@ func (s *Service) expand(ctx context.Context, r *ExpandRequest) (int64, error) {
 	if r.Type != 0 && r.Type.String() != p.record.Type {
 		return 0, fault.New(fault.Invalid, "volume %s has access type %s at %s, but the request specifies access type %s", r.VolumeID, p.record.Type, r.Path, r.Type)
 	}
-	if p.record.kind() == volume.Filesystem {
+	if p.record.Kind() == volume.Filesystem {
 		u, err := s.usage(ctx, p)
 		if err == nil && u.Bytes.Total+nfsRounding < r.RequiredBytes {
 			err = fault.New(fault.Range, "the NFS server reports volume %s as %s, but %s is required: expand the volume on the controller first, or free space in its pool",
@@ -107,7 +108,7 @@ func (s *Service) expand(ctx context.Context, r *ExpandRequest) (int64, error) {
 	if r.LimitBytes > 0 && size > r.LimitBytes {
 		return 0, fault.New(fault.Range, "volume %s has %s already, which is above the requested limit of %s: a volume cannot shrink", r.VolumeID, volume.Size(size), volume.Size(r.LimitBytes))
 	}
-	if p.record.isBlock() {
+	if p.record.IsBlock() {
 		return size, nil
 	}
 	return size, s.growMounted(ctx, p.record, d)
@@ -120,8 +121,8 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 	if r.StagingPath == "" {
 		return nil
 	}
-	at, err := s.records.listStagesAt(r.StagingPath)
-	if err != nil || len(at) == 0 || slices.ContainsFunc(at, func(o *stageRecord) bool { return o.VolumeID == r.VolumeID }) {
+	at, err := s.records.ListStagesAt(r.StagingPath)
+	if err != nil || len(at) == 0 || slices.ContainsFunc(at, func(o *record.Stage) bool { return o.VolumeID == r.VolumeID }) {
 		return err
 	}
 	return notAtPathError(r.VolumeID, r.StagingPath, "volume "+at[0].VolumeID+" is staged there")
@@ -129,7 +130,7 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 
 // waitForSize rescans the disk until it has at least the required size, and returns the size
 // in bytes.
-func (s *Service) waitForSize(ctx context.Context, r *stageRecord, d attach.Device, required int64) (int64, error) {
+func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Device, required int64) (int64, error) {
 	size, err := s.Filesystems.SizeBytes(d.Path)
 	if err != nil || required > 0 && size >= required {
 		return size, err
@@ -156,7 +157,7 @@ func (s *Service) waitForSize(ctx context.Context, r *stageRecord, d attach.Devi
 }
 
 // growMounted grows the volume's filesystem through any writable mount.
-func (s *Service) growMounted(ctx context.Context, r *stageRecord, d attach.Device) error {
+func (s *Service) growMounted(ctx context.Context, r *record.Stage, d attach.Device) error {
 	table, err := s.Mounter.Mounts(ctx)
 	if err != nil {
 		return err

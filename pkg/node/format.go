@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -34,7 +35,7 @@ func (s *Service) mountDisk(ctx context.Context, stage *stageOp, d attach.Device
 	}
 	if stage.State != "" {
 		stage.State = ""
-		if err := s.records.saveStage(&stage.stageRecord); err != nil {
+		if err := s.records.SaveStage(&stage.Stage); err != nil {
 			return err
 		}
 	}
@@ -49,9 +50,9 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 		return err
 	}
 	if action == formatBlank || action == formatAgain {
-		stage.State = stateFormatting
+		stage.State = record.StateFormatting
 	}
-	if err := s.records.saveStage(&stage.stageRecord); err != nil {
+	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
 	if action == readFilesystem {
@@ -65,7 +66,7 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 
 // mountAdditional mounts an already mounted filesystem at another staging path.
 func (s *Service) mountAdditional(ctx context.Context, stage *stageOp, d attach.Device, i mount.Info) error {
-	if err := s.records.saveStage(&stage.stageRecord); err != nil {
+	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
 	if n := (deviceNumber{i.Major, i.Minor}); s.origin(n) != n {
@@ -124,4 +125,27 @@ func (s *Service) initAndGrow(ctx context.Context, stage *stageOp, d attach.Devi
 		return nil
 	}
 	return s.growAt(ctx, stage.VolumeID, d, stage.StagingPath, probed)
+}
+
+// maxFormatted limits the number of files in record.FormattedDir. A node is not notified when
+// a volume is deleted, so without a limit the files of deleted volumes would accumulate.
+const maxFormatted = 4096
+
+// rememberFormatted marks the volume's disk as formatted, unless its publish context already
+// forbids formatting.
+func (s *Service) rememberFormatted(stage *stageOp) error {
+	if stage.Kind() != volume.Disk || stage.format == volume.FormatNever {
+		return nil
+	}
+	// Pruning lists thousands of files, so it runs only after a marker was added.
+	if marked, err := s.records.WasFormatted(stage.Target.Serial); err != nil || marked {
+		return err
+	}
+	if err := s.records.MarkFormatted(stage.Target.Serial); err != nil {
+		return err
+	}
+	if err := s.records.PruneFormatted(maxFormatted); err != nil {
+		s.Log.WithError(err).Warn("cannot prune the list of formatted disks")
+	}
+	return nil
 }

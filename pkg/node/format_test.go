@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -206,7 +207,7 @@ func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
 				if v.lun.Content != kind.FSType {
 					t.Errorf("the disk holds %q", v.lun.Content)
 				}
-				r, err := e.s.records.readStage(v.id, v.staging)
+				r, err := e.s.records.ReadStage(v.id, v.staging)
 				if err != nil || r.State != "" {
 					t.Errorf("after the mount the record says %+v, %v", r, err)
 				}
@@ -265,8 +266,8 @@ func TestTheRecordSaysFormattingBeforeMkfs(t *testing.T) {
 	e := newEnv(t)
 	v := e.disk("pvc-1", ext4())
 	e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
-	r, err := e.s.records.readStage(v.id, v.staging)
-	if err != nil || r == nil || r.State != stateFormatting {
+	r, err := e.s.records.ReadStage(v.id, v.staging)
+	if err != nil || r == nil || r.State != record.StateFormatting {
 		t.Errorf("the record says %+v, %v", r, err)
 	}
 }

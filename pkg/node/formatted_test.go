@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -25,11 +27,13 @@ func TestAWipedDiskIsNotFormattedAgain(t *testing.T) {
 		"no record, never":             otherNode(volume.FormatNever),
 		"no record, resume":            otherNode(volume.FormatResume),
 		"record of an older version": func(e *env, v *vol) {
-			r, err := e.s.records.readStage(v.id, v.staging)
+			r, err := e.s.records.ReadStage(v.id, v.staging)
 			must(e.t, err)
 			e.loseState()
 			r.MarksFormatted = false
-			must(e.t, e.s.records.save(e.s.records.name(stagePrefix, v.id, v.staging), r))
+			content, err := atomicfile.EncodeRecord(r)
+			must(e.t, err)
+			must(e.t, os.WriteFile(e.s.records.StageFile(v.id, v.staging), content, 0o600))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,12 +73,12 @@ func TestPruningKeepsStagedAndRecentMarks(t *testing.T) {
 	must(t, e.stage(v.stageRequest()))
 	serials := []string{v.lun.Serial, "old", "new"}
 	for n, serial := range serials {
-		must(t, e.s.records.markFormatted(serial))
-		must(t, os.Chtimes(filepath.Join(e.stateDir, FormattedDir, serial), time.Time{}, time.Unix(int64(n+1), 0)))
+		must(t, e.s.records.MarkFormatted(serial))
+		must(t, os.Chtimes(filepath.Join(e.stateDir, record.FormattedDir, serial), time.Time{}, time.Unix(int64(n+1), 0)))
 	}
-	must(t, e.s.records.pruneFormatted(1))
+	must(t, e.s.records.PruneFormatted(1))
 	for _, serial := range serials {
-		if marked, err := e.s.records.wasFormatted(serial); err != nil || marked != (serial != "old") {
+		if marked, err := e.s.records.WasFormatted(serial); err != nil || marked != (serial != "old") {
 			t.Errorf("%s is marked: %v, %v", serial, marked, err)
 		}
 	}

@@ -247,10 +247,10 @@ func (v *guestVolume) wantGone() {
 			v.g.t.Errorf("the disk is still attached: %v, %v", attached, err)
 		}
 	}
-	if r, err := v.g.s.records.listStages(v.id); err != nil || len(r) > 0 {
+	if r, err := v.g.s.records.ListStages(v.id); err != nil || len(r) > 0 {
 		v.g.t.Errorf("records are left: %v, %v", r, err)
 	}
-	if r, err := v.g.s.records.listPublishes(v.id); err != nil || len(r) > 0 {
+	if r, err := v.g.s.records.ListPublishes(v.id); err != nil || len(r) > 0 {
 		v.g.t.Errorf("records are left: %v, %v", r, err)
 	}
 }

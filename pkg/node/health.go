@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -70,11 +71,11 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 	if err != nil {
 		return nil, err
 	}
-	mounted := func(st *stageRecord, path string) bool {
+	mounted := func(st *record.Stage, path string) bool {
 		return slices.ContainsFunc(table, func(i mount.Info) bool { return (path == "" || i.Target == path) && s.isVolumeMount(i, st) })
 	}
 	for _, st := range staged {
-		if !st.isBlock() && st.StagingPath != "" && !mounted(st, st.StagingPath) {
+		if !st.IsBlock() && st.StagingPath != "" && !mounted(st, st.StagingPath) {
 			list.add(volume.Inaccessible, "NotMounted", "the volume is not mounted at its staging path %s: unpublish it and stage it again", st.StagingPath)
 		}
 	}
@@ -82,7 +83,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 		return nil, err
 	}
 	at := slices.IndexFunc(table, func(i mount.Info) bool {
-		return slices.ContainsFunc(staged, func(st *stageRecord) bool { return !st.isBlock() && s.isVolumeMount(i, st) })
+		return slices.ContainsFunc(staged, func(st *record.Stage) bool { return !st.IsBlock() && s.isVolumeMount(i, st) })
 	})
 	if at < 0 {
 		return list, nil
@@ -92,8 +93,8 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 
 // loadOrRecoverStages returns at least one stage record of the volume. If the records are
 // lost, it rebuilds a record from the mount at one of the request's paths.
-func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]*stageRecord, error) {
-	staged, err := s.records.listStages(r.VolumeID)
+func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]*record.Stage, error) {
+	staged, err := s.records.ListStages(r.VolumeID)
 	if err != nil || len(staged) > 0 {
 		return staged, err
 	}
@@ -103,7 +104,7 @@ func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]
 		}
 		p, err := s.findMountedVolume(ctx, r.VolumeID, path)
 		if err == nil {
-			return []*stageRecord{p.record}, nil
+			return []*record.Stage{p.record}, nil
 		}
 		if !errors.Is(err, fault.NotFound) {
 			return nil, err
@@ -113,7 +114,7 @@ func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]
 }
 
 // targetHealth adds a condition if the session to the volume's target is missing or down.
-func (s *Service) targetHealth(ctx context.Context, list *conditions, r *stageRecord) (reachable bool, err error) {
+func (s *Service) targetHealth(ctx context.Context, list *conditions, r *record.Stage) (reachable bool, err error) {
 	a, err := s.attacher(r.Protocol)
 	if err != nil {
 		return false, err
@@ -138,7 +139,7 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 	if r.PublishPath == "" {
 		return nil
 	}
-	p, err := s.records.readPublish(r.VolumeID, r.PublishPath)
+	p, err := s.records.ReadPublish(r.VolumeID, r.PublishPath)
 	if err != nil || p == nil {
 		return err
 	}
@@ -155,14 +156,14 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 
 // filesystemHealth adds a condition to the list for each problem of a mounted filesystem. It
 // accesses the filesystem only if the storage target is reachable.
-func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *stageRecord, i mount.Info, reachable bool) error {
+func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *record.Stage, i mount.Info, reachable bool) error {
 	switch {
 	case slices.Contains(i.SuperOptions, "shutdown"):
 		list.add(volume.Inaccessible, "FilesystemShutDown", "the filesystem has shut down after an error: unpublish the volume and stage it again")
 	case !r.ReadOnly && isFilesystemReadOnly(i):
 		list.add(volume.Degraded, "FilesystemReadOnly", "the filesystem has become read-only after an error: unpublish the volume and stage it again")
 	}
-	if r.kind() != volume.Filesystem {
+	if r.Kind() != volume.Filesystem {
 		count, err := s.Filesystems.ErrorCount(i.Major, i.Minor)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -15,7 +16,7 @@ import (
 type mountedVolume struct {
 	// record is the volume's stage record. If the volume has no stage record on disk, this field
 	// is rebuilt from the mount table.
-	record *stageRecord
+	record *record.Stage
 	// mount is the topmost mount at the path. It is empty for the staging path of a block
 	// volume.
 	mount mount.Info
@@ -39,7 +40,7 @@ func checkVolumePath(volumeID, path string) error {
 // findMountedVolume looks up the volume at path. It returns fault.NotFound if the path holds
 // no volume or a different volume.
 func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) (*mountedVolume, error) {
-	records, err := s.records.listStages(volumeID)
+	records, err := s.records.ListStages(volumeID)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) 
 	}
 	if len(mounts) == 0 {
 		for _, r := range records {
-			if r.isBlock() && r.StagingPath == path && r.Boot == s.boot {
+			if r.IsBlock() && r.StagingPath == path && r.Boot == s.boot {
 				return &mountedVolume{record: r}, nil
 			}
 		}
@@ -57,7 +58,7 @@ func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) 
 	}
 	p := &mountedVolume{mount: mounts[len(mounts)-1]}
 	for _, r := range records {
-		if r.isBlock() && s.isVolumeDeviceBind(p.mount, r) || !r.isBlock() && s.isVolumeMount(p.mount, r) {
+		if r.IsBlock() && s.isVolumeDeviceBind(p.mount, r) || !r.IsBlock() && s.isVolumeMount(p.mount, r) {
 			p.record = r
 			return p, nil
 		}

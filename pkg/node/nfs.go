@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -36,7 +37,7 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 		if stage.Source = source; source == direct {
 			stage.Target.Pool = ""
 		}
-		if err := s.records.saveStage(&stage.stageRecord); err != nil {
+		if err := s.records.SaveStage(&stage.Stage); err != nil {
 			return err
 		}
 		return s.mountSource(ctx, stage, source)
@@ -49,7 +50,7 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 
 // recoverNFS completes a lost stage record from a mount. It returns false if the mount is not an
 // NFS export, or if NFS is disabled.
-func (s *Service) recoverNFS(rec *stageRecord, i mount.Info) bool {
+func (s *Service) recoverNFS(rec *record.Stage, i mount.Info) bool {
 	server, share, ok := strings.Cut(i.Source, ":/")
 	if !ok || !volume.IsNFSFilesystem(i.FSType) || s.Attachers[volume.NFS] == nil {
 		return false
@@ -63,7 +64,7 @@ func (s *Service) recoverNFS(rec *stageRecord, i mount.Info) bool {
 // pool's node-local address. A record that was rebuilt from the publish context lacks these
 // fields, because the context does not contain that address. mounts lists the mounts at the
 // staging path.
-func (s *Service) recoverForwarded(rec *stageRecord, mounts []mount.Info) error {
+func (s *Service) recoverForwarded(rec *record.Stage, mounts []mount.Info) error {
 	if s.NFSForwarder == nil || rec.Protocol != volume.NFS || rec.Source != "" || len(mounts) == 0 {
 		return nil
 	}
@@ -76,15 +77,15 @@ func (s *Service) recoverForwarded(rec *stageRecord, mounts []mount.Info) error 
 }
 
 // forwardingHealth adds a condition for each pool of the NFS volumes whose traffic cannot be forwarded.
-func (s *Service) forwardingHealth(list *conditions, staged []*stageRecord) {
+func (s *Service) forwardingHealth(list *conditions, staged []*record.Stage) {
 	seen := map[string]bool{}
 	for _, r := range staged {
-		if s.NFSForwarder == nil || r.Protocol != volume.NFS || seen[r.pool()] {
+		if s.NFSForwarder == nil || r.Protocol != volume.NFS || seen[r.Pool()] {
 			continue
 		}
-		seen[r.pool()] = true
-		if err := s.NFSForwarder.Problem(r.pool()); err != nil {
-			list.add(volume.Degraded, "ForwardingFailed", "the NFS volumes of pool %s cannot follow a move: %v", r.pool(), err)
+		seen[r.Pool()] = true
+		if err := s.NFSForwarder.Problem(r.Pool()); err != nil {
+			list.add(volume.Degraded, "ForwardingFailed", "the NFS volumes of pool %s cannot follow a move: %v", r.Pool(), err)
 		}
 	}
 }

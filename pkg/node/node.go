@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -108,7 +109,7 @@ type Config struct {
 // Service serves the calls of one node. It is safe for concurrent use.
 type Service struct {
 	Config
-	records recordStore
+	records record.Store
 	disk    disk
 	boot    string
 	// These timeouts limit the wait for a mount to respond and for a disk to grow. They are
@@ -157,17 +158,16 @@ func New(cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := hostDisk{}
-	rs := recordStore{dir: cfg.StateDir, disk: d}
-	if err := rs.open(); err != nil {
+	rs := record.Store{Dir: cfg.StateDir}
+	if err := rs.Open(); err != nil {
 		return nil, err
 	}
-	if err := rs.markOlderStages(); err != nil {
+	if err := rs.MarkOlderStages(); err != nil {
 		cfg.Log.WithError(err).Warn("cannot update the list of formatted disks from the stage records of an older driver version")
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	return &Service{
-		Config: cfg, records: rs, disk: d, boot: boot, stopping: stopping, stop: stop,
+		Config: cfg, records: rs, disk: hostDisk{}, boot: boot, stopping: stopping, stop: stop,
 		aliveTimeout: aliveTimeout, resizeTimeout: resizeTimeout, orphanTimeout: orphanTimeout,
 		heartbeat: op.NewHeartbeat("the sweep", sweepLimit),
 	}, nil
@@ -191,7 +191,7 @@ func (s *Service) Ready(ctx context.Context) error {
 	for _, protocol := range s.protocols() {
 		all = append(all, s.Attachers[protocol].Ready(ctx))
 	}
-	return errors.Join(append(all, s.records.check())...)
+	return errors.Join(append(all, s.records.Check())...)
 }
 
 func (s *Service) protocols() []string {
@@ -222,7 +222,7 @@ func (s *Service) withLock(ctx context.Context, what, volumeID, path, server str
 // volumeServer returns the NFS server or iSCSI portal of a staged volume, or "" if it is
 // unknown.
 func (s *Service) volumeServer(volumeID string) string {
-	recs, err := s.records.listStages(volumeID)
+	recs, err := s.records.ListStages(volumeID)
 	if err != nil || len(recs) == 0 {
 		return ""
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
 // aliveTimeout is how long a mount may take to respond before its server counts as
@@ -16,7 +17,7 @@ const aliveTimeout = 10 * time.Second
 // pathState describes a staging path before Stage changes anything.
 type pathState struct {
 	// record is the record of an earlier Stage call for this volume and path, or nil.
-	record *stageRecord
+	record *record.Stage
 	// conflictIsActive is true if record conflicts with the request, and the volume is still
 	// staged as record describes.
 	conflictIsActive bool
@@ -30,7 +31,7 @@ type pathState struct {
 
 	// before is a copy of the request's record from before findDevice updated it. It identifies
 	// the device that an earlier Stage call recorded.
-	before stageRecord
+	before record.Stage
 	// device, attached and deviceErr are the results of findDevice. attached is true if the
 	// volume is attached to this node, and device is valid only in that case.
 	device    attach.Device
@@ -54,18 +55,18 @@ type pathMount struct {
 // records at that path and the volume's device once each. found is the existing stage record,
 // or nil. observePath copies the state in found and the current device into stage. It starts no
 // process and changes nothing on the node.
-func (s *Service) observePath(ctx context.Context, stage *stageOp, found *stageRecord) (*pathState, error) {
+func (s *Service) observePath(ctx context.Context, stage *stageOp, found *record.Stage) (*pathState, error) {
 	mounts, err := s.Mounter.At(ctx, stage.StagingPath)
 	if err != nil {
 		return nil, err
 	}
 	state := &pathState{record: found}
-	if found != nil && found.conflictingField(&stage.stageRecord) != "" {
+	if found != nil && found.ConflictingField(&stage.Stage) != "" {
 		if state.conflictIsActive, err = s.isStageActiveIn(ctx, found, mounts); err != nil {
 			return nil, err
 		}
 	}
-	if found != nil && found.isSameVolume(&stage.stageRecord) {
+	if found != nil && found.IsSameVolume(&stage.Stage) {
 		stage.State, stage.Target.Pool = found.State, found.Target.Pool
 		stage.Source, stage.Boot, stage.Major, stage.Minor = found.Source, found.Boot, found.Major, found.Minor
 	}
@@ -75,17 +76,17 @@ func (s *Service) observePath(ctx context.Context, stage *stageOp, found *stageR
 	if state.published, err = s.findPublished(stage.StagingPath, mounts); err != nil {
 		return nil, err
 	}
-	if !stage.isBlock() {
-		if err := s.recoverForwarded(&stage.stageRecord, mounts); err != nil {
+	if !stage.IsBlock() {
+		if err := s.recoverForwarded(&stage.Stage, mounts); err != nil {
 			return nil, err
 		}
-		state.before = stage.stageRecord
-		state.device, state.attached, state.deviceErr = s.findDevice(ctx, &stage.stageRecord)
+		state.before = stage.Stage
+		state.device, state.attached, state.deviceErr = s.findDevice(ctx, &stage.Stage)
 	}
 	for _, i := range mounts {
 		m := pathMount{Info: i}
-		if !stage.isBlock() {
-			m.current, m.previous = s.isVolumeMount(i, &stage.stageRecord), s.isVolumeMount(i, &state.before)
+		if !stage.IsBlock() {
+			m.current, m.previous = s.isVolumeMount(i, &stage.Stage), s.isVolumeMount(i, &state.before)
 		}
 		state.mounts = append(state.mounts, m)
 	}
@@ -94,7 +95,7 @@ func (s *Service) observePath(ctx context.Context, stage *stageOp, found *stageR
 
 // findOtherStaged returns the ID of another volume that is staged at the staging path, or "".
 func (s *Service) findOtherStaged(ctx context.Context, stage *stageOp, mounts []mount.Info) (string, error) {
-	all, err := s.records.listStagesAt(stage.StagingPath)
+	all, err := s.records.ListStagesAt(stage.StagingPath)
 	if err != nil {
 		return "", err
 	}
@@ -111,7 +112,7 @@ func (s *Service) findOtherStaged(ctx context.Context, stage *stageOp, mounts []
 
 // findPublished returns the ID of a volume that is published at a path, or "".
 func (s *Service) findPublished(path string, mounts []mount.Info) (string, error) {
-	all, err := s.records.listPublishesAt(path)
+	all, err := s.records.ListPublishesAt(path)
 	if err != nil {
 		return "", err
 	}
@@ -141,7 +142,7 @@ type diskState struct {
 	// other fields are not set, because it is not safe to probe a mounted disk.
 	mounted *mount.Info
 	content mount.Content
-	// hadFilesystem is true if the disk shows no filesystem although FormattedDir lists it.
+	// hadFilesystem is true if the disk shows no filesystem although record.FormattedDir lists it.
 	hadFilesystem bool
 }
 
@@ -156,12 +157,12 @@ func (s *Service) observeDisk(ctx context.Context, stage *stageOp, d attach.Devi
 	if err != nil {
 		return state, err
 	}
-	if at := slices.IndexFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.stageRecord) }); at >= 0 {
+	if at := slices.IndexFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }); at >= 0 {
 		return diskState{mounted: &table[at]}, nil
 	}
 	if state.content, err = s.Filesystems.Probe(ctx, d.Path); err != nil || state.content.FSType != "" {
 		return state, err
 	}
-	state.hadFilesystem, err = s.records.wasFormatted(stage.Target.Serial)
+	state.hadFilesystem, err = s.records.WasFormatted(stage.Target.Serial)
 	return state, err
 }

@@ -10,7 +10,7 @@ func pendingIfRecorded[R any](err error, read func(volumeID, path string) (*R, e
 	if err == nil || fault.Kind(err) != nil {
 		return err
 	}
-	if record, readErr := read(volumeID, path); record == nil || readErr != nil {
+	if found, readErr := read(volumeID, path); found == nil || readErr != nil {
 		return err // cleanup is not needed without a record, and not possible with a corrupt record
 	}
 	return fault.Pending(err)

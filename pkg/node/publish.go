@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -29,19 +30,19 @@ func (s *Service) Publish(ctx context.Context, req PublishRequest) error {
 		return err
 	}
 	return s.withLock(ctx, "NodePublishVolume", req.VolumeID, req.TargetPath, s.volumeServer(req.VolumeID), func(ctx context.Context) error {
-		return pendingIfRecorded(s.publish(ctx, &req), s.records.readPublish, req.VolumeID, req.TargetPath)
+		return pendingIfRecorded(s.publish(ctx, &req), s.records.ReadPublish, req.VolumeID, req.TargetPath)
 	})
 }
 
 // publication holds the state of one Publish call, including the record that it saves.
 type publication struct {
-	publishRecord
+	record.Publish
 	// source is the source of the bind mount: the staging path for a filesystem, or the device
 	// for a block volume.
 	source string
 	// bindReadOnly is true if the bind mount must be read-only.
 	bindReadOnly bool
-	staged       *stageRecord
+	staged       *record.Stage
 	// The createdTarget and bound fields record which steps must be rolled back after a failure.
 	createdTarget, bound bool
 }
@@ -51,12 +52,12 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	if err != nil {
 		return err
 	}
-	if at, err := s.records.listStagesAt(pub.TargetPath); err != nil {
+	if at, err := s.records.ListStagesAt(pub.TargetPath); err != nil {
 		return err
 	} else if len(at) > 0 {
 		return fault.New(fault.Exists, "%s is the staging path of volume %s: publish elsewhere", pub.TargetPath, at[0].VolumeID)
 	}
-	old, err := s.records.readPublish(pub.VolumeID, pub.TargetPath)
+	old, err := s.records.ReadPublish(pub.VolumeID, pub.TargetPath)
 	if err != nil {
 		return err
 	}
@@ -91,14 +92,14 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 // finishExistingPublish updates the publish record of a volume that is already mounted at
 // the target path. If the record of a read-only block volume was lost, nothing shows whether
 // the device's read-only flag was set. In that case the flag is set again.
-func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, old *publishRecord) error {
+func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, old *record.Publish) error {
 	if old != nil {
 		pub.Version, pub.DeviceReadOnly = old.Version, old.DeviceReadOnly
-		if *old == pub.publishRecord {
+		if *old == pub.Publish {
 			return nil
 		}
 	}
-	if err := s.records.savePublish(&pub.publishRecord); err != nil {
+	if err := s.records.SavePublish(&pub.Publish); err != nil {
 		return err
 	}
 	if old == nil && pub.DeviceReadOnly {
@@ -111,7 +112,7 @@ func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, o
 // staged in a way that matches the request.
 func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*publication, error) {
 	pub := &publication{
-		publishRecord: publishRecord{
+		Publish: record.Publish{
 			VolumeID: req.VolumeID, TargetPath: req.TargetPath,
 			Type: req.Capability.Type.String(), Mode: req.Capability.Mode,
 			ReadOnly: req.ReadOnly || req.Capability.Mode.ReaderOnly(),
@@ -127,7 +128,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 	switch {
 	case staged.Type != pub.Type:
 		return nil, fault.New(fault.Precondition, "volume %s is staged with access type %s and cannot be published with access type %s: stage it with the requested type first", pub.VolumeID, staged.Type, pub.Type)
-	case fsType != "" && !pub.isBlock() && fsType != staged.FSType && !(volume.NFSAccepts(fsType) && staged.FSType == fsTypeNFS):
+	case fsType != "" && !pub.IsBlock() && fsType != staged.FSType && !(volume.NFSAccepts(fsType) && staged.FSType == fsTypeNFS):
 		return nil, fault.New(fault.Precondition, "volume %s is staged with fs type %s and cannot be published with a different fs type: stage it with the requested type first", pub.VolumeID, staged.FSType)
 	}
 	pub.FSType = staged.FSType
@@ -138,7 +139,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 	if !attached {
 		return nil, s.notStagedError(pub, "its disk is not attached")
 	}
-	if pub.isBlock() {
+	if pub.IsBlock() {
 		// Resolve symbolic links, so that the path matches the device node that the mount table
 		// lists.
 		if pub.source, err = filepath.EvalSymlinks(d.Path); err != nil {
@@ -160,7 +161,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 		pub.bindReadOnly = pub.ReadOnly || top.ReadOnly()
 	}
 	if !known {
-		err = s.records.saveStage(staged)
+		err = s.records.SaveStage(staged)
 	}
 	return pub, err
 }
@@ -168,8 +169,8 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 // stagedVolume returns the stage record for the request's staging path. If the record is
 // lost, stagedVolume rebuilds it from the publish context and returns false as the second
 // result. The caller must verify the record against the mount table.
-func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged *stageRecord, known bool, err error) {
-	staged, err = s.records.readStage(req.VolumeID, req.StagingPath)
+func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged *record.Stage, known bool, err error) {
+	staged, err = s.records.ReadStage(req.VolumeID, req.StagingPath)
 	if err != nil || staged != nil {
 		return staged, true, err
 	}
@@ -184,7 +185,7 @@ func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged
 	if err != nil {
 		return nil, false, err
 	}
-	return &stage.stageRecord, false, s.recoverForwarded(&stage.stageRecord, mounts)
+	return &stage.Stage, false, s.recoverForwarded(&stage.Stage, mounts)
 }
 
 func (s *Service) notStagedError(pub *publication, why string) error {
@@ -212,11 +213,11 @@ func (s *Service) checkStagingMount(pub *publication, mounts []mount.Info) error
 
 // bind saves the publish record, creates the target path and bind-mounts the volume there.
 func (s *Service) bind(ctx context.Context, pub *publication) error {
-	if err := s.records.savePublish(&pub.publishRecord); err != nil {
+	if err := s.records.SavePublish(&pub.Publish); err != nil {
 		return err
 	}
 	var err error
-	if pub.createdTarget, err = s.prepareTarget(pub.TargetPath, pub.isBlock()); err != nil {
+	if pub.createdTarget, err = s.prepareTarget(pub.TargetPath, pub.IsBlock()); err != nil {
 		return err
 	}
 	if pub.DeviceReadOnly {
@@ -232,7 +233,7 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 	if err != nil {
 		return err
 	}
-	if len(mounts) != 1 || !s.isPublicationMount(mounts[0], &pub.publishRecord) || !pub.isBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly {
+	if len(mounts) != 1 || !s.isPublicationMount(mounts[0], &pub.Publish) || !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly {
 		return s.notStagedError(pub, "the new bind mount does not match the volume")
 	}
 	return nil
@@ -262,8 +263,8 @@ func (s *Service) undoPublish(ctx context.Context, pub *publication) error {
 			return err
 		}
 	}
-	if err := s.restoreDeviceWrites(ctx, &pub.publishRecord); err != nil {
+	if err := s.restoreDeviceWrites(ctx, &pub.Publish); err != nil {
 		return err
 	}
-	return s.records.removePublish(pub.VolumeID, pub.TargetPath)
+	return s.records.RemovePublish(pub.VolumeID, pub.TargetPath)
 }

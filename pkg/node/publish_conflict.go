@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -18,11 +19,11 @@ func isBindReadOnly(i mount.Info) bool { return slices.Contains(i.Options, "ro")
 const deletedSuffix = "//deleted"
 
 // isPublicationMount reports whether i is the bind mount that rec describes.
-func (s *Service) isPublicationMount(i mount.Info, rec *publishRecord) bool {
+func (s *Service) isPublicationMount(i mount.Info, rec *record.Publish) bool {
 	if rec.Boot != s.boot {
 		return false
 	}
-	if !rec.isBlock() {
+	if !rec.IsBlock() {
 		// Compare the filesystem type in addition to the device number. Filesystems without a disk,
 		// such as NFS, get a temporary device number that the kernel can reuse for an unrelated
 		// mount.
@@ -40,20 +41,20 @@ func (s *Service) isPublicationMount(i mount.Info, rec *publishRecord) bool {
 // true if they match, and an error if they conflict. It returns false without an error if
 // the volume's mount is stale or the volume is mounted there more than once. In that case
 // the caller must recreate the mount.
-func (s *Service) checkExistingPublish(pub *publication, old *publishRecord, mounts []mount.Info) (done bool, err error) {
+func (s *Service) checkExistingPublish(pub *publication, old *record.Publish, mounts []mount.Info) (done bool, err error) {
 	for _, i := range mounts {
-		ours := old != nil && s.isPublicationMount(i, old) || s.isPublicationMount(i, &pub.publishRecord) || s.isVolumeMount(i, pub.staged) || s.isVolumeDeviceBind(i, pub.staged)
+		ours := old != nil && s.isPublicationMount(i, old) || s.isPublicationMount(i, &pub.Publish) || s.isVolumeMount(i, pub.staged) || s.isVolumeDeviceBind(i, pub.staged)
 		if !ours {
 			return false, s.targetInUseError(pub, i)
 		}
 	}
 	top := mounts[len(mounts)-1]
-	live := s.isPublicationMount(top, &pub.publishRecord) && !strings.HasSuffix(top.Root, deletedSuffix)
-	sameAccess := pub.isBlock() || isBindReadOnly(top) == pub.bindReadOnly
+	live := s.isPublicationMount(top, &pub.Publish) && !strings.HasSuffix(top.Root, deletedSuffix)
+	sameAccess := pub.IsBlock() || isBindReadOnly(top) == pub.bindReadOnly
 	switch {
-	case old != nil && old.conflictingField(&pub.publishRecord) != "":
-		return false, s.publishConflictError(pub, old.conflictingField(&pub.publishRecord))
-	case old == nil && pub.isBlock() != isDeviceBind(top):
+	case old != nil && old.ConflictingField(&pub.Publish) != "":
+		return false, s.publishConflictError(pub, old.ConflictingField(&pub.Publish))
+	case old == nil && pub.IsBlock() != isDeviceBind(top):
 		return false, s.publishConflictError(pub, "access type")
 	case old == nil && live && !sameAccess:
 		return false, s.publishConflictError(pub, "readonly")
@@ -68,7 +69,7 @@ func (s *Service) publishConflictError(pub *publication, field string) error {
 // targetInUseError returns the error for an occupied target path. The message says which
 // volume or other filesystem is mounted there.
 func (s *Service) targetInUseError(pub *publication, i mount.Info) error {
-	all, err := s.records.listPublishesAt(pub.TargetPath)
+	all, err := s.records.ListPublishesAt(pub.TargetPath)
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (s *Service) targetInUseError(pub *publication, i mount.Info) error {
 // without a record is ignored, because the kubelet creates its own bind mounts of target
 // paths.
 func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) error {
-	others, stale, err := s.listOtherPublications(ctx, &pub.publishRecord)
+	others, stale, err := s.listOtherPublications(ctx, &pub.Publish)
 	if err != nil {
 		return err
 	}
@@ -101,7 +102,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 		case !strictest.MultiTarget():
 			return fault.New(fault.Precondition, "volume %s is published at %s, and its access mode (%s) allows only one target path: unpublish it there first",
 				pub.VolumeID, o.TargetPath, strictest)
-		case pub.isBlock() && pub.ReadOnly != o.ReadOnly:
+		case pub.IsBlock() && pub.ReadOnly != o.ReadOnly:
 			return fault.New(fault.Precondition,
 				"block volume %s is published at %s with a different readonly setting, which applies to the whole device: unpublish it there first", pub.VolumeID, o.TargetPath)
 		case pub.Mode == volume.SingleNodeWriter && o.Mode == pub.Mode && pub.ReadOnly != o.ReadOnly:
@@ -109,7 +110,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 				pub.VolumeID, o.TargetPath, o.ReadOnly, o.Mode)
 		}
 	}
-	if pub.isBlock() && !pub.ReadOnly && slices.ContainsFunc(stale, func(o *publishRecord) bool { return o.DeviceReadOnly }) {
+	if pub.IsBlock() && !pub.ReadOnly && slices.ContainsFunc(stale, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
 		// An unpublish was interrupted after the unmount and left the device read-only.
 		return s.Host.SetReadOnly(ctx, pub.source, false)
 	}
@@ -119,8 +120,8 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 // listOtherPublications returns two lists of the volume's publish records. The first list
 // has the records that are mounted at a path other than rec.TargetPath. The second list has
 // the stale records, whose mount no longer exists.
-func (s *Service) listOtherPublications(ctx context.Context, rec *publishRecord) (others, stale []*publishRecord, err error) {
-	all, err := s.records.listPublishes(rec.VolumeID)
+func (s *Service) listOtherPublications(ctx context.Context, rec *record.Publish) (others, stale []*record.Publish, err error) {
+	all, err := s.records.ListPublishes(rec.VolumeID)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -142,7 +143,7 @@ func (s *Service) listOtherPublications(ctx context.Context, rec *publishRecord)
 // restoreDeviceWrites makes a block device writable again after a read-only publication has
 // ended. It does nothing if the volume is still published read-only at another target path,
 // or if the disk is detached.
-func (s *Service) restoreDeviceWrites(ctx context.Context, rec *publishRecord) error {
+func (s *Service) restoreDeviceWrites(ctx context.Context, rec *record.Publish) error {
 	if !rec.DeviceReadOnly {
 		return nil
 	}
@@ -150,10 +151,10 @@ func (s *Service) restoreDeviceWrites(ctx context.Context, rec *publishRecord) e
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(others, func(o *publishRecord) bool { return o.DeviceReadOnly }) {
+	if slices.ContainsFunc(others, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
 		return nil
 	}
-	staged, err := s.records.listStages(rec.VolumeID)
+	staged, err := s.records.ListStages(rec.VolumeID)
 	if err != nil {
 		return err
 	}

@@ -169,7 +169,7 @@ func TestReadyNamesEachProblem(t *testing.T) {
 	e := newEnv(t)
 	must(t, e.s.Ready(context.Background()))
 	e.s.Attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: fault.New(fault.Unavailable, "mount.nfs is missing")}
-	e.s.records.dir = e.path("gone")
+	e.s.records.Dir = e.path("gone")
 	wantKind(t, e.s.Ready(context.Background()), fault.Unavailable, "mount.nfs", "stage records")
 }
 

@@ -4,15 +4,16 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // unmountForRestage removes an unusable staging mount, so that the volume can be mounted
 // again. It fails if an iSCSI volume is still mounted at another path. Remounting would not
 // help in that case, because all mounts of a disk share the same broken filesystem state.
-func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before *stageRecord, why string) error {
-	if stage.kind() == volume.Disk {
-		for _, r := range []*stageRecord{&stage.stageRecord, before} {
+func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before *record.Stage, why string) error {
+	if stage.Kind() == volume.Disk {
+		for _, r := range []*record.Stage{&stage.Stage, before} {
 			path, err := s.findOtherMount(ctx, r, false)
 			if err != nil {
 				return err

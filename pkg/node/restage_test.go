@@ -169,7 +169,7 @@ func TestAFailedStageOfAPublishedVolumeLeavesThePublication(t *testing.T) {
 		t.Errorf("unexpected rollback failure: %v", err)
 	}
 	v.wantPublished(target, false)
-	if r, err := e.s.records.readStage(v.id, v.staging); r == nil || err != nil {
+	if r, err := e.s.records.ReadStage(v.id, v.staging); r == nil || err != nil {
 		t.Errorf("the record is gone: %v", err)
 	}
 	v.export.Refuse = false

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -36,7 +36,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	if s.Directory == nil {
 		return nil
 	}
-	if stage.kind() == volume.Disk && s.Attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
+	if stage.Kind() == volume.Disk && s.Attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
 		return s.keepRoute(stage)
 	}
 	published := publishedAddresses(stage.Target)
@@ -52,7 +52,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	stage.Target.Pool, stage.located = id.Pool, true
-	if stage.kind() == volume.Filesystem {
+	if stage.Kind() == volume.Filesystem {
 		stage.Target.Server = current[0].Addr().String()
 		return nil
 	}
@@ -67,7 +67,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 // has an iSCSI session, which Attach will reuse. A session cannot switch between connecting
 // directly and following its pool.
 func (s *Service) keepRoute(stage *stageOp) error {
-	records, err := s.records.listStages(stage.VolumeID)
+	records, err := s.records.ListStages(stage.VolumeID)
 	for _, r := range records {
 		stage.Target.Pool = cmp.Or(stage.Target.Pool, r.Target.Pool)
 	}
@@ -77,7 +77,7 @@ func (s *Service) keepRoute(stage *stageOp) error {
 // IsStaged reports whether a volume of the pool is mounted or has an iSCSI session. A stage record
 // alone does not count, because records survive a reboot.
 func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
-	records, err := s.records.listStages("")
+	records, err := s.records.ListStages("")
 	if err != nil {
 		return false, err
 	}
@@ -86,13 +86,13 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 		return false, err
 	}
 	for _, r := range records {
-		if r.pool() != pool {
+		if r.Pool() != pool {
 			continue
 		}
 		if slices.ContainsFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, r) }) {
 			return true, nil
 		}
-		if a := s.Attachers[r.Protocol]; r.kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
+		if a := s.Attachers[r.Protocol]; r.Kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
 			return true, nil
 		}
 	}
@@ -105,13 +105,13 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 	if len(pools) == 0 {
 		return nil
 	}
-	records, err := s.records.listStages("")
+	records, err := s.records.ListStages("")
 	if err != nil {
 		return err
 	}
 	var direct []string
 	for _, r := range records {
-		if r.Target.Pool != "" || !slices.Contains(pools, r.pool()) {
+		if r.Target.Pool != "" || !slices.Contains(pools, r.Pool()) {
 			continue
 		}
 		if active, err := s.isStageActive(ctx, r); err != nil {
@@ -127,21 +127,15 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 		volume.ShortList(slices.Compact(direct)))
 }
 
-// pool returns the name of the volume's pool.
-func (r *stageRecord) pool() string {
-	pool, _, _ := strings.Cut(r.VolumeID, "/")
-	return pool
-}
-
 // locationHealth adds a condition for each problem with the location of the volumes' pools.
-func (s *Service) locationHealth(list *conditions, staged []*stageRecord) {
+func (s *Service) locationHealth(list *conditions, staged []*record.Stage) {
 	if s.Directory == nil {
 		return
 	}
 	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {
-		if c, abnormal := s.Directory.Condition(r.pool(), r.Protocol); abnormal && !seen[c] {
+		if c, abnormal := s.Directory.Condition(r.Pool(), r.Protocol); abnormal && !seen[c] {
 			seen[c] = true
 			list.add(c.Severity, c.Reason, "%s", c.Message)
 		}

@@ -50,7 +50,7 @@ func TestDisksUseTheCurrentHost(t *testing.T) {
 
 		e.s.Directory = movedPool{}
 		must(t, e.stage(v.stageRequest()))
-		r, err := e.s.records.readStage(v.id, v.staging)
+		r, err := e.s.records.ReadStage(v.id, v.staging)
 		if err != nil || r.Target.Pool != "tank" || !slices.Equal(r.Target.Portals, []string{"192.0.2.11:3261"}) {
 			t.Fatalf("the record is %+v, %v", r, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -29,7 +30,7 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 		return err
 	}
 	return s.withLock(ctx, "NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), func(ctx context.Context) error {
-		return pendingIfRecorded(s.stage(ctx, stage), s.records.readStage, rec.VolumeID, rec.StagingPath)
+		return pendingIfRecorded(s.stage(ctx, stage), s.records.ReadStage, rec.VolumeID, rec.StagingPath)
 	}, targetKeys(stage.Target)...)
 }
 
@@ -39,10 +40,10 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	defer func() {
 		if stage.located {
-			s.Directory.Release(stage.pool())
+			s.Directory.Release(stage.Pool())
 		}
 	}()
-	found, err := s.records.readStage(stage.VolumeID, stage.StagingPath)
+	found, err := s.records.ReadStage(stage.VolumeID, stage.StagingPath)
 	if err != nil {
 		return err
 	}
@@ -75,18 +76,18 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	return err
 }
 
-func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *stageRecord) error {
+func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *record.Stage) error {
 	err := s.attachBlock(ctx, stage)
 	// Roll back only if no earlier call staged the volume. A volume that was already staged
 	// might be in use by a workload.
 	if err != nil && found == nil {
 		return s.rollBackStage(ctx, stage, err)
 	}
-	if err != nil && stage.Target.Pool != found.Target.Pool && found.isSameVolume(&stage.stageRecord) {
+	if err != nil && stage.Target.Pool != found.Target.Pool && found.IsSameVolume(&stage.Stage) {
 		// The session from the earlier Stage call can still recover. Restore its target, so that
 		// the record shows whether that session follows its pool.
 		stage.Target = found.Target
-		return errors.Join(err, s.records.saveStage(&stage.stageRecord))
+		return errors.Join(err, s.records.SaveStage(&stage.Stage))
 	}
 	return err
 }
@@ -98,32 +99,32 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	if err := s.clearFormattingState(stage); err != nil {
 		return err
 	}
-	if err := s.records.saveStage(&stage.stageRecord); err != nil {
+	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
 	d, err := s.Attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
 	if err != nil {
 		return err
 	}
-	s.setDevice(&stage.stageRecord, d)
-	return s.records.saveStage(&stage.stageRecord)
+	s.setDevice(&stage.Stage, d)
+	return s.records.SaveStage(&stage.Stage)
 }
 
-// clearFormattingState removes stateFormatting from all records of a volume that is being
+// clearFormattingState removes record.StateFormatting from all records of a volume that is being
 // staged as a block device. A workload's raw data could otherwise be mistaken for an
 // interrupted mkfs and overwritten.
 func (s *Service) clearFormattingState(stage *stageOp) error {
 	stage.State = ""
-	all, err := s.records.listStages(stage.VolumeID)
+	all, err := s.records.ListStages(stage.VolumeID)
 	if err != nil {
 		return err
 	}
 	for _, rec := range all {
-		if rec.State != stateFormatting {
+		if rec.State != record.StateFormatting {
 			continue
 		}
 		rec.State = ""
-		if err := s.records.saveStage(rec); err != nil {
+		if err := s.records.SaveStage(rec); err != nil {
 			return err
 		}
 	}
@@ -142,7 +143,7 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 	if err := s.route(ctx, stage); err != nil {
 		return err
 	}
-	if err := s.records.saveStage(&stage.stageRecord); err != nil {
+	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
 	if err := s.ensureStagingDir(stage.StagingPath); err != nil {
@@ -152,8 +153,8 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
-	s.setDevice(&stage.stageRecord, d)
-	if stage.kind() == volume.Filesystem {
+	s.setDevice(&stage.Stage, d)
+	if stage.Kind() == volume.Filesystem {
 		return s.mountNFS(ctx, stage, d.Path)
 	}
 	return s.mountDisk(ctx, stage, d)
@@ -165,7 +166,7 @@ func (s *Service) finishExistingStage(ctx context.Context, stage *stageOp, d att
 		return err
 	}
 	stage.State = ""
-	if err := s.records.saveStage(&stage.stageRecord); err != nil {
+	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
 	return s.initAndGrow(ctx, stage, d, mount.Geometry{})
@@ -208,30 +209,30 @@ func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(mounts, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.stageRecord) }) {
+	if slices.ContainsFunc(mounts, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }) {
 		if err := s.unmount(ctx, stage.StagingPath); err != nil {
 			return err
 		}
 	}
-	if path, err := s.findOtherMount(ctx, &stage.stageRecord, true); err != nil {
+	if path, err := s.findOtherMount(ctx, &stage.Stage, true); err != nil {
 		return err
 	} else if path != "" {
-		if other, err := s.findOtherStagingPath(ctx, &stage.stageRecord); err != nil || other == "" {
+		if other, err := s.findOtherStagingPath(ctx, &stage.Stage); err != nil || other == "" {
 			// The volume is still published, although it is no longer staged anywhere. Do not detach it
 			// or remove its stage record. A later Unstage call will do that.
 			return err
 		}
 	}
-	keep := stage.State == stateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
-	if err := s.detachUnused(ctx, &stage.stageRecord); err != nil || keep {
+	keep := stage.State == record.StateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
+	if err := s.detachUnused(ctx, &stage.Stage); err != nil || keep {
 		return err
 	}
-	return s.records.removeStage(&stage.stageRecord)
+	return s.records.RemoveStage(&stage.Stage)
 }
 
 // isDeviceBlank reports whether the device is still blank after a failed mkfs.
 func (s *Service) isDeviceBlank(ctx context.Context, stage *stageOp) bool {
-	d, attached, err := s.findDevice(ctx, &stage.stageRecord)
+	d, attached, err := s.findDevice(ctx, &stage.Stage)
 	if err != nil || !attached {
 		return false
 	}
@@ -242,7 +243,7 @@ func (s *Service) isDeviceBlank(ctx context.Context, stage *stageOp) bool {
 // detachUnused detaches the volume unless the volume is staged at another path. It returns
 // an error if any other mount still uses the volume, because detaching would remove the disk
 // of a mounted filesystem.
-func (s *Service) detachUnused(ctx context.Context, rec *stageRecord) error {
+func (s *Service) detachUnused(ctx context.Context, rec *record.Stage) error {
 	other, err := s.findOtherStagingPath(ctx, rec)
 	if err != nil || other != "" {
 		return err
@@ -254,7 +255,7 @@ func (s *Service) detachUnused(ctx context.Context, rec *stageRecord) error {
 	if err != nil {
 		return err
 	}
-	if rec.kind() == volume.Disk {
+	if rec.Kind() == volume.Disk {
 		if err := s.Filesystems.RemoveOverlay(ctx, rec.Target.Serial); err != nil {
 			return err
 		}

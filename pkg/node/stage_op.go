@@ -7,13 +7,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// stageOp is the state of one Stage call. The embedded stageRecord is saved to disk. The
+// stageOp is the state of one Stage call. The embedded record.Stage is saved to disk. The
 // other fields exist only in memory.
 type stageOp struct {
-	stageRecord
+	record.Stage
 	// chap is the source of credentials, which are nil if the target requires none.
 	chap        chap.Mode
 	credentials *chap.Credentials
@@ -65,7 +66,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if err != nil {
 		return nil, c, err
 	}
-	stage := &stageOp{stageRecord: stageRecord{
+	stage := &stageOp{Stage: record.Stage{
 		VolumeID:       volumeID,
 		StagingPath:    path,
 		Protocol:       c.Protocol,
@@ -81,7 +82,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if err := stage.applyCapability(capability, attributes); err != nil {
 		return nil, c, err
 	}
-	if stage.kind() == volume.Filesystem {
+	if stage.Kind() == volume.Filesystem {
 		return stage, c, nil
 	}
 	if stage.Type == volume.Mount.String() && capability.Mode.MultiNode() && !capability.Mode.ReaderOnly() {
@@ -94,7 +95,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 // back to the volume's attributes.
 func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string]string) error {
 	if c.Type == volume.Block {
-		if stage.kind() == volume.Filesystem {
+		if stage.Kind() == volume.Filesystem {
 			return fault.New(fault.Invalid, "an NFS volume cannot be used as a block device: use protocol iscsi")
 		}
 		return nil
@@ -104,13 +105,13 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 		stage.FSType = input.Word(attributes[volume.ContextFSType])
 	}
 	switch {
-	case stage.kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
+	case stage.Kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
 		stage.FSType = fsTypeNFS
-	case stage.kind() == volume.Filesystem:
+	case stage.Kind() == volume.Filesystem:
 		return fault.New(fault.Invalid, "an NFS volume cannot have filesystem %q: omit the fs type", volume.Printable(stage.FSType))
 	case stage.FSType == "":
 		stage.FSType = volume.DefaultFilesystem
-	case stage.kind() == volume.Disk && !volume.IsDiskFilesystem(stage.FSType):
+	case stage.Kind() == volume.Disk && !volume.IsDiskFilesystem(stage.FSType):
 		return fault.New(fault.Invalid, "filesystem %q is not supported: use ext4, ext3 or xfs", volume.Printable(stage.FSType))
 	}
 	var readOnly bool
@@ -153,7 +154,7 @@ func (s *Service) credentials(stage *stageOp, secrets map[string]string) (*chap.
 // mountOptions returns the options of the staging mount.
 func (s *Service) mountOptions(stage *stageOp) (options, sensitive []string) {
 	options, sensitive = slices.Clone(stage.options), slices.Clone(stage.sensitive)
-	if stage.kind() == volume.Filesystem {
+	if stage.Kind() == volume.Filesystem {
 		// Add the NFS defaults to whichever list contains the user's mount options. The user's
 		// options are never split across the two lists.
 		if len(sensitive) > 0 {

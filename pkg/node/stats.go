@@ -54,7 +54,7 @@ func (s *Service) stats(ctx context.Context, volumeID, path string) (Stats, erro
 	if err != nil {
 		return Stats{}, err
 	}
-	if p.record.isBlock() {
+	if p.record.IsBlock() {
 		d, err := s.attachedDisk(ctx, p)
 		if err != nil {
 			return Stats{}, err

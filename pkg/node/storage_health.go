@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,10 +28,10 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 			list.add(volume.Inaccessible, strings.ToUpper(protocol)+"NotReady", "%v", err)
 		}
 	}
-	if err := s.records.check(); err != nil {
+	if err := s.records.Check(); err != nil {
 		list.add(volume.Degraded, "StateNotWritable", "%v", err)
 	}
-	staged, err := s.records.listStages("")
+	staged, err := s.records.ListStages("")
 	if err != nil {
 		return nil, err
 	}
@@ -42,12 +43,12 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 }
 
 // sessionsHealth adds a condition for each iSCSI portal that has at least one lost session.
-func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged []*stageRecord) error {
+func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
 	type count struct{ all, lost int }
 	portals := map[string]*count{}
 	for _, r := range staged {
 		a := s.Attachers[r.Protocol]
-		if r.kind() == volume.Filesystem || a == nil {
+		if r.Kind() == volume.Filesystem || a == nil {
 			continue
 		}
 		err := a.Reachable(ctx, r.Target)
@@ -81,14 +82,14 @@ func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged [
 
 // serversHealth adds a condition for each NFS server that does not respond. It probes one
 // mount per server, and runs the probes in parallel.
-func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []*stageRecord) error {
+func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
 	table, err := s.Mounter.Mounts(ctx)
 	if err != nil {
 		return err
 	}
 	paths := map[string]string{}
 	for _, r := range staged {
-		at := slices.IndexFunc(table, func(i mount.Info) bool { return r.kind() == volume.Filesystem && s.isVolumeMount(i, r) })
+		at := slices.IndexFunc(table, func(i mount.Info) bool { return r.Kind() == volume.Filesystem && s.isVolumeMount(i, r) })
 		if at >= 0 {
 			paths[nfsServerName(r.Target)] = table[at].Target
 		}

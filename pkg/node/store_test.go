@@ -6,88 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
-
-func newRecordStore(t *testing.T) recordStore {
-	l := recordStore{dir: filepath.Join(t.TempDir(), "a", "state"), disk: hostDisk{}}
-	must(t, l.open())
-	return l
-}
-
-func TestRecordsAreFoundByVolumeAndByPath(t *testing.T) {
-	l := newRecordStore(t)
-	a := &stageRecord{
-		VolumeID: "tank/a", StagingPath: "/s/1", Protocol: volume.ISCSI, Type: volume.Mount.String(), FSType: "xfs", State: stateFormatting,
-		Target: attach.Target{IQN: "iqn.2026-01.a:b", Portals: []string{"192.0.2.1:3260"}, LUN: 1, Serial: "0"}, Boot: "b", Major: 8, Minor: 16,
-	}
-	second := &stageRecord{VolumeID: "tank/a", StagingPath: "/s/2"}
-	b := &stageRecord{VolumeID: "tank/b", StagingPath: "/s/1"}
-	p := &publishRecord{VolumeID: "tank/a", TargetPath: "/s/1", Mode: volume.SingleNodeWriter, Boot: "b", Root: "/"}
-	for _, r := range []*stageRecord{a, second, b} {
-		must(t, l.saveStage(r))
-	}
-	must(t, l.savePublish(p))
-
-	got, err := l.readStage("tank/a", "/s/1")
-	must(t, err)
-	if diff := cmp.Diff(a, got); diff != "" {
-		t.Error(diff)
-	}
-	gotP, err := l.readPublish("tank/a", "/s/1")
-	must(t, err)
-	if diff := cmp.Diff(p, gotP); diff != "" {
-		t.Error(diff)
-	}
-	count := func(want int) func([]*stageRecord, error) {
-		return func(all []*stageRecord, err error) {
-			t.Helper()
-			if must(t, err); len(all) != want {
-				t.Errorf("%d records, want %d", len(all), want)
-			}
-		}
-	}
-	count(3)(l.listStages(""))
-	count(2)(l.listStages("tank/a"))
-	count(2)(l.listStagesAt("/s/1"))
-	count(0)(l.listStages("tank/c"))
-	must(t, l.removeStage(a))
-	must(t, l.removeStage(a))
-	count(2)(l.listStages(""))
-	if r, err := l.readStage("tank/a", "/s/1"); r != nil || err != nil {
-		t.Errorf("got %v, %v", r, err)
-	}
-	must(t, l.removePublish("tank/a", "/s/1"))
-	if r, err := l.readPublish("tank/a", "/s/1"); r != nil || err != nil {
-		t.Errorf("got %v, %v", r, err)
-	}
-}
-
-func TestOtherFilesInTheStateDirectoryAreIgnored(t *testing.T) {
-	l := newRecordStore(t)
-	for _, name := range []string{"README", "stage-backup", "other.json"} {
-		must(t, os.WriteFile(filepath.Join(l.dir, name), []byte("x"), 0o600))
-	}
-	all, err := l.listStages("")
-	if err != nil || len(all) != 0 {
-		t.Errorf("got %v, %v", all, err)
-	}
-}
-
-func TestInterruptedWritesAreCleanedUp(t *testing.T) {
-	l := newRecordStore(t)
-	left := atomicfile.TempPath(l.name(stagePrefix, "tank/v", "/s"))
-	must(t, os.WriteFile(left, []byte("{"), 0o600))
-	must(t, l.open())
-	if _, err := os.Stat(left); !os.IsNotExist(err) {
-		t.Errorf("it is still there: %v", err)
-	}
-}
 
 func TestARecordThatCannotBeUsedStopsTheCall(t *testing.T) {
 	for name, content := range map[string]string{
@@ -103,16 +23,16 @@ func TestARecordThatCannotBeUsedStopsTheCall(t *testing.T) {
 		must(t, e.stage(v.stageRequest()))
 		must(t, e.publish(v.publishRequest(target)))
 		for _, file := range []string{
-			e.s.records.name(publishPrefix, v.id, target), e.s.records.name(stagePrefix, v.id, v.staging),
+			e.s.records.PublishFile(v.id, target), e.s.records.StageFile(v.id, v.staging),
 		} {
 			path := v.staging
-			if strings.Contains(file, publishPrefix) {
+			if file == e.s.records.PublishFile(v.id, target) {
 				path = target
 			}
 			must(t, os.WriteFile(file, []byte(strings.ReplaceAll(content, "PATH", path)), 0o600))
 			before := len(e.Effects)
 			calls := map[string]error{"publish": e.publish(v.publishRequest(target)), "unpublish": e.unpublish(v, target)}
-			if strings.Contains(file, stagePrefix) {
+			if path == v.staging {
 				calls = map[string]error{"stage": e.stage(v.stageRequest()), "unstage": e.unstage(v, v.staging)}
 			}
 			for call, err := range calls {

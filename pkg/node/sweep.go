@@ -114,7 +114,7 @@ func (s *Service) listOrphans(ctx context.Context) ([]orphan, error) {
 // volumes that are no longer mounted, because Unstage is responsible for detaching those
 // volumes.
 func (s *Service) stagedTargets() (map[string]bool, error) {
-	records, err := s.records.listStages("")
+	records, err := s.records.ListStages("")
 	if err != nil {
 		return nil, err
 	}

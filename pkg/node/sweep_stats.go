@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
 // SweepStats holds the results of the last periodic sweep and the totals since startup.
@@ -34,7 +36,7 @@ func (s *Service) Stuck() error { return s.heartbeat.Stuck() }
 // countStaged caches the number of stage records per protocol, so that SweepStats does not
 // need to read files.
 func (s *Service) countStaged() {
-	records, err := s.records.listStages("")
+	records, err := s.records.ListStages("")
 	if err != nil {
 		s.Log.WithError(err).Debug("cannot count stage records") // StorageHealth and other calls report this error
 		return
@@ -50,17 +52,17 @@ func (s *Service) countStaged() {
 }
 
 // countDirect returns the value of SweepStats.Direct.
-func (s *Service) countDirect(records []*stageRecord) map[string]int {
+func (s *Service) countDirect(records []*record.Stage) map[string]int {
 	if s.Directory == nil {
 		return nil
 	}
 	direct := map[string]int{}
 	for _, r := range records {
-		count := direct[r.pool()]
+		count := direct[r.Pool()]
 		if r.Target.Pool == "" {
 			count++
 		}
-		direct[r.pool()] = count
+		direct[r.Pool()] = count
 	}
 	return direct
 }

@@ -3,14 +3,12 @@ package node
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -73,7 +71,7 @@ func TestUnstageOfNothingIsBounded(t *testing.T) {
 func TestUnstageOfNothingNeedsNoOtherRecord(t *testing.T) {
 	e := newEnv(t)
 	must(t, e.stage(e.disk("pvc-1", block()).stageRequest()))
-	must(t, os.WriteFile(filepath.Join(e.stateDir, stagePrefix+"damaged"+atomicfile.RecordSuffix), []byte("{"), 0o600))
+	must(t, os.WriteFile(e.s.records.StageFile("tank/damaged", "/staging"), []byte("{"), 0o600))
 	v := e.nfs("pvc-2")
 	must(t, e.unstage(v, v.staging))
 }
@@ -261,7 +259,7 @@ func TestSweepIsBounded(t *testing.T) {
 func TestSweepNeedsEveryRecord(t *testing.T) {
 	e := newEnv(t)
 	v := e.orphan("pvc-1")
-	must(t, os.WriteFile(filepath.Join(e.stateDir, stagePrefix+"damaged"+atomicfile.RecordSuffix), []byte("{"), 0o600))
+	must(t, os.WriteFile(e.s.records.StageFile("tank/damaged", "/staging"), []byte("{"), 0o600))
 	if err := e.call(e.s.Sweep); err == nil || fault.Kind(err) != nil {
 		t.Errorf("a damaged record: %v", err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
 // Unpublish unmounts the volume from the target path and removes the path if it is empty. It
@@ -24,11 +25,11 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, targetPath string) er
 }
 
 func (s *Service) unpublish(ctx context.Context, volumeID, targetPath string) error {
-	rec, err := s.records.readPublish(volumeID, targetPath)
+	rec, err := s.records.ReadPublish(volumeID, targetPath)
 	if err != nil {
 		return err
 	}
-	if at, err := s.records.listStagesAt(targetPath); err != nil {
+	if at, err := s.records.ListStagesAt(targetPath); err != nil {
 		return err
 	} else if len(at) > 0 {
 		return fault.New(fault.Precondition, "%s is the staging path of volume %s: unstage the volume instead of unpublishing it", targetPath, at[0].VolumeID)
@@ -54,25 +55,25 @@ func (s *Service) unpublish(ctx context.Context, volumeID, targetPath string) er
 	if err := s.restoreDeviceWrites(ctx, rec); err != nil {
 		return err
 	}
-	return s.records.removePublish(volumeID, targetPath)
+	return s.records.RemovePublish(volumeID, targetPath)
 }
 
 // checkOwnMounts returns an error unless all the given mounts belong to the volume. If the
 // volume's records are lost, ownership cannot be proven, so checkOwnMounts trusts that the
 // orchestrator sent the right path. In that case it accepts any mount that this driver could
 // have created, unless the mount belongs to another volume.
-func (s *Service) checkOwnMounts(volumeID string, rec *publishRecord, mounts []mount.Info) error {
+func (s *Service) checkOwnMounts(volumeID string, rec *record.Publish, mounts []mount.Info) error {
 	if len(mounts) == 0 {
 		return nil
 	}
-	staged, err := s.records.listStages(volumeID)
+	staged, err := s.records.ListStages(volumeID)
 	if err != nil {
 		return err
 	}
 	for _, i := range slices.Backward(mounts) {
 		switch {
 		case rec != nil && s.isPublicationMount(i, rec):
-		case slices.ContainsFunc(staged, func(st *stageRecord) bool { return s.isVolumeMount(i, st) || s.isVolumeDeviceBind(i, st) }):
+		case slices.ContainsFunc(staged, func(st *record.Stage) bool { return s.isVolumeMount(i, st) || s.isVolumeDeviceBind(i, st) }):
 		case rec == nil && len(staged) == 0:
 			if _, err := s.recoverRecordAtTarget(volumeID, i); err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -150,7 +151,7 @@ func TestUnpublishWithoutItsRecord(t *testing.T) {
 		target := e.path("pods/uid1/mount")
 		must(t, e.stage(v.stageRequest()))
 		must(t, e.publish(v.publishRequest(target)))
-		must(t, e.s.records.removePublish(v.id, target))
+		must(t, e.s.records.RemovePublish(v.id, target))
 		must(t, e.unpublish(v, target))
 		e.wantNoPath(target)
 		must(t, e.unstage(v, v.staging))
@@ -196,7 +197,7 @@ func TestUnpublishAfterAnUnstageThatCameFirst(t *testing.T) {
 	must(t, e.stage(v.stageRequest()))
 	must(t, e.publish(v.publishRequest(target)))
 	e.RemoveMounts(v.staging)
-	must(t, e.s.records.removeStage(&stageRecord{VolumeID: v.id, StagingPath: v.staging}))
+	must(t, e.s.records.RemoveStage(&record.Stage{VolumeID: v.id, StagingPath: v.staging}))
 	must(t, e.unpublish(v, target))
 	e.wantClean()
 }

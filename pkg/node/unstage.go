@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -44,7 +45,7 @@ func checkTeardownRequest(volumeID, what, path string) (known bool, err error) {
 }
 
 func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) error {
-	rec, err := s.records.readStage(volumeID, stagingPath)
+	rec, err := s.records.ReadStage(volumeID, stagingPath)
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		if rec, err = s.recoverRecord(volumeID, stagingPath, top, deviceNumber{top.Major, top.Minor}); err != nil {
 			return err
 		}
-		if err := s.records.saveStage(rec); err != nil {
+		if err := s.records.SaveStage(rec); err != nil {
 			return err
 		}
 	}
@@ -99,11 +100,11 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 			return err
 		}
 	}
-	return s.records.removeStage(rec)
+	return s.records.RemoveStage(rec)
 }
 
 // checkUnused returns an error if the volume is mounted anywhere but at its staging path.
-func (s *Service) checkUnused(ctx context.Context, rec *stageRecord) error {
+func (s *Service) checkUnused(ctx context.Context, rec *record.Stage) error {
 	path, err := s.findOtherMount(ctx, rec, true)
 	if err == nil && path != "" {
 		err = fault.New(fault.Precondition, "volume %s is still in use at %s: unpublish it there first", rec.VolumeID, path)
@@ -125,7 +126,7 @@ func (s *Service) unmount(ctx context.Context, path string) error {
 
 // removeStalePublishRecords removes the volume's publish records that have no mount.
 func (s *Service) removeStalePublishRecords(ctx context.Context, volumeID string) error {
-	all, err := s.records.listPublishes(volumeID)
+	all, err := s.records.ListPublishes(volumeID)
 	if err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (s *Service) removeStalePublishRecords(ctx context.Context, volumeID string
 			return err
 		}
 		if len(mounts) == 0 {
-			if err := s.records.removePublish(volumeID, p.TargetPath); err != nil {
+			if err := s.records.RemovePublish(volumeID, p.TargetPath); err != nil {
 				return err
 			}
 		}

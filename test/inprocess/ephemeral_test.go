@@ -24,7 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/harness"
@@ -184,7 +184,7 @@ func (p *pods) left() []string {
 	list = append(list, p.Node.Violations()...)
 	for _, dir := range []string{"state", "chap"} {
 		err := filepath.WalkDir(p.Storage.Dir(dir), func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Name() == node.FormattedDir {
+			if err == nil && d.Name() == record.FormattedDir {
 				return fs.SkipDir // these marks outlive their volumes
 			}
 			if err == nil && (!d.IsDir() || strings.Contains(path, "/ephemeral/")) {

@@ -33,6 +33,7 @@ var layers = [][]string{
 	// Services, which hold the policy.
 	{"pkg/ephemeral"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
+	{"pkg/node/record"},
 
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},

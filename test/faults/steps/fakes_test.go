@@ -23,7 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/inprocess"
 )
@@ -213,7 +213,7 @@ func (w *fakes) State() ([]string, error) {
 func filesBelow(dir string) ([]string, error) {
 	var list []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == node.FormattedDir {
+		if err == nil && d.Name() == record.FormattedDir {
 			return fs.SkipDir // these marks outlive their volumes
 		}
 		if errors.Is(err, fs.ErrNotExist) || filepath.Base(path) == "keys.lock" { // all keys share this file

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -166,7 +166,7 @@ func (w *real) State() ([]string, error) {
 	}
 	for _, dir := range []string{"/sys/kernel/config/target/iscsi", "/sys/kernel/config/target/core", "/etc/exports.d", w.Dir(), filepath.Join(w.daemon.Dir, "state")} {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Name() == node.FormattedDir {
+			if err == nil && d.Name() == record.FormattedDir {
 				return fs.SkipDir // these marks outlive their volumes
 			}
 			switch {

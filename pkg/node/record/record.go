@@ -1,6 +1,8 @@
-package node
+package record
 
 import (
+	"strings"
+
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -9,14 +11,14 @@ import (
 // could make an older daemon misread a record.
 const recordVersion = 1
 
-// stateFormatting means that this node started mkfs on a blank device and has not mounted
+// StateFormatting means that this node started mkfs on a blank device and has not mounted
 // the filesystem since. Only this state allows formatting a device that is not blank.
-const stateFormatting = "formatting"
+const StateFormatting = "formatting"
 
-// A stageRecord is the persistent state of one volume at one staging path. Stage writes the
-// record before changing anything on the host. Unstage removes the record as its last step.
+// Stage is the persistent state of one volume at one staging path. The node writes it before
+// staging changes anything on the host, and removes it as the last step of unstaging.
 // The record contains no secrets or mount flags.
-type stageRecord struct {
+type Stage struct {
 	Version     int           `json:"version"`
 	VolumeID    string        `json:"volumeID"`
 	StagingPath string        `json:"stagingPath"`
@@ -43,27 +45,35 @@ type stageRecord struct {
 	Minor int    `json:"minor,omitempty"`
 }
 
-func (r *stageRecord) kind() volume.Kind { return volume.KindOf(r.Protocol) }
+// Pool returns the name of the volume's pool.
+func (r *Stage) Pool() string {
+	pool, _, _ := strings.Cut(r.VolumeID, "/")
+	return pool
+}
 
-func (r *stageRecord) isBlock() bool { return r.Type == volume.Block.String() }
+// Kind returns the kind of the volume, or zero if its protocol is unknown.
+func (r *Stage) Kind() volume.Kind { return volume.KindOf(r.Protocol) }
 
-// isSameVolume reports whether the two records refer to the same disk or export. It ignores
+// IsBlock reports whether the volume is staged as a raw device.
+func (r *Stage) IsBlock() bool { return r.Type == volume.Block.String() }
+
+// IsSameVolume reports whether the two records refer to the same disk or export. It ignores
 // portal and server addresses, because a volume's address can change.
-func (r *stageRecord) isSameVolume(other *stageRecord) bool {
+func (r *Stage) IsSameVolume(other *Stage) bool {
 	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share &&
 		r.Target.Key() == other.Target.Key() && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
 }
 
-// conflictingField returns the name of the first field in which two stage records conflict,
+// ConflictingField returns the name of the first field in which two stage records conflict,
 // or "" if they agree. Access modes need no comparison. For staging, the access mode only
 // decides whether the mount is read-only, and the ReadOnly field covers that.
-func (r *stageRecord) conflictingField(other *stageRecord) string {
+func (r *Stage) ConflictingField(other *Stage) string {
 	switch {
 	case r.Protocol != other.Protocol:
 		return "protocol"
 	case r.Target.Share != other.Target.Share:
 		return "share"
-	case !r.isSameVolume(other):
+	case !r.IsSameVolume(other):
 		return "serial"
 	case r.Type != other.Type:
 		return "access type"
@@ -75,10 +85,10 @@ func (r *stageRecord) conflictingField(other *stageRecord) string {
 	return ""
 }
 
-// A publishRecord describes a volume that is published at a target path. It stores details
+// Publish describes a volume that is published at a target path. It stores details
 // that the mount table does not show. The record is written before the bind mount and
 // removed after the unmount. A record without a mount is stale.
-type publishRecord struct {
+type Publish struct {
 	Version    int               `json:"version"`
 	VolumeID   string            `json:"volumeID"`
 	TargetPath string            `json:"targetPath"`
@@ -97,13 +107,14 @@ type publishRecord struct {
 	Root  string `json:"root,omitempty"`
 }
 
-func (r *publishRecord) isBlock() bool { return r.Type == volume.Block.String() }
+// IsBlock reports whether the volume is published as a raw device.
+func (r *Publish) IsBlock() bool { return r.Type == volume.Block.String() }
 
-// conflictingField returns the name of the first field in which two publish records differ,
+// ConflictingField returns the name of the first field in which two publish records differ,
 // or "" if they agree. The volume and publish contexts are not compared, because
 // orchestrators add pod details to them. The staging path is not compared, because an
 // orchestrator upgrade can change it while the volume is published.
-func (r *publishRecord) conflictingField(other *publishRecord) string {
+func (r *Publish) ConflictingField(other *Publish) string {
 	switch {
 	case r.Type != other.Type:
 		return "access type"
