@@ -174,7 +174,7 @@ func (d *daemon) startNode(background context.Context) error {
 	d.mon.addNode(n, health)
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
 	d.work.Go(func() error { health.run(background); return nil })
-	d.work.Go(func() error { n.Run(background); return nil })
+	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
 	if d.keys.fetcher != nil {
 		d.work.Go(func() error { d.keys.fetcher.Run(background); return nil })
 	}

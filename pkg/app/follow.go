@@ -22,17 +22,18 @@ import (
 
 // following keeps a node's volumes connected when their pool moves to another storage host.
 type following struct {
-	servers []string
-	table   *follow.Table
-	loops   []func(context.Context) error
-	log     logrus.FieldLogger
+	nodeName string
+	servers  []string
+	table    *follow.Table
+	loops    []func(context.Context) error
+	log      logrus.FieldLogger
 }
 
 // newFollowing sets up the follower of each protocol, and adds it to n. It returns nil
 // if the node has never used a directory. If the node used one that is no longer configured,
 // staged volumes keep their last addresses, and new volumes connect directly to their host.
 func newFollowing(c config.Config, n *node.Config) *following {
-	f := &following{servers: c.Directory.Servers, log: n.Log}
+	f := &following{nodeName: n.NodeID.Name, servers: c.Directory.Servers, log: n.Log}
 	path := filepath.Join(c.StateDir, "locations.json")
 	if _, err := os.Stat(path); err != nil && len(f.servers) == 0 {
 		return nil
@@ -62,7 +63,7 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 	}
 	mon.sources.Locations = f.table.Locations
 	f.table.IsStaged = n.IsStaged
-	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: n.NodeID.Name, Log: f.log}
+	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
 	work.Go(func() error {
 		client.Follow(ctx, options, func(ctx context.Context, answers []directory.Answer) error {
 			// The client sends an error to the directory as a rejection (an xDS NACK). This stops a

@@ -61,7 +61,7 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 			retry.Sleep(ctx, time.Millisecond)
 			check(ctx.Err())
 		}
-		got, err := n.Directory.Locate(ctx, "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:3260")})
+		got, err := pools.table.Locate(ctx, "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:3260")})
 		if err != nil || got[0].String() != "127.0.0.2:3260" || n.ID() != "w@127.0.0.1" {
 			t.Errorf("%s: node %s uses %v, %v", status, n.ID(), got, err)
 		}
@@ -83,5 +83,9 @@ func TestNodeWithoutServersKeepsOnlyItsOldLocations(t *testing.T) {
 	}
 	if f := newFollowing(c, &n); f == nil || n.Directory != nil {
 		t.Errorf("got %v and the directory %v", f, n.Directory)
+	}
+	c.Directory.Servers = []string{"192.0.2.10:9806"}
+	if f := newFollowing(c, &n); n.Directory != f.table {
+		t.Errorf("a node with servers has the directory %v", n.Directory)
 	}
 }

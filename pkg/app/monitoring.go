@@ -43,9 +43,9 @@ func (o *monitor) addController(s *controller.Service) {
 }
 
 func (o *monitor) addNode(s *node.Service, h *health) {
-	o.sources.NodeStats = s.SweepStats
-	o.sources.Operations["node"] = s.Operations.Running
-	o.loops = append(o.loops, s.Stuck, h.heartbeat.Stuck)
+	o.sources.NodeStats = s.Sweeper().Stats
+	o.sources.Operations["node"] = s.Operations().Running
+	o.loops = append(o.loops, s.Sweeper().Stuck, h.heartbeat.Stuck)
 }
 
 // checkLoops returns an error that names every stuck background loop.

@@ -8,13 +8,23 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/attach/nfs"
+	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestNodeInfo(t *testing.T) {
 	id := volume.NodeID{Name: "worker-1", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.21")}}
-	n := &Node{Node: &node.Service{Config: node.Config{NodeID: id}}}
+	service, err := node.New(node.Config{
+		NodeID: id, StateDir: t.TempDir(), Attachers: map[string]attach.Attacher{volume.NFS: nfs.New(nil)},
+		Mounter: mount.New(nil), Filesystems: mount.NewFilesystems(nil), Host: node.NewTools(nil),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &Node{Node: service}
 	got, err := n.NodeGetInfo(t.Context(), nil)
 	if err != nil || !proto.Equal(got, &csi.NodeGetInfoResponse{NodeId: id.String()}) {
 		t.Errorf("%v, %v", got, err)

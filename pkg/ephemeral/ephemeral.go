@@ -68,7 +68,7 @@ type Config struct {
 
 // Service manages the ephemeral volumes of one node. It is safe for concurrent use.
 type Service struct {
-	Config
+	cfg     Config
 	records recordStore
 	// limitMu makes checking MaxVolumes and adding a record atomic.
 	limitMu sync.Mutex
@@ -86,7 +86,7 @@ func New(cfg Config) (*Service, error) {
 	if err := l.open(); err != nil {
 		return nil, err
 	}
-	return &Service{Config: cfg, records: l}, nil
+	return &Service{cfg: cfg, records: l}, nil
 }
 
 // handlePattern matches a handle, which is the ID that the orchestrator gives to an
@@ -109,7 +109,7 @@ func (s *Service) VolumeID(id string) (string, error) {
 
 // withLock runs fn while holding the volume's lock.
 func (s *Service) withLock(ctx context.Context, what, handle string, fn func(context.Context) error) error {
-	return s.Node.Operations.Do(ctx, op.Spec{What: what, Keys: []string{"ephemeral " + handle}, Timeout: operationTimeout}, fn)
+	return s.cfg.Node.Operations().Do(ctx, op.Spec{What: what, Keys: []string{"ephemeral " + handle}, Timeout: operationTimeout}, fn)
 }
 
 // nameOf returns the volume name to pass to the controller. It depends only on the handle,
@@ -117,7 +117,7 @@ func (s *Service) withLock(ctx context.Context, what, handle string, fn func(con
 func nameOf(handle string) string { return "ephemeral-" + handle }
 
 func (s *Service) volumeID(handle string) string {
-	return volume.ID{Pool: s.Pool, Component: volume.NameComponent(nameOf(handle))}.String()
+	return volume.ID{Pool: s.cfg.Pool, Component: volume.NameComponent(nameOf(handle))}.String()
 }
 
 // isEphemeral reports whether v was created as an ephemeral volume.

@@ -64,7 +64,7 @@ func (s *Service) createRecord(ctx context.Context, req *Request) (*record, erro
 	if err != nil {
 		return nil, err
 	}
-	switch v, err := s.Controller.Get(ctx, rec.VolumeID); {
+	switch v, err := s.cfg.Controller.Get(ctx, rec.VolumeID); {
 	case fault.Kind(err) == fault.NotFound:
 	case err != nil:
 		return nil, err
@@ -74,7 +74,7 @@ func (s *Service) createRecord(ctx context.Context, req *Request) (*record, erro
 	s.limitMu.Lock()
 	defer s.limitMu.Unlock()
 	names, err := s.records.listFiles()
-	if err == nil && int64(len(names)) >= s.MaxVolumes {
+	if err == nil && int64(len(names)) >= s.cfg.MaxVolumes {
 		err = fault.New(fault.Exhausted, "this node has %d ephemeral volumes and has reached its limit: use a claim, or set a larger ephemeral.maxVolumes", len(names))
 	}
 	if err == nil {
@@ -88,7 +88,7 @@ func (s *Service) createRecord(ctx context.Context, req *Request) (*record, erro
 func (s *Service) provision(ctx context.Context, req *Request, rec *record) error {
 	parameters := req.podParameters()
 	maps.Copy(parameters, rec.Parameters)
-	v, err := s.Controller.Create(ctx, provision.CreateRequest{
+	v, err := s.cfg.Controller.Create(ctx, provision.CreateRequest{
 		Name:         nameOf(rec.Handle),
 		Size:         volume.Range{RequiredBytes: rec.Bytes, LimitBytes: rec.LimitBytes},
 		Capabilities: []volume.Capability{req.Capability},
@@ -104,11 +104,11 @@ func (s *Service) provision(ctx context.Context, req *Request, rec *record) erro
 		return err
 	}
 	// Export the volume writable even for a read-only pod, because mkfs must write to it.
-	info, err := s.Controller.Publish(ctx, publish.Request{VolumeID: v.ID, NodeID: s.Node.ID(), Capability: req.Capability})
+	info, err := s.cfg.Controller.Publish(ctx, publish.Request{VolumeID: v.ID, NodeID: s.cfg.Node.ID(), Capability: req.Capability})
 	if err != nil {
 		return err
 	}
-	if err := s.Node.Stage(ctx, node.StageRequest{
+	if err := s.cfg.Node.Stage(ctx, node.StageRequest{
 		VolumeID: v.ID, StagingPath: s.records.stagingPath(rec.Handle), Capability: req.Capability, PublishContext: info, VolumeContext: v.Context,
 	}); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (s *Service) provision(ctx context.Context, req *Request, rec *record) erro
 
 // bind mounts the staged volume at the target path.
 func (s *Service) bind(ctx context.Context, req *Request, rec *record, publishContext, volumeContext map[string]string) error {
-	return s.Node.Publish(ctx, node.PublishRequest{
+	return s.cfg.Node.Publish(ctx, node.PublishRequest{
 		VolumeID: rec.VolumeID, StagingPath: s.records.stagingPath(rec.Handle), TargetPath: rec.TargetPath, Capability: req.Capability,
 		ReadOnly: req.ReadOnly, PublishContext: publishContext, VolumeContext: volumeContext,
 	})
@@ -143,7 +143,7 @@ func (s *Service) advanceState(rec *record, state string) error {
 func (s *Service) rollBack(ctx context.Context, rec *record, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
-	err := s.Node.Unpublish(ctx, rec.VolumeID, rec.TargetPath)
+	err := s.cfg.Node.Unpublish(ctx, rec.VolumeID, rec.TargetPath)
 	if err == nil || fault.Kind(err) == fault.Precondition {
 		// Unpublish returns fault.Precondition if it finds unrelated files or mounts at the target
 		// path. They must not stop the rollback. Continuing is safe, because tearDown fails if this

@@ -129,7 +129,7 @@ func (r *Request) podParameters() map[string]string {
 // newRecord builds the record of a new volume. It fails if the attributes are invalid or the
 // node's configuration forbids them.
 func (s *Service) newRecord(r *Request) (*record, error) {
-	if s.Pool == "" {
+	if s.cfg.Pool == "" {
 		return nil, fault.New(fault.Precondition, "ephemeral volumes are disabled on this node: use a claim, or set ephemeral.pool in the node's configuration")
 	}
 	given, err := normalize(r.userAttributes())
@@ -137,26 +137,26 @@ func (s *Service) newRecord(r *Request) (*record, error) {
 		return nil, err
 	}
 	rec := &record{
-		Handle: r.Handle, VolumeID: s.volumeID(r.Handle), TargetPath: r.TargetPath, NodeID: s.Node.ID(),
+		Handle: r.Handle, VolumeID: s.volumeID(r.Handle), TargetPath: r.TargetPath, NodeID: s.cfg.Node.ID(),
 		Pod:        volume.Printable(r.VolumeContext[class.ParamPodNamespace] + "/" + r.VolumeContext[class.ParamPodName]),
-		Attributes: r.userAttributes(), Parameters: map[string]string{"pool": s.Pool},
-		Bytes: s.DefaultBytes, LimitBytes: s.MaxBytes, State: statePending,
+		Attributes: r.userAttributes(), Parameters: map[string]string{"pool": s.cfg.Pool},
+		Bytes: s.cfg.DefaultBytes, LimitBytes: s.cfg.MaxBytes, State: statePending,
 	}
-	protocol := s.Protocols[0]
+	protocol := s.cfg.Protocols[0]
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		value := given[key]
 		switch rule, known := attributes[key]; {
 		case key == attributeProtocol:
-			if protocol = value; !slices.Contains(s.Protocols, protocol) {
-				return nil, invalidAttributeError(key, value, strings.Join(s.Protocols, " or "))
+			if protocol = value; !slices.Contains(s.cfg.Protocols, protocol) {
+				return nil, invalidAttributeError(key, value, strings.Join(s.cfg.Protocols, " or "))
 			}
 		case key == attributeSize:
 			var ok bool
 			if rec.Bytes, ok = input.Size(value); !ok || rec.Bytes == 0 {
 				return nil, invalidAttributeError(key, value, input.WantSize)
 			}
-			if rec.Bytes > s.MaxBytes {
-				return nil, fault.New(fault.Invalid, "volumeAttributes: size is %s, but an ephemeral volume is limited to %s: use a claim for a larger volume", volume.Size(rec.Bytes), volume.Size(s.MaxBytes))
+			if rec.Bytes > s.cfg.MaxBytes {
+				return nil, fault.New(fault.Invalid, "volumeAttributes: size is %s, but an ephemeral volume is limited to %s: use a claim for a larger volume", volume.Size(rec.Bytes), volume.Size(s.cfg.MaxBytes))
 			}
 		case !known:
 			return nil, fault.New(fault.Invalid, "volumeAttributes: %q is not known: use one of %s", volume.Printable(key), strings.Join(KnownAttributes(), ", "))

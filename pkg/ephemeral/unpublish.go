@@ -28,7 +28,7 @@ func (s *Service) Unpublish(ctx context.Context, handle, targetPath string) (our
 		if err != nil || rec == nil || rec.TargetPath != targetPath {
 			return err
 		}
-		if err := s.Node.Unpublish(ctx, rec.VolumeID, targetPath); err != nil {
+		if err := s.cfg.Node.Unpublish(ctx, rec.VolumeID, targetPath); err != nil {
 			return err
 		}
 		return s.tearDown(ctx, rec)
@@ -43,7 +43,7 @@ func (s *Service) Unpublish(ctx context.Context, handle, targetPath string) (our
 // idempotent and also handles a partly created volume.
 func (s *Service) tearDown(ctx context.Context, rec *record) error {
 	staging := s.records.stagingPath(rec.Handle)
-	if err := s.Node.Unstage(ctx, rec.VolumeID, staging); err != nil {
+	if err := s.cfg.Node.Unstage(ctx, rec.VolumeID, staging); err != nil {
 		return err
 	}
 	err := failpoint.Do(ctx, failpoint.File, "rmdir", func() error { return unix.Rmdir(staging) })
@@ -65,19 +65,19 @@ func (s *Service) tearDown(ctx context.Context, rec *record) error {
 // that state, destroy deletes the volume only if the controller reports it as ephemeral.
 func (s *Service) destroy(ctx context.Context, rec *record) error {
 	if rec.State == statePending {
-		v, err := s.Controller.Get(ctx, rec.VolumeID)
+		v, err := s.cfg.Controller.Get(ctx, rec.VolumeID)
 		switch {
 		case fault.Kind(err) == fault.NotFound:
 			return nil
 		case err != nil:
 			return err
 		case !isEphemeral(v):
-			s.Log.WithField("volume", rec.VolumeID).Warn("not deleting volume: it is not ephemeral")
+			s.cfg.Log.WithField("volume", rec.VolumeID).Warn("not deleting volume: it is not ephemeral")
 			return nil
 		}
 	}
-	if err := s.Controller.Unpublish(ctx, rec.VolumeID, rec.NodeID); err != nil && fault.Kind(err) != fault.NotFound {
+	if err := s.cfg.Controller.Unpublish(ctx, rec.VolumeID, rec.NodeID); err != nil && fault.Kind(err) != fault.NotFound {
 		return err
 	}
-	return s.Controller.Delete(ctx, rec.VolumeID)
+	return s.cfg.Controller.Delete(ctx, rec.VolumeID)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -42,7 +42,7 @@ func sources(list ...report.Volume) Sources {
 		Ready:         func() error { return nil },
 		Stuck:         func() error { return nil },
 		LastReconcile: func() report.Reconcile { return round },
-		NodeStats:     func() node.SweepStats { return node.SweepStats{Staged: map[string]int{volume.NFS: 2}} },
+		NodeStats:     func() sweep.Stats { return sweep.Stats{Staged: map[string]int{volume.NFS: 2}} },
 		Children:      func() []run.Child { return nil },
 		Operations:    map[string]func() []op.Running{},
 	}

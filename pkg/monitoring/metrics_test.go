@@ -23,7 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -59,8 +59,8 @@ func host() Sources {
 		DirectoryServer: func() directory.Answer {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
-		NodeStats: func() node.SweepStats {
-			return node.SweepStats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
+		NodeStats: func() sweep.Stats {
+			return sweep.Stats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
 		},
 		Locations: func() directory.Locations {
 			return directory.Locations{{Pool: "tank", Protocol: "nfs"}: {Status: directory.Conflict}}

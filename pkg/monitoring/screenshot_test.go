@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -49,8 +49,8 @@ func busy() Sources {
 		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
 		report.Pool{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
 	s.LastReconcile = func() report.Reconcile { return round }
-	s.NodeStats = func() node.SweepStats {
-		return node.SweepStats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{volume.NFS: 12, volume.ISCSI: 5}, Sessions: 5, Lost: 1}
+	s.NodeStats = func() sweep.Stats {
+		return sweep.Stats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{volume.NFS: 12, volume.ISCSI: 5}, Sessions: 5, Lost: 1}
 	}
 	s.Children = func() []run.Child {
 		return []run.Child{{Line: "iscsiadm -m node -T iqn.2026-01.io.github.tarn-csi:tarn:0f0e -o update -n node.session.auth.password -v [masked]", Since: time.Now().Add(-3 * time.Second)}}

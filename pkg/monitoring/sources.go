@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 )
 
 // Sources supplies the data for the metrics and the HTTP pages. Its functions must not
@@ -31,7 +31,7 @@ type Sources struct {
 	// KMS returns the last known status of each KMS plugin.
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.
-	NodeStats func() node.SweepStats
+	NodeStats func() sweep.Stats
 	// DirectoryServer returns the reports and the subscribers of this host's directory.
 	DirectoryServer func() directory.Answer
 	// Locations returns the node's view of where the pools are. It is nil without a directory.

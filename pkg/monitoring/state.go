@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -281,7 +281,7 @@ func protocolOf(v report.Volume) string {
 	return run.Other
 }
 
-func (s sink) nodeStats(t node.SweepStats) {
+func (s sink) nodeStats(t sweep.Stats) {
 	s.counter(sweeps, t.Sweeps)
 	s.counter(sweepsFailed, t.Failed)
 	s.counter(sweepsRemoved, t.Removed)

@@ -20,7 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -62,7 +62,7 @@ type pageView struct {
 	NotReady, Stuck             error
 
 	Storage *storageView
-	Sweeps  *node.SweepStats
+	Sweeps  *sweep.Stats
 	// Operations and Children list the running operations and child processes, up to maxRunning
 	// each. MoreOperations and MoreChildren are the numbers of entries that did not fit.
 	Operations                   []operation

@@ -28,7 +28,7 @@ func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok
 		return "", attach.Target{}, false
 	}
 	for _, protocol := range s.protocols() {
-		if a, isDisk := s.Attachers[protocol].(attach.DiskAttacher); isDisk {
+		if a, isDisk := s.attachers[protocol].(attach.DiskAttacher); isDisk {
 			if t, ok := a.TargetOfDevice(n.major, n.minor); ok {
 				return protocol, t, true
 			}
@@ -62,12 +62,12 @@ func (s *Service) isVolumeDeviceBind(i mount.Info, rec *record.Stage) bool {
 	if rec.Kind() != volume.Disk || !isDeviceBind(i) {
 		return false
 	}
-	major, minor, err := s.Host.DeviceNumber(i.Target)
+	major, minor, err := s.host.DeviceNumber(i.Target)
 	return err == nil && s.isVolumeDisk(deviceNumber{major, minor}, rec)
 }
 
 func (s *Service) attacher(protocol string) (attach.Attacher, error) {
-	a := s.Attachers[protocol]
+	a := s.attachers[protocol]
 	if a == nil {
 		return nil, fault.New(fault.Precondition, "protocol %s is not enabled on this node: enable it, and keep it enabled until all volumes that use it are unstaged", protocol)
 	}
@@ -105,7 +105,7 @@ func (s *Service) setDevice(rec *record.Stage, d attach.Device) {
 func (s *Service) isStageActive(ctx context.Context, rec *record.Stage) (active bool, err error) {
 	var mounts []mount.Info
 	if !rec.IsBlock() {
-		if mounts, err = s.Mounter.At(ctx, rec.StagingPath); err != nil {
+		if mounts, err = s.mounter.At(ctx, rec.StagingPath); err != nil {
 			return false, err
 		}
 	}
@@ -148,11 +148,11 @@ func (s *Service) findOtherStagingPath(ctx context.Context, rec *record.Stage) (
 // mounts of the volume's device node. Mount propagation can create copies of the staging
 // mount, and these copies are ignored.
 func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, nodes bool) (string, error) {
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return "", err
 	}
-	mounts, err := s.Mounter.At(ctx, rec.StagingPath)
+	mounts, err := s.mounter.At(ctx, rec.StagingPath)
 	if err != nil {
 		return "", err
 	}
@@ -192,7 +192,7 @@ func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*record.
 	if !isDeviceBind(i) {
 		return s.recoverRecord(volumeID, "", i, deviceNumber{i.Major, i.Minor})
 	}
-	major, minor, err := s.Host.DeviceNumber(i.Target)
+	major, minor, err := s.host.DeviceNumber(i.Target)
 	if err != nil {
 		return nil, foreignMountError(i, "which is not a volume")
 	}

@@ -131,7 +131,7 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 // waitForSize rescans the disk until it has at least the required size, and returns the size
 // in bytes.
 func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Device, required int64) (int64, error) {
-	size, err := s.Filesystems.SizeBytes(d.Path)
+	size, err := s.filesystems.SizeBytes(d.Path)
 	if err != nil || required > 0 && size >= required {
 		return size, err
 	}
@@ -145,7 +145,7 @@ func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Dev
 		if err := a.Rescan(ctx, r.Target); err != nil {
 			return 0, err
 		}
-		if size, err = s.Filesystems.SizeBytes(d.Path); err != nil || size >= required {
+		if size, err = s.filesystems.SizeBytes(d.Path); err != nil || size >= required {
 			return size, err
 		}
 		if time.Now().Add(interval).After(end) {
@@ -158,7 +158,7 @@ func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Dev
 
 // growMounted grows the volume's filesystem through any writable mount.
 func (s *Service) growMounted(ctx context.Context, r *record.Stage, d attach.Device) error {
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,9 +174,9 @@ func (s *Service) growMounted(ctx context.Context, r *record.Stage, d attach.Dev
 // growAt grows the filesystem mounted at path to the size of its disk. probed is the geometry
 // from a probe that has just run, or zero if there was no probe.
 func (s *Service) growAt(ctx context.Context, volumeID string, d attach.Device, path string, probed mount.Geometry) error {
-	grown, err := s.Filesystems.Grow(ctx, d.Path, path, probed)
+	grown, err := s.filesystems.Grow(ctx, d.Path, path, probed)
 	if err == nil && grown {
-		s.Log.WithField("volume", volumeID).Info("grew filesystem to the size of its disk")
+		s.log.WithField("volume", volumeID).Info("grew filesystem to the size of its disk")
 	}
 	return err
 }

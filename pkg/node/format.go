@@ -46,7 +46,7 @@ func (s *Service) mountDisk(ctx context.Context, stage *stageOp, d attach.Device
 func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Device, action diskAction, probed mount.Content) error {
 	// Remove any copy-on-write overlay that remains from an earlier read-only mount. The overlay
 	// keeps the disk busy, and its content may be outdated.
-	if err := s.Filesystems.RemoveOverlay(ctx, stage.Target.Serial); err != nil {
+	if err := s.filesystems.RemoveOverlay(ctx, stage.Target.Serial); err != nil {
 		return err
 	}
 	if action == formatBlank || action == formatAgain {
@@ -81,9 +81,9 @@ func (s *Service) formatOrCheck(ctx context.Context, stage *stageOp, d attach.De
 	longCtx, cancel := s.uninterrupted(ctx)
 	defer cancel()
 	if action == checkFilesystem {
-		err = s.Filesystems.Check(longCtx, d.Path, stage.FSType)
+		err = s.filesystems.Check(longCtx, d.Path, stage.FSType)
 	} else {
-		err = s.Filesystems.Format(longCtx, d.Path, stage.FSType, probed, action == formatAgain)
+		err = s.filesystems.Format(longCtx, d.Path, stage.FSType, probed, action == formatAgain)
 		stage.formatted = err == nil
 	}
 	if err != nil {
@@ -117,7 +117,7 @@ func (s *Service) initAndGrow(ctx context.Context, stage *stageOp, d attach.Devi
 		return nil
 	}
 	if r := stage.root; r != nil {
-		if err := s.Filesystems.InitRoot(ctx, stage.StagingPath, r.UID, r.GID, r.Mode); err != nil {
+		if err := s.filesystems.InitRoot(ctx, stage.StagingPath, r.UID, r.GID, r.Mode); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (s *Service) rememberFormatted(stage *stageOp) error {
 		return err
 	}
 	if err := s.records.PruneFormatted(maxFormatted); err != nil {
-		s.Log.WithError(err).Warn("cannot prune the list of formatted disks")
+		s.log.WithError(err).Warn("cannot prune the list of formatted disks")
 	}
 	return nil
 }

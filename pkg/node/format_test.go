@@ -246,13 +246,13 @@ func TestMkfsAndCheckOutliveTheirCaller(t *testing.T) {
 			v := e.disk("pvc-1", ext4())
 			v.lun.Content = content
 			e.abandonStage(v)
-			if running := e.s.Operations.Running(); len(running) != 1 || running[0].Overdue {
+			if running := e.s.operations.Running(); len(running) != 1 || running[0].Overdue {
 				t.Errorf("operations are %+v", running)
 			}
 			wantKind(t, e.stage(v.stageRequest()), fault.Busy)
 			wantKind(t, e.unstage(v, v.staging), fault.Busy)
 			close(e.ToolGate)
-			must(t, e.call(e.s.Operations.Drain))
+			must(t, e.call(e.s.operations.Drain))
 			e.wantClean()
 			must(t, e.stage(v.stageRequest()))
 			if v.lun.Content != "ext4" || e.count("mkfs")+e.count("fsck") > 2 {

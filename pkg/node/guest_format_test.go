@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
@@ -25,12 +27,9 @@ func (f interruptedMkfs) Format(ctx context.Context, device, fsType string, prob
 func TestGuestAnInterruptedMkfsIsResumed(t *testing.T) {
 	g := newGuest(t)
 	v := g.disk(ext4(), "")
-	restarted := g.s.Config
-	g.s.Filesystems = interruptedMkfs{g.s.Filesystems}
+	g.s.filesystems = interruptedMkfs{g.s.filesystems}
 	wantKind(t, v.stage(), fakenode.ErrInjected)
-	var err error
-	g.s, err = New(restarted)
-	must(t, err)
+	g.start(run.New(quiet.Logger()))
 	v.context.Format = volume.FormatNever
 	wantKind(t, v.stage(), fault.Precondition, "written before")
 	v.context.Format = volume.FormatResume

@@ -19,6 +19,7 @@ import (
 	exports "github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
 )
@@ -28,7 +29,7 @@ func (g *guest) sweep() time.Duration {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	begin := time.Now()
-	must(g.t, g.s.Sweep(ctx))
+	must(g.t, g.s.sweeper.Sweep(ctx))
 	return time.Since(begin)
 }
 
@@ -143,7 +144,7 @@ func TestGuestSweep(t *testing.T) {
 	speak := machine.Silence(t, "127.0.0.1")
 	took := g.sweep()
 	t.Logf("a sweep took %s while the server was silent", took)
-	if took > orphanTimeout+10*time.Second {
+	if took > sweep.DefaultOrphanTimeout+10*time.Second {
 		t.Error("the sweep is not bounded")
 	}
 	speak()

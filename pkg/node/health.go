@@ -61,7 +61,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 	if err != nil {
 		return nil, err
 	}
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 	if err != nil || p == nil {
 		return err
 	}
-	mounts, err := s.Mounter.At(ctx, r.PublishPath)
+	mounts, err := s.mounter.At(ctx, r.PublishPath)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *rec
 		list.add(volume.Degraded, "FilesystemReadOnly", "the filesystem has become read-only after an error: unpublish the volume and stage it again")
 	}
 	if r.Kind() != volume.Filesystem {
-		count, err := s.Filesystems.ErrorCount(i.Major, i.Minor)
+		count, err := s.filesystems.ErrorCount(i.Major, i.Minor)
 		if err != nil {
 			return err
 		}
@@ -198,8 +198,8 @@ func (s *Service) probeMount(ctx context.Context, server, path string) (unrespon
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err = s.Operations.Do(ctx, op.Spec{What: "health of " + server, Group: queryGroup(server)}, func(ctx context.Context) error {
-		return s.Host.Alive(ctx, path)
+	err = s.operations.Do(ctx, op.Spec{What: "health of " + server, Group: queryGroup(server)}, func(ctx context.Context) error {
+		return s.host.Alive(ctx, path)
 	})
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, fault.Unavailable), err
 }

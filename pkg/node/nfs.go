@@ -42,17 +42,17 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 		}
 		return s.mountSource(ctx, stage, source)
 	}
-	if stage.Target.Pool == "" || s.NFSForwarder == nil {
+	if stage.Target.Pool == "" || s.forwarder == nil {
 		return mountFrom(direct)
 	}
-	return s.NFSForwarder.Mount(ctx, stage.Target, slices.Concat(s.mountOptions(stage)), mountFrom)
+	return s.forwarder.Mount(ctx, stage.Target, slices.Concat(s.mountOptions(stage)), mountFrom)
 }
 
 // recoverNFS completes a lost stage record from a mount. It returns false if the mount is not an
 // NFS export, or if NFS is disabled.
 func (s *Service) recoverNFS(rec *record.Stage, i mount.Info) bool {
 	server, share, ok := strings.Cut(i.Source, ":/")
-	if !ok || !volume.IsNFSFilesystem(i.FSType) || s.Attachers[volume.NFS] == nil {
+	if !ok || !volume.IsNFSFilesystem(i.FSType) || s.attachers[volume.NFS] == nil {
 		return false
 	}
 	rec.Protocol, rec.FSType, rec.Source = volume.NFS, fsTypeNFS, i.Source
@@ -65,12 +65,12 @@ func (s *Service) recoverNFS(rec *record.Stage, i mount.Info) bool {
 // fields, because the context does not contain that address. mounts lists the mounts at the
 // staging path.
 func (s *Service) recoverForwarded(rec *record.Stage, mounts []mount.Info) error {
-	if s.NFSForwarder == nil || rec.Protocol != volume.NFS || rec.Source != "" || len(mounts) == 0 {
+	if s.forwarder == nil || rec.Protocol != volume.NFS || rec.Source != "" || len(mounts) == 0 {
 		return nil
 	}
 	source := mounts[len(mounts)-1].Source
 	id, err := volume.ParseID(rec.VolumeID)
-	if err == nil && s.NFSForwarder.IsSource(id.Pool, rec.Target.Share, source) {
+	if err == nil && s.forwarder.IsSource(id.Pool, rec.Target.Share, source) {
 		rec.Source, rec.Target.Pool = source, id.Pool
 	}
 	return err
@@ -80,11 +80,11 @@ func (s *Service) recoverForwarded(rec *record.Stage, mounts []mount.Info) error
 func (s *Service) forwardingHealth(list *conditions, staged []*record.Stage) {
 	seen := map[string]bool{}
 	for _, r := range staged {
-		if s.NFSForwarder == nil || r.Protocol != volume.NFS || seen[r.Pool()] {
+		if s.forwarder == nil || r.Protocol != volume.NFS || seen[r.Pool()] {
 			continue
 		}
 		seen[r.Pool()] = true
-		if err := s.NFSForwarder.Problem(r.Pool()); err != nil {
+		if err := s.forwarder.Problem(r.Pool()); err != nil {
 			list.add(volume.Degraded, "ForwardingFailed", "the NFS volumes of pool %s cannot follow a move: %v", r.Pool(), err)
 		}
 	}

@@ -40,7 +40,7 @@ func TestForwardedMountSurvivesLostRecords(t *testing.T) {
 	e.Exports["198.18.0.1:/tank/csi/a"] = v.export
 	restart := func() {
 		e.loseState()
-		e.s.Directory, e.s.NFSForwarder = oneAddress{}, oneAddress{}
+		e.s.directory, e.s.forwarder = oneAddress{}, oneAddress{}
 	}
 	for range 2 {
 		restart()
@@ -66,7 +66,7 @@ func (brokenForwarder) Problem(string) error { return errors.New("a notrack rule
 func TestFallbackToADirectMountIsReported(t *testing.T) {
 	e := newEnv(t)
 	v := e.nfs("a")
-	e.s.Directory, e.s.NFSForwarder = oneAddress{}, brokenForwarder{}
+	e.s.directory, e.s.forwarder = oneAddress{}, brokenForwarder{}
 	must(t, e.stage(v.stageRequest()))
 	list, err := e.s.VolumeHealth(t.Context(), HealthRequest{VolumeID: v.id})
 	if err != nil || len(list) != 1 || list[0].Reason != "ForwardingFailed" || !strings.Contains(list[0].Message, "notrack") {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -108,18 +110,30 @@ type Config struct {
 
 // Service serves the calls of one node. It is safe for concurrent use.
 type Service struct {
-	Config
-	records record.Store
-	disk    disk
-	boot    string
+	id        volume.NodeID
+	nodeKey   chap.Key
+	keySource func() (chap.Key, error)
+
+	attachers   map[string]attach.Attacher
+	mounter     Mounter
+	filesystems Filesystems
+	host        Host
+	disk        disk
+	nfsOptions  func(userFlags []string) []string
+	// directory and forwarder are nil unless volumes follow their pools.
+	directory Directory
+	forwarder NFSForwarder
+
+	records    record.Store
+	sweeper    *sweep.Sweeper
+	operations *op.Table
+	log        logrus.FieldLogger
+
+	// boot is the current boot ID.
+	boot string
 	// These timeouts limit the wait for a mount to respond and for a disk to grow. They are
 	// fields so that tests can shorten them.
 	aliveTimeout, resizeTimeout time.Duration
-	// orphanTimeout limits the removal of one orphaned session.
-	orphanTimeout time.Duration
-	orphanErrors  op.LogOnce
-	counters      sweepCounters
-	heartbeat     *op.Heartbeat
 	// stopping is canceled by Drain.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -143,9 +157,6 @@ func New(cfg Config) (*Service, error) {
 	if cfg.NFSOptions == nil {
 		cfg.NFSOptions = slices.Clone[[]string]
 	}
-	if cfg.SweepInterval <= 0 {
-		cfg.SweepInterval = time.Minute
-	}
 	if cfg.Operations == nil {
 		cfg.Operations = op.NewTable()
 	}
@@ -166,42 +177,54 @@ func New(cfg Config) (*Service, error) {
 		cfg.Log.WithError(err).Warn("cannot update the list of formatted disks from the stage records of an older driver version")
 	}
 	stopping, stop := context.WithCancel(context.Background())
-	return &Service{
-		Config: cfg, records: rs, disk: hostDisk{}, boot: boot, stopping: stopping, stop: stop,
-		aliveTimeout: aliveTimeout, resizeTimeout: resizeTimeout, orphanTimeout: orphanTimeout,
-		heartbeat: op.NewHeartbeat("the sweep", sweepLimit),
-	}, nil
+	s := &Service{
+		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource,
+		attachers: cfg.Attachers, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
+		nfsOptions: cfg.NFSOptions, directory: cfg.Directory, forwarder: cfg.NFSForwarder,
+		records: rs, operations: cfg.Operations, log: cfg.Log,
+		boot: boot, stopping: stopping, stop: stop,
+		aliveTimeout: aliveTimeout, resizeTimeout: resizeTimeout,
+	}
+	s.sweeper = sweep.New(s.sweepConfig(cfg.SweepInterval))
+	return s, nil
 }
+
+func (s *Service) sweepConfig(interval time.Duration) sweep.Config {
+	return sweep.Config{
+		Attachers: s.attachers, Records: s.records, Operations: s.operations, Release: s.removeOrphanedOverlay,
+		Following: s.directory != nil, Interval: interval, Log: s.log,
+	}
+}
+
+// Sweeper returns the node's remover of orphans. The caller must run its loop.
+func (s *Service) Sweeper() *sweep.Sweeper { return s.sweeper }
+
+// Operations returns the table of the running calls. Drain also waits for the operations that a
+// caller adds to it.
+func (s *Service) Operations() *op.Table { return s.operations }
 
 // Drain waits for operations that are still running after their callers have returned. It
 // interrupts a running mkfs or fsck. The interrupted tool runs again the next time the
 // volume is staged on this node.
 func (s *Service) Drain(ctx context.Context) error {
 	s.stop()
-	return s.Operations.Drain(ctx)
+	return s.operations.Drain(ctx)
 }
 
 // ID returns the node ID in the form that the controller parses.
-func (s *Service) ID() string { return s.NodeID.String() }
+func (s *Service) ID() string { return s.id.String() }
 
 // Ready returns an error if volumes cannot be staged now. The error names every protocol
 // that is not ready.
 func (s *Service) Ready(ctx context.Context) error {
 	var all []error
 	for _, protocol := range s.protocols() {
-		all = append(all, s.Attachers[protocol].Ready(ctx))
+		all = append(all, s.attachers[protocol].Ready(ctx))
 	}
 	return errors.Join(append(all, s.records.Check())...)
 }
 
-func (s *Service) protocols() []string {
-	names := make([]string, 0, len(s.Attachers))
-	for name := range s.Attachers {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func (s *Service) protocols() []string { return slices.Sorted(maps.Keys(s.attachers)) }
 
 // withLock locks the volume, the path and any additional lock keys, and then runs fn.
 // Locking the path prevents two volumes from using it at the same time.
@@ -210,12 +233,12 @@ func (s *Service) protocols() []string {
 // until fn returns. The server argument is used to limit the number of stuck operations per
 // server.
 func (s *Service) withLock(ctx context.Context, what, volumeID, path, server string, fn func(context.Context) error, others ...string) error {
-	return s.Operations.Do(ctx, op.Spec{
+	return s.operations.Do(ctx, op.Spec{
 		What:    what,
 		Keys:    append([]string{volumeID, "path " + path}, others...),
 		Group:   server,
 		Timeout: operationTimeout,
-		Wait:    sweepWait,
+		Wait:    sweep.LockWait,
 	}, fn)
 }
 

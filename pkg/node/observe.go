@@ -56,7 +56,7 @@ type pathMount struct {
 // or nil. observePath copies the state in found and the current device into stage. It starts no
 // process and changes nothing on the node.
 func (s *Service) observePath(ctx context.Context, stage *stageOp, found *record.Stage) (*pathState, error) {
-	mounts, err := s.Mounter.At(ctx, stage.StagingPath)
+	mounts, err := s.mounter.At(ctx, stage.StagingPath)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (s *Service) findPublished(path string, mounts []mount.Info) (string, error
 func (s *Service) observeMount(ctx context.Context, stage *stageOp, state *pathState) error {
 	probeCtx, cancel := context.WithTimeout(ctx, s.aliveTimeout)
 	defer cancel()
-	state.probed, state.probeErr = true, s.Host.Alive(probeCtx, stage.StagingPath)
+	state.probed, state.probeErr = true, s.host.Alive(probeCtx, stage.StagingPath)
 	if state.probeErr != nil {
 		return ctx.Err()
 	}
@@ -153,14 +153,14 @@ type diskState struct {
 // can be unstaged during the login, and this disk can get that volume's device number. The old
 // table would then show this disk as mounted.
 func (s *Service) observeDisk(ctx context.Context, stage *stageOp, d attach.Device) (state diskState, err error) {
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return state, err
 	}
 	if at := slices.IndexFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }); at >= 0 {
 		return diskState{mounted: &table[at]}, nil
 	}
-	if state.content, err = s.Filesystems.Probe(ctx, d.Path); err != nil || state.content.FSType != "" {
+	if state.content, err = s.filesystems.Probe(ctx, d.Path); err != nil || state.content.FSType != "" {
 		return state, err
 	}
 	state.hadFilesystem, err = s.records.WasFormatted(stage.Target.Serial)

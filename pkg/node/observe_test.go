@@ -50,8 +50,8 @@ func TestStageReadsEverythingOnce(t *testing.T) {
 		e := newEnv(t)
 		v := e.disk("pvc-1", ext4())
 		v.lun.Content, v.lun.FSSize = c.content, c.size
-		log := &readLog{Mounter: e.s.Mounter, Filesystems: e.s.Filesystems}
-		e.s.Mounter, e.s.Filesystems = log, log
+		log := &readLog{Mounter: e.s.mounter, Filesystems: e.s.filesystems}
+		e.s.mounter, e.s.filesystems = log, log
 		must(t, e.stage(v.stageRequest()))
 		if want := []string{"path", "table", "disk"}; !slices.Equal(log.reads, want) {
 			t.Errorf("%s: read %q, want %q", name, log.reads, want)

@@ -61,7 +61,7 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	if err != nil {
 		return err
 	}
-	mounts, err := s.Mounter.At(ctx, pub.TargetPath)
+	mounts, err := s.mounter.At(ctx, pub.TargetPath)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 		if err := s.unmount(ctx, pub.TargetPath); err != nil {
 			return err
 		}
-		s.Log.WithFields(map[string]any{"volume": pub.VolumeID, "target": pub.TargetPath}).Warn("remounting published volume")
+		s.log.WithFields(map[string]any{"volume": pub.VolumeID, "target": pub.TargetPath}).Warn("remounting published volume")
 	}
 	if err := s.bind(ctx, pub); err != nil {
 		return s.rollBackPublish(ctx, pub, err)
@@ -103,7 +103,7 @@ func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, o
 		return err
 	}
 	if old == nil && pub.DeviceReadOnly {
-		return s.Host.SetReadOnly(ctx, pub.source, true)
+		return s.host.SetReadOnly(ctx, pub.source, true)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 		pub.Major, pub.Minor = int(d.Major), int(d.Minor)
 		pub.DeviceReadOnly = pub.ReadOnly && !staged.WriteProtected
 	} else {
-		mounts, err := s.Mounter.At(ctx, req.StagingPath)
+		mounts, err := s.mounter.At(ctx, req.StagingPath)
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +181,7 @@ func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged
 	if err != nil {
 		return nil, false, err
 	}
-	mounts, err := s.Mounter.At(ctx, req.StagingPath)
+	mounts, err := s.mounter.At(ctx, req.StagingPath)
 	if err != nil {
 		return nil, false, err
 	}
@@ -221,15 +221,15 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 		return err
 	}
 	if pub.DeviceReadOnly {
-		if err := s.Host.SetReadOnly(ctx, pub.source, true); err != nil {
+		if err := s.host.SetReadOnly(ctx, pub.source, true); err != nil {
 			return err
 		}
 	}
 	pub.bound = true
-	if err := s.Mounter.Bind(ctx, pub.source, pub.TargetPath, pub.bindReadOnly); err != nil {
+	if err := s.mounter.Bind(ctx, pub.source, pub.TargetPath, pub.bindReadOnly); err != nil {
 		return err
 	}
-	mounts, err := s.Mounter.At(ctx, pub.TargetPath)
+	mounts, err := s.mounter.At(ctx, pub.TargetPath)
 	if err != nil {
 		return err
 	}

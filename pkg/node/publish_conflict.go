@@ -33,7 +33,7 @@ func (s *Service) isPublicationMount(i mount.Info, rec *record.Publish) bool {
 	if !isDeviceBind(i) {
 		return false
 	}
-	major, minor, err := s.Host.DeviceNumber(i.Target)
+	major, minor, err := s.host.DeviceNumber(i.Target)
 	return err == nil && major == rec.Major && minor == rec.Minor
 }
 
@@ -112,7 +112,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 	}
 	if pub.IsBlock() && !pub.ReadOnly && slices.ContainsFunc(stale, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
 		// An unpublish was interrupted after the unmount and left the device read-only.
-		return s.Host.SetReadOnly(ctx, pub.source, false)
+		return s.host.SetReadOnly(ctx, pub.source, false)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *Service) listOtherPublications(ctx context.Context, rec *record.Publish
 		return nil, nil, err
 	}
 	for _, o := range all {
-		mounts, err := s.Mounter.At(ctx, o.TargetPath)
+		mounts, err := s.mounter.At(ctx, o.TargetPath)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -162,7 +162,7 @@ func (s *Service) restoreDeviceWrites(ctx context.Context, rec *record.Publish) 
 		if d, attached, err := s.findDevice(ctx, st); err != nil {
 			return err
 		} else if attached {
-			return s.Host.SetReadOnly(ctx, d.Path, false)
+			return s.host.SetReadOnly(ctx, d.Path, false)
 		}
 	}
 	return nil

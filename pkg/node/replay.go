@@ -11,7 +11,7 @@ import (
 // mountSource mounts an export, a disk or an overlay at the staging path.
 func (s *Service) mountSource(ctx context.Context, stage *stageOp, source string) error {
 	options, sensitive := s.mountOptions(stage)
-	return s.Mounter.Mount(ctx, source, stage.StagingPath, stage.FSType, options, sensitive)
+	return s.mounter.Mount(ctx, source, stage.StagingPath, stage.FSType, options, sensitive)
 }
 
 // mountReader mounts a disk that this node must not write to.
@@ -30,7 +30,7 @@ func (s *Service) mountReader(ctx context.Context, stage *stageOp, device string
 			return refused
 		}
 	}
-	overlay, err := s.Filesystems.Overlay(ctx, stage.Target.Serial, device, s.StateDir)
+	overlay, err := s.filesystems.Overlay(ctx, stage.Target.Serial, device, s.records.Dir)
 	if err != nil {
 		if ctx.Err() != nil || errors.Is(err, fault.Unavailable) {
 			return err
@@ -46,14 +46,14 @@ func (s *Service) mountReader(ctx context.Context, stage *stageOp, device string
 	if err := s.mountSource(longCtx, stage, overlay); err != nil {
 		return err
 	}
-	s.Log.WithField("volume", stage.VolumeID).Info("mounted read-only volume through a local overlay, so that journal replay does not write to the disk")
+	s.log.WithField("volume", stage.VolumeID).Info("mounted read-only volume through a local overlay, so that journal replay does not write to the disk")
 	return nil
 }
 
 // origin returns the underlying disk if n is an overlay. Otherwise it returns n.
 func (s *Service) origin(n deviceNumber) deviceNumber {
 	if n.major != 0 {
-		n.major, n.minor = s.Filesystems.Origin(n.major, n.minor)
+		n.major, n.minor = s.filesystems.Origin(n.major, n.minor)
 	}
 	return n
 }
@@ -63,7 +63,7 @@ func (s *Service) origin(n deviceNumber) deviceNumber {
 // disk or the overlay is mounted. An overlay that is open, or mounted in another namespace,
 // is protected by the kernel, which refuses to remove it.
 func (s *Service) removeOrphanedOverlay(ctx context.Context, orphan attach.Target) error {
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return err
 	}
@@ -72,5 +72,5 @@ func (s *Service) removeOrphanedOverlay(ctx context.Context, orphan attach.Targe
 			return nil
 		}
 	}
-	return s.Filesystems.RemoveOverlay(ctx, orphan.Serial)
+	return s.filesystems.RemoveOverlay(ctx, orphan.Serial)
 }

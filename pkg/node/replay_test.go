@@ -101,7 +101,7 @@ func TestSweepRemovesAnOrphanedOverlayOnceItIsUnmounted(t *testing.T) {
 	if e.count("remove overlay") != 0 || len(e.Sessions) != 1 {
 		t.Fatalf("the sweep touched a mounted volume: %v", e)
 	}
-	must(t, e.s.Mounter.Unmount(t.Context(), v.staging))
+	must(t, e.s.mounter.Unmount(t.Context(), v.staging))
 	e.sweep()
 	e.wantClean()
 }

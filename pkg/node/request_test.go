@@ -153,7 +153,7 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 		}
 	}
 	c := e.config()
-	if s, err := New(c); err != nil || s.Operations != c.Operations {
+	if s, err := New(c); err != nil || s.operations != c.Operations {
 		t.Errorf("the configured operation table was not used: %v", err)
 	}
 	c.NFSOptions, c.Operations, c.Log = nil, nil, nil
@@ -168,7 +168,7 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 func TestReadyNamesEachProblem(t *testing.T) {
 	e := newEnv(t)
 	must(t, e.s.Ready(context.Background()))
-	e.s.Attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: fault.New(fault.Unavailable, "mount.nfs is missing")}
+	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: fault.New(fault.Unavailable, "mount.nfs is missing")}
 	e.s.records.Dir = e.path("gone")
 	wantKind(t, e.s.Ready(context.Background()), fault.Unavailable, "mount.nfs", "stage records")
 }

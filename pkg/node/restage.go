@@ -27,6 +27,6 @@ func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before 
 	if err := s.unmount(ctx, stage.StagingPath); err != nil {
 		return err
 	}
-	s.Log.WithFields(map[string]any{"volume": stage.VolumeID, "staging": stage.StagingPath, "reason": why}).Warn("remounting staged volume")
+	s.log.WithFields(map[string]any{"volume": stage.VolumeID, "staging": stage.StagingPath, "reason": why}).Warn("remounting staged volume")
 	return nil
 }

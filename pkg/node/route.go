@@ -33,10 +33,10 @@ type Directory interface {
 // the context when a pool moves.
 func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	stage.Target.Pool = ""
-	if s.Directory == nil {
+	if s.directory == nil {
 		return nil
 	}
-	if stage.Kind() == volume.Disk && s.Attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
+	if stage.Kind() == volume.Disk && s.attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
 		return s.keepRoute(stage)
 	}
 	published := publishedAddresses(stage.Target)
@@ -47,7 +47,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
-	current, err := s.Directory.Locate(ctx, id.Pool, stage.Protocol, published)
+	current, err := s.directory.Locate(ctx, id.Pool, stage.Protocol, published)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -92,7 +92,7 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 		if slices.ContainsFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, r) }) {
 			return true, nil
 		}
-		if a := s.Attachers[r.Protocol]; r.Kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
+		if a := s.attachers[r.Protocol]; r.Kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
 			return true, nil
 		}
 	}
@@ -129,13 +129,13 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 
 // locationHealth adds a condition for each problem with the location of the volumes' pools.
 func (s *Service) locationHealth(list *conditions, staged []*record.Stage) {
-	if s.Directory == nil {
+	if s.directory == nil {
 		return
 	}
 	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {
-		if c, abnormal := s.Directory.Condition(r.Pool(), r.Protocol); abnormal && !seen[c] {
+		if c, abnormal := s.directory.Condition(r.Pool(), r.Protocol); abnormal && !seen[c] {
 			seen[c] = true
 			list.add(c.Severity, c.Reason, "%s", c.Message)
 		}

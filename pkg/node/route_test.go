@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -29,12 +30,13 @@ func TestOlderStagesStayDirect(t *testing.T) {
 	eachKind(t, func(t *testing.T, e *env, v *vol) {
 		must(t, e.stage(v.stageRequest()))
 		e.start()
-		e.s.Directory = movedPool{}
+		e.s.directory = movedPool{}
 		must(t, e.stage(v.stageRequest()))
 		wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
 		must(t, e.s.CheckMovable(t.Context(), []string{"other"}))
-		if e.s.countStaged(); e.s.SweepStats().Direct["tank"] != 1 {
-			t.Errorf("the statistics are %+v", e.s.SweepStats())
+		e.s.sweeper = sweep.New(e.s.sweepConfig(0))
+		if stats := e.sweepAndCount(); stats.Direct["tank"] != 1 {
+			t.Errorf("the statistics are %+v", stats)
 		}
 		must(t, e.unstage(v, v.staging))
 		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
@@ -45,10 +47,10 @@ func TestDisksUseTheCurrentHost(t *testing.T) {
 	for _, c := range []volume.Capability{ext4(), block()} {
 		e := newEnv(t)
 		v := e.disk("pvc-1", c)
-		e.s.Directory = unserved
+		e.s.directory = unserved
 		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable, "no host serves")
 
-		e.s.Directory = movedPool{}
+		e.s.directory = movedPool{}
 		must(t, e.stage(v.stageRequest()))
 		r, err := e.s.records.ReadStage(v.id, v.staging)
 		if err != nil || r.Target.Pool != "tank" || !slices.Equal(r.Target.Portals, []string{"192.0.2.11:3261"}) {
@@ -57,7 +59,7 @@ func TestDisksUseTheCurrentHost(t *testing.T) {
 		must(t, e.stage(v.stageRequest()))
 		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
 
-		e.s.Directory = unserved
+		e.s.directory = unserved
 		if list, err := e.s.StorageHealth(t.Context()); err != nil || len(list) != 1 || list[0].Reason != "PoolNotServed" {
 			t.Errorf("the conditions are %+v, %v", list, err)
 		}
@@ -69,7 +71,7 @@ func TestLostDirectSessionStaysDirect(t *testing.T) {
 	e := newEnv(t)
 	v := e.disk("pvc-1", block())
 	must(t, e.stage(v.stageRequest()))
-	e.s.Directory = movedPool{}
+	e.s.directory = movedPool{}
 	v.lun.ReadError, v.lun.Refuse = true, fault.New(fault.Unavailable, "cannot replace the lost session")
 	wantKind(t, e.stage(v.stageRequest()), fault.Unavailable)
 	wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
@@ -116,9 +118,9 @@ func TestPoolIsReleasedOnceTheVolumeCountsAsStaged(t *testing.T) {
 			is, err := e.s.IsStaged(t.Context(), pool)
 			staged = append(staged, is && err == nil)
 		}
-		e.s.Directory = watchedPool{unserved, release}
+		e.s.directory = watchedPool{unserved, release}
 		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable)
-		e.s.Directory = watchedPool{oneAddress{}, release}
+		e.s.directory = watchedPool{oneAddress{}, release}
 		must(t, e.stage(v.stageRequest()))
 		if !slices.Equal(staged, []bool{true}) {
 			t.Errorf("at each Release, the volume was staged: %v", staged)
@@ -139,7 +141,7 @@ func TestDirectNFSMountUsesTheCurrentHost(t *testing.T) {
 	e := newEnv(t)
 	v := e.nfs("a")
 	e.Exports["192.0.2.11:/tank/csi/a"] = v.export
-	e.s.Directory = movedPool{}
+	e.s.directory = movedPool{}
 	must(t, e.stage(v.stageRequest()))
 	if top, _ := e.Top(v.staging); top.Source != "192.0.2.11:/tank/csi/a" {
 		t.Errorf("mounted %s", top.Source)

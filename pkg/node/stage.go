@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -31,7 +32,7 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	}
 	return s.withLock(ctx, "NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), func(ctx context.Context) error {
 		return pendingIfRecorded(s.stage(ctx, stage), s.records.ReadStage, rec.VolumeID, rec.StagingPath)
-	}, targetKeys(stage.Target)...)
+	}, sweep.LockKeys(stage.Target)...)
 }
 
 // stage reads the state of the staging path, chooses an action and carries it out. After
@@ -40,7 +41,7 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	defer func() {
 		if stage.located {
-			s.Directory.Release(stage.Pool())
+			s.directory.Release(stage.Pool())
 		}
 	}()
 	found, err := s.records.ReadStage(stage.VolumeID, stage.StagingPath)
@@ -102,7 +103,7 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
-	d, err := s.Attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
+	d, err := s.attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 	if err := s.ensureStagingDir(stage.StagingPath); err != nil {
 		return err
 	}
-	d, err := s.Attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
+	d, err := s.attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (s *Service) rollBackStage(ctx context.Context, stage *stageOp, cause error
 }
 
 func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
-	mounts, err := s.Mounter.At(ctx, stage.StagingPath)
+	mounts, err := s.mounter.At(ctx, stage.StagingPath)
 	if err != nil {
 		return err
 	}
@@ -236,7 +237,7 @@ func (s *Service) isDeviceBlank(ctx context.Context, stage *stageOp) bool {
 	if err != nil || !attached {
 		return false
 	}
-	c, err := s.Filesystems.Probe(ctx, d.Path)
+	c, err := s.filesystems.Probe(ctx, d.Path)
 	return err == nil && c.Blank
 }
 
@@ -256,7 +257,7 @@ func (s *Service) detachUnused(ctx context.Context, rec *record.Stage) error {
 		return err
 	}
 	if rec.Kind() == volume.Disk {
-		if err := s.Filesystems.RemoveOverlay(ctx, rec.Target.Serial); err != nil {
+		if err := s.filesystems.RemoveOverlay(ctx, rec.Target.Serial); err != nil {
 			return err
 		}
 	}

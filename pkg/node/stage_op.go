@@ -136,17 +136,17 @@ func (s *Service) credentials(stage *stageOp, secrets map[string]string) (*chap.
 			return nil, err
 		}
 	default:
-		key := s.NodeKey
-		if s.KeySource != nil {
+		key := s.nodeKey
+		if s.keySource != nil {
 			var err error
-			if key, err = s.KeySource(); err != nil {
+			if key, err = s.keySource(); err != nil {
 				return nil, err
 			}
 		}
 		if len(key) == 0 {
 			return nil, fault.New(fault.Precondition, "the target requires a derived CHAP password, but this node has no key: configure the node's CHAP key file")
 		}
-		pair = chap.Derive(key, s.NodeID.Name, stage.Target.Serial)
+		pair = chap.Derive(key, s.id.Name, stage.Target.Serial)
 	}
 	return &pair, nil
 }
@@ -158,9 +158,9 @@ func (s *Service) mountOptions(stage *stageOp) (options, sensitive []string) {
 		// Add the NFS defaults to whichever list contains the user's mount options. The user's
 		// options are never split across the two lists.
 		if len(sensitive) > 0 {
-			sensitive = s.NFSOptions(sensitive)
+			sensitive = s.nfsOptions(sensitive)
 		} else {
-			options = s.NFSOptions(options)
+			options = s.nfsOptions(options)
 		}
 	}
 	if stage.ReadOnly {

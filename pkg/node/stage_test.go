@@ -333,7 +333,7 @@ func TestCHAP(t *testing.T) {
 	must(t, e.stage(v.stageRequest()))
 	must(t, e.unstage(v, v.staging))
 
-	e.s.NodeKey = nil
+	e.s.nodeKey = nil
 	v.context[volume.KeyCHAP] = "derived"
 	wantKind(t, e.stage(v.stageRequest()), fault.Precondition, "key file")
 	e.wantClean()
@@ -451,7 +451,7 @@ func TestAHungServer(t *testing.T) {
 		}
 		must(t, e.stage(well.stageRequest()))
 		must(t, e.unstage(well, well.staging))
-		must(t, e.call(e.s.Operations.Drain))
+		must(t, e.call(e.s.operations.Drain))
 		e.wantClean()
 	}
 	sick.export.Hang = false
@@ -465,7 +465,7 @@ func TestLockedVolumeReturnsBusy(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- e.s.Stage(ctx, v.stageRequest()) }()
-	for len(e.s.Operations.Running()) == 0 {
+	for len(e.s.operations.Running()) == 0 {
 		select {
 		case err := <-done:
 			t.Fatalf("it has ended: %v", err)
@@ -488,7 +488,7 @@ func TestLockedVolumeReturnsBusy(t *testing.T) {
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
-	must(t, e.call(e.s.Operations.Drain)) // the rollback continues after the call returns
+	must(t, e.call(e.s.operations.Drain)) // the rollback continues after the call returns
 	must(t, e.unstage(w, w.staging))
 	e.wantClean()
 }

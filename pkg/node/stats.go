@@ -42,7 +42,7 @@ func (s *Service) Stats(ctx context.Context, volumeID, path string) (Stats, erro
 
 // runQuery runs a read-only operation that may hang on an unresponsive server.
 func (s *Service) runQuery(ctx context.Context, what, volumeID string, fn func(context.Context) error) error {
-	return s.Operations.Do(ctx, op.Spec{What: what, Group: queryGroup(s.volumeServer(volumeID)), Timeout: statsTimeout}, fn)
+	return s.operations.Do(ctx, op.Spec{What: what, Group: queryGroup(s.volumeServer(volumeID)), Timeout: statsTimeout}, fn)
 }
 
 // queryGroup returns the operation group for queries to a server. Queries have their own
@@ -59,7 +59,7 @@ func (s *Service) stats(ctx context.Context, volumeID, path string) (Stats, erro
 		if err != nil {
 			return Stats{}, err
 		}
-		size, err := s.Filesystems.SizeBytes(d.Path)
+		size, err := s.filesystems.SizeBytes(d.Path)
 		return Stats{Block: true, SizeBytes: size}, err
 	}
 	u, err := s.usage(ctx, p)
@@ -70,11 +70,11 @@ func (s *Service) stats(ctx context.Context, volumeID, path string) (Stats, erro
 // the volume is still mounted. If the volume was unmounted in the meantime, the query may
 // have measured the node's own disk instead.
 func (s *Service) usage(ctx context.Context, p *mountedVolume) (Usage, error) {
-	u, err := s.Host.Usage(ctx, p.mount.Target)
+	u, err := s.host.Usage(ctx, p.mount.Target)
 	if err != nil {
 		return Usage{}, err
 	}
-	mounts, err := s.Mounter.At(ctx, p.mount.Target)
+	mounts, err := s.mounter.At(ctx, p.mount.Target)
 	if err != nil {
 		return Usage{}, err
 	}

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -95,7 +94,7 @@ func TestStuckStatsQueriesAreLimited(t *testing.T) {
 	v := e.nfs("pvc-1")
 	must(t, e.stage(v.stageRequest()))
 	h := stuckHost{fakeHost{e.Node}, make(chan struct{})}
-	e.s.Host = h
+	e.s.host = h
 	capped := 0
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
@@ -113,7 +112,7 @@ func TestStuckStatsQueriesAreLimited(t *testing.T) {
 	}
 	must(t, e.unstage(v, v.staging)) // stuck queries do not block Unstage
 	close(h.release)
-	must(t, e.s.Operations.Drain(t.Context()))
+	must(t, e.s.operations.Drain(t.Context()))
 }
 
 // hookedHost runs a hook just before it queries the filesystem.
@@ -142,11 +141,11 @@ func TestStatsDetectsAConcurrentUnmount(t *testing.T) {
 		},
 	} {
 		must(t, e.stage(v.stageRequest()))
-		e.s.Host = hookedHost{fakeHost{e.Node}, does}
+		e.s.host = hookedHost{fakeHost{e.Node}, does}
 		if got, err := e.stats(v.id, v.staging); !errors.Is(err, fault.NotFound) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
-		e.s.Host = fakeHost{e.Node}
+		e.s.host = fakeHost{e.Node}
 		e.RemoveMounts(v.staging)
 	}
 }

@@ -20,7 +20,7 @@ import (
 func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error) {
 	var list conditions
 	for _, protocol := range s.protocols() {
-		err := s.Attachers[protocol].Ready(ctx)
+		err := s.attachers[protocol].Ready(ctx)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -47,7 +47,7 @@ func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged [
 	type count struct{ all, lost int }
 	portals := map[string]*count{}
 	for _, r := range staged {
-		a := s.Attachers[r.Protocol]
+		a := s.attachers[r.Protocol]
 		if r.Kind() == volume.Filesystem || a == nil {
 			continue
 		}
@@ -83,7 +83,7 @@ func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged [
 // serversHealth adds a condition for each NFS server that does not respond. It probes one
 // mount per server, and runs the probes in parallel.
 func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
-	table, err := s.Mounter.Mounts(ctx)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return err
 	}

@@ -5,18 +5,40 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
 func (e *env) sweep() {
 	e.t.Helper()
-	must(e.t, e.call(e.s.Sweep))
+	must(e.t, e.call(e.s.sweeper.Sweep))
+}
+
+// resweep replaces the sweeper with one that has the service's current settings, and the change.
+func (e *env) resweep(change func(*sweep.Config)) {
+	cfg := e.s.sweepConfig(0)
+	change(&cfg)
+	e.s.sweeper = sweep.New(cfg)
+}
+
+// sweepAndCount runs the sweeper's loop once.
+func (e *env) sweepAndCount() sweep.Stats {
+	ctx, cancel := context.WithCancel(e.t.Context())
+	before := e.s.sweeper.Stats().Sweeps
+	var loop sync.WaitGroup
+	loop.Go(func() { e.s.sweeper.Run(ctx) })
+	machine.Eventually(e.t, "a sweep", func() bool { return e.s.sweeper.Stats().Sweeps > before })
+	cancel()
+	loop.Wait()
+	return e.s.sweeper.Stats()
 }
 
 // orphan stages a volume as a block device and loses its record.
@@ -174,39 +196,21 @@ func TestSweepTouchesNothingForeign(t *testing.T) {
 	}
 }
 
-// The sweep lists a session as orphaned, and a stage then locks and records its target. The
-// sweep must keep the session.
-func TestSweepDoesNotRaceWithAStage(t *testing.T) {
+// The tests of package sweep show that this lock protects the target.
+func TestStageLocksItsTargetAgainstTheSweep(t *testing.T) {
 	e := newEnv(t)
 	v := e.orphan("pvc-1")
 	v.lun.Hang = true
+	key := sweep.LockKeys(attach.Target{IQN: v.key})[0]
 	staged := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { staged <- e.s.Stage(ctx, v.stageRequest()) }()
-	machine.Eventually(t, "a stage", func() bool { return e.s.Operations.IsLocked("target " + v.key) })
-	// This orphan was listed before the stage began.
-	list, err := e.initiator().Attachments(ctx)
-	must(t, err)
-	e.s.removeOrphan(ctx, orphan{list[0], e.initiator()})
-	e.Mu.Lock()
-	if e.Sessions[v.key] == nil {
-		t.Error("the session was taken from under a stage")
-	}
-	e.Mu.Unlock()
-	if strings.Contains(e.log.String(), "cannot remove an orphaned") {
-		t.Errorf("a running stage was logged as an orphan: %s", e.log.String())
-	}
+	machine.Eventually(t, "a stage", func() bool { return e.s.operations.IsLocked(key) })
 	cancel()
 	if err := <-staged; err == nil {
 		t.Error("the stage did not hang")
 	}
-	machine.Eventually(t, "its end", func() bool { return !e.s.Operations.IsLocked("target " + v.key) })
-	v.lun.Hang = false
-	must(t, e.stage(v.stageRequest()))
-	e.s.removeOrphan(context.Background(), orphan{list[0], e.initiator()})
-	if e.Sessions[v.key] == nil {
-		t.Error("the record that was written since the listing does not count")
-	}
+	machine.Eventually(t, "its end", func() bool { return !e.s.operations.IsLocked(key) })
 }
 
 // A hung logout must time out. It must not block other orphans or the staging of other
@@ -223,7 +227,7 @@ func TestSweepIsBounded(t *testing.T) {
 	fine := e.disk("pvc-fine", block())
 	must(t, e.stage(fine.stageRequest()))
 	e.loseState()
-	e.s.orphanTimeout = 50 * time.Millisecond
+	e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 50 * time.Millisecond })
 	begin := time.Now()
 	e.sweep()
 	if d := time.Since(begin); d > 3*time.Second {
@@ -232,18 +236,18 @@ func TestSweepIsBounded(t *testing.T) {
 	if e.Sessions[fine.key] != nil {
 		t.Error("an orphan was held up by others")
 	}
-	if n := len(e.s.Operations.Running()); n != len(stuck) {
+	if n := len(e.s.operations.Running()); n != len(stuck) {
 		t.Errorf("%d operations keep their targets, want %d", n, len(stuck))
 	}
-	e.s.orphanTimeout = 10 * time.Second
+	e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 10 * time.Second })
 	ctx, cancel := context.WithCancel(context.Background())
 	swept := make(chan error, 1)
-	go func() { swept <- e.s.Sweep(ctx) }()
+	go func() { swept <- e.s.sweeper.Sweep(ctx) }()
 	must(t, e.stage(fine.stageRequest()))
 	begin = time.Now()
 	short, stop := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer stop()
-	held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.Operations.IsLocked("target " + v.key) })
+	held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.operations.IsLocked("target " + v.key) })
 	if err := e.s.Stage(short, stuck[held].stageRequest()); err == nil || time.Since(begin) > time.Second {
 		t.Errorf("staging during a sweep of the same target: %v after %s", err, time.Since(begin))
 	}
@@ -252,7 +256,7 @@ func TestSweepIsBounded(t *testing.T) {
 		t.Error(err)
 	}
 	close(e.Unstuck)
-	machine.Eventually(t, "the end of what was stuck", func() bool { return len(e.s.Operations.Running()) == 0 })
+	machine.Eventually(t, "the end of what was stuck", func() bool { return len(e.s.operations.Running()) == 0 })
 }
 
 // If a stage record is unreadable, the sweep must not remove anything.
@@ -260,7 +264,7 @@ func TestSweepNeedsEveryRecord(t *testing.T) {
 	e := newEnv(t)
 	v := e.orphan("pvc-1")
 	must(t, os.WriteFile(e.s.records.StageFile("tank/damaged", "/staging"), []byte("{"), 0o600))
-	if err := e.call(e.s.Sweep); err == nil || fault.Kind(err) != nil {
+	if err := e.call(e.s.sweeper.Sweep); err == nil || fault.Kind(err) != nil {
 		t.Errorf("a damaged record: %v", err)
 	}
 	if e.Sessions[v.key] == nil {
@@ -271,10 +275,10 @@ func TestSweepNeedsEveryRecord(t *testing.T) {
 func TestRunSweepsAtStartAndOnATimer(t *testing.T) {
 	e := newEnv(t)
 	e.orphan("pvc-1")
-	e.s.SweepInterval = 20 * time.Millisecond
+	e.resweep(func(c *sweep.Config) { c.Interval = 20 * time.Millisecond })
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
-	go func() { e.s.Run(ctx); close(ended) }()
+	go func() { e.s.sweeper.Run(ctx); close(ended) }()
 	gone := func() bool { e.Mu.Lock(); defer e.Mu.Unlock(); return len(e.Sessions)+len(e.NodeRecords) == 0 }
 	machine.Eventually(t, "the end of an orphan", gone)
 	e.Mu.Lock()

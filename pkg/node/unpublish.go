@@ -34,7 +34,7 @@ func (s *Service) unpublish(ctx context.Context, volumeID, targetPath string) er
 	} else if len(at) > 0 {
 		return fault.New(fault.Precondition, "%s is the staging path of volume %s: unstage the volume instead of unpublishing it", targetPath, at[0].VolumeID)
 	}
-	mounts, err := s.Mounter.At(ctx, targetPath)
+	mounts, err := s.mounter.At(ctx, targetPath)
 	if err != nil {
 		return err
 	}

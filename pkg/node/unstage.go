@@ -49,7 +49,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 	if err != nil {
 		return err
 	}
-	mounts, err := s.Mounter.At(ctx, stagingPath)
+	mounts, err := s.mounter.At(ctx, stagingPath)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		// this fails or times out, the periodic sweep retries and logs the error.
 		ctx, cancel := context.WithTimeout(ctx, unstageSweepTimeout)
 		defer cancel()
-		_ = s.Sweep(ctx)
+		_ = s.sweeper.Sweep(ctx)
 		return nil
 	case rec == nil:
 		// The stage record is lost. Rebuild it from the mount and save it before unmounting.
@@ -114,10 +114,10 @@ func (s *Service) checkUnused(ctx context.Context, rec *record.Stage) error {
 
 // unmount removes all mounts at path and verifies the result in the mount table.
 func (s *Service) unmount(ctx context.Context, path string) error {
-	if err := s.Mounter.Unmount(ctx, path); err != nil {
+	if err := s.mounter.Unmount(ctx, path); err != nil {
 		return err
 	}
-	left, err := s.Mounter.At(ctx, path)
+	left, err := s.mounter.At(ctx, path)
 	if err == nil && len(left) > 0 {
 		err = fault.New(fault.Unavailable, "%s is still mounted although umount reported success: retry", path)
 	}
@@ -132,7 +132,7 @@ func (s *Service) removeStalePublishRecords(ctx context.Context, volumeID string
 	}
 	for _, p := range all {
 		var mounts []mount.Info
-		if mounts, err = s.Mounter.At(ctx, p.TargetPath); err != nil {
+		if mounts, err = s.mounter.At(ctx, p.TargetPath); err != nil {
 			return err
 		}
 		if len(mounts) == 0 {

@@ -168,7 +168,7 @@ func TestAProtocolThatIsNoLongerEnabled(t *testing.T) {
 	e := newEnv(t)
 	v := e.disk("pvc-1", block())
 	must(t, e.stage(v.stageRequest()))
-	delete(e.s.Attachers, volume.ISCSI)
+	delete(e.s.attachers, volume.ISCSI)
 	wantKind(t, e.stage(v.stageRequest()), fault.Precondition, "not enabled")
 	wantKind(t, e.publish(v.publishRequest(e.path("t"))), fault.Precondition, "not enabled")
 	wantKind(t, e.unstage(v, v.staging), fault.Precondition, "not enabled")

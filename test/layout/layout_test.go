@@ -33,6 +33,7 @@ var layers = [][]string{
 	// Services, which hold the policy.
 	{"pkg/ephemeral"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
+	{"pkg/node/sweep"},
 	{"pkg/node/record"},
 
 	// Access to the host.
@@ -47,7 +48,7 @@ var layers = [][]string{
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
-	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/retry"},
+	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/quiet", "pkg/base/retry"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.

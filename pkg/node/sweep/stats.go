@@ -1,4 +1,4 @@
-package node
+package sweep
 
 import (
 	"maps"
@@ -8,8 +8,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
-// SweepStats holds the results of the last periodic sweep and the totals since startup.
-type SweepStats struct {
+// Stats holds the results of the last periodic sweep and the totals since startup.
+type Stats struct {
 	// Ended is when the last sweep finished. It is zero before the first sweep.
 	Ended time.Time
 	// Sweeps counts all sweeps, and Failed counts those that returned an error. Removed counts
@@ -18,31 +18,31 @@ type SweepStats struct {
 	// Staged counts the stage records by protocol.
 	Staged map[string]int
 	// Direct has an entry for each pool with staged volumes. The entry counts the volumes that
-	// do not follow the pool to another host. Direct is nil without a Directory.
+	// do not follow the pool to another host. Direct is nil unless Config.Following is set.
 	Direct map[string]int
-	// Sessions counts this driver instance's iSCSI sessions, and Lost counts those that are
+	// Sessions counts this driver instance's sessions, and Lost counts those that are
 	// down.
 	Sessions, Lost int
 	// Orphans is the number of targets without a stage record at the start of the last sweep.
 	Orphans int
 }
 
-// SweepStats returns the current statistics. It does not wait for a running sweep.
-func (s *Service) SweepStats() SweepStats { return s.counters.get() }
+// Stats returns the current statistics. It does not wait for a running sweep.
+func (s *Sweeper) Stats() Stats { return s.counters.get() }
 
 // Stuck returns an error if Run has stopped making progress.
-func (s *Service) Stuck() error { return s.heartbeat.Stuck() }
+func (s *Sweeper) Stuck() error { return s.heartbeat.Stuck() }
 
-// countStaged caches the number of stage records per protocol, so that SweepStats does not
+// countStaged caches the number of stage records per protocol, so that Stats does not
 // need to read files.
-func (s *Service) countStaged() {
-	records, err := s.records.ListStages("")
+func (s *Sweeper) countStaged() {
+	records, err := s.cfg.Records.ListStages("")
 	if err != nil {
-		s.Log.WithError(err).Debug("cannot count stage records") // StorageHealth and other calls report this error
+		s.cfg.Log.WithError(err).Debug("cannot count stage records") // StorageHealth and other calls report this error
 		return
 	}
 	staged := map[string]int{}
-	for _, protocol := range s.protocols() {
+	for protocol := range s.cfg.Attachers {
 		staged[protocol] = 0
 	}
 	for _, r := range records {
@@ -51,9 +51,9 @@ func (s *Service) countStaged() {
 	s.counters.setStaged(staged, s.countDirect(records))
 }
 
-// countDirect returns the value of SweepStats.Direct.
-func (s *Service) countDirect(records []*record.Stage) map[string]int {
-	if s.Directory == nil {
+// countDirect returns the value of Stats.Direct.
+func (s *Sweeper) countDirect(records []*record.Stage) map[string]int {
+	if !s.cfg.Following {
 		return nil
 	}
 	direct := map[string]int{}
@@ -67,21 +67,21 @@ func (s *Service) countDirect(records []*record.Stage) map[string]int {
 	return direct
 }
 
-// sweepCounters guards a SweepStats with a mutex.
-type sweepCounters struct {
+// counters guards a Stats with a mutex.
+type counters struct {
 	mu sync.Mutex
-	SweepStats
+	Stats
 }
 
-func (t *sweepCounters) get() SweepStats {
+func (t *counters) get() Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.SweepStats
+	now := t.Stats
 	now.Staged, now.Direct = maps.Clone(t.Staged), maps.Clone(t.Direct)
 	return now
 }
 
-func (t *sweepCounters) addSweep(err error) {
+func (t *counters) addSweep(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.Ended = time.Now()
@@ -91,7 +91,7 @@ func (t *sweepCounters) addSweep(err error) {
 	}
 }
 
-func (t *sweepCounters) setSessions(all []orphan) {
+func (t *counters) setSessions(all []orphan) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.Sessions, t.Lost = 0, 0
@@ -101,19 +101,19 @@ func (t *sweepCounters) setSessions(all []orphan) {
 	}
 }
 
-func (t *sweepCounters) setOrphans(n int) {
+func (t *counters) setOrphans(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.Orphans = n
 }
 
-func (t *sweepCounters) setStaged(byProtocol, direct map[string]int) {
+func (t *counters) setStaged(byProtocol, direct map[string]int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.Staged, t.Direct = byProtocol, direct
 }
 
-func (t *sweepCounters) addRemoved() {
+func (t *counters) addRemoved() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.Removed++
