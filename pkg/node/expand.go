@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
@@ -67,15 +68,8 @@ func (s *Service) Expand(ctx context.Context, r ExpandRequest) (sizeBytes int64,
 	if err := r.check(); err != nil {
 		return 0, err
 	}
-	var size int64
-	err = s.withLock(ctx, "NodeExpandVolume", r.VolumeID, r.Path, s.volumeServer(r.VolumeID), func(ctx context.Context) (err error) {
-		size, err = s.expand(ctx, &r)
-		return err
-	})
-	if err != nil {
-		return 0, err // do not read the size variable: a timed-out operation can still write to it
-	}
-	return size, nil
+	locked := s.locked("NodeExpandVolume", r.VolumeID, r.Path, s.volumeServer(r.VolumeID))
+	return op.Get(ctx, locked, func(ctx context.Context) (int64, error) { return s.expand(ctx, &r) })
 }
 
 func (s *Service) expand(ctx context.Context, r *ExpandRequest) (int64, error) {

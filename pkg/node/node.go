@@ -226,20 +226,19 @@ func (s *Service) Ready(ctx context.Context) error {
 
 func (s *Service) protocols() []string { return slices.Sorted(maps.Keys(s.attachers)) }
 
-// withLock locks the volume, the path and any additional lock keys, and then runs fn.
-// Locking the path prevents two volumes from using it at the same time.
+// locked returns a Runner that locks the volume, the path and any additional keys. Locking the
+// path prevents two volumes from using it at the same time.
 //
-// withLock returns at the caller's deadline even if fn is stuck, but the locks are held
-// until fn returns. The server argument is used to limit the number of stuck operations per
-// server.
-func (s *Service) withLock(ctx context.Context, what, volumeID, path, server string, fn func(context.Context) error, others ...string) error {
-	return s.operations.Do(ctx, op.Spec{
+// The Runner returns at the caller's deadline even if its function is stuck, but the locks are
+// held until the function returns. The number of stuck operations is limited for each server.
+func (s *Service) locked(what, volumeID, path, server string, others ...string) op.Runner {
+	return s.operations.Runner(op.Spec{
 		What:    what,
 		Keys:    append([]string{volumeID, "path " + path}, others...),
 		Group:   server,
 		Timeout: operationTimeout,
 		Wait:    sweep.LockWait,
-	}, fn)
+	})
 }
 
 // volumeServer returns the NFS server or iSCSI portal of a staged volume, or "" if it is

@@ -29,7 +29,7 @@ func (s *Service) Publish(ctx context.Context, req PublishRequest) error {
 	if err := req.check(); err != nil {
 		return err
 	}
-	return s.withLock(ctx, "NodePublishVolume", req.VolumeID, req.TargetPath, s.volumeServer(req.VolumeID), func(ctx context.Context) error {
+	return s.locked("NodePublishVolume", req.VolumeID, req.TargetPath, s.volumeServer(req.VolumeID)).Do(ctx, func(ctx context.Context) error {
 		return pendingIfRecorded(s.publish(ctx, &req), s.records.ReadPublish, req.VolumeID, req.TargetPath)
 	})
 }

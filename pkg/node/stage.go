@@ -30,9 +30,10 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	if err != nil {
 		return err
 	}
-	return s.withLock(ctx, "NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), func(ctx context.Context) error {
+	locked := s.locked("NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
+	return locked.Do(ctx, func(ctx context.Context) error {
 		return pendingIfRecorded(s.stage(ctx, stage), s.records.ReadStage, rec.VolumeID, rec.StagingPath)
-	}, sweep.LockKeys(stage.Target)...)
+	})
 }
 
 // stage reads the state of the staging path, chooses an action and carries it out. After

@@ -29,20 +29,8 @@ func (s *Service) Stats(ctx context.Context, volumeID, path string) (Stats, erro
 	if err := checkVolumePath(volumeID, path); err != nil {
 		return Stats{}, err
 	}
-	var stats Stats
-	err := s.runQuery(ctx, "NodeGetVolumeStats", volumeID, func(ctx context.Context) (err error) {
-		stats, err = s.stats(ctx, volumeID, path)
-		return err
-	})
-	if err != nil {
-		return Stats{}, err // do not read the stats variable: a timed-out query can still write to it
-	}
-	return stats, nil
-}
-
-// runQuery runs a read-only operation that may hang on an unresponsive server.
-func (s *Service) runQuery(ctx context.Context, what, volumeID string, fn func(context.Context) error) error {
-	return s.operations.Do(ctx, op.Spec{What: what, Group: queryGroup(s.volumeServer(volumeID)), Timeout: statsTimeout}, fn)
+	query := s.operations.Runner(op.Spec{What: "NodeGetVolumeStats", Group: queryGroup(s.volumeServer(volumeID)), Timeout: statsTimeout})
+	return op.Get(ctx, query, func(ctx context.Context) (Stats, error) { return s.stats(ctx, volumeID, path) })
 }
 
 // queryGroup returns the operation group for queries to a server. Queries have their own

@@ -19,7 +19,7 @@ func (s *Service) Unpublish(ctx context.Context, volumeID, targetPath string) er
 	if err != nil || !known {
 		return err
 	}
-	return s.withLock(ctx, "NodeUnpublishVolume", volumeID, targetPath, s.volumeServer(volumeID), func(ctx context.Context) error {
+	return s.locked("NodeUnpublishVolume", volumeID, targetPath, s.volumeServer(volumeID)).Do(ctx, func(ctx context.Context) error {
 		return s.unpublish(ctx, volumeID, targetPath)
 	})
 }

@@ -27,7 +27,7 @@ func (s *Service) Unstage(ctx context.Context, volumeID, stagingPath string) err
 	if err != nil || !known {
 		return err
 	}
-	return s.withLock(ctx, "NodeUnstageVolume", volumeID, stagingPath, s.volumeServer(volumeID), func(ctx context.Context) error {
+	return s.locked("NodeUnstageVolume", volumeID, stagingPath, s.volumeServer(volumeID)).Do(ctx, func(ctx context.Context) error {
 		return s.unstage(ctx, volumeID, stagingPath)
 	})
 }
