@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -53,7 +54,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 			return errors.New("--storage-class requires --pv-yaml")
 		}
 		req.Dataset, req.Warn = args[0], func(line string) { printWarnings(c, line) }
-		volumes, err := app.OpenPassive(cfg, discardLogger())
+		volumes, err := app.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/test/docs/markdown"
@@ -32,7 +33,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check(errors.Join(certs.Create("installed", nil), os.CopyFS("leaked", os.DirFS("installed/node"))))
 	open := func(dir string) *certs.Source {
-		files, err := certs.Open(dir, discardLogger())
+		files, err := certs.Open(dir, quiet.Logger())
 		check(err)
 		t.Cleanup(func() { check(files.Close()) })
 		return files
@@ -43,7 +44,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work errgroup.Group
 	defer func() { cancel(); check(work.Wait()) }()
-	s := server.New(discardLogger())
+	s := server.New(quiet.Logger())
 	check(s.Publish(nil))
 	work.Go(func() error { return s.Serve(ctx, l, host.Server()) })
 	query := func(files *certs.Source) error {

@@ -2,13 +2,12 @@ package main
 
 import (
 	"context"
-	"io"
 	"time"
 
-	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/check"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -39,8 +38,7 @@ status is 1 if any result is FAIL.`,
 		if err != nil {
 			return err
 		}
-		log := logrus.New()
-		log.SetOutput(io.Discard)
+		log := quiet.Logger()
 		checker := check.New(cfg, run.New(log))
 		findings := checker.Keys() // must run before the chroot, because key files are mounted in the container
 		findings = append(findings, check.Configuration(app.CompareWithDaemon(c.Context(), cfg)))

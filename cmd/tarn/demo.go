@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/demo"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -34,7 +35,7 @@ or a running Tarn. It removes everything at the end, also after Ctrl-C.`,
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-		return demo.Run(ctx, run.New(discardLogger()), c.OutOrStdout())
+		return demo.Run(ctx, run.New(quiet.Logger()), c.OutOrStdout())
 	}
 	return c
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
@@ -46,7 +47,7 @@ hosts claim one pool.`,
 		}
 		var last []byte
 		show := func() error {
-			answers, err := app.QueryDirectories(c.Context(), cfg, discardLogger())
+			answers, err := app.QueryDirectories(c.Context(), cfg, quiet.Logger())
 			if err != nil || c.Context().Err() != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 )
@@ -25,13 +26,13 @@ func TestDirectoryWatchPrintsEachChange(t *testing.T) {
 	}
 	dir := t.TempDir()
 	check(certs.Create(dir, nil))
-	files, err := certs.Open(filepath.Join(dir, certs.HostDir), discardLogger())
+	files, err := certs.Open(filepath.Join(dir, certs.HostDir), quiet.Logger())
 	check(err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	s := server.New(discardLogger())
+	s := server.New(quiet.Logger())
 	output, w := io.Pipe()
 	root := rootCommand()
 	root.SetOut(w)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/setup"
 )
@@ -31,7 +32,7 @@ refuses a parent dataset that holds other data.`,
 				o.FixGroups = &fixGroups
 			}
 			o.Terminal = isTerminal(os.Stdin)
-			return setup.Run(c.Context(), o, run.New(discardLogger()), c.InOrStdin(), c.OutOrStdout())
+			return setup.Run(c.Context(), o, run.New(quiet.Logger()), c.InOrStdin(), c.OutOrStdout())
 		},
 	}
 	f := c.Flags()

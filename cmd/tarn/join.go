@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/join"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -57,7 +58,7 @@ then restarts Tarn and the sidecars. The command is safe to repeat.`,
 		if _, err := fmt.Fprintln(c.OutOrStdout(), "stored the cluster's credentials in", dir); err != nil || !*start {
 			return err
 		}
-		if err := join.Start(ctx, run.New(discardLogger()), join.SidecarDir); err != nil {
+		if err := join.Start(ctx, run.New(quiet.Logger()), join.SidecarDir); err != nil {
 			return err
 		}
 		_, err = fmt.Fprintln(c.OutOrStdout(), "started Tarn and the sidecars")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
@@ -70,7 +71,7 @@ func openVolumes(c *cobra.Command, flags *config.Flags) (*controller.Service, er
 	if err != nil {
 		return nil, err
 	}
-	return app.OpenPassive(cfg, discardLogger())
+	return app.OpenPassive(cfg, quiet.Logger())
 }
 
 func keysRewrapCommand() *cobra.Command {
@@ -163,7 +164,7 @@ func keyActionCommand(action keyring.Action, c *cobra.Command) *cobra.Command {
 			return err
 		}
 		progress := progressLine{os.Stderr}
-		outcomes, err := app.ManageKeys(c.Context(), cfg, discardLogger(), request, progress.show)
+		outcomes, err := app.ManageKeys(c.Context(), cfg, quiet.Logger(), request, progress.show)
 		progress.replace("")
 		if err != nil {
 			return err

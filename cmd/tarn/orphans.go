@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -44,7 +45,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 		if err != nil {
 			return err
 		}
-		volumes, err := app.OpenPassive(cfg, discardLogger())
+		volumes, err := app.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -46,7 +47,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(_ app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ app.Trash, list reclaim.TrashList) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -76,7 +77,7 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(trash app.Trash, list reclaim.TrashList) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
@@ -127,7 +128,7 @@ freed only after its snapshots and clones are deleted.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, discardLogger(), func(trash app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(trash app.Trash, list reclaim.TrashList) error {
 			if len(args) == 0 {
 				return errors.Join(emptyTrash(c, trash, list.Entries, *yes), list.Err())
 			}

@@ -2,12 +2,11 @@ package main
 
 import (
 	"errors"
-	"io"
 
-	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -59,7 +58,7 @@ are reported on stderr and set the exit status to 1.`,
 		if len(classes) > 0 && !*asPV {
 			return errors.New("--storage-class requires --pv-yaml")
 		}
-		volumes, err := app.OpenPassive(cfg, discardLogger())
+		volumes, err := app.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}
@@ -94,11 +93,4 @@ func printPersistentVolumes(c *cobra.Command, driver string, volumes *controller
 		return exitCode(1)
 	}
 	return nil
-}
-
-// discardLogger returns a logger without output, for commands that print their own result.
-func discardLogger() *logrus.Logger {
-	log := logrus.New()
-	log.SetOutput(io.Discard)
-	return log
 }

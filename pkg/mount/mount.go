@@ -20,6 +20,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Mounter mounts and unmounts. It is safe for concurrent use.
@@ -73,7 +74,7 @@ func isSameType(got, want string) bool {
 	if want == "" || got == want {
 		return true
 	}
-	return strings.TrimSuffix(got, "4") == "nfs" && strings.TrimSuffix(want, "4") == "nfs"
+	return volume.IsNFSFilesystem(got) && volume.IsNFSFilesystem(want)
 }
 
 // checkArguments rejects values that mount(8) could mistake for flags. mount(8) recognizes

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // gracefulTimeout is how long to wait for a normal NFS unmount before forcing it. This limit
@@ -58,7 +59,7 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 	if gone, tableErr := m.hasFewerMounts(ctx, top.Target, count); tableErr != nil || gone {
 		return tableErr
 	}
-	if err != nil && isNFS(top.FSType) && ctx.Err() == nil && !isBusy(err) {
+	if err != nil && volume.IsNFSFilesystem(top.FSType) && ctx.Err() == nil && !isBusy(err) {
 		// Force the unmount. This aborts the NFS requests that are waiting for the server (MNT_FORCE
 		// in umount2(2)).
 		_, err = m.run.Run(ctx, run.Cmd{Tool: "umount", Args: []string{"--no-canonicalize", "--internal-only", "--force", top.Target}})
@@ -80,7 +81,7 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 // unmountGracefully runs umount(8) without --force. It passes --no-canonicalize, because
 // otherwise umount would access the mount point and hang if the server is down.
 func (m *Mounter) unmountGracefully(ctx context.Context, top Info) error {
-	if isNFS(top.FSType) {
+	if volume.IsNFSFilesystem(top.FSType) {
 		limit := gracefulTimeout
 		if deadline, ok := ctx.Deadline(); ok {
 			left := time.Until(deadline)
@@ -101,8 +102,6 @@ func (m *Mounter) hasFewerMounts(ctx context.Context, target string, count int) 
 	now, err := m.At(context.WithoutCancel(ctx), target)
 	return len(now) < count, err
 }
-
-func isNFS(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
 
 // isBusy reports whether err contains the EBUSY message of umount(8) or umount.nfs(8).
 func isBusy(err error) bool {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/netip"
 	"os"
@@ -15,12 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sirupsen/logrus"
-
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	exports "github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
@@ -52,8 +50,7 @@ type guest struct {
 
 func newGuest(t *testing.T) *guest {
 	t.Helper()
-	log := logrus.New()
-	log.SetOutput(io.Discard)
+	log := quiet.Logger()
 	r := run.New(log)
 	g := &guest{t: t, m: mount.New(r), dir: t.TempDir(), master: chap.Key(strings.Repeat("m", chap.KeySize))}
 	g.initiator = iscsi.New(r, iscsi.Config{Names: iscsi.Names{Scheme: naming(t), Node: nodeName}})
@@ -86,8 +83,7 @@ func (g *guest) start(r *run.Runner) {
 func (g *guest) loseState() {
 	g.t.Helper()
 	must(g.t, os.RemoveAll(filepath.Join(g.dir, "state")))
-	log := logrus.New()
-	log.SetOutput(io.Discard)
+	log := quiet.Logger()
 	g.start(run.New(log))
 }
 

@@ -3,21 +3,18 @@ package node
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/sirupsen/logrus"
-
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 func tools() *Tools {
-	log := logrus.New()
-	log.SetOutput(io.Discard)
+	log := quiet.Logger()
 	return NewTools(run.New(log))
 }
 

@@ -3,11 +3,9 @@ package check
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 
-	"github.com/sirupsen/logrus"
-
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -181,12 +179,11 @@ func (c *Checker) readers(naming volume.IQNScheme) map[string]statusReader {
 	if c.exported != nil {
 		return c.exported
 	}
-	quiet := logrus.New()
-	quiet.SetOutput(io.Discard)
+	log := quiet.Logger()
 	return map[string]statusReader{
-		volume.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), quiet),
+		volume.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), log),
 		volume.ISCSI: lio.New(lio.Config{
-			FS: configfs.NewHost(c.host.path(configfsPath)), Naming: naming, Log: quiet,
+			FS: configfs.NewHost(c.host.path(configfsPath)), Naming: naming, Log: log,
 		}),
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -127,7 +128,7 @@ func (d *doctor) meetsDefaultPortalOfTargetcli(id string) {
 	if err == nil || !strings.Contains(err.Error(), "iscsiPort") {
 		d.Errorf("the publish returned %v", err)
 	}
-	want(d.T, New(config.Config{Pools: []config.Pool{{Addresses: []string{harness.Address}, ISCSIPort: iscsiPort}}}, nil).iscsiPorts(), Fail, "org.example:other")
+	want(d.T, New(config.Config{Pools: []config.Pool{{Addresses: []string{harness.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil).iscsiPorts(), Fail, "org.example:other")
 	d.must(nil, errors.Join(os.Remove(dirs[2]), os.Remove(dirs[1]), os.Remove(dirs[0])))
 	d.unpublish(id)
 }

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // iscsiPorts checks that no other target takes the port of a pool. The kernel cannot listen on one
@@ -23,8 +25,8 @@ func (c *Checker) iscsiPorts() Finding {
 			}
 		}
 		for _, daemon := range []string{"tgtd", "iscsi-scstd"} {
-			if p.ISCSIPort == iscsiPort && len(c.host.processes(daemon)) > 0 {
-				return warn(what, "stop it, or set another iscsiPort for pool "+p.Name, "%s runs, and listens on port %d by default", daemon, iscsiPort)
+			if p.ISCSIPort == volume.DefaultISCSIPort && len(c.host.processes(daemon)) > 0 {
+				return warn(what, "stop it, or set another iscsiPort for pool "+p.Name, "%s runs, and listens on port %d by default", daemon, volume.DefaultISCSIPort)
 			}
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -111,7 +112,7 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 	pool := harness.Pool{Name: "tarnsettings", Dir: dir}
 	h := nfsHost{
 		doctor:  doctor{T: t, pool: pool, daemon: &harness.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: []string{"--protocols", "nfs", "--reconcile-interval", "12h"}}},
-		checker: New(config.Config{Pools: []config.Pool{{Name: "p", Addresses: []string{harness.Address}, ISCSIPort: iscsiPort}}}, nil),
+		checker: New(config.Config{Pools: []config.Pool{{Name: "p", Addresses: []string{harness.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil),
 	}
 	h.must(nil, h.pool.Up(t.Context()))
 	t.Cleanup(func() {

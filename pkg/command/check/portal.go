@@ -13,12 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Default ports of the NFS server and the iSCSI target.
-const (
-	nfsPort   = 2049
-	iscsiPort = volume.DefaultISCSIPort
-)
-
 // portalProbes returns the checks for the storage host's addresses. Each address must be
 // reachable. When the checks run on the storage host, each address must also be assigned to
 // a local interface.
@@ -34,7 +28,7 @@ func (c *Checker) portalProbes() []probe {
 		}
 	}
 	for _, a := range c.cfg.PortalHints {
-		portals = append(portals, portal{a, iscsiPort})
+		portals = append(portals, portal{a, volume.DefaultISCSIPort})
 	}
 	var list []probe
 	seen := map[string]bool{}
@@ -49,7 +43,7 @@ func (c *Checker) portalProbes() []probe {
 			once(c.simpleProbe("address "+p.address, func() Finding { return c.address(p.address) }))
 		}
 		if c.cfg.Serves("nfs") {
-			once(c.portal(p.address, nfsPort, "nfs"))
+			once(c.portal(p.address, volume.DefaultNFSPort, "nfs"))
 		}
 		if c.cfg.Serves("iscsi") {
 			once(c.portal(p.address, p.iscsi, "iscsi"))

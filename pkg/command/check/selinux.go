@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // selinux checks that the policy lets iscsid connect to the ports that this node uses. It reads
@@ -26,7 +27,7 @@ func (c *Checker) selinux() Finding {
 	stores := slices.Concat(c.host.glob("var/lib/selinux/*/active/ports.local"), c.host.glob("etc/selinux/*/active/ports.local"))
 	for _, port := range ports {
 		label := regexp.MustCompile(fmt.Sprintf(`(?m)^portcon\s+tcp\s+%d\s+\S+:iscsi_port_t\b`, port))
-		if port != iscsiPort && !slices.ContainsFunc(stores, func(name string) bool {
+		if port != volume.DefaultISCSIPort && !slices.ContainsFunc(stores, func(name string) bool {
 			text, err := c.host.read(name)
 			return err == nil && label.MatchString(text)
 		}) {

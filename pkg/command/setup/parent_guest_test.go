@@ -3,7 +3,6 @@
 package setup
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,8 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sirupsen/logrus"
-
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -60,8 +58,7 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 	zfsDo(t, "unmount P/unmounted")
 	machine.Sh(t, "zpool", "sync", pool.Name)
 
-	log := logrus.New()
-	log.SetOutput(io.Discard)
+	log := quiet.Logger()
 	runner := run.New(log)
 	client, err := zfs.New(runner, stepTimeout)
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // These constants are from linux/netfilter/nfnetlink_conntrack.h, and the filter's flags are from
@@ -67,13 +69,13 @@ func deleteStaleFlows(r rule) error {
 // address. The kernel filters the entries, because a node can have hundreds of thousands.
 //
 // Many kernels invert the comparison of IPv6 addresses (ctnetlink_filter_match_tuple), so IPv6
-// entries are selected by port. A mount option can choose another port than nfsPort.
+// entries are selected by port. A mount option can choose another port.
 func listFlows(to netip.Addr) ([][]byte, error) {
 	if to.Is4() {
 		return filterFlows(to, filterIPDst, ctaTupleIP, func(e *netlink.AttributeEncoder) { e.Bytes(ctaIPv4Dst, to.AsSlice()) })
 	}
 	sockets, _ := listSockets(to) // abortSockets reports the error
-	ports := []uint16{nfsPort}
+	ports := []uint16{volume.DefaultNFSPort}
 	for _, s := range sockets {
 		ports = append(ports, s.destinationPort())
 	}

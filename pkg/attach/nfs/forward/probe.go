@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const (
-	nfsPort = 2049
 	// probeTimeout limits one test connection. It allows for a lost SYN.
 	probeTimeout = 2 * time.Second
 	// probeInterval is the pause between two tests of all rules.
@@ -50,7 +50,7 @@ func probe(ctx context.Context, r rule) error {
 
 // answers reports whether the host at an address accepts or refuses a connection to the NFS port.
 func answers(ctx context.Context, a netip.Addr) bool {
-	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", netip.AddrPortFrom(a, nfsPort).String())
+	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", netip.AddrPortFrom(a, volume.DefaultNFSPort).String())
 	if err == nil {
 		_ = conn.Close() // nothing was sent
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // path describes how this node reaches an address.
@@ -20,7 +22,7 @@ type path struct {
 // pathTo returns the source address and MTU that a connection to the address would have.
 func pathTo(a netip.Addr) (path, error) {
 	// Connecting a UDP socket selects a route without sending a packet.
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, nfsPort)))
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, volume.DefaultNFSPort)))
 	if err != nil {
 		return path{}, err
 	}
