@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/setup"
+	"github.com/tarn-csi/tarn/pkg/config"
 )
 
 func initCommand() *cobra.Command {
@@ -39,7 +40,7 @@ refuses a parent dataset that holds other data.`,
 	f.StringVar(&o.Pool, "pool", "", "ZFS pool (volumes go below POOL/csi), parent dataset, or NAME=PARENT")
 	f.StringSliceVar(&o.Addresses, "address", nil, "IP address at which nodes reach the storage host; repeatable")
 	f.StringVar(&o.Mode, "mode", "", "CSI services to run: controller, node, or all for both (default: all)")
-	f.StringSliceVar(&o.Protocols, "protocols", nil, "protocols to enable: nfs, iscsi or both (default: both)")
+	f.StringSliceVar(&o.Protocols, "protocols", nil, "protocols to enable: "+config.ProtocolChoices()+" (default: both)")
 	f.StringSliceVar(&o.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")
 	f.BoolVarP(&o.Yes, "yes", "y", false, "use the host's only pool and only address without asking")
 	f.BoolVar(&fixGroups, "fix-manage-gids", false, "disable manage-gids, so that pods keep their additional groups; stops the NFS server for 35s")

@@ -55,7 +55,7 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 // EnterHostRoot. It keeps KeyService.Dir open, so that the files there remain readable after
 // the chroot.
 func (k *keys) openFetcher(c config.Config, log logrus.FieldLogger) error {
-	if c.Mode != config.Node || c.KeyService.Dir == "" || !c.Serves(volume.ISCSI) {
+	if c.Mode != config.Node || c.KeyService.Dir == "" || !c.UsesCredentials() {
 		return nil
 	}
 	name, err := volume.NodeName(c.NodeName)

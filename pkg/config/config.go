@@ -165,7 +165,7 @@ func Default() Config {
 		ControllerEndpoint: "unix:///run/tarn/csi.sock",
 
 		Events:            true,
-		Protocols:         []string{"nfs", "iscsi"},
+		Protocols:         volume.Protocols(),
 		Ephemeral:         Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
 		KeyService:        KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node"},
 		Directory:         defaultDirectory(),
@@ -202,11 +202,11 @@ func (c *Config) Complete() error {
 		return invalidSetting("driverName", c.DriverName, "a reversed domain of at most 63 lower-case letters, digits, '-' and '.', with a letter at both ends")
 	}
 	if len(c.Protocols) == 0 {
-		return invalidSetting("protocols", "", "nfs, iscsi or both")
+		return invalidSetting("protocols", "", ProtocolChoices())
 	}
 	for _, p := range c.Protocols {
-		if p != "nfs" && p != "iscsi" {
-			return invalidSetting("protocols", p, "nfs, iscsi or both")
+		if !slices.Contains(volume.Protocols(), p) {
+			return invalidSetting("protocols", p, ProtocolChoices())
 		}
 	}
 	if _, err := SocketPath(c.Endpoint); err != nil {
@@ -469,7 +469,15 @@ func SocketPath(endpoint string) (string, error) {
 // Serves reports whether a protocol is enabled.
 func (c *Config) Serves(protocol string) bool { return slices.Contains(c.Protocols, protocol) }
 
+// ProtocolChoices lists the values of the setting `protocols`, for a message.
+func ProtocolChoices() string { return strings.Join(volume.Protocols(), ", ") + " or both" }
+
+// UsesCredentials reports whether the nodes of an enabled protocol present a password.
+func (c *Config) UsesCredentials() bool {
+	return slices.ContainsFunc(c.Protocols, func(name string) bool { return volume.ProtocolNamed(name).Credentials })
+}
+
 // NeedsCHAPKey reports whether any pool uses derived CHAP passwords.
 func (c *Config) NeedsCHAPKey() bool {
-	return c.Serves("iscsi") && slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.CHAP == chap.Derived })
+	return c.UsesCredentials() && slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.CHAP == chap.Derived })
 }

@@ -37,7 +37,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringVar(&v.Endpoint, "endpoint", v.Endpoint, "CSI socket of the daemon; can also be set with $"+endpointVariable)
 	set.StringVar(&v.Mode, "mode", v.Mode, "CSI services to run: controller (on the storage host), node, or all for both")
 	set.StringVar(&v.DriverName, "driver-name", v.DriverName, "CSI driver name; also marks the owner of the parent datasets")
-	set.StringSliceVar(&v.Protocols, "protocols", v.Protocols, "protocols to enable: nfs, iscsi or both")
+	set.StringSliceVar(&v.Protocols, "protocols", v.Protocols, "protocols to enable: "+ProtocolChoices())
 	set.StringVar(&v.NodeName, "node-name", v.NodeName, "name of this node (default: the host name)")
 	set.StringSliceVar(&v.NodeAddresses, "node-address", nil, "IP address from which this node connects to the storage host; repeatable (default: detected from the route to --address)")
 	set.StringSliceVar(&v.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // normalize converts settings to their canonical spelling, for example "NFS" to "nfs". It
@@ -62,7 +63,7 @@ func (c *Config) normalize() {
 func NormalizeProtocols(items []string) []string {
 	list := normalizeList(items, input.Word)
 	if i := slices.Index(list, "both"); i >= 0 {
-		return normalizeList(slices.Replace(list, i, i+1, Default().Protocols...), input.Word)
+		return normalizeList(slices.Replace(list, i, i+1, volume.NFS, volume.ISCSI), input.Word)
 	}
 	return list
 }

@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
 
 // AdvisedISCSIOutage is long enough for the reboot of a server.
 const AdvisedISCSIOutage = 30 * time.Minute
@@ -12,7 +16,7 @@ func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	if len(c.Directory.Servers) > 0 {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
-	return outage, c.Mode != Controller && c.Serves("iscsi")
+	return outage, c.Mode != Controller && c.Serves(volume.ISCSI)
 }
 
 // HasShortISCSIOutage reports whether this node's iSCSI disks wait no longer than by default.

@@ -196,16 +196,8 @@ func (c *Checker) probes() []probe {
 // storageProbes returns the checks for the controller service.
 func (c *Checker) storageProbes() []probe {
 	list := append(c.tools("zfs", "zpool", "modprobe"), probe{"zfs", c.zfs}, c.simpleProbe("udev", c.udev), c.simpleProbe("instance", c.instance))
-	if c.cfg.Serves("nfs") {
-		list = append(list, c.tools("exportfs")...)
-		list = append(list, c.simpleProbe("nfs server module", func() Finding { return c.module("nfs server module", "nfsd") }),
-			c.simpleProbe("nfs server", c.nfsServer), c.simpleProbe("mountd", c.mountd), c.simpleProbe("exports directory", c.exportsDir),
-			probe{"nfs settings", c.nfsSettings}, c.simpleProbe("boot order", c.bootOrder))
-	}
-	if c.cfg.Serves("iscsi") {
-		list = append(list, c.simpleProbe("iscsi target modules", func() Finding {
-			return c.module("iscsi target modules", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
-		}), c.simpleProbe("configfs", c.configfs), c.simpleProbe("iscsi port", c.iscsiPorts), probe{"lvm", c.lvm})
+	for _, p := range c.protocols() {
+		list = append(list, p.storageProbes()...)
 	}
 	if c.cfg.HasMovablePools() {
 		list = append(list, c.simpleProbe("hostid", c.hostID))
@@ -216,7 +208,7 @@ func (c *Checker) storageProbes() []probe {
 	for _, p := range c.cfg.Pools {
 		list = append(list, probe{"pool " + p.Name, func(ctx context.Context, add func(...Finding)) { c.pool(ctx, p, add) }})
 	}
-	if c.cfg.Serves("iscsi") {
+	if c.cfg.UsesCredentials() {
 		list = append(list, probe{"chap", c.chap})
 	}
 	return list
@@ -225,18 +217,8 @@ func (c *Checker) storageProbes() []probe {
 // nodeProbes returns the checks for the node service.
 func (c *Checker) nodeProbes() []probe {
 	list := c.tools("mount", "umount", "blkid", "stat")
-	if c.cfg.Serves("nfs") {
-		list = append(list, c.tools("mount.nfs")...)
-		list = append(list, c.simpleProbe("nfs client modules", func() Finding { return c.module("nfs client modules", "nfs", "nfsv4") }))
-		if len(c.cfg.Directory.Servers) > 0 {
-			list = append(list, c.simpleProbe("nftables", c.nftables), probe{"nfs forwarding", c.forwarding})
-		}
-	}
-	if c.cfg.Serves("iscsi") {
-		list = append(list, c.tools("iscsiadm", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs", "blockdev", "tee")...)
-		list = append(list, c.simpleProbe("iscsi initiator module", func() Finding { return c.module("iscsi initiator module", "iscsi_tcp") }),
-			c.simpleProbe("filesystem modules", func() Finding { return c.module("filesystem modules", "ext4", "xfs") }),
-			c.simpleProbe("iscsid", c.iscsid), c.simpleProbe("selinux", c.selinux), c.simpleProbe("multipath", c.multipath), c.simpleProbe("journal replay", c.journalReplay))
+	for _, p := range c.protocols() {
+		list = append(list, p.nodeProbes()...)
 	}
 	return list
 }

@@ -44,7 +44,7 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 		early = c.serverBeforePool(parent)
 	}
 	instance := c.instance()
-	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
+	for _, protocol := range volume.Protocols() {
 		if c.cfg.Serves(protocol) {
 			f := seen.finding(protocol, p.Name, early)
 			if f.Status == Fail && instance.Status == Fail {

@@ -1,13 +1,14 @@
 package check
 
 import (
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // inheritedProperties returns a finding for each property of the parent that harms the volumes
 // that inherit it.
 func (c *Checker) inheritedProperties(parent zfs.Dataset) []Finding {
-	nfs := c.cfg.Serves("nfs")
+	nfs := c.cfg.Serves(volume.NFS)
 	var list []Finding
 	for _, rule := range []struct {
 		property, good string

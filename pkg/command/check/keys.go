@@ -21,7 +21,7 @@ const keyLine = "chap key"
 // the chroot.
 func (c *Checker) Keys() []Finding {
 	switch {
-	case !c.cfg.Serves("iscsi"):
+	case !c.cfg.UsesCredentials():
 		return nil
 	case c.cfg.Mode == config.Node && c.cfg.KeyService.Dir != "":
 		return []Finding{c.fetchedKey()}

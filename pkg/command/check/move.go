@@ -106,7 +106,7 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 	if !c.cfg.HasMovablePools() {
 		return
 	}
-	if p.CHAP == chap.Secrets && c.cfg.Serves("iscsi") {
+	if p.CHAP == chap.Secrets && c.cfg.UsesCredentials() {
 		add(warn("move of pool "+p.Name, "set chap: derived, or copy "+filepath.Join(c.cfg.StateDir, "chap")+" to the other host before each import",
 			"the passwords of chap: secrets are stored on this host and do not move with the pool"))
 	}

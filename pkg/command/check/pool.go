@@ -97,9 +97,9 @@ func (c *Checker) parent(p config.Pool, d zfs.Dataset, err error) Finding {
 		return fail(what, "use a filesystem as parent", "is a zvol")
 	case marked && owner != c.cfg.DriverName:
 		return fail(what, "use another parent, or --driver-name "+owner, "belongs to driver %q, not to %q", owner, c.cfg.DriverName)
-	case c.cfg.Serves("nfs") && !strings.HasPrefix(dir, "/"):
+	case c.cfg.Serves(volume.NFS) && !strings.HasPrefix(dir, "/"):
 		return fail(what, "zfs set mountpoint=/PATH "+p.Parent, "has mountpoint %q, so nothing below it can be exported over NFS", dir)
-	case c.cfg.Serves("nfs") && !volume.ValidShare(dir):
+	case c.cfg.Serves(volume.NFS) && !volume.ValidShare(dir):
 		return fail(what, "zfs set mountpoint=/PATH "+p.Parent+", without blanks, colons, commas and quotes", "has mountpoint %q, and nodes cannot mount such a path over NFS", dir)
 	case !marked:
 		return ok(what, "exists; the first start of tarn serve marks it as owned by driver %s", c.cfg.DriverName)

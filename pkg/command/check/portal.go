@@ -10,26 +10,12 @@ import (
 	"syscall"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // portalProbes returns the checks for the storage host's addresses. Each address must be
 // reachable. When the checks run on the storage host, each address must also be assigned to
 // a local interface.
 func (c *Checker) portalProbes() []probe {
-	type portal struct {
-		address string
-		iscsi   uint16
-	}
-	var portals []portal
-	for _, p := range c.cfg.Pools {
-		for _, a := range p.Addresses {
-			portals = append(portals, portal{a, p.ISCSIPort})
-		}
-	}
-	for _, a := range c.cfg.PortalHints {
-		portals = append(portals, portal{a, volume.DefaultISCSIPort})
-	}
 	var list []probe
 	seen := map[string]bool{}
 	once := func(l probe) {
@@ -38,15 +24,14 @@ func (c *Checker) portalProbes() []probe {
 		}
 		seen[l.name] = true
 	}
-	for _, p := range portals {
-		if c.cfg.Mode != config.Node {
-			once(c.simpleProbe("address "+p.address, func() Finding { return c.address(p.address) }))
-		}
-		if c.cfg.Serves("nfs") {
-			once(c.portal(p.address, volume.DefaultNFSPort, "nfs"))
-		}
-		if c.cfg.Serves("iscsi") {
-			once(c.portal(p.address, p.iscsi, "iscsi"))
+	for _, p := range append(slices.Clone(c.cfg.Pools), config.Pool{Addresses: c.cfg.PortalHints}) {
+		for _, address := range p.Addresses {
+			if c.cfg.Mode != config.Node {
+				once(c.simpleProbe("address "+address, func() Finding { return c.address(address) }))
+			}
+			for _, protocol := range c.protocols() {
+				once(c.portal(address, protocol.port(p), protocol))
+			}
 		}
 	}
 	if len(list) == 0 {
@@ -73,7 +58,7 @@ func (c *Checker) address(address string) Finding {
 }
 
 // portal returns a probe that opens a TCP connection without sending data.
-func (c *Checker) portal(address string, port uint16, protocol string) probe {
+func (c *Checker) portal(address string, port uint16, protocol protocolChecks) probe {
 	to := net.JoinHostPort(address, strconv.Itoa(int(port)))
 	what := "portal " + to
 	return probe{what, func(ctx context.Context, add func(...Finding)) {
@@ -83,22 +68,18 @@ func (c *Checker) portal(address string, port uint16, protocol string) probe {
 		if err == nil {
 			err = conn.Close()
 		}
-		add(c.portalFinding(what, protocol, err))
+		add(portalFinding(what, protocol, err))
 	}}
 }
 
-func (c *Checker) portalFinding(what, protocol string, err error) Finding {
+func portalFinding(what string, protocol protocolChecks, err error) Finding {
 	switch {
 	case err == nil:
 		return ok(what, "accepts connections")
 	case !errors.Is(err, syscall.ECONNREFUSED):
 		return fail(what, "check the firewall and the route to the storage host", "cannot be reached: %v", err)
-	case protocol == "nfs":
-		return fail(what, "start nfs-server on the storage host", "connection refused")
-	case c.cfg.Mode == config.Node:
-		return warn(what, "run tarn check on the storage host, if volumes are published over iSCSI", "connection refused")
 	}
-	return ok(what, "connection refused, which is normal while no volume is published over iSCSI")
+	return protocol.refused(what)
 }
 
 // InterfaceAddresses returns the IP addresses of this host.

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd/nfsconf"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // groupsFile overrides manage-gids, which Debian enables in /etc/nfs.conf.
@@ -22,7 +23,7 @@ const groupsFile = nfsconf.File + ".d/tarn.conf"
 // groupSteps offers to disable manage-gids, and returns the steps if the user agrees. It offers
 // nothing if groupsFile would have no effect. The final check then names the remedy.
 func (s *setup) groupSteps(ctx context.Context, cfg config.Config) ([]step, error) {
-	if cfg.Mode == config.Node || !cfg.Serves("nfs") {
+	if cfg.Mode == config.Node || !cfg.Serves(volume.NFS) {
 		return nil, nil
 	}
 	settings, err := s.nfs.Settings()
