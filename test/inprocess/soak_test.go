@@ -14,7 +14,7 @@ import (
 )
 
 // Resource usage after many volume lifecycles equals that after the warm-up. TARN_LONG
-// selects 2,000 lifecycles. The much slower soak test in test/faults covers kernel
+// selects 2,000 lifecycles. The much slower soak test in test/cases covers kernel
 // resources.
 func TestSoak(t *testing.T) {
 	cycles, warm := 64, 64

@@ -1,6 +1,6 @@
 //go:build guest && long
 
-package faults
+package cases
 
 import (
 	"os/exec"

@@ -1,6 +1,6 @@
 //go:build !guest && !faults
 
-package faults
+package cases
 
 import (
 	"path"

@@ -1,7 +1,7 @@
-// Package faults tests failure cases that users of similar storage have reported (see
+// Package cases tests failure cases that users of similar storage have reported (see
 // docs/development/testing.md). Tests that depend on the kernel run the built daemon in a
 // virtual machine (build tag guest). The others use test/inprocess and do not need root.
-package faults
+package cases
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 //go:build guest
 
-package faults
+package cases
 
 import (
 	"os"
