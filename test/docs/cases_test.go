@@ -46,10 +46,10 @@ func TestEveryCaseHasATest(t *testing.T) {
 	}
 }
 
-// Every test of test/faults that is named after a case is in the table.
+// Every test of test/cases that is named after a case is in the table.
 func TestEveryTestOfACaseIsListed(t *testing.T) {
 	text := read(t, "docs/development/testing.md")
-	for _, name := range testsIn(t, "test/faults", `TestC\d\d\w+`) {
+	for _, name := range testsIn(t, "test/cases", `TestC\d\d\w+`) {
 		if !strings.Contains(text, "`"+name+"`") {
 			t.Errorf("%s is not in docs/development/testing.md", name)
 		}
