@@ -12,35 +12,67 @@ import (
 // helpWidth is the column at which flag descriptions wrap.
 const helpWidth = 100
 
-// groupFlagsInHelp splits the flags in each subcommand's help into two lists. The
-// subcommand's own flags are printed first, followed by the shared configuration flags.
-func groupFlagsInHelp(root *cobra.Command) {
-	for _, c := range root.Commands() {
-		if c.HasSubCommands() {
-			groupFlagsInHelp(c)
-		} else {
-			c.SetUsageFunc(printUsage)
-		}
+// settingsHint replaces the list of configuration flags in every command but serve.
+const settingsHint = `The configuration flags of "tarn serve" also apply; see "tarn serve --help".`
+
+// addGroup adds commands that the help lists under one title.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, c := range commands {
+		c.GroupID = title
+		root.AddCommand(c)
 	}
 }
 
-func printUsage(c *cobra.Command) error {
-	settings := pflag.NewFlagSet("settings", pflag.ContinueOnError)
-	if c.Flags().Lookup("config") != nil {
-		config.Bind(settings)
-	}
-	own := pflag.NewFlagSet("own", pflag.ContinueOnError)
-	shared := pflag.NewFlagSet("shared", pflag.ContinueOnError)
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name == "config" || settings.Lookup(f.Name) == nil {
-			own.AddFlag(f)
+// leaves returns the commands below root that have no subcommands.
+func leaves(root *cobra.Command) []*cobra.Command {
+	var list []*cobra.Command
+	for _, c := range root.Commands() {
+		if c.HasSubCommands() {
+			list = append(list, leaves(c)...)
 		} else {
-			shared.AddFlag(f)
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// shortenHelp makes the help of each command list the command's own flags. Only serve also lists
+// the configuration flags.
+func shortenHelp(root *cobra.Command) {
+	for _, c := range leaves(root) {
+		c.SetUsageFunc(printUsage)
+	}
+}
+
+func listsSettings(c *cobra.Command) bool { return c.CommandPath() == "tarn serve" }
+
+// splitFlags separates a command's own flags, which include --config, from the flags that override
+// the configuration file.
+func splitFlags(c *cobra.Command) (own, settings *pflag.FlagSet) {
+	known := pflag.NewFlagSet("known", pflag.ContinueOnError)
+	if c.Flags().Lookup("config") != nil {
+		config.Bind(known)
+	}
+	own, settings = pflag.NewFlagSet("own", pflag.ContinueOnError), pflag.NewFlagSet("settings", pflag.ContinueOnError)
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "config" && known.Lookup(f.Name) != nil {
+			settings.AddFlag(f)
+		} else {
+			own.AddFlag(f)
 		}
 	})
+	return own, settings
+}
+
+func printUsage(c *cobra.Command) error {
+	own, settings := splitFlags(c)
 	text := fmt.Sprintf("Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n%s", c.UseLine(), c.Example, own.FlagUsagesWrapped(helpWidth))
-	if shared.HasFlags() {
-		text += "\nConfiguration flags (these override the --config file):\n" + shared.FlagUsagesWrapped(helpWidth)
+	switch {
+	case listsSettings(c):
+		text += "\nConfiguration flags (these override the --config file):\n" + settings.FlagUsagesWrapped(helpWidth)
+	case settings.HasFlags():
+		text += "\n" + settingsHint + "\n"
 	}
 	_, err := fmt.Fprint(c.OutOrStderr(), text)
 	return err

@@ -6,6 +6,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// The help lists the commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
+
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "tarn",
@@ -15,7 +18,11 @@ func rootCommand() *cobra.Command {
 "tarn serve" runs the driver, both on the storage host (the machine with the ZFS
 pools) and on each node (a machine that mounts volumes). The other commands are
 for administration. Run them as root, with the daemon's configuration.`,
-		Example: `  # Check the host, then run the driver
+		Example: `  # Try Tarn, then set up this host
+  tarn demo
+  tarn init
+
+  # Check a host that was set up by hand, then run the driver
   tarn check --config /etc/tarn/tarn.yaml
   tarn serve --config /etc/tarn/tarn.yaml`,
 		Version:       versionText(),
@@ -23,15 +30,15 @@ for administration. Run them as root, with the daemon's configuration.`,
 		SilenceErrors: true,
 	}
 	key, keys := keyCommand(), keysCommand()
-	root.AddCommand(serveCommand(), checkCommand(), key, keys, kmsCommand(), certCommand(), versionCommand())
-	root.AddCommand(volumesCommand(), trashCommand(), orphansCommand(), unpublishCommand(), adoptCommand())
-	root.AddCommand(poolCommand(), directoryCommand())
-	root.AddCommand(joinCommand())
-	root.AddCommand(initCommand(), demoCommand(), manCommand())
+	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), key, certCommand())
+	addGroup(root, "Run", serveCommand(), kmsCommand(), poolCommand(), keys, adoptCommand())
+	addGroup(root, "Inspect", checkCommand(), volumesCommand(), directoryCommand(), versionCommand())
+	addGroup(root, "Repair", trashCommand(), orphansCommand(), unpublishCommand())
+	root.AddCommand(manCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
 	explainUsage(root)
 	separateKeyCommands(key, keys)
-	groupFlagsInHelp(root)
+	shortenHelp(root)
 	root.SetOut(escapingWriter{os.Stdout})
 	root.SetErr(escapingWriter{os.Stderr})
 	return root

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,7 @@ func explainUsage(root *cobra.Command) {
 		valid := c.Args
 		c.Args = func(c *cobra.Command, args []string) error { return explainArguments(c, args, valid) }
 	}
+	slices.Sort(names)
 	root.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	root.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
