@@ -128,7 +128,7 @@ alerts: ## Test the Prometheus rules (needs promtool)
 
 .PHONY: test-release
 test-release: ## Check a release's licenses and manual, and run lintian on its package
-	{ command -v lintian && command -v skopeo; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends lintian skopeo; }
+	{ command -v lintian && command -v skopeo && command -v groff; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends lintian skopeo groff-base; }
 	cd hack/release && CGO_ENABLED=0 ../go test -count 1 -timeout 30m .
 
 .PHONY: test-install

@@ -89,7 +89,14 @@ func (r *release) packageFiles(f format) (files, error) {
 	if _, err := output("env", "TZ=UTC", fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix()), tarn, "man", r.work); err != nil {
 		return nil, err
 	}
+	page, err := configPage(samples, r.version, r.time)
+	if err != nil {
+		return nil, err
+	}
 	content := maps.Clone(f.legal)
+	if content["/usr/share/man/man5/tarn.yaml.5.gz"], err = compress(page); err != nil {
+		return nil, err
+	}
 	content[docDir+"/"+noticesName] = r.notices()
 	for shell, path := range map[string]string{
 		"bash": "bash-completion/completions/tarn", "fish": "fish/vendor_completions.d/tarn.fish", "zsh": "zsh/" + f.zshDir + "/_tarn",

@@ -47,6 +47,7 @@ func TestRelease(t *testing.T) {
 	t.Run("lintian", func(t *testing.T) {
 		mustRun(t, "lintian", "--fail-on", "error", "--suppress-tags", "statically-linked-binary", deb)
 	})
+	mustRun(t, "gzip", "--test", unpacked+"/usr/share/man/man5/tarn.yaml.5.gz")
 	t.Run("links", func(t *testing.T) { checkLinks(t, unpacked+docDir) })
 	t.Run("licenses", func(t *testing.T) { checkLicenses(t, prefix) })
 	t.Run("notices", func(t *testing.T) {

@@ -112,7 +112,7 @@ keep-only-zfs() {
 without-kubernetes() {
   cd /mnt/files/first
   next
-  ls /usr/share/man/man8/tarn{,-init}.8.gz /usr/share/bash-completion/completions/tarn
+  ls /usr/share/man/man8/tarn{,-init}.8.gz /usr/share/man/man5/tarn.yaml.5.gz /usr/share/bash-completion/completions/tarn
   tarn init --yes --dry-run
   not test -e /tank/csi -o -e /var/lib/tarn
   next <<<$'\n' # accept both offers
