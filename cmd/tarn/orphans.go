@@ -72,7 +72,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 // confirm asks the user to confirm the removal. It fails if stdin is not a terminal.
 func confirm(ctx context.Context, count int) error {
 	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
-		return errors.New("nothing removed: stdin is not a terminal; use --yes to skip confirmation")
+		return errors.New("nothing removed: stdin is not a terminal: use --yes to skip confirmation")
 	}
 	fmt.Fprintf(os.Stderr, "Remove %d of these? Type yes: ", count)
 	answer := make(chan string, 1)

@@ -26,7 +26,7 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		return fault.New(fault.Precondition, "cannot read the Secret %s without the Kubernetes API: mount the pod's service account, or set --kubeconfig", c.MasterKeySecret)
 	case k == nil:
 		if c.KeyService.Port != 0 {
-			log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys; run `tarn join`")
+			log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys: run `tarn join`")
 		}
 		return nil
 	}

@@ -231,7 +231,7 @@ func sourceAddress(portal string) (netip.Addr, error) {
 	// Connecting a UDP socket selects a route without sending a packet.
 	conn, err := net.Dial("udp", net.JoinHostPort(portal, "3260"))
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("cannot detect the node's address: no route to %s (%w); set --node-address", portal, err)
+		return netip.Addr{}, fmt.Errorf("cannot detect the node's address: no route to %s (%w): set --node-address", portal, err)
 	}
 	defer conn.Close() //nolint:errcheck // nothing was sent
 	addr := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()

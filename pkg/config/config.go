@@ -365,11 +365,11 @@ func (c *Config) completePools() error {
 			}
 		}
 		if len(p.Addresses) == 0 {
-			return fault.New(fault.Invalid, "pools.addresses of %q is empty; list the IP addresses of the storage host there, or pass --address", p.Name)
+			return fault.New(fault.Invalid, "pools.addresses of %q is empty: list the IP addresses of the storage host there, or pass --address", p.Name)
 		}
 		for _, a := range p.Addresses {
 			if _, err := volume.ParseAddress(a); err != nil {
-				return fmt.Errorf("pools.addresses of %q: %w; %s", p.Name, err, addressAdvice)
+				return fmt.Errorf("pools.addresses of %q: %w: %s", p.Name, err, addressAdvice)
 			}
 		}
 		if p.ISCSIPort == 0 {
@@ -392,7 +392,7 @@ func (c *Config) completeNode() error {
 	if c.NodeName == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return fmt.Errorf("cannot read the host name: %w; set --node-name", err)
+			return fmt.Errorf("cannot read the host name: %w: set --node-name", err)
 		}
 		c.NodeName = host
 	}
@@ -401,12 +401,12 @@ func (c *Config) completeNode() error {
 	}
 	for _, a := range c.NodeAddresses {
 		if _, err := volume.ParseAddress(a); err != nil {
-			return fmt.Errorf("nodeAddresses: %w; %s", err, addressAdvice)
+			return fmt.Errorf("nodeAddresses: %w: %s", err, addressAdvice)
 		}
 	}
 	for _, a := range c.PortalHints {
 		if _, err := volume.ParseAddress(a); err != nil {
-			return fmt.Errorf("portalHints (--address): %w; %s", err, addressAdvice)
+			return fmt.Errorf("portalHints (--address): %w: %s", err, addressAdvice)
 		}
 	}
 	return nil

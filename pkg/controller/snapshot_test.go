@@ -119,7 +119,7 @@ func TestCreateSnapshotRefusals(t *testing.T) {
 		says         string
 	}{
 		{"", v.ID, nil, fault.Invalid, "name"},
-		{"t", "", nil, fault.Invalid, "volume id"},
+		{"t", "", nil, fault.Invalid, "volume ID"},
 		{"t", "tank/none", nil, fault.NotFound, "tank/none"},
 		{"t", "other/v", nil, fault.NotFound, "other"},
 		{"t", "tank/foreign", nil, fault.NotFound, "not created by this driver"},

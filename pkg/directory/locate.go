@@ -97,7 +97,7 @@ func locate(last Location, heard []Location, servers, silent []string) Location 
 	case len(claims) > 1 && slices.ContainsFunc(claims, claims[0].isOtherPool):
 		return keep(Conflict, summary+"; these pools have different GUIDs, so export each one that the nodes have not been using")
 	case len(claims) > 1:
-		return keep(Conflict, summary+"; export the pool on all hosts but one")
+		return keep(Conflict, summary+": export the pool on all hosts but one")
 	case len(claims) == 1:
 		return claims[0]
 	case last.Status == Nowhere || unserved:

@@ -21,7 +21,7 @@ tank  nfs       b     online  b:2049
 SUBSCRIBER  ADDRESS  DIRECTORY  LAST ACK  PENDING  ERROR
 two lines   n:1      a:1        never     tank     -
 
-Problem: several hosts claim pool tank: the pool is online on a and online on b; export the pool on all hosts but one
+Problem: several hosts claim pool tank: the pool is online on a and online on b: export the pool on all hosts but one
 
 Problem: the directory at c:1 does not answer: refused
 `

@@ -151,7 +151,7 @@ func (s *Service) rollBack(ctx context.Context, rec *record, cause error) error 
 		err = s.tearDown(ctx, rec)
 	}
 	if err != nil {
-		return fault.New(fault.Unavailable, "%w; rollback failed: %v; retry, or unpublish the volume", cause, err)
+		return fault.New(fault.Unavailable, "%w; rollback failed: %v: retry, or unpublish the volume", cause, err)
 	}
 	return cause
 }

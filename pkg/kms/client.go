@@ -160,7 +160,7 @@ func (c *Client) Unwrap(ctx context.Context, w Wrapped) ([]byte, error) {
 	if outage := c.diagnose(ctx, err); outage != nil {
 		return nil, c.unavailable("unwrap a key with", w.KeyID, outage)
 	}
-	return nil, fault.New(fault.Precondition, "cannot unwrap a key with KMS %q (key id %q): %w; check that the plugin at %s is the right one and still has this key",
+	return nil, fault.New(fault.Precondition, "cannot unwrap a key with KMS %q (key id %q): %w: check that the plugin at %s is the right one and still has this key",
 		c.Name(), w.KeyID, err, c.config.Socket)
 }
 
@@ -195,7 +195,7 @@ func (c *Client) unavailable(action, keyID string, cause error) error {
 	if keyID != "" {
 		name += fmt.Sprintf(" (key id %q)", keyID)
 	}
-	return fault.New(fault.Unavailable, "cannot %s %s: %w; check the plugin at %s", action, name, cause, c.config.Socket)
+	return fault.New(fault.Unavailable, "cannot %s %s: %w: check the plugin at %s", action, name, cause, c.config.Socket)
 }
 
 // call sends a request within the timeout. The error carries no gRPC status, so that a

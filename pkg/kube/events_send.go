@@ -106,7 +106,7 @@ func (t *Recorder) classifyError(ctx context.Context, err error, verb, resource,
 		return err
 	}
 	if !review.Status.Allowed {
-		return fmt.Errorf("%w: the service account lacks permission to %s %s; apply the RBAC rules in deploy/ or set `events: false` (%v)", errForbidden, verb, resource, refusal)
+		return fmt.Errorf("%w: the service account lacks permission to %s %s: apply the RBAC rules in deploy/ or set `events: false` (%v)", errForbidden, verb, resource, refusal)
 	}
 	t.logRejection(namespace, refusal)
 	return nil

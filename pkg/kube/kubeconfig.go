@@ -31,7 +31,7 @@ func ServerAddress(server string) (string, error) {
 func OpenKubeconfig(path string) (*Account, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the kubeconfig: %w; create it with `tarn join`", err)
+		return nil, fmt.Errorf("cannot read the kubeconfig: %w: create it with `tarn join`", err)
 	}
 	var k struct {
 		Clusters []struct{ Cluster map[string]string }

@@ -153,7 +153,7 @@ func PersistentVolumes(driver string, list []record.Recoverable, classes Classes
 		case !volume.ValidSubdomain(v.Owner.Claim) || !dnsLabel.MatchString(v.Owner.Namespace):
 			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: the recorded claim name %q or namespace %q is not valid", v.ID, v.Owner.Claim, v.Owner.Namespace))
 		case isTemporaryClaim(v.Owner.Claim):
-			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: %s is the temporary claim of a volume populator; bind the real claim with volumeName", v.ID, v.Owner))
+			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: %s is the temporary claim of a volume populator: bind the real claim with volumeName", v.ID, v.Owner))
 		case len(same) > 1:
 			warnings = append(warnings, fmt.Sprintf("volume %s gets no claimRef: claim %s owns several volumes (%s); find out which volume the claim used", v.ID, v.Owner, strings.Join(same, " and ")))
 		default:

@@ -66,7 +66,7 @@ func (f *Filesystems) RemoveOverlay(ctx context.Context, id string) error {
 	if err == nil || isContextError(err) {
 		return err
 	}
-	return fault.New(fault.Unavailable, "cannot remove device %s: %w; stop the processes that use it and retry", overlayPrefix+id, err)
+	return fault.New(fault.Unavailable, "cannot remove device %s: %w: stop the processes that use it and retry", overlayPrefix+id, err)
 }
 
 // hasMapping reports whether a device-mapper device has this name.

@@ -73,7 +73,7 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 	case isContextError(err):
 		return err
 	case isBusy(err):
-		return fault.New(fault.Precondition, "%s is still in use: %w; stop the processes that use it and retry", top.Target, err)
+		return fault.New(fault.Precondition, "%s is still in use: %w: stop the processes that use it and retry", top.Target, err)
 	}
 	return fault.New(fault.Unavailable, "%w", err)
 }

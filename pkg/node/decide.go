@@ -138,7 +138,7 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 		return "", fault.New(fault.Precondition, "volume %s is already mounted at %s with fs type %s, so it cannot be staged with fs type %s", stage.VolumeID, i.Target, i.FSType, stage.FSType)
 	case i != nil && stage.ReadOnly != isFilesystemReadOnly(*i):
 		return "", fault.New(fault.Precondition,
-			"volume %s cannot be both read-only and writable: it is already mounted at %s with the opposite setting; unpublish and unstage it there first",
+			"volume %s cannot be both read-only and writable: it is already mounted at %s with the opposite setting: unpublish and unstage it there first",
 			stage.VolumeID, i.Target)
 	case i != nil:
 		return shareFilesystem, nil
@@ -146,7 +146,7 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 		return decideFormat(stage, state)
 	case c.FSType == "":
 		return "", fault.New(fault.Precondition,
-			"refusing to format volume %s: it contains %s instead of the expected %s filesystem; %s", stage.VolumeID, c.Description, stage.FSType, repairAdvice)
+			"refusing to format volume %s: it contains %s instead of the expected %s filesystem: %s", stage.VolumeID, c.Description, stage.FSType, repairAdvice)
 	case c.FSType != stage.FSType:
 		return "", fault.New(fault.Precondition,
 			"volume %s contains %s, but fs type %s was requested: request the existing type, or create a new volume", stage.VolumeID, c.Description, stage.FSType)

@@ -246,7 +246,7 @@ func (s *Service) rollBackPublish(ctx context.Context, pub *publication, cause e
 	if err := s.undoPublish(ctx, pub); err != nil {
 		// Return fault.Unavailable, so that the orchestrator knows that it must still call Unpublish
 		// to clean up.
-		return fault.New(fault.Unavailable, "%w; rollback failed: %v; unpublish the volume, or retry", cause, err)
+		return fault.New(fault.Unavailable, "%w; rollback failed: %v: unpublish the volume, or retry", cause, err)
 	}
 	return cause
 }

@@ -123,7 +123,7 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 	if len(direct) == 0 {
 		return nil
 	}
-	return fault.New(fault.Precondition, "these volumes connect directly to the storage host and cannot follow their pool: %s; run `tarn check` on the node, and stop their pods, so that the volumes are staged again",
+	return fault.New(fault.Precondition, "these volumes connect directly to the storage host and cannot follow their pool: %s: run `tarn check` on the node, and stop their pods, so that the volumes are staged again",
 		volume.ShortList(slices.Compact(direct)))
 }
 

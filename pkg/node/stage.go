@@ -201,7 +201,7 @@ func (s *Service) rollBackStage(ctx context.Context, stage *stageOp, cause error
 	if err := s.undoStage(ctx, stage); err != nil {
 		// Return fault.Unavailable, so that the orchestrator knows that it must still call Unstage
 		// to clean up.
-		return fault.New(fault.Unavailable, "%w; rollback failed: %v; unstage the volume, or retry", cause, err)
+		return fault.New(fault.Unavailable, "%w; rollback failed: %v: unstage the volume, or retry", cause, err)
 	}
 	return cause
 }

@@ -75,7 +75,7 @@ func isUsable(s session, t attach.Target) bool {
 // returns an error and closes nothing, so that the sessions can still recover.
 func (a *Attacher) closeStaleSessions(ctx context.Context, sessions []session) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
-		return fault.New(fault.Unavailable, "cannot replace the lost session: %w; wait for the target to respond", err)
+		return fault.New(fault.Unavailable, "cannot replace the lost session: %w: wait for the target to respond", err)
 	}
 	for _, s := range sessions {
 		if err := a.removeMaps(ctx, s); err != nil {

@@ -37,7 +37,7 @@ func StartProblem(root fs.FS) (cause, remedy string) {
 // explainNoDaemon adds the result of StartProblem to an error about a missing iscsid.
 func (a *Attacher) explainNoDaemon(err error) error {
 	if cause, remedy := StartProblem(a.root); cause != "" {
-		return fmt.Errorf("%w; iscsid cannot start because %s; %s", err, cause, remedy)
+		return fmt.Errorf("%w; iscsid cannot start because %s: %s", err, cause, remedy)
 	}
 	return err
 }

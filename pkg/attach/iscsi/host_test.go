@@ -46,8 +46,8 @@ func TestLoginFailuresNameTheHostsSetting(t *testing.T) {
 		files  map[string]string
 		want   string
 	}{
-		{testPortal, exitDaemonDied, nil, "initiatorname.iscsi is missing; run: echo"},
-		{testPortal, exitNoDaemon, nil, "initiatorname.iscsi is missing; run: echo"},
+		{testPortal, exitDaemonDied, nil, "initiatorname.iscsi is missing: run: echo"},
+		{testPortal, exitNoDaemon, nil, "initiatorname.iscsi is missing: run: echo"},
 		{testPortal, exitDaemonDied, map[string]string{nameFile: "InitiatorName=a"}, ""},
 		{"127.64.0.1:860", exitConnection, map[string]string{enforce: "1"}, "semanage port -a -t iscsi_port_t -p tcp 860"},
 		{"192.0.2.10:3261", exitTimeout, map[string]string{enforce: "1"}, "semanage port -a -t iscsi_port_t -p tcp 3261"},

@@ -114,7 +114,7 @@ func (a *Attacher) Ready(ctx context.Context) error {
 		return fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: %w", err)
 	}
 	if !bytes.Contains(sockets, []byte(iscsidSocket)) {
-		return a.explainNoDaemon(fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: iscsid is not listening; start the service iscsid"))
+		return a.explainNoDaemon(fault.New(fault.Unavailable, "iSCSI volumes cannot be attached: iscsid is not listening: start the service iscsid"))
 	}
 	if _, err := os.Stat(filepath.Join(a.sys, "class/iscsi_transport/tcp")); err == nil {
 		return nil

@@ -24,7 +24,7 @@ func WithOwnClient(hostName string, f func() error) error {
 			err = unix.Sethostname([]byte(hostName))
 		}
 		if err != nil {
-			done <- fault.New(fault.Precondition, "cannot give the NFS client its own host name: %w; allow UTS namespaces, under systemd with RestrictNamespaces=uts", err)
+			done <- fault.New(fault.Precondition, "cannot give the NFS client its own host name: %w: allow UTS namespaces, under systemd with RestrictNamespaces=uts", err)
 			return
 		}
 		done <- f()

@@ -55,7 +55,7 @@ type identity struct {
 
 // Open reads the certificates in dir. In a container, call Open before the chroot.
 func Open(dir string, log logrus.FieldLogger) (*Source, error) {
-	const failed = "cannot load the certificates: %w; create them with `tarn cert` and copy them to %s"
+	const failed = "cannot load the certificates: %w: create them with `tarn cert` and copy them to %s"
 	root, err := os.Stat("/")
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (id *identity) verifyServer(chain []*x509.Certificate, host string) error {
 		return err
 	}
 	if err := chain[0].VerifyHostname(host); err != nil && !slices.Contains(chain[0].DNSNames, ServerName) {
-		return fmt.Errorf("%w; add the server's address or the name %s to the certificate", err, ServerName)
+		return fmt.Errorf("%w: add the server's address or the name %s to the certificate", err, ServerName)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (id *identity) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) er
 		options.Intermediates.AddCert(c)
 	}
 	if _, err := chain[0].Verify(options); err != nil {
-		return fmt.Errorf("%w; use current certificates from the same CA on all machines", err)
+		return fmt.Errorf("%w: use current certificates from the same CA on all machines", err)
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func ensureAuthority(dir string) (*tls.Certificate, error) {
 	}
 	ca, err := tls.LoadX509KeyPair(path, path)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the CA in %s: %w; restore the file, or choose an empty directory", path, err)
+		return nil, fmt.Errorf("cannot read the CA in %s: %w: restore the file, or choose an empty directory", path, err)
 	}
 	return &ca, nil
 }
@@ -85,7 +85,7 @@ func ensureAuthority(dir string) (*tls.Certificate, error) {
 func createAuthority(dir string) error {
 	for _, role := range []string{HostDir, NodeDir} {
 		if _, err := os.Lstat(filepath.Join(dir, role, CertFile)); err == nil {
-			return fmt.Errorf("%s already has a certificate; run the command on the machine that has %s, or choose an empty directory", filepath.Join(dir, role), AuthorityFile)
+			return fmt.Errorf("%s already has a certificate: run the command on the machine that has %s, or choose an empty directory", filepath.Join(dir, role), AuthorityFile)
 		}
 	}
 	cert, key, err := issue(&x509.Certificate{
@@ -110,7 +110,7 @@ func ensureLeaf(dir string, ca *tls.Certificate, names []string, usages ...x509.
 		_, err := tls.LoadX509KeyPair(certPath, keyPath)
 		keep = err == nil && time.Until(old.NotAfter) > renewBefore
 	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("cannot confirm that the CA issued %s: %w; remove the file, or choose an empty directory", certPath, err)
+		return fmt.Errorf("cannot confirm that the CA issued %s: %w: remove the file, or choose an empty directory", certPath, err)
 	}
 	for _, name := range names {
 		if leaf.VerifyHostname(name) == nil {

@@ -146,7 +146,7 @@ func (f *Fetcher) request(ctx context.Context, address, token string, trusted *x
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return g, fmt.Errorf("cannot reach the controller at %s: %w; start the controller and open this port to the nodes", address, err)
+		return g, fmt.Errorf("cannot reach the controller at %s: %w: start the controller and open this port to the nodes", address, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // the body is only read
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes))

@@ -139,7 +139,7 @@ func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
 	if err := k.API.CreateSecret(ctx, k.Secret, map[string][]byte{secretField: []byte(key.Hex() + "\n")}); err != nil {
 		return nil, apiError("create the Secret "+k.Secret, err)
 	}
-	k.Log.WithField("secret", k.Secret).Info("created the CHAP master key; back it up")
+	k.Log.WithField("secret", k.Secret).Info("created the CHAP master key: back it up")
 	return key, nil
 }
 
@@ -149,7 +149,7 @@ func apiError(action string, err error) error {
 	case err == nil:
 		return nil
 	case code == http.StatusForbidden || code == http.StatusNotFound:
-		return fmt.Errorf("cannot %s: %w; apply Tarn's chart or manifests again", action, err)
+		return fmt.Errorf("cannot %s: %w: apply Tarn's chart or manifests again", action, err)
 	}
 	return fmt.Errorf("cannot %s: %w", action, err)
 }

@@ -37,7 +37,7 @@ func (k *Keeper) serve(ctx context.Context) error {
 	}
 	l, err := k.Listen()
 	if err != nil {
-		return fmt.Errorf("cannot serve node keys: %w; choose another --key-service-port (Helm: ports.keyService)", err)
+		return fmt.Errorf("cannot serve node keys: %w: choose another --key-service-port (Helm: ports.keyService)", err)
 	}
 	var addresses []string
 	for _, host := range k.Hosts {

@@ -61,9 +61,9 @@ func post(ctx context.Context, socket, method string, request any) (*http.Respon
 	case err == nil:
 		return response, nil
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fault.New(fault.Unavailable, "%w: nothing listens on %s; start `tarn serve`, or run this command as root with the daemon's configuration", ErrNotRunning, socket)
+		return nil, fault.New(fault.Unavailable, "%w: nothing listens on %s: start `tarn serve`, or run this command as root with the daemon's configuration", ErrNotRunning, socket)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fault.New(fault.Precondition, "cannot call the daemon: %w; run this command as root", err)
+		return nil, fault.New(fault.Precondition, "cannot call the daemon: %w: run this command as root", err)
 	}
 	return nil, interrupted(ctx, err)
 }
@@ -73,5 +73,5 @@ func interrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("the daemon has not finished: %w", ctx.Err())
 	}
-	return fault.New(fault.Unavailable, "the connection to the daemon failed: %w; check the daemon's log, then repeat the command", err)
+	return fault.New(fault.Unavailable, "the connection to the daemon failed: %w: check the daemon's log, then repeat the command", err)
 }

@@ -143,7 +143,7 @@ func (i *Instance) Rival() (Holder, bool, error) {
 func (i *Instance) CheckIdle(parent string) error {
 	h, found, err := i.find(func(h Holder) bool { return slices.Contains(h.Parents, parent) })
 	if found {
-		return fault.New(fault.Unavailable, "another process serves parent %s (tarn process %d); stop that process, or run `tarn unpublish` with the --endpoint of that process", parent, h.PID)
+		return fault.New(fault.Unavailable, "another process serves parent %s (tarn process %d): stop that process, or run `tarn unpublish` with the --endpoint of that process", parent, h.PID)
 	}
 	return err
 }
@@ -155,7 +155,7 @@ func (i *Instance) CheckParents() error {
 		return slices.ContainsFunc(h.Parents, func(parent string) bool { return !i.hasParent(parent) })
 	})
 	if found {
-		return fault.New(fault.Precondition, "%s has the same instance name but manages other pools; run this command with the configuration of that daemon", h)
+		return fault.New(fault.Precondition, "%s has the same instance name but manages other pools: run this command with the configuration of that daemon", h)
 	}
 	return err
 }

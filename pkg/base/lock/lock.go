@@ -37,7 +37,7 @@ func Open(path string) (*os.File, error) {
 	}
 	var st unix.Stat_t
 	if err = unix.Fstat(int(f.Fd()), &st); err == nil && int(st.Uid) != os.Geteuid() {
-		err = fmt.Errorf("lock file %s belongs to another user (uid %d); remove the file and make the directory writable only by root", path, st.Uid)
+		err = fmt.Errorf("lock file %s belongs to another user (uid %d): remove the file and make the directory writable only by root", path, st.Uid)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

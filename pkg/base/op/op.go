@@ -160,7 +160,7 @@ func (t *Table) begin(ctx context.Context, s Spec) (*entry, context.Context, con
 		t.mu.Unlock()
 		left := time.Until(deadline)
 		if left <= 0 || !wait {
-			return nil, nil, nil, fault.New(fault.Busy, "operation %s has been %s since %s (%s ago); retry later",
+			return nil, nil, nil, fault.New(fault.Busy, "operation %s has been %s since %s (%s ago): retry later",
 				holder.What, activity, holder.Since.UTC().Format(time.RFC3339), time.Since(holder.Since).Round(time.Millisecond))
 		}
 		timer := time.NewTimer(left)

@@ -36,7 +36,7 @@ type host struct {
 func newHost(runner *run.Runner) (*host, error) {
 	temp, err := filepath.EvalSymlinks(os.TempDir())
 	if err != nil {
-		return nil, fmt.Errorf("cannot use the temporary directory: %w; set $TMPDIR", err)
+		return nil, fmt.Errorf("cannot use the temporary directory: %w: set $TMPDIR", err)
 	}
 	h := &host{runner: runner, name: "tarn-demo-" + strings.ToLower(rand.Text()[:8]), cfg: config.Default()}
 	h.dir = filepath.Join(temp, h.name)

@@ -116,7 +116,7 @@ func (c Credentials) try(ctx context.Context, dir string) error {
 	client := kube.NewClient(account, "tarn")
 	defer client.Close()
 	if err = client.Get(ctx, "/api/v1/persistentvolumes?limit=1", nil); err != nil {
-		err = fmt.Errorf("cannot use the API server: %w; pass an address of this cluster that the host can reach", err)
+		err = fmt.Errorf("cannot use the API server: %w: pass an address of this cluster that the host can reach", err)
 	}
 	return errors.Join(err, account.Close())
 }

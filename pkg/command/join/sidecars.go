@@ -42,7 +42,7 @@ func Start(ctx context.Context, r Runner, dir string) error {
 			continue
 		}
 		if err := extract(ctx, r, image, file); err != nil {
-			return fmt.Errorf("cannot extract %s from %s: %w; install podman or docker, or copy the program to %s, then run this command again", name, image, err, dir)
+			return fmt.Errorf("cannot extract %s from %s: %w: install podman or docker, or copy the program to %s, then run this command again", name, image, err, dir)
 		}
 	}
 	for _, verb := range []string{"enable", "restart"} {

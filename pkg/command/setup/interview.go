@@ -129,7 +129,7 @@ func (s *setup) reviewPool(ctx context.Context, file *settings, imported []strin
 func (s *setup) askAddress(ctx context.Context, file *settings, pool string) (string, error) {
 	all, err := s.addresses()
 	if err != nil {
-		return "", fmt.Errorf("cannot list this host's addresses: %w; pass --address", err)
+		return "", fmt.Errorf("cannot list this host's addresses: %w: pass --address", err)
 	}
 	var found []string
 	for _, a := range all {
@@ -210,7 +210,7 @@ func (s *setup) askOnce(ctx context.Context, q question) (string, error) {
 		case answer != "":
 			return answer, nil
 		case err != nil:
-			return "", fmt.Errorf("cannot read an answer: %w; pass %s", err, q.flag)
+			return "", fmt.Errorf("cannot read an answer: %w: pass %s", err, q.flag)
 		case len(q.found) == 1:
 			return q.found[0], nil
 		}

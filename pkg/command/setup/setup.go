@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options, runner check.Runner, in io.Reader, out 
 		defer cancel()
 		conn, err := app.ConnectWhenReady(ctx, cfg)
 		if err != nil {
-			return fmt.Errorf("%w; see `journalctl -u tarn`", err)
+			return fmt.Errorf("%w: see `journalctl -u tarn`", err)
 		}
 		return conn.Close()
 	}
@@ -241,7 +241,7 @@ func (s *setup) keySteps(ctx context.Context, cfg config.Config) ([]step, error)
 	}
 	for _, p := range cfg.Pools {
 		if p.CHAP == chap.Derived && cfg.HasMovablePools() && !slices.Contains(imported, zfs.PoolOf(p.Parent)) {
-			return nil, fmt.Errorf("cannot create a master key: pool %s is on another host, and all hosts of a pool need the same key; copy the master key of that host to %s", p.Name, cfg.MasterKeyFile)
+			return nil, fmt.Errorf("cannot create a master key: pool %s is on another host, and all hosts of a pool need the same key: copy the master key of that host to %s", p.Name, cfg.MasterKeyFile)
 		}
 		if p.CHAP == chap.Derived && strings.Contains("\n"+zvols, "\n"+p.Parent+"/") {
 			return nil, fmt.Errorf("%s has iSCSI volumes, but the master key %s is missing: restore the file, or run `tarn key --create --master-key-file %[2]s` and give every node a new key", p.Parent, cfg.MasterKeyFile)
@@ -258,7 +258,7 @@ func (s *setup) keySteps(ctx context.Context, cfg config.Config) ([]step, error)
 func (s *setup) unitSteps(ctx context.Context, cfg config.Config, changed bool) ([]step, error) {
 	out, err := s.output(ctx, "systemctl", "show", "--property=LoadState,ActiveState,UnitFileState", "tarn.service")
 	if err != nil {
-		return nil, fmt.Errorf("cannot query systemd: %w; on a host without systemd, run `tarn serve` instead", err)
+		return nil, fmt.Errorf("cannot query systemd: %w: on a host without systemd, run `tarn serve` instead", err)
 	}
 	state := strings.Fields(out)
 	if !slices.Contains(state, "LoadState=loaded") {

@@ -116,7 +116,7 @@ func TestDryRunsAndRefusalsChangeNothing(t *testing.T) {
 		"parent: tank/old":                 {options: dry, typed: "\n\n", query: "zfs get -H -t filesystem", answer: "tank/old"},
 		`[192.0.2.10, "::1"]`:              {options: dry, typed: "tank/a\r\n192.0.2.10, ::1"},
 		"portalHints: [192.0.2.1]":         {options: Options{DryRun: true, Mode: "node"}, typed: "192.0.2.1\n"},
-		"EOF; pass --pool":                 {},
+		"EOF: pass --pool":                 {},
 		"pools.addresses":                  {typed: "\n]#\n"},
 		"all, controller or node":          {options: Options{Yes: true, Mode: "both"}},
 		"FAIL  tool exportfs":              {failed: "tool exportfs"},

@@ -60,5 +60,5 @@ func (s *identity) notReady() string {
 			return err.Error()
 		}
 	}
-	return "the plugin is starting; probe again"
+	return "the plugin is starting: probe again"
 }

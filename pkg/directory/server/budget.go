@@ -20,7 +20,7 @@ func costOf(lists ...iter.Seq[string]) (cost int, err error) {
 	for _, list := range lists {
 		for text := range list {
 			if len(text) > maxNameBytes {
-				return 0, invalid("a resource name has %d bytes and the limit is %d; use names such as tank.nfs", len(text), maxNameBytes)
+				return 0, invalid("a resource name has %d bytes and the limit is %d: use names such as tank.nfs", len(text), maxNameBytes)
 			}
 			cost += len(text) + entryBytes
 		}
@@ -30,7 +30,7 @@ func costOf(lists ...iter.Seq[string]) (cost int, err error) {
 
 func checkCost(cost int) error {
 	if cost > maxStreamCost {
-		return invalid("the resource names need %d bytes and the limit of a stream is %d; subscribe to * instead", cost, maxStreamCost)
+		return invalid("the resource names need %d bytes and the limit of a stream is %d: subscribe to * instead", cost, maxStreamCost)
 	}
 	return nil
 }

@@ -119,9 +119,9 @@ func (s *Server) register(session *session) error {
 	defer s.mu.Unlock()
 	switch {
 	case s.streams[session.client] >= maxStreamsPerAddress:
-		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams from this address; close unused clients, and do not use NAT", maxStreamsPerAddress)
+		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams from this address: close unused clients, and do not use NAT", maxStreamsPerAddress)
 	case len(s.sessions) >= maxStreams:
-		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams; close unused clients", maxStreams)
+		return status.Errorf(codes.ResourceExhausted, "cannot subscribe: the directory already has %d streams: close unused clients", maxStreams)
 	}
 	s.sessions[session] = struct{}{}
 	s.streams[session.client]++
@@ -145,7 +145,7 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 		select {
 		case <-s.ready:
 		default:
-			return nil, status.Error(codes.FailedPrecondition, "the host has not read its pools yet; try again")
+			return nil, status.Error(codes.FailedPrecondition, "the host has not read its pools yet: try again")
 		}
 		data, err := json.Marshal(s.answer(allPools))
 		return wrapperspb.Bytes(data), err

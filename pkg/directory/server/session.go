@@ -112,19 +112,19 @@ func (s *session) admit(req request, url string) (first bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if size := proto.Size(req.GetNode()); size > maxNodeBytes {
-		return false, invalid("the node has %d bytes and the limit is %d; send less metadata", size, maxNodeBytes)
+		return false, invalid("the node has %d bytes and the limit is %d: send less metadata", size, maxNodeBytes)
 	}
 	s.info.Node = cmp.Or(s.info.Node, shorten(req.GetNode().GetId()))
 	switch t := s.topics[url]; {
 	case s.info.Node == "":
-		return false, invalid("the first request has no node ID; set node.id")
+		return false, invalid("the first request has no node ID: set node.id")
 	case s.server.caches[url] == nil:
-		return false, invalid("the type %q is unknown; ask for Cluster, ClusterLoadAssignment, Listener or RouteConfiguration", shorten(req.GetTypeUrl()))
+		return false, invalid("the type %q is unknown: ask for Cluster, ClusterLoadAssignment, Listener or RouteConfiguration", shorten(req.GetTypeUrl()))
 	case t == nil:
 		s.topics[url] = &topic{url: req.GetTypeUrl(), held: map[string]delivery{}}
 		return true, nil
 	case t.url != req.GetTypeUrl():
-		return false, invalid("the stream already uses %s; open another stream for %s", t.url, req.GetTypeUrl())
+		return false, invalid("the stream already uses %s: open another stream for %s", t.url, req.GetTypeUrl())
 	}
 	return false, nil
 }
@@ -206,7 +206,7 @@ func (s *session) record(url string, r *receipt, update func(held map[string]del
 // send sends a response, and ends the session if the client does not read.
 func (s *session) send(response proto.Message) error {
 	timer := time.AfterFunc(sendTimeout, func() {
-		s.end(status.Errorf(codes.ResourceExhausted, "cannot send a response: the client has not read the earlier responses for %s; connect again", sendTimeout))
+		s.end(status.Errorf(codes.ResourceExhausted, "cannot send a response: the client has not read the earlier responses for %s: connect again", sendTimeout))
 	})
 	defer timer.Stop()
 	return s.SendMsg(response)

@@ -192,7 +192,7 @@ func (t tree) addPortals(spec targetSpec, s state) error {
 		if errors.Is(err, syscall.EINVAL) {
 			// EINVAL does not mean an invalid address here. The kernel returns it whenever it cannot
 			// listen on the portal.
-			return fault.New(fault.Unavailable, "cannot listen on portal %s: %w; check whether the port is already in use on this address or on the wildcard address, as with the default portal of targetcli, or set another iscsiPort", p, err)
+			return fault.New(fault.Unavailable, "cannot listen on portal %s: %w: check whether the port is already in use on this address or on the wildcard address, as with the default portal of targetcli, or set another iscsiPort", p, err)
 		}
 		if err != nil {
 			return err

@@ -207,7 +207,7 @@ func (e *Exporter) withDevice(ctx context.Context, path string, sizeBytes int64,
 	if !e.udevIdle() {
 		remedy = "udev is busy with other devices, see `tarn check`"
 	}
-	return fault.New(fault.Unavailable, "the volume's device did not appear within %s: %w; %s, then retry",
+	return fault.New(fault.Unavailable, "the volume's device did not appear within %s: %w: %s, then retry",
 		time.Since(began).Round(time.Millisecond), err, remedy)
 }
 

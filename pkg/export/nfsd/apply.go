@@ -61,7 +61,7 @@ func (e *Exporter) apply(ctx context.Context, source string, wanted []client, be
 func (e *Exporter) warnCrossmnt(table etab, source string) {
 	for _, entry := range table.crossmntParents(source) {
 		if e.warned.Changed(entry, "crossmnt") {
-			e.log.WithField("export", entry).Warn("a parent directory is exported with crossmnt, which exposes even unpublished volumes; remove crossmnt from that export")
+			e.log.WithField("export", entry).Warn("a parent directory is exported with crossmnt, which exposes even unpublished volumes: remove crossmnt from that export")
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (s Settings) ManagedGroups() (ManagedGroups, bool) {
 	default:
 		return ManagedGroups{}, false
 	}
-	g.Advice += fmt.Sprintf("; stop nfs-server and start it %s later, because a quick restart makes clients hang", GroupsPause)
+	g.Advice += fmt.Sprintf(": stop nfs-server and start it %s later, because a quick restart makes clients hang", GroupsPause)
 	return g, true
 }
 

@@ -58,14 +58,14 @@ func (r *Releaser) dropCacheEntries(ctx context.Context, dir string) error {
 			return err
 		}
 		if err := r.sweep(ctx, flushed); err != nil {
-			return fmt.Errorf("cannot remove %s from the kernel's export cache yet, because many exports changed recently; retry after %s (%w)",
+			return fmt.Errorf("cannot remove %s from the kernel's export cache yet, because many exports changed recently: retry after %s (%w)",
 				dir, time.Unix(flushed+1, 0).Format(time.TimeOnly), err)
 		}
 	}
 	if held, err := r.isCached(dir); err != nil || !held {
 		return err
 	}
-	return fmt.Errorf("cannot remove %s from the kernel's export cache; run `exportfs -v` to see whether the path is still exported", dir)
+	return fmt.Errorf("cannot remove %s from the kernel's export cache: run `exportfs -v` to see whether the path is still exported", dir)
 }
 
 // isCached reports whether the caches contain dir or a path below it.

@@ -52,11 +52,11 @@ func parseKeys(text string) ([]key, error) {
 		number, numberErr := strconv.ParseUint(digits, 10, 32)
 		secret, secretErr := hex.DecodeString(fields[len(fields)-1])
 		if len(fields) != 2 || numberErr != nil || secretErr != nil || len(secret) != keyBytes {
-			return nil, fmt.Errorf("line %d is not a key id followed by 64 hexadecimal digits; use a file that `tarn kms rotate` created", i+1)
+			return nil, fmt.Errorf("line %d is not a key id followed by 64 hexadecimal digits: use a file that `tarn kms rotate` created", i+1)
 		}
 		k := key{number, [keyBytes]byte(secret)}
 		if !strings.EqualFold(k.id(), fields[0]) {
-			return nil, fmt.Errorf("the key in line %d does not match its id; restore this line from a backup", i+1)
+			return nil, fmt.Errorf("the key in line %d does not match its id: restore this line from a backup", i+1)
 		}
 		keys = append(keys, k)
 	}
@@ -91,13 +91,13 @@ func readKeys(path string) (text string, keys []key, err error) {
 func checkAccess(mode fs.FileMode, owner, user int, inGroup bool) error {
 	switch {
 	case !mode.IsRegular():
-		return errors.New("the path is not a regular file; check --key-file")
+		return errors.New("the path is not a regular file: check --key-file")
 	case owner != user && owner != 0:
-		return fmt.Errorf("the file belongs to user %d, but this process runs as user %d; run the command as the owner, or change the owner with chown", owner, user)
+		return fmt.Errorf("the file belongs to user %d, but this process runs as user %d: run the command as the owner, or change the owner with chown", owner, user)
 	case mode.Perm() == 0o440 && owner == 0 && inGroup:
 		return nil // the kubelet gives a Secret this mode if the pod has an fsGroup
 	case mode.Perm()&0o077 != 0:
-		return fmt.Errorf("the mode %04o gives other users access; run `chmod 600` on the file, or mount the Secret with defaultMode 0400", mode.Perm())
+		return fmt.Errorf("the mode %04o gives other users access: run `chmod 600` on the file, or mount the Secret with defaultMode 0400", mode.Perm())
 	}
 	return nil
 }

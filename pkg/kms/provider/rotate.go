@@ -24,7 +24,7 @@ const header = `# Keys of "tarn kms serve". The key with the highest number encr
 // lockTimeout limits the wait for other rotations of the same file.
 const lockTimeout = time.Minute
 
-var errLocked = errors.New("another process has locked the file; try again")
+var errLocked = errors.New("another process has locked the file: try again")
 
 // Rotate atomically adds a key to a key file and returns the key's id. It creates the file
 // and its directory if necessary. Several processes may rotate the same file at once.
@@ -37,7 +37,7 @@ func Rotate(ctx context.Context, path string) (id string, err error) {
 		}
 	}
 	if errors.Is(err, unix.EROFS) {
-		err = fmt.Errorf("%w; if the file comes from a Secret, rotate a copy and update the Secret", unix.EROFS)
+		err = fmt.Errorf("%w: if the file comes from a Secret, rotate a copy and update the Secret", unix.EROFS)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot add a key to %s: %w", path, err)
@@ -115,7 +115,7 @@ func addKey(text string, keys []key) (longer, id string, err error) {
 		text += "\n"
 	}
 	if text += next.line(); len(text) > maxFileBytes {
-		return "", "", errors.New("the file is full; remove keys that are no longer in use")
+		return "", "", errors.New("the file is full: remove keys that are no longer in use")
 	}
 	return text, next.id(), nil
 }

@@ -104,7 +104,7 @@ func (s secret) keys() (text string, keys []key, err error) {
 	}
 	text = strings.TrimPrefix(string(raw), "\ufeff")
 	if keys, err = parseKeys(text); err == nil && len(keys) == 0 {
-		err = errors.New("it is missing or has no key; restore the Secret from a backup")
+		err = errors.New("it is missing or has no key: restore the Secret from a backup")
 	}
 	return text, keys, err
 }

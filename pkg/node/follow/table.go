@@ -129,7 +129,7 @@ func (t *Table) Locate(ctx context.Context, pool, protocol string, published []n
 	case e.isRefused:
 		err = e.refusalError()
 	case e.Location.Status == directory.Nowhere:
-		err = fault.New(fault.Unavailable, "no host serves pool %s: %s; import the pool on a storage host", pool, e.Location.Reason)
+		err = fault.New(fault.Unavailable, "no host serves pool %s: %s: import the pool on a storage host", pool, e.Location.Reason)
 	case !e.isReported():
 		e, err = t.fallBack(ctx, e, published)
 	case len(e.Location.Report.Addresses) == 0:
@@ -175,7 +175,7 @@ func (t *Table) fallBack(ctx context.Context, e entry, published []netip.AddrPor
 	case !isPinned || p.GUID == "" && !inUse:
 		e.Published, t.pins[e.Pool] = published, pin{Addresses: hosts}
 	case !overlap(p.Addresses, hostsOfPorts(e.Published)):
-		return e, fault.New(fault.Unavailable, "cannot locate pool %s: %s, and the publish context names %s instead of the pool's last host %s; check the directories with `tarn directory`",
+		return e, fault.New(fault.Unavailable, "cannot locate pool %s: %s, and the publish context names %s instead of the pool's last host %s: check the directories with `tarn directory`",
 			e.Pool, e.Location.Reason, hosts, p.Addresses)
 	}
 	t.log.WithFields(logrus.Fields{"pool": e.Pool, "addresses": e.Published, "reason": e.Location.Reason}).

@@ -90,7 +90,7 @@ func (s *Server) Open(pool string) (netip.AddrPort, error) {
 	defer s.mu.Unlock()
 	local := netip.AddrPortFrom(s.address(pool), s.port)
 	if other := s.pools[local.Addr()]; other != "" && other != pool {
-		return local, fault.New(fault.Precondition, "cannot redirect the logins of pool %s: pool %s has the same loopback address; give the newer pool another name", pool, other)
+		return local, fault.New(fault.Precondition, "cannot redirect the logins of pool %s: pool %s has the same loopback address: give the newer pool another name", pool, other)
 	}
 	return local, s.listen(local, pool)
 }
@@ -128,7 +128,7 @@ func (s *Server) listen(local netip.AddrPort, pool string) error {
 	}
 	l, err := net.Listen("tcp", local.String())
 	if err != nil {
-		return fault.New(fault.Unavailable, "cannot redirect the logins of pool %s: %w; free the port, or change directory.redirectPort", pool, err)
+		return fault.New(fault.Unavailable, "cannot redirect the logins of pool %s: %w: free the port, or change directory.redirectPort", pool, err)
 	}
 	l = limit.Connections{Total: maxLogins, PerAddress: maxLogins}.Listener(l, s.log)
 	s.listeners[local] = l

@@ -25,7 +25,7 @@ func (t *Table) newLocal(pool string, server netip.Addr) (netip.Addr, error) {
 			a = network.Addr()
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("cannot give pool %s an address: the network %s is full; configure a larger one", pool, network)
+	return netip.Addr{}, fmt.Errorf("cannot give pool %s an address: the network %s is full: configure a larger one", pool, network)
 }
 
 // chooseServer returns the server address to which a rule should forward, or the zero address
@@ -44,7 +44,7 @@ func (t *Table) chooseServer(r rule) (netip.Addr, error) {
 	case len(t.hosts[r.Pool]) == 0:
 		return netip.Addr{}, nil
 	case len(servers) == 0:
-		return netip.Addr{}, fmt.Errorf("cannot forward the NFS mounts of pool %s to %s: a mount cannot change between IPv4 and IPv6; give the pool an address of the other family",
+		return netip.Addr{}, fmt.Errorf("cannot forward the NFS mounts of pool %s to %s: a mount cannot change between IPv4 and IPv6: give the pool an address of the other family",
 			r.Pool, t.hosts[r.Pool][0].Addr())
 	case slices.Contains(servers, r.Server):
 		return r.Server, nil

@@ -58,7 +58,7 @@ func answers(ctx context.Context, a netip.Addr) bool {
 }
 
 // errMoved means that a rule changed during its test.
-var errMoved = errors.New("the pool has just moved; retry")
+var errMoved = errors.New("the pool has just moved: retry")
 
 // test probes a rule, and stores and logs the result. It returns errMoved if the result is outdated.
 func (t *Table) test(ctx context.Context, r rule) error {

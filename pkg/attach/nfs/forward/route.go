@@ -48,7 +48,7 @@ func pathTo(a netip.Addr) (path, error) {
 func setRoute(r rule, force bool) error {
 	want, err := pathTo(r.Server)
 	if err != nil {
-		return fmt.Errorf("cannot reach the NFS server of pool %s: %w; add a route to %s", r.Pool, err, r.Server)
+		return fmt.Errorf("cannot reach the NFS server of pool %s: %w: add a route to %s", r.Pool, err, r.Server)
 	}
 	if have, err := pathTo(r.Local); !force && err == nil && have.source == want.source {
 		return nil

@@ -44,7 +44,7 @@ func writeRules(name string, rules []rule) error {
 			UserData: userdata.AppendString(nil, userdata.TypeComment, r.Pool)})
 	}
 	if err := conn.Flush(); err != nil {
-		return fmt.Errorf("cannot write the nftables table %s: %w; %s", name, err, kernelAdvice)
+		return fmt.Errorf("cannot write the nftables table %s: %w: %s", name, err, kernelAdvice)
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func readRules(name string) ([]rule, error) {
 	for _, chain := range []*nftables.Chain{hold, forward} {
 		list, err := conn.GetRules(chain.Table, chain)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the nftables table %s: %w; %s", name, err, kernelAdvice)
+			return nil, fmt.Errorf("cannot read the nftables table %s: %w: %s", name, err, kernelAdvice)
 		}
 		for _, found := range list {
 			rules = append(rules, decodeRule(found))

@@ -174,7 +174,7 @@ func (t *Table) sync() error {
 func (t *Table) reconnect(changed []rule) error {
 	for _, r := range changed {
 		if err := deleteStaleFlows(r); err != nil {
-			return fmt.Errorf("cannot delete conntrack entries: %w; %s", err, kernelAdvice)
+			return fmt.Errorf("cannot delete conntrack entries: %w: %s", err, kernelAdvice)
 		}
 		log := t.cfg.Log.WithFields(logrus.Fields{"pool": r.Pool, "address": r.Local})
 		if !r.Server.IsValid() {
@@ -183,7 +183,7 @@ func (t *Table) reconnect(changed []rule) error {
 		}
 		log.WithField("server", r.Server).Info("forwarding NFS traffic")
 		if err := abortSockets(r.Local); err != nil {
-			log.WithError(err).Warn("cannot end the old NFS connection, so I/O may pause for two more minutes; use a kernel with CONFIG_INET_DIAG_DESTROY")
+			log.WithError(err).Warn("cannot end the old NFS connection, so I/O may pause for two more minutes: use a kernel with CONFIG_INET_DIAG_DESTROY")
 		}
 	}
 	return nil

@@ -93,7 +93,7 @@ func (l *Lock) waitError(ctx context.Context, holder string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("lock %s: %w", l.path, ctx.Err())
 	}
-	return fault.New(fault.Unavailable, "timed out because %s has locked the iSCSI target configuration (lock file %s); retry later", holder, l.path)
+	return fault.New(fault.Unavailable, "timed out because %s has locked the iSCSI target configuration (lock file %s): retry later", holder, l.path)
 }
 
 func (l *Lock) lockFile(ctx context.Context, how int) (*os.File, error) {
