@@ -86,7 +86,7 @@ cloneMode: linked, the default. A volume and its linked clones share one key and
 updated together.
 
 With --all, keys that are already current are skipped. Add --force if the KMS has
-changed its key but kept the key id.
+changed its key but kept the key ID.
 
 With --to, the keys move to another KMS. Both must be configured and healthy.`,
 		Example: `  tarn keys rewrap --all

@@ -6,7 +6,7 @@ mode: all
 # Each pool has its own name, parent and addresses. A storage class selects a pool
 # by name.
 pools:
-    # Spinning disks, over NFS and iSCSI. The name is a part of volume ids.
+    # Spinning disks, over NFS and iSCSI. The name is a part of volume IDs.
   - name: archive
     # A parent can be at any depth in a pool, but not below another parent.
     parent: archive/k8s/csi

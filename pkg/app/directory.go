@@ -111,11 +111,12 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	return d.server.Publish(d.reports)
 }
 
-// addKeyIDs adds the current key id of each KMS to a host's identity. A KMS that has never answered
+// addKeyIDs adds the current key ID of each KMS to a host's identity. A KMS that has never answered
 // is omitted, so that its outage does not look like a different key.
 func addKeyIDs(identity map[string]string, plugins []kms.Status) {
 	for _, k := range plugins {
 		if k.KeyID != "" {
+			// Hosts of different versions compare this name, so its spelling must not change.
 			identity["the key id of KMS "+k.Name] = k.KeyID
 		}
 	}

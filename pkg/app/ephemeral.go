@@ -19,9 +19,8 @@ func ephemeralDir(c config.Config) string { return filepath.Join(c.StateDir, "ep
 // is created even if the feature is disabled, because existing volumes must still be
 // deleted.
 //
-// The volumes argument is nil if the controller runs in a separate process. In that case the
-// service calls the controller over its socket, because only one process is allowed to write
-// to a pool.
+// volumes is nil if the controller runs in a separate process. In that case the service calls
+// the controller over its socket, because only one process is allowed to write to a pool.
 func newEphemeral(c config.Config, n *node.Service, volumes *controller.Service, log logrus.FieldLogger) (*ephemeral.Service, func() error, error) {
 	cfg := ephemeral.Config{
 		Pool: c.Ephemeral.Pool, Protocols: c.Protocols,

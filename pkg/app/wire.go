@@ -185,7 +185,7 @@ func nodeID(c config.Config) (volume.NodeID, error) {
 		}
 	}
 	if n := len(id.String()); n > volume.MaxNodeID {
-		return id, fault.New(fault.Invalid, "the node id %s is %d bytes long, and the limit is %d: use fewer --node-address values", id, n, volume.MaxNodeID)
+		return id, fault.New(fault.Invalid, "the node ID %s is %d bytes long, and the limit is %d: use fewer --node-address values", id, n, volume.MaxNodeID)
 	}
 	return id, nil
 }

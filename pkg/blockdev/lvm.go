@@ -18,9 +18,8 @@ func IsLogicalVolume(dir string) bool {
 	return err == nil && strings.HasPrefix(uuid, "LVM-")
 }
 
-// splitHolders returns the devices that are stacked directly on a block device, in two
-// lists: LVM logical volumes and all other devices. The block argument is a device name in
-// /sys/class/block.
+// splitHolders returns the devices that are stacked directly on a block device, in two lists:
+// LVM logical volumes and all other devices. block is a device name in /sys/class/block.
 func (h Host) splitHolders(block string) (volumes, others []string, err error) {
 	holders, err := h.holders(block)
 	for _, holder := range holders {

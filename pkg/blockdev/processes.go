@@ -15,10 +15,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
-// ProcessUser looks for a process that uses one of the given devices. A device is in use if
-// the process has it open, or if it is mounted or bind-mounted in the mount namespace of the
-// process. ProcessUser returns the device's name and a description of the use. The devices
-// argument maps MAJOR:MINOR to device names.
+// ProcessUser looks for a process that uses one of the given devices. A device is in use if the
+// process has it open, or if it is mounted or bind-mounted in the mount namespace of the
+// process. ProcessUser returns the device's name and a description of the use. devices maps
+// MAJOR:MINOR to device names.
 func (h Host) ProcessUser(devices map[string]string) (name, user string, err error) {
 	processes, err := listDir(h.Proc)
 	if err != nil {

@@ -130,7 +130,7 @@ type Config struct {
 
 // Pool configures a parent dataset for volumes and how nodes reach it.
 type Pool struct {
-	// Name is the pool's name in volume ids and parameters.
+	// Name is the pool's name in volume IDs and parameters.
 	Name string `yaml:"name"`
 	// Parent is the dataset under which volumes are created.
 	Parent string `yaml:"parent"`
@@ -333,7 +333,7 @@ func (c *Config) completeHTTP() error {
 func (c *Config) checkRetiredPools() error {
 	for _, name := range c.RetiredPools {
 		if !volume.ValidPool(name) {
-			return invalidSetting("retiredPools", name, "the name of a former pool, which is the start of its volume ids")
+			return invalidSetting("retiredPools", name, "the name of a former pool, which is the start of its volume IDs")
 		}
 		if slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.Name == name }) {
 			return fault.New(fault.Invalid, "pool %q is both configured and retired: remove it from pools or from retiredPools", name)

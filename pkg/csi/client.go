@@ -104,7 +104,6 @@ func volumeOf(m *csi.Volume) volume.Volume {
 	return volume.Volume{ID: m.GetVolumeId(), CapacityBytes: m.GetCapacityBytes(), Context: m.GetVolumeContext()}
 }
 
-// capabilityMessage converts a capability to its CSI message.
 func capabilityMessage(c volume.Capability) *csi.VolumeCapability {
 	m := &csi.VolumeCapability{AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_Mode(c.Mode)}}
 	if c.Type == volume.Block {

@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 )
 
-// Interceptor returns the gRPC interceptor for both CSI versions. It assigns a request id,
+// Interceptor returns the gRPC interceptor for both CSI versions. It assigns a request ID,
 // applies a default deadline, recovers from panics, converts errors and logs the result. It
 // does not lock volumes.
 func Interceptor(log logrus.FieldLogger, deadline time.Duration) grpc.UnaryServerInterceptor {
@@ -101,7 +101,7 @@ func isMutating(method string) bool {
 	return true
 }
 
-// subjectOf returns the id or name of the volume or snapshot in a request.
+// subjectOf returns the ID or name of the volume or snapshot in a request.
 func subjectOf(req any) string {
 	switch r := req.(type) {
 	case interface{ GetVolumeId() string }:

@@ -21,7 +21,7 @@ type Node struct {
 	Topology map[string]string
 }
 
-// NodeGetInfo returns the node's id, topology and volume limit.
+// NodeGetInfo returns the node's ID, topology and volume limit.
 func (s *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
 	r := &csi.NodeGetInfoResponse{NodeId: s.Node.ID(), MaxVolumesPerNode: s.MaxVolumes}
 	if len(s.Topology) > 0 {
@@ -134,8 +134,8 @@ func (s *Node) NodeUnpublishVolume(ctx context.Context, req *csi.NodeUnpublishVo
 	return &csi.NodeUnpublishVolumeResponse{}, nil
 }
 
-// volumeID maps the orchestrator's id of an ephemeral volume to the driver's volume id.
-// Other ids are returned unchanged.
+// volumeID maps the orchestrator's ID of an ephemeral volume to the driver's volume ID.
+// Other IDs are returned unchanged.
 func (s *Node) volumeID(id string) (string, error) {
 	if s.Ephemeral == nil {
 		return id, nil

@@ -9,9 +9,8 @@ import (
 )
 
 // HostID returns the hostid, which ZFS uses to distinguish the hosts that can import a pool. It
-// returns "" if no ID is readable. The argument root is the host's root directory. The module
-// parameter spl_hostid overrides /etc/hostid (zone_get_hostid in
-// module/os/linux/spl/spl-generic.c).
+// returns "" if no ID is readable. root is the host's root directory. The module parameter
+// spl_hostid overrides /etc/hostid (zone_get_hostid in module/os/linux/spl/spl-generic.c).
 func HostID(root fs.FS) string {
 	if text, err := fs.ReadFile(root, "sys/module/spl/parameters/spl_hostid"); err == nil {
 		if id, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && id != 0 {

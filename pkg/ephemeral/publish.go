@@ -98,7 +98,7 @@ func (s *Service) provision(ctx context.Context, req *Request, rec *record) erro
 		return err
 	}
 	if v.ID != rec.VolumeID {
-		return fault.New(fault.Precondition, "the controller returned volume id %s instead of %s: run the same version on the controller and the node", v.ID, rec.VolumeID)
+		return fault.New(fault.Precondition, "the controller returned volume ID %s instead of %s: run the same version on the controller and the node", v.ID, rec.VolumeID)
 	}
 	if err := s.advanceState(rec, stateCreated); err != nil {
 		return err

@@ -69,7 +69,7 @@ type rule struct {
 	want   string
 }
 
-var numericID = rule{regexp.MustCompile(`^[0-9]{1,10}$`).MatchString, "a numeric id such as 1000"}
+var numericID = rule{regexp.MustCompile(`^[0-9]{1,10}$`).MatchString, "a numeric ID such as 1000"}
 
 func oneOf(values ...string) rule {
 	return rule{func(v string) bool { return slices.Contains(values, v) }, "one of " + strings.Join(values, ", ")}
@@ -97,7 +97,7 @@ func normalize(given map[string]string) (map[string]string, error) {
 
 func (r *Request) check() error {
 	if !handlePattern.MatchString(r.Handle) {
-		return fault.New(fault.Invalid, "%q cannot be the id of an ephemeral volume: use at most 100 letters, digits, '.', '_' and '-'", volume.Printable(r.Handle))
+		return fault.New(fault.Invalid, "%q cannot be the ID of an ephemeral volume: use at most 100 letters, digits, '.', '_' and '-'", volume.Printable(r.Handle))
 	}
 	if err := node.CheckPath("target path", r.TargetPath); err != nil {
 		return err

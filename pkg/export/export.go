@@ -14,7 +14,7 @@ import (
 
 // Volume is the desired state of a volume's export. Only the nodes in Grants have access.
 type Volume struct {
-	// ID is the CSI volume id. It is only used in messages and in the comments of export files.
+	// ID is the CSI volume ID. It is only used in messages and in the comments of export files.
 	ID string
 	// UUID identifies the volume and is never reused. It has 32 lower-case hexadecimal digits.
 	// The SCSI serial number and the target's IQN are derived from the UUID.

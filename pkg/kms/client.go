@@ -29,7 +29,7 @@ const DefaultTimeout = 3 * time.Second
 
 var (
 	errNoAnswer = errors.New("the plugin does not answer")
-	errKeyID    = errors.New("the plugin's key id is not stable")
+	errKeyID    = errors.New("the plugin's key ID is not stable")
 )
 
 // Config describes one plugin.
@@ -55,9 +55,9 @@ type Client struct {
 	version string
 	// dialErr is the result of the last attempt to connect.
 	dialErr error
-	// keys holds the plugin's last answer for each key id.
+	// keys holds the plugin's last answer for each key ID.
 	keys map[string]keyState
-	// probed is the current key id at the end of the last Probe.
+	// probed is the current key ID at the end of the last Probe.
 	probed string
 }
 
@@ -110,7 +110,7 @@ func (c *Client) Wrap(ctx context.Context, key []byte) (Wrapped, error) {
 
 func (c *Client) wrap(ctx context.Context, key []byte) (Wrapped, error) {
 	if s := c.Status(); time.Since(s.LastGood) <= statusLifetime {
-		// Try the cached key id first. If the KMS has rotated its key, continue below with a fresh
+		// Try the cached key ID first. If the KMS has rotated its key, continue below with a fresh
 		// status.
 		if w, err := c.wrapWith(ctx, key, s.KeyID); !errors.Is(err, errKeyID) {
 			return w, err
@@ -123,7 +123,7 @@ func (c *Client) wrap(ctx context.Context, key []byte) (Wrapped, error) {
 	return c.wrapWith(ctx, key, keyID)
 }
 
-// wrapWith wraps a key, and discards the result unless the plugin used the given key id.
+// wrapWith wraps a key, and discards the result unless the plugin used the given key ID.
 func (c *Client) wrapWith(ctx context.Context, key []byte, keyID string) (Wrapped, error) {
 	answer, err := call(ctx, c, "Encrypt", func(ctx context.Context) (*api.EncryptResponse, error) {
 		return c.plugin.Encrypt(ctx, &api.EncryptRequest{Plaintext: key, Uid: uuid.NewString()})
@@ -160,7 +160,7 @@ func (c *Client) Unwrap(ctx context.Context, w Wrapped) ([]byte, error) {
 	if outage := c.diagnose(ctx, err); outage != nil {
 		return nil, c.unavailable("unwrap a key with", w.KeyID, outage)
 	}
-	return nil, fault.New(fault.Precondition, "cannot unwrap a key with KMS %q (key id %q): %w: check that the plugin at %s is the right one and still has this key",
+	return nil, fault.New(fault.Precondition, "cannot unwrap a key with KMS %q (key ID %q): %w: check that the plugin at %s is the right one and still has this key",
 		c.Name(), w.KeyID, err, c.config.Socket)
 }
 
@@ -193,7 +193,7 @@ func (c *Client) diagnose(ctx context.Context, failure error) error {
 func (c *Client) unavailable(action, keyID string, cause error) error {
 	name := fmt.Sprintf("KMS %q", c.Name())
 	if keyID != "" {
-		name += fmt.Sprintf(" (key id %q)", keyID)
+		name += fmt.Sprintf(" (key ID %q)", keyID)
 	}
 	return fault.New(fault.Unavailable, "cannot %s %s: %w: check the plugin at %s", action, name, cause, c.config.Socket)
 }

@@ -49,8 +49,8 @@ func TestWrapRefusesBadAnswersAndRecovers(t *testing.T) {
 		`healthz "sealed"`:             {Healthz: "sealed"},
 		`healthz "OK"`:                 {Healthz: "OK"},
 		`version "v1"`:                 {Version: "v1"},
-		"key id is not stable":         {FlapKeyID: true},
-		"key id has 1025 bytes":        {LongKeyID: true},
+		"key ID is not stable":         {FlapKeyID: true},
+		"key ID has 1025 bytes":        {LongKeyID: true},
 		"ciphertext has 1025 bytes":    {LongCiphertext: true},
 		"annotations have 32769 bytes": {Annotations: map[string][]byte{"a.b": make([]byte, 32766)}},
 		`"a" is not a domain`:          {Annotations: map[string][]byte{"a": nil}},
@@ -94,7 +94,7 @@ func TestErrorsDistinguishAnOutageFromALostKey(t *testing.T) {
 	p.Replace()
 	p.Set(fakekms.Behavior{Healthz: "sealed"})
 	_, err := c.Wrap(t.Context(), key)
-	wantFault(t, err, fault.Unavailable, "sealed", "key-1") // the key id of an unhealthy plugin is ignored
+	wantFault(t, err, fault.Unavailable, "sealed", "key-1") // the key ID of an unhealthy plugin is ignored
 	_, err = c.Unwrap(t.Context(), w)
 	wantFault(t, err, fault.Unavailable, "sealed", "key-1")
 	p.Set(fakekms.Behavior{})

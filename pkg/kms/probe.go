@@ -12,24 +12,24 @@ import (
 
 const (
 	// probeInterval is how long a successful decryption shows that the plugin has a key. An old
-	// key can be removed without a change of the current key id, so the result must expire.
+	// key can be removed without a change of the current key ID, so the result must expire.
 	probeInterval = 10 * time.Minute
-	// probeSamples is how many ciphertexts of a key id the plugin must refuse before the id counts
+	// probeSamples is how many ciphertexts of a key ID the plugin must refuse before the ID counts
 	// as refused. One damaged ciphertext then does not discredit the others.
 	probeSamples = 3
 )
 
-// keyState is the last known answer of the plugin for one key id.
+// keyState is the last known answer of the plugin for one key ID.
 type keyState struct {
 	// decrypted is the time of the last successful decryption, and current is the plugin's current
-	// key id at that time.
+	// key ID at that time.
 	decrypted time.Time
 	current   string
 	refusal   error
 }
 
 // Probe checks that the plugin still has the keys that wrap the given keys, and stores the results
-// for Refusal. It normally sends one request for each key id, and none for an id that has worked
+// for Refusal. It normally sends one request for each key ID, and none for an ID that has worked
 // recently. An unavailable plugin changes no result.
 func (c *Client) Probe(ctx context.Context, keys []Wrapped) {
 	if c.Status().Err != nil {
@@ -89,15 +89,15 @@ func (c *Client) recordDecryption(keyID string) {
 	c.keys[keyID] = keyState{decrypted: time.Now(), current: c.status.KeyID}
 }
 
-// Refusal returns the plugin's error if Probe found that the plugin refuses a key id. It returns
-// nil again after any successful decryption with that id. Refusal does not call the plugin.
+// Refusal returns the plugin's error if Probe found that the plugin refuses a key ID. It returns
+// nil again after any successful decryption with that ID. Refusal does not call the plugin.
 func (c *Client) Refusal(keyID string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.keys[keyID].refusal
 }
 
-// NeedsProbe reports whether the plugin is healthy and has changed its key id since the last Probe.
+// NeedsProbe reports whether the plugin is healthy and has changed its key ID since the last Probe.
 func (c *Client) NeedsProbe() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

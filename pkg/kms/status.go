@@ -19,7 +19,7 @@ const (
 // Status is the last known state of a plugin.
 type Status struct {
 	Name string
-	// KeyID is the current key according to the last good status. Key ids are not secret.
+	// KeyID is the current key according to the last good status. Key IDs are not secret.
 	KeyID string
 	// Err is the reason why the plugin is unhealthy, or nil.
 	Err error
@@ -71,7 +71,7 @@ func (c *Client) accept(answer *api.StatusResponse) error {
 	case c.version != "" && c.version != answer.Version:
 		return fmt.Errorf("the plugin changed its API version from %s to %s without a restart", c.version, answer.Version)
 	}
-	if err := checkSize("key id", len(answer.KeyId), maxKeyID); err != nil {
+	if err := checkSize("key ID", len(answer.KeyId), maxKeyID); err != nil {
 		return fmt.Errorf("the answer to Status is invalid: %w", err)
 	}
 	c.version = answer.Version

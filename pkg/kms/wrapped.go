@@ -26,7 +26,7 @@ type Wrapped struct {
 }
 
 func (w Wrapped) validate() error {
-	if err := checkSize("key id", len(w.KeyID), maxKeyID); err != nil {
+	if err := checkSize("key ID", len(w.KeyID), maxKeyID); err != nil {
 		return err
 	}
 	if err := checkSize("ciphertext", len(w.Ciphertext), maxCiphertext); err != nil {

@@ -78,12 +78,11 @@ type Recorder struct {
 // eventState tracks the reporting of one volume, pool or server.
 type eventState struct {
 	finding
-	// The since field is the time at which the current condition was first seen. The sentAt
-	// field is the time at which the event for this condition was last sent, skipped or
-	// rejected.
+	// since is the time at which the current condition was first seen. sentAt is the time at which
+	// the event for this condition was last sent, skipped or rejected.
 	since, sentAt time.Time
-	// sentReason is the Reason field of the last event that was sent. It differs from
-	// finding.reason if the condition has changed since that event.
+	// sentReason is the Reason of the last event that was sent. It differs from finding.reason if
+	// the condition has changed since that event.
 	sentReason string
 }
 

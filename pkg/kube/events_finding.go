@@ -31,8 +31,8 @@ type finding struct {
 	key string
 	// volume is nil for a pool or a server.
 	volume *report.Entry
-	// The unknown field is true if the health could not be determined. The volume, pool or
-	// server is healthy if unknown is false and reason is empty.
+	// unknown is true if the health could not be determined. The volume, pool or server is healthy
+	// if unknown is false and reason is empty.
 	unknown         bool
 	reason, message string
 }

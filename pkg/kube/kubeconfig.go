@@ -38,7 +38,7 @@ func OpenKubeconfig(path string) (*Account, error) {
 		Users    []struct{ User map[string]string }
 		Contexts []struct{ Context map[string]string }
 	}
-	unsupported := fmt.Errorf("kubeconfig %s must have one context with a namespace, and a tokenFile and certificate-authority in its directory: create it with `tarn join`", path)
+	unsupported := fmt.Errorf("kubeconfig %s is not supported, because Tarn needs exactly one context with a namespace, and the token and the CA as files beside the kubeconfig: create it with `tarn join`", path)
 	if yaml.Unmarshal(raw, &k) != nil || len(k.Clusters) != 1 || len(k.Users) != 1 || len(k.Contexts) != 1 {
 		return nil, unsupported
 	}

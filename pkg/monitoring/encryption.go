@@ -19,7 +19,7 @@ var (
 
 var processStart = time.Now()
 
-// keyIDHash returns the label for a key id. kube-apiserver's metrics use the same form.
+// keyIDHash returns the label for a key ID. kube-apiserver's metrics use the same form.
 func keyIDHash(id string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(id))) }
 
 func (s sink) plugins(list []kms.Status) {

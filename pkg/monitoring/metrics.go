@@ -23,7 +23,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
-// maxScrapes limits concurrent scrapes.
 const maxScrapes = 4
 
 // durationBuckets lists the histogram bounds in seconds. The smallest bound is about the

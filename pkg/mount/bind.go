@@ -98,8 +98,8 @@ func (m *Mounter) verifyBind(ctx context.Context, target string, before int, wan
 	return top, nil
 }
 
-// rollBackBind undoes a failed bind mount. The keep argument is the number of mounts that
-// the target had before the attempt. Those mounts are not removed.
+// rollBackBind undoes a failed bind mount. keep is the number of mounts that the target had
+// before the attempt. Those mounts are not removed.
 func (m *Mounter) rollBackBind(ctx context.Context, target string, keep int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()

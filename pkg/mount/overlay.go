@@ -17,7 +17,7 @@ const (
 	// overlayPrefix is the prefix of the device-mapper devices that Overlay creates.
 	overlayPrefix = "tarn-overlay-"
 	// overlayUUID is the format of an overlay's device-mapper UUID. The UUID contains the major
-	// and minor numbers of the underlying disk, followed by the overlay's id. This lets Origin
+	// and minor numbers of the underlying disk, followed by the overlay's ID. This lets Origin
 	// identify the disk even after the disk and its sysfs links have disappeared.
 	overlayUUID = "TARN-%d-%d-%s"
 	// overlayChunkSectors is the size of an overlay's copy-on-write chunks. 64 sectors are 32
@@ -55,7 +55,7 @@ func (f *Filesystems) Overlay(ctx context.Context, id, device, dir string) (path
 	return "/dev/mapper/" + overlayPrefix + id, err
 }
 
-// RemoveOverlay removes the overlay with this id, if it exists. It returns fault.Unavailable
+// RemoveOverlay removes the overlay with this ID, if it exists. It returns fault.Unavailable
 // if the overlay is in use or cannot be removed.
 func (f *Filesystems) RemoveOverlay(ctx context.Context, id string) error {
 	found, err := f.hasMapping(overlayPrefix + id)

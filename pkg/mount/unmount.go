@@ -52,8 +52,8 @@ func (m *Mounter) unmountTo(ctx context.Context, target string, keep int) error 
 	}
 }
 
-// unmountOne removes the topmost mount from a mount point. The count argument is the number
-// of mounts that are currently stacked there.
+// unmountOne removes the topmost mount from a mount point. count is the number of mounts that
+// are currently stacked there.
 func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 	err := m.unmountGracefully(ctx, top)
 	if gone, tableErr := m.hasFewerMounts(ctx, top.Target, count); tableErr != nil || gone {

@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// deviceNumber identifies a block device.
 type deviceNumber struct{ major, minor int }
 
 // isDeviceBind reports whether the mount looks like a bind mount of a device node. The
@@ -143,11 +142,11 @@ func (s *Service) findOtherStagingPath(ctx context.Context, rec *record.Stage) (
 	return "", nil
 }
 
-// findOtherMount returns a path other than the staging path where the volume is mounted, or
-// "" if there is no such path. If the nodes argument is true, the search includes bind
-// mounts of the volume's device node. Mount propagation can create copies of the staging
-// mount, and these copies are ignored.
-func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, nodes bool) (string, error) {
+// findOtherMount returns a path other than the staging path where the volume is mounted, or ""
+// if there is no such path. If deviceBinds is true, the search includes bind mounts of the
+// volume's device node. Mount propagation can create copies of the staging mount, and these
+// copies are ignored.
+func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, deviceBinds bool) (string, error) {
 	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return "", err
@@ -158,7 +157,7 @@ func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, nodes b
 	}
 	for _, i := range table {
 		staged := slices.ContainsFunc(mounts, func(h mount.Info) bool { return h.ID == i.ID || mount.IsPropagatedCopy(table, h, i) })
-		if !staged && (s.isVolumeMount(i, rec) || nodes && s.isVolumeDeviceBind(i, rec)) {
+		if !staged && (s.isVolumeMount(i, rec) || deviceBinds && s.isVolumeDeviceBind(i, rec)) {
 			return i.Target, nil
 		}
 	}

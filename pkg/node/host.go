@@ -70,7 +70,7 @@ func (t *Tools) DeviceNumber(path string) (major, minor int, err error) {
 func (t *Tools) BootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return "", fault.New(fault.Unavailable, "cannot read the boot id: check that /proc is mounted: %w", err)
+		return "", fault.New(fault.Unavailable, "cannot read the boot ID: check that /proc is mounted: %w", err)
 	}
 	return strings.TrimSpace(string(b)), nil
 }

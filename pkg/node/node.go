@@ -64,7 +64,7 @@ type Filesystems interface {
 	// Overlay creates a copy-on-write device on top of the given device and returns the path of
 	// the new device. Writes to the overlay are stored in a file in dir.
 	Overlay(ctx context.Context, id, device, dir string) (string, error)
-	// RemoveOverlay removes the overlay with this id, if it exists.
+	// RemoveOverlay removes the overlay with this ID, if it exists.
 	RemoveOverlay(ctx context.Context, id string) error
 	// Origin translates the device number of an overlay into the device number of the underlying
 	// disk. If the device is not an overlay, Origin returns its arguments unchanged.

@@ -43,7 +43,7 @@ type publication struct {
 	// bindReadOnly is true if the bind mount must be read-only.
 	bindReadOnly bool
 	staged       *record.Stage
-	// The createdTarget and bound fields record which steps must be rolled back after a failure.
+	// createdTarget and bound record which steps must be rolled back after a failure.
 	createdTarget, bound bool
 }
 

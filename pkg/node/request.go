@@ -30,15 +30,15 @@ type PublishRequest struct {
 // maxPath is PATH_MAX without its terminating zero.
 const maxPath = 4095
 
-// CheckPath returns an error unless path is clean and absolute. The first argument is a
-// label for the error message, such as "target path".
-func CheckPath(what, path string) error {
+// CheckPath returns an error unless path is clean and absolute. label names the path in the
+// error, such as "target path".
+func CheckPath(label, path string) error {
 	switch {
 	case path == "":
-		return fault.New(fault.Invalid, "the %s is missing", what)
+		return fault.New(fault.Invalid, "the %s is missing", label)
 	case !filepath.IsAbs(path) || filepath.Clean(path) != path || path == "/" ||
 		len(path) > maxPath || strings.ContainsRune(path, 0):
-		return fault.New(fault.Invalid, "%s %q is not a clean absolute path", what, volume.Printable(path))
+		return fault.New(fault.Invalid, "%s %q is not a clean absolute path", label, volume.Printable(path))
 	}
 	return nil
 }

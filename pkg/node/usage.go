@@ -11,8 +11,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
-// Amount is the usage of one resource, either bytes or inodes. The Available field excludes
-// what is reserved for the root user, so it can be less than Total minus Used.
+// Amount is the usage of one resource, either bytes or inodes. Available excludes what is
+// reserved for the root user, so it can be less than Total minus Used.
 type Amount struct{ Total, Used, Available int64 }
 
 // Usage is the usage of a filesystem. Inodes is zero if the filesystem does not count

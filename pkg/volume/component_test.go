@@ -35,7 +35,7 @@ func TestComponentIsBoundedSafeAndTheSameAtEachReplay(t *testing.T) {
 		if back, err := ParseID(id.String()); err != nil || back != id {
 			t.Fatalf("%s parses to %v, %v", id, back, err)
 		}
-		// A snapshot's id holds the volume's and one more component.
+		// A snapshot's ID holds the volume's and one more component.
 		if n := len(id.String() + "@" + c); n > 128 {
 			t.Fatalf("a snapshot id has %d bytes", n)
 		}

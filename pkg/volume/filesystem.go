@@ -10,7 +10,7 @@ const mib = 1 << 20
 const DefaultFilesystem = "ext4"
 
 // DiskFilesystems returns the filesystem types that a node can create. btrfs is not
-// supported, because a cloned volume has the same filesystem id as its source, and the
+// supported, because a cloned volume has the same filesystem ID as its source, and the
 // kernel would confuse the two filesystems.
 func DiskFilesystems() []string { return []string{"ext4", "ext3", "xfs"} }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// These length limits keep ids within the 128 bytes of csi.v0, and dataset names within the
+// These length limits keep IDs within the 128 bytes of csi.v0, and dataset names within the
 // limits of ZFS and SCSI.
 const (
 	MaxPoolName  = 30
@@ -34,7 +34,7 @@ var (
 // ValidPool reports whether s can be a pool's name in the configuration.
 func ValidPool(s string) bool { return len(s) <= MaxPoolName && poolPattern.MatchString(s) }
 
-// ValidUUID reports whether s is a volume's uuid: 32 lower-case hexadecimal digits.
+// ValidUUID reports whether s is a volume's UUID: 32 lower-case hexadecimal digits.
 func ValidUUID(s string) bool { return uuidPattern.MatchString(s) }
 
 // NameComponent deterministically maps an orchestrator's name to a ZFS name component of at
@@ -76,15 +76,15 @@ type ID struct {
 
 func (id ID) String() string { return id.Pool + "/" + id.Component }
 
-// ParseID parses a volume id. It returns fault.Invalid for an empty id and fault.NotFound
-// for a malformed id.
+// ParseID parses a volume ID. It returns fault.Invalid for an empty ID and fault.NotFound
+// for a malformed ID.
 func ParseID(s string) (ID, error) {
 	if s == "" {
-		return ID{}, fault.New(fault.Invalid, "the volume id is empty")
+		return ID{}, fault.New(fault.Invalid, "the volume ID is empty")
 	}
 	pool, component, ok := strings.Cut(s, "/")
 	if !ok || !ValidPool(pool) || !ValidComponent(component) {
-		return ID{}, fault.New(fault.NotFound, "volume %q does not exist: a volume id has the form POOL/NAME", Printable(s))
+		return ID{}, fault.New(fault.NotFound, "volume %q does not exist: a volume ID must have the form POOL/NAME", Printable(s))
 	}
 	return ID{Pool: pool, Component: component}, nil
 }
@@ -112,7 +112,7 @@ type NodeID struct {
 	Addresses []netip.Addr
 }
 
-// NodeName converts a host name to the name in a node id. Long names are hashed. It returns
+// NodeName converts a host name to the name in a node ID. Long names are hashed. It returns
 // fault.Invalid if the name is not an RFC 1123 subdomain.
 func NodeName(host string) (string, error) {
 	name := strings.ToLower(host)
@@ -133,20 +133,20 @@ func (n NodeID) String() string {
 	return n.Name + "@" + strings.Join(parts, ",")
 }
 
-// ParseNodeID parses the output of NodeID.String. It returns fault.Invalid for an empty id
-// and fault.NotFound for a malformed id.
+// ParseNodeID parses the output of NodeID.String. It returns fault.Invalid for an empty ID
+// and fault.NotFound for a malformed ID.
 func ParseNodeID(s string) (NodeID, error) {
 	if s == "" {
-		return NodeID{}, fault.New(fault.Invalid, "the node id is empty")
+		return NodeID{}, fault.New(fault.Invalid, "the node ID is empty")
 	}
 	id, why := parseNodeID(s)
 	if why != "" {
-		return NodeID{}, fault.New(fault.NotFound, "node %q is unknown: %s; a node id has the form NAME@ADDRESS[,ADDRESS]", Printable(s), why)
+		return NodeID{}, fault.New(fault.NotFound, "node %q is unknown: %s: a node ID must have the form NAME@ADDRESS[,ADDRESS]", Printable(s), why)
 	}
 	return id, nil
 }
 
-// parseNodeID returns the parsed id, or the reason why s is invalid.
+// parseNodeID returns the parsed ID, or the reason why s is invalid.
 func parseNodeID(s string) (NodeID, string) {
 	if len(s) > MaxNodeID {
 		return NodeID{}, "it is too long"

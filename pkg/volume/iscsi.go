@@ -41,14 +41,14 @@ const maxBase = MaxIQN - MaxNodeName - len(":node:")
 func NewIQNScheme(prefix, instance string) (IQNScheme, error) {
 	prefix, instance = strings.ToLower(prefix), strings.ToLower(instance)
 	if !iqnPattern.MatchString(prefix) {
-		return IQNScheme{}, fault.New(fault.Invalid, "iqn prefix %q must have the form iqn.YYYY-MM.reversed.domain[:text]", Printable(prefix))
+		return IQNScheme{}, fault.New(fault.Invalid, "IQN prefix %q must have the form iqn.YYYY-MM.reversed.domain[:text]", Printable(prefix))
 	}
 	if !instancePattern.MatchString(instance) {
 		return IQNScheme{}, fault.New(fault.Invalid, "instance %q may contain only lower-case letters, digits, '-' and '.'", Printable(instance))
 	}
 	base := prefix + ":" + instance
 	if len(base) > maxBase {
-		return IQNScheme{}, fault.New(fault.Invalid, "the combined length of the iqn prefix and instance is %d bytes; the limit is %d bytes", len(base), maxBase)
+		return IQNScheme{}, fault.New(fault.Invalid, "the combined length of the IQN prefix and instance is %d bytes; the limit is %d bytes", len(base), maxBase)
 	}
 	return IQNScheme{base: base}, nil
 }
@@ -56,7 +56,7 @@ func NewIQNScheme(prefix, instance string) (IQNScheme, error) {
 // Target returns the target IQN of a volume.
 func (n IQNScheme) Target(uuid string) string { return n.base + ":" + uuid }
 
-// UUID returns the volume uuid in a target IQN, or false if the target does not belong to
+// UUID returns the volume UUID in a target IQN, or false if the target does not belong to
 // this instance.
 func (n IQNScheme) UUID(iqn string) (string, bool) {
 	rest, ok := strings.CutPrefix(iqn, n.base+":")

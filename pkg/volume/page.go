@@ -8,7 +8,7 @@ import (
 )
 
 // CheckPage validates the limit and the starting token of a listing. A token is
-// the id of an entry, so parseID must accept it.
+// the ID of an entry, so parseID must accept it.
 func CheckPage[ID any](limit int, token string, parseID func(string) (ID, error)) error {
 	if limit < 0 {
 		return fault.New(fault.Invalid, "max_entries must not be negative: %d", limit)
@@ -21,7 +21,7 @@ func CheckPage[ID any](limit int, token string, parseID func(string) (ID, error)
 	return nil
 }
 
-// Page sorts the entries by id and returns the entries whose id is greater than token. It
+// Page sorts the entries by ID and returns the entries whose ID is greater than token. It
 // returns at most limit entries, unless limit is zero. The second result is the token for
 // the next page.
 func Page[T any](all []T, id func(T) string, limit int, token string) ([]T, string) {

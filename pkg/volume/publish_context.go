@@ -48,7 +48,7 @@ type PublishContext struct {
 
 	// The remaining fields apply only to iSCSI. IQN, Portals and LUN locate the disk. Portals
 	// have the form HOST:PORT, with IPv6 in brackets, and are tried in order. Serial is the
-	// volume's uuid, which the disk must report as its serial number.
+	// volume's UUID, which the disk must report as its serial number.
 	IQN     string
 	Portals []string
 	LUN     int

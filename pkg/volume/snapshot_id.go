@@ -15,22 +15,22 @@ type SnapshotID struct {
 
 func (id SnapshotID) String() string { return id.Volume.String() + "@" + id.Component }
 
-// ParseSnapshotID parses a snapshot id. It returns fault.Invalid for an empty id and
-// fault.NotFound for a malformed id.
+// ParseSnapshotID parses a snapshot ID. It returns fault.Invalid for an empty ID and
+// fault.NotFound for a malformed ID.
 func ParseSnapshotID(s string) (SnapshotID, error) {
 	if s == "" {
-		return SnapshotID{}, fault.New(fault.Invalid, "the snapshot id is empty")
+		return SnapshotID{}, fault.New(fault.Invalid, "the snapshot ID is empty")
 	}
 	volume, component, _ := strings.Cut(s, "@")
 	id, err := ParseID(volume)
 	if err != nil || !ValidComponent(component) {
-		return SnapshotID{}, fault.New(fault.NotFound, "snapshot %q does not exist: a snapshot id has the form POOL/VOLUME@NAME", Printable(s))
+		return SnapshotID{}, fault.New(fault.NotFound, "snapshot %q does not exist: a snapshot ID must have the form POOL/VOLUME@NAME", Printable(s))
 	}
 	return SnapshotID{Volume: id, Component: component}, nil
 }
 
-// groupMark separates the pool from the name in a group snapshot id. It contains two
-// slashes, so a group id cannot be mistaken for a volume id, which has only one slash.
+// groupMark separates the pool from the name in a group snapshot ID. It contains two
+// slashes, so a group ID cannot be mistaken for a volume ID, which has only one slash.
 const groupMark = "/group/"
 
 // GroupID identifies a group snapshot in CSI requests.
@@ -46,15 +46,15 @@ func (id GroupID) String() string { return id.Pool + groupMark + id.Component }
 // snapshot outside the group can get the same name.
 func (id GroupID) Member() string { return NameComponent("group\x00" + id.Component) }
 
-// ParseGroupID parses a group snapshot id. It returns fault.Invalid for an empty id and
-// fault.NotFound for a malformed id.
+// ParseGroupID parses a group snapshot ID. It returns fault.Invalid for an empty ID and
+// fault.NotFound for a malformed ID.
 func ParseGroupID(s string) (GroupID, error) {
 	if s == "" {
-		return GroupID{}, fault.New(fault.Invalid, "the group snapshot id is empty")
+		return GroupID{}, fault.New(fault.Invalid, "the group snapshot ID is empty")
 	}
 	pool, component, ok := strings.Cut(s, groupMark)
 	if !ok || !ValidPool(pool) || !ValidComponent(component) {
-		return GroupID{}, fault.New(fault.NotFound, "group snapshot %q does not exist: its id has the form POOL/group/NAME", Printable(s))
+		return GroupID{}, fault.New(fault.NotFound, "group snapshot %q does not exist: its ID must have the form POOL/group/NAME", Printable(s))
 	}
 	return GroupID{Pool: pool, Component: component}, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// foreignSnapshots returns snapshot ids that the driver never creates.
+// foreignSnapshots returns snapshot IDs that the driver never creates.
 func foreignSnapshots() []string {
 	list := []string{
 		"tank/v", "tank/v@", "@s", "tank/@s", "/v@s", "v@s", "tank/v@s@t", "tank/v@@s", "tank/v@.clone.x", "tank/v@-r", "tank/v@_s",

@@ -6,5 +6,5 @@ import (
 	guuid "github.com/google/uuid"
 )
 
-// NewUUID returns a random uuid in the format that ValidUUID accepts.
+// NewUUID returns a random UUID in the format that ValidUUID accepts.
 func NewUUID() string { return strings.ReplaceAll(guuid.NewString(), "-", "") }

@@ -12,7 +12,7 @@ type Volume struct {
 	Context map[string]string
 	// Source is the snapshot or volume that provided the initial data, if any.
 	Source Source
-	// Nodes contains the sorted ids of the nodes to which the volume is published.
+	// Nodes contains the sorted IDs of the nodes to which the volume is published.
 	Nodes []string
 }
 
@@ -38,7 +38,7 @@ type Snapshot struct {
 	SizeBytes int64
 	// Created is the snapshot's creation time according to this host's clock. It never changes.
 	Created time.Time
-	// GroupID is the id of the snapshot's group, or "".
+	// GroupID is the ID of the snapshot's group, or "".
 	GroupID string
 }
 
@@ -46,6 +46,6 @@ type Snapshot struct {
 type Group struct {
 	ID      string
 	Created time.Time
-	// Snapshots are the members, sorted by id.
+	// Snapshots are the members, sorted by ID.
 	Snapshots []Snapshot
 }

@@ -117,9 +117,9 @@ const zvolDir = "/dev/zvol/"
 // rule replaces spaces in the name with plus signs.
 func DevicePath(dataset string) string { return zvolDir + strings.ReplaceAll(dataset, " ", "+") }
 
-// RecreateDevice makes the kernel remove and recreate the device of an unused zvol. The
-// device argument is a path returned by DevicePath. An interrupted call can leave the zvol
-// without a device; calling RecreateDevice again restores the device.
+// RecreateDevice makes the kernel remove and recreate the device of an unused zvol. device is a
+// path returned by DevicePath. An interrupted call can leave the zvol without a device; calling
+// RecreateDevice again restores the device.
 func (c *Client) RecreateDevice(ctx context.Context, device string) error {
 	name := strings.TrimPrefix(device, zvolDir)
 	err := c.setVolmodes(ctx, name)

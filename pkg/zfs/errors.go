@@ -154,7 +154,6 @@ func textAfterName(text, name string) (string, bool) {
 	return "", false
 }
 
-// withCause returns err with its cause replaced.
 func withCause(err, cause error) error {
 	var c *causeError
 	if errors.As(err, &c) {

@@ -127,8 +127,9 @@ func keyPipe(key []byte) (*os.File, error) {
 	return read, nil
 }
 
-// unlockPartial loads the key of an unfinished copy. It returns false if the copy was started
-// with another key. If key is nil, the result is true only if the copy has no key of its own.
+// unlockPartial loads the key of an unfinished copy, and reports whether the copy can be
+// resumed. That requires the key with which the copy was started. A nil key stands for a copy
+// that is not an encryption root.
 func (c *Client) unlockPartial(ctx context.Context, part Dataset, key []byte) (bool, error) {
 	if isRoot := part.EncryptionRoot() == part.Name; !isRoot || key == nil {
 		return !isRoot && key == nil, nil

@@ -106,7 +106,8 @@ func (m *hostModule) use(fn func(*connection) error) error {
 	return errors.Join(fn(&connection{fd: fd, request: &moduleRequest{}, output: make([]byte, firstOutputBytes)}), unix.Close(fd))
 }
 
-// connection is an open /dev/zfs. After an ioctl, request and output contain the response.
+// connection is an open /dev/zfs with the buffers for its ioctls. The kernel writes its response
+// into both: fixed fields into request, and the encoded properties into output.
 type connection struct {
 	fd      int
 	request *moduleRequest

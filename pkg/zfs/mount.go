@@ -29,9 +29,9 @@ func (c *Client) MountedAt(_ context.Context, dataset string) (string, bool, err
 // isDatasetRoot reports whether m mounts a whole ZFS filesystem, not a subdirectory.
 func isDatasetRoot(m mount.Info) bool { return m.FSType == "zfs" && m.Root == "/" }
 
-// Mount mounts a filesystem at dir. It calls mount(2) directly, because `zfs mount` would
-// run exportfs. The directory is created if necessary and must be empty. The atime argument
-// is the value of the dataset's atime property.
+// Mount mounts a filesystem at dir. It calls mount(2) directly, because `zfs mount` would run
+// exportfs. The directory is created if necessary and must be empty. atime is the value of the
+// dataset's atime property.
 //
 // Mount returns ErrNoKey if the encryption key is not loaded. It returns unix.EBUSY if the
 // dataset is already mounted anywhere, although the kernel would allow a second mount.

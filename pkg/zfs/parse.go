@@ -49,9 +49,9 @@ func parseKeys(out string) (map[key]bool, error) {
 	return keys, nil
 }
 
-// parseFramed parses `zfs get` output that has the columns in framedColumns, and adds the
-// wanted properties to b. The separator argument is the name of a dummy property that is
-// never set. The output line of that property marks the start of each record.
+// parseFramed parses `zfs get` output that has the columns in framedColumns, and adds the wanted
+// properties to b. separator is the name of a dummy property that is never set. The output line
+// of that property marks the start of each record.
 func parseFramed(out, separator string, wanted map[key]bool, b *builder) error {
 	mark := "\t" + separator + "\t-\t-\n"
 	if strings.Count(out, separator) != strings.Count(out, mark) {

@@ -70,8 +70,8 @@ func TestEncryptedVolumesWithAMisbehavingKMS(t *testing.T) {
 	want := func(err error, code codes.Code, text string) {
 		t.Helper()
 		t.Log(err)
-		if s := status.Convert(err); s.Code() != code || err != nil && !(strings.Contains(s.Message(), text) && strings.Contains(s.Message(), `KMS "a" (key id "key-`)) {
-			t.Errorf("got %v, want %s with the key id and %q", err, code, text)
+		if s := status.Convert(err); s.Code() != code || err != nil && !(strings.Contains(s.Message(), text) && strings.Contains(s.Message(), `KMS "a" (key ID "key-`)) {
+			t.Errorf("got %v, want %s with the key ID and %q", err, code, text)
 		}
 	}
 	publish := func(l *testVolume) error {

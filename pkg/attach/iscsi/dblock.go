@@ -32,9 +32,8 @@ type databaseLock struct {
 	maxAge time.Duration
 
 	mu sync.Mutex
-	// The field seen identifies the most recently observed lock, and the field since is the time
-	// when that lock was first observed. They are stored between calls, so that a series of
-	// short calls can still detect a stale lock.
+	// seen identifies the most recently observed lock. since is the time of its first observation.
+	// They are stored between calls, so that a series of short calls can still detect a stale lock.
 	seen  acquisition
 	since time.Time
 }

@@ -11,8 +11,8 @@ import (
 
 var initiatorName = regexp.MustCompile(`(?m)^(InitiatorName=\S|GenerateName=yes)`)
 
-// StartProblem returns the cause and the remedy if a missing setting keeps the service iscsid from
-// starting. The argument root is the node's root directory.
+// StartProblem returns the cause and the remedy if a missing setting keeps the service iscsid
+// from starting. root is the node's root directory.
 //
 // Tarn needs neither file, but the service of Debian and Ubuntu tests both (startup-checks.sh).
 // Other distributions create the name in iscsi-init.service.

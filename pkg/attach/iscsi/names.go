@@ -23,7 +23,7 @@ func (n Names) Parse(publishContext map[string]string) (attach.Target, chap.Mode
 	}
 	if own := n.Scheme.Initiator(n.Node); c.Initiator != own {
 		return attach.Target{}, "", fault.New(fault.Precondition,
-			"the target allows initiator %s, but this node's initiator is %s: set the same --instance and iqn prefix on the controller and on the node",
+			"the target allows initiator %s, but this node's initiator is %s: set the same --instance and IQN prefix on the controller and on the node",
 			c.Initiator, own)
 	}
 	return attach.Target{IQN: c.IQN, Portals: c.Portals, LUN: c.LUN, Serial: c.Serial, Initiator: c.Initiator}, c.CHAP, nil

@@ -13,8 +13,7 @@ var (
 )
 
 // HostOptions is like Options, but also overrides the node's nfsmount.conf(5) where that file
-// would make a mount soft or send it to the background. The argument root is the node's root
-// directory.
+// would make a mount soft or send it to the background. root is the node's root directory.
 //
 // mount.nfs appends the file's options unless it finds their names (conf_parse_mntopts in
 // utils/mount/configfile.c), and the kernel uses the last of "soft" and "hard".

@@ -20,7 +20,7 @@ type Mode string
 
 // The authentication modes.
 const (
-	// Derived computes the password from the node's key and the volume's uuid.
+	// Derived computes the password from the node's key and the volume's UUID.
 	Derived Mode = "derived"
 	// Secrets reads the credentials from the secrets of the CSI request.
 	Secrets Mode = "secrets"
@@ -103,7 +103,7 @@ func mac(key []byte, text string) []byte {
 // compromised node cannot compute the passwords of other nodes.
 func NodeKey(master Key, node string) Key { return mac(master, node) }
 
-// Derive returns the credentials of a node for the volume with the given uuid. They always
+// Derive returns the credentials of a node for the volume with the given UUID. They always
 // include mutual CHAP, so that the node can detect an impostor target.
 func Derive(nodeKey Key, node, uuid string) Credentials {
 	return Credentials{

@@ -17,9 +17,9 @@ import (
 // ErrNotRunning means that no daemon listens on the socket. The call has had no effect.
 var ErrNotRunning = errors.New("the daemon is not running")
 
-// Call runs the method in the daemon that listens on the socket. It passes each progress
-// report to the function report, which can be nil. If the handler fails, Call returns an error
-// with the same text and the same fault kind.
+// Call runs the method in the daemon that listens on the socket. It calls report, unless that is
+// nil, with each progress report. If the handler fails, Call returns an error with the same text
+// and the same fault kind.
 func (m Method[Request, Report, Result]) Call(ctx context.Context, socket string, request Request, report func(Report)) (result Result, err error) {
 	response, err := post(ctx, socket, string(m), request)
 	if err != nil {

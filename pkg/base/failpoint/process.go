@@ -32,10 +32,10 @@ var ErrInjected = errors.New("a fault was injected")
 const hangPoll = 20 * time.Millisecond
 
 // process injects faults into the current process. It follows the file "plan" in dir, which
-// contains a plan id, an action and a number N. The action is applied to the Nth side
+// contains a plan ID, an action and a number N. The action is applied to the Nth side
 // effect.
 //
-// Each side effect adds a line to the file "log". The numbering restarts when the plan id
+// Each side effect adds a line to the file "log". The numbering restarts when the plan ID
 // changes. Side effects are ignored while the plan file is missing.
 type process struct {
 	dir string

@@ -37,8 +37,8 @@ var (
 type Error struct {
 	Kind error
 	Text string
-	// Cause is the error that was wrapped with %w, or nil. The Text field already includes the
-	// message of this error.
+	// Cause is the error that was wrapped with %w, or nil. Text already includes the message of this
+	// error.
 	Cause error
 }
 

@@ -43,7 +43,7 @@ type Holder struct {
 	Parents []string `json:"parents"`
 }
 
-// String returns the daemon's process id and parent datasets, for use in messages.
+// String returns the daemon's process ID and parent datasets, for use in messages.
 func (h Holder) String() string {
 	return fmt.Sprintf("tarn process %d (parent %s)", h.PID, strings.Join(h.Parents, ", "))
 }

@@ -23,7 +23,7 @@ const maxStuck = 8
 
 // Spec describes an operation.
 type Spec struct {
-	// The What field is the operation's name for use in messages, such as "CreateVolume".
+	// What is the operation's name for use in messages, such as "CreateVolume".
 	What string
 	// Keys lists the locks that the operation needs exclusively. They are all acquired in one
 	// atomic step.

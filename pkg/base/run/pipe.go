@@ -38,9 +38,9 @@ func (e *PipeError) Unwrap() []error {
 // the stdout of the second command. The piped data does not pass through this process. When
 // ctx ends, the process groups of both commands are killed.
 //
-// If the second command exits early, the first gets SIGPIPE. If the first command exits
-// early, the second sees a normal EOF and must detect the truncation itself. The Stdin field
-// of the second command is ignored. Any error is a *PipeError.
+// If the second command exits early, the first gets SIGPIPE. If the first command exits early,
+// the second sees a normal EOF and must detect the truncation itself. The second command's Stdin
+// is ignored. Any error is a *PipeError.
 func (r *Runner) Pipe(ctx context.Context, from, to Cmd) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, &PipeError{From: from.startError(err), To: to.startError(err)}

@@ -97,8 +97,8 @@ func New(c config.Config, r Runner) *Checker {
 	}
 }
 
-// probe is a single check. Its do function passes each finding to the add callback. Once ctx
-// is canceled, the function reports the cancellation and nothing else.
+// probe is a single check. do passes each finding to add. Once ctx is canceled, do reports the
+// cancellation and nothing else.
 type probe struct {
 	name string
 	do   func(ctx context.Context, add func(...Finding))

@@ -25,7 +25,7 @@ func kmsPlugin(ctx context.Context, k config.KMS) Finding {
 	if err != nil {
 		return fail(name, "start the plugin, or read its log", "%v", err)
 	}
-	return ok(name, "healthy, key id %q", wrapped.KeyID)
+	return ok(name, "healthy, key ID %q", wrapped.KeyID)
 }
 
 func newKMSClient(k config.KMS) (*kms.Client, error) {
@@ -36,7 +36,7 @@ func newKMSClient(k config.KMS) (*kms.Client, error) {
 	return kms.New(kms.Config{Name: k.Name, Socket: socket, Timeout: k.Timeout})
 }
 
-// refusedKeys returns the datasets whose key id a healthy plugin refuses, and one of its errors.
+// refusedKeys returns the datasets whose key ID a healthy plugin refuses, and one of its errors.
 // kmsPlugin reports all other problems of the plugin.
 func refusedKeys(ctx context.Context, plugin config.KMS, keys []keyring.ManagedKey) (datasets []string, cause error) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(k keyring.ManagedKey) bool { return k.KMS != plugin.Name || k.Wrapped.KeyID == "" })
@@ -62,7 +62,7 @@ func refusedKeys(ctx context.Context, plugin config.KMS, keys []keyring.ManagedK
 }
 
 // keysLoaded checks that the encryption keys of the parent and its volumes are loaded. It also
-// checks that each wrapped key is readable and that its KMS still has the key id, so that the
+// checks that each wrapped key is readable and that its KMS still has the key ID, so that the
 // daemon can load the key again.
 func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.Pool, d zfs.Dataset) Finding {
 	what := "encryption of " + p.Parent

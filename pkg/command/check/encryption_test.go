@@ -12,10 +12,10 @@ import (
 
 func TestKMSPlugin(t *testing.T) {
 	plugin := fakekms.Start(t)
-	for text, behavior := range map[string]fakekms.Behavior{"healthy, key id": {}, "sealed": {Healthz: "sealed"}, "different key": {WrongPlaintext: true}} {
+	for text, behavior := range map[string]fakekms.Behavior{"healthy, key ID": {}, "sealed": {Healthz: "sealed"}, "different key": {WrongPlaintext: true}} {
 		plugin.Set(behavior)
 		f := kmsPlugin(t.Context(), config.KMS{Name: "local", Endpoint: plugin.Endpoint(), Timeout: time.Minute})
-		if (f.Status == OK) != (text == "healthy, key id") || !strings.Contains(f.Found, text) {
+		if (f.Status == OK) != (text == "healthy, key ID") || !strings.Contains(f.Found, text) {
 			t.Errorf("%s: %+v", text, f)
 		}
 	}

@@ -153,8 +153,8 @@ func exportProblem(ctx context.Context, l statusReader, w publish.DesiredExport,
 	return "", nil
 }
 
-// finding returns the result for one protocol. The early argument is a warning that the NFS
-// server started before the pool was imported, or "".
+// finding returns the result for one protocol. early is a warning that the NFS server started
+// before the pool was imported, or "".
 func (s comparison) finding(protocol, pool, early string) Finding {
 	what := protocol + " exports of " + pool
 	var texts []string

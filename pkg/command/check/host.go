@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
-// host reads system files, such as those in /proc, /sys and /etc. These reads cannot block
-// on a pool or on the network. The root field is "/" except in tests.
+// host reads system files, such as those in /proc, /sys and /etc. These reads cannot block on a
+// pool or on the network. root is "/" except in tests.
 type host struct{ root string }
 
 func (h host) path(name string) string { return filepath.Join(h.root, name) }
@@ -89,7 +89,6 @@ func (h host) hasSocket(name string) bool {
 	return err == nil && strings.Contains(sockets, name)
 }
 
-// clockState is the state of the system clock.
 type clockState struct {
 	now          time.Time
 	synchronized bool

@@ -48,9 +48,9 @@ func (c *Checker) lvm(ctx context.Context, add func(...Finding)) {
 	add(lvmFinding(conf, used, c.zvolNames()))
 }
 
-// lvmFinding reports whether LVM scans zvols. The devices argument is the content of LVM's
-// devices file, or nil if LVM does not use that file. Without a devices file, the filters in
-// conf determine what LVM scans.
+// lvmFinding reports whether LVM scans zvols. devices is the content of LVM's devices file, or
+// nil if LVM does not use that file. Without a devices file, the filters in conf determine what
+// LVM scans.
 func lvmFinding(conf lvmConfig, devices *string, zvols []string) Finding {
 	if devices != nil {
 		if strings.Contains(*devices, "/dev/zd") || strings.Contains(*devices, "/dev/zvol") {

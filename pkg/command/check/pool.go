@@ -80,8 +80,8 @@ func (c *Checker) readParent(ctx context.Context, client *zfs.Client, parent str
 	return client.Get(ctx, parent)
 }
 
-// parent checks the dataset under which volumes are created. The arguments d and err are the
-// results of readParent.
+// parent checks the dataset under which volumes are created. d and err are the results of
+// readParent.
 func (c *Checker) parent(p config.Pool, d zfs.Dataset, err error) Finding {
 	what := "parent " + p.Parent
 	owner, marked := d.Own(volume.PropDriver)

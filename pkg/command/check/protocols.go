@@ -30,7 +30,6 @@ func (c *Checker) protocols() []protocolChecks {
 	return enabled
 }
 
-// modules returns a probe for kernel modules.
 func (c *Checker) modules(name string, modules ...string) probe {
 	return c.simpleProbe(name, func() Finding { return c.module(name, modules...) })
 }

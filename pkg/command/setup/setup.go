@@ -213,8 +213,8 @@ func (s *setup) repairs(ctx context.Context, cfg config.Config) ([]step, error) 
 			steps = append(steps, s.command("zfs", "create", "-p", subject))
 		case kind == "instance" && len(cfg.Pools) == 0: // this check is repeated after the pool is chosen
 		case slices.Contains([]string{"mountd", "portal", "configfs", "chap", "encryption", "volumes", "kms"}, kind), strings.Contains(f.Name, "exports of "):
-			// Starting the units or a later step can correct these failures. The final check reports any
-			// that remain.
+			// These checks can fail until init has created the key and started the units. They do not block
+			// the setup, and init repeats them at the end.
 		default:
 			blocking = append(blocking, f)
 		}

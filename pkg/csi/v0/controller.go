@@ -16,7 +16,7 @@ type Controller interface {
 	// UnpublishStrict is like ControllerUnpublishVolume, but returns fault.NotFound for an
 	// unknown volume or node, as v0 requires.
 	UnpublishStrict(context.Context, *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error)
-	// ListUnbounded is ListVolumes without a limit on the message size. The id of
+	// ListUnbounded is ListVolumes without a limit on the message size. The ID of
 	// any entry is a valid starting token.
 	ListUnbounded(context.Context, *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error)
 }

@@ -71,7 +71,7 @@ func (s *node) NodeUnpublishVolume(ctx context.Context, req *csiv0.NodeUnpublish
 	return &csiv0.NodeUnpublishVolumeResponse{}, nil
 }
 
-// NodeGetId returns the node id from NodeGetInfo.
+// NodeGetId returns the node ID from NodeGetInfo.
 func (s *node) NodeGetId(ctx context.Context, _ *csiv0.NodeGetIdRequest) (*csiv0.NodeGetIdResponse, error) {
 	answer, err := s.v1.NodeGetInfo(ctx, &csi.NodeGetInfoRequest{})
 	if err != nil {

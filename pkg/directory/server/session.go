@@ -212,8 +212,8 @@ func (s *session) send(response proto.Message) error {
 	return s.SendMsg(response)
 }
 
-// describe returns the status of the session's subscriber. The Pending field lists the pools in
-// entries whose current report the subscriber has not acknowledged.
+// describe returns the status of the session's subscriber. Pending lists the pools in entries
+// whose current report the subscriber has not acknowledged.
 func (s *session) describe(entries map[string]entry) directory.Subscriber {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -80,10 +80,10 @@ func (t tree) addACLs(spec targetSpec, s state) error {
 // addACL creates an ACL. It sets the credentials before it maps the LUN, so a node cannot
 // reach the disk by logging in early.
 //
-// A read-only mapping must be read-only from the start, but its write_protect attribute
-// cannot be set in advance. addACL therefore sets prod_mode_write_protect on the portal
-// group, and the new mapping inherits that value. The protect argument points to the current
-// value of prod_mode_write_protect.
+// A read-only mapping must be read-only from the start, but its write_protect attribute cannot
+// be set in advance. addACL therefore sets prod_mode_write_protect on the portal group, and the
+// new mapping inherits that value. protect points to the current value of
+// prod_mode_write_protect.
 func (t tree) addACL(spec targetSpec, a aclState, protect *string) error {
 	dir := spec.acl(a.initiator)
 	if err := t.mkdir(dir); err != nil {

@@ -85,8 +85,8 @@ func HostDevice(path string) (_ Device, err error) {
 	return Device{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev), SizeBytes: int64(size), handle: descriptor(fd)}, nil
 }
 
-// checkZvol verifies that fd refers to the expected zvol. The name argument is the zvol's
-// path relative to /dev/zvol. In such paths, udev replaces spaces with plus signs.
+// checkZvol verifies that fd refers to the expected zvol. name is the zvol's path relative to
+// /dev/zvol. In such paths, udev replaces spaces with plus signs.
 func checkZvol(fd int, name string) error {
 	var buf [zvolNameBytes]byte
 	if err := ioctl(fd, blkZNAME, unsafe.Pointer(&buf)); err != nil {

@@ -52,9 +52,9 @@ type aclState struct {
 	authentication string
 	// target is the path of the portal group's LUN that this ACL links to, or "".
 	target string
-	// protect is the value of the write_protect attribute, or "" if the LUN is not mapped. Use
-	// this field, not the target field, to test whether the LUN is mapped. When the backstore is
-	// unlinked, the kernel destroys the mapping permanently, but the ACL's link remains.
+	// protect is the value of the write_protect attribute, or "" if the LUN is not mapped. Unlike
+	// target, it shows whether the LUN is mapped. When the backstore is unlinked, the kernel
+	// destroys the mapping permanently, but the ACL's link remains.
 	protect string
 	// extra is the name of an unexpected LUN in the ACL, or "".
 	extra string

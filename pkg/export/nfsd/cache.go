@@ -39,8 +39,8 @@ func (k caches) file(cache, name string) string { return filepath.Join(k.proc, "
 
 // cacheEntry is an entry of the handle cache or of the export cache.
 type cacheEntry struct {
-	// handle is true if the entry is from the handle cache. There, an entry that denies access
-	// has no path.
+	// handle is true for an entry of the handle cache. Such an entry has a path only if it grants
+	// access.
 	handle       bool
 	domain, path string
 	// fsid is the filesystem ID of a volume's handle, in the form of a request.
@@ -107,7 +107,6 @@ func escapeWord(path string) string {
 	return mount.Escape(path, func(c byte) bool { return c <= ' ' || c == '\\' || c >= 0x7f })
 }
 
-// isAtOrBelow reports whether path is dir or lies below it.
 func isAtOrBelow(path, dir string) bool {
 	rest, ok := strings.CutPrefix(path, dir)
 	return ok && (rest == "" || rest[0] == '/' || dir == "/")

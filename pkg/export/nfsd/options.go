@@ -108,7 +108,7 @@ func parseOptions(s string) options {
 }
 
 // parseAnon converts an anonuid or anongid value to unsigned form. mountd's table shows
-// these ids as signed numbers.
+// these IDs as signed numbers.
 func parseAnon(s string) string {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && n >= -1<<31 && n < 1<<32 {
 		return strconv.FormatUint(uint64(uint32(n)), 10)

@@ -63,7 +63,7 @@ func (e *Exporter) ResumeClients(ctx context.Context) {
 type handleRequest struct{ client, fsid string }
 
 // parseHandleRequests parses the kernel's requests. Each line contains a client, a handle
-// type and a filesystem id. Only requests of type fsidUUID16 are returned, because volumes
+// type and a filesystem ID. Only requests of type fsidUUID16 are returned, because volumes
 // always have that type.
 func parseHandleRequests(raw string) map[handleRequest]bool {
 	requests := map[handleRequest]bool{}
@@ -101,7 +101,7 @@ func (e *Exporter) answerOverdue(before map[handleRequest]bool) (map[handleReque
 	return open, errors.Join(errs...)
 }
 
-// mountedSources returns a map from filesystem id to path for the mounted exports of this
+// mountedSources returns a map from filesystem ID to path for the mounted exports of this
 // instance. If one path cannot be examined, the remaining paths are returned together with
 // the error.
 func (e *Exporter) mountedSources() (map[string]string, error) {

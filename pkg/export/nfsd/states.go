@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	// stateStart matches the NFSv4 state id at the start of a record. A state id consists of a
-	// generation, a client id and a counter. The pattern captures the client id.
+	// stateStart matches the NFSv4 state ID at the start of a record. A state ID consists of a
+	// generation, a client ID and a counter. The pattern captures the client ID.
 	stateStart = regexp.MustCompile(`(?m)^- 0x[0-9a-f]{8}([0-9a-f]{16})[0-9a-f]{8}: \{ `)
 	superblock = regexp.MustCompile(`^[^"]*superblock: "([0-9a-f]+:[0-9a-f]+):`)
 	// filename captures the file name in a record. The kernel does not escape file names, so the
@@ -47,8 +47,8 @@ func fileOn(text, device string) (string, bool) {
 // fs/nfsd/nfs4state.c).
 //
 // A crafted file name can contain lines that look like records. A line therefore starts a
-// new record only if it has the same client id as the first record. Users of a mount cannot
-// read that id, so they cannot forge it.
+// new record only if it has the same client ID as the first record. Users of a mount cannot
+// read that ID, so they cannot forge it.
 func splitStates(text string) []string {
 	var states []string
 	client, start := "", 0

@@ -30,9 +30,10 @@ type key struct {
 
 // id returns the public name of the key, which consists of its number and its fingerprint. A
 // number can be reused after the file is restored from a backup, but the fingerprint keeps the
-// id unique. The fingerprint also lets parseKeys detect a damaged line.
+// ID unique. The fingerprint also lets parseKeys detect a damaged line.
 func (k key) id() string {
 	mac := hmac.New(sha256.New, k.secret[:])
+	// This text is part of every stored key ID, so it must not change.
 	mac.Write(fmt.Appendf(nil, "tarn kms key id %d", k.number))
 	return fmt.Sprintf("%d-%x", k.number, mac.Sum(nil)[:8])
 }
@@ -52,11 +53,11 @@ func parseKeys(text string) ([]key, error) {
 		number, numberErr := strconv.ParseUint(digits, 10, 32)
 		secret, secretErr := hex.DecodeString(fields[len(fields)-1])
 		if len(fields) != 2 || numberErr != nil || secretErr != nil || len(secret) != keyBytes {
-			return nil, fmt.Errorf("line %d is not a key id followed by 64 hexadecimal digits: use a file that `tarn kms rotate` created", i+1)
+			return nil, fmt.Errorf("line %d is not a key ID followed by 64 hexadecimal digits: use a file that `tarn kms rotate` created", i+1)
 		}
 		k := key{number, [keyBytes]byte(secret)}
 		if !strings.EqualFold(k.id(), fields[0]) {
-			return nil, fmt.Errorf("the key in line %d does not match its id: restore this line from a backup", i+1)
+			return nil, fmt.Errorf("the key in line %d does not match its ID: restore this line from a backup", i+1)
 		}
 		keys = append(keys, k)
 	}

@@ -28,7 +28,7 @@ type service struct {
 	api.UnimplementedKeyManagementServiceServer
 	path string
 	log  logrus.FieldLogger
-	// logged is the key id or error text that was logged last.
+	// logged is the key ID or error text that was logged last.
 	logged atomic.Value
 }
 
@@ -80,7 +80,7 @@ func (s *service) Status(context.Context, *api.StatusRequest) (*api.StatusRespon
 }
 
 // Encrypt encrypts with the newest key. The ciphertext consists of nonce, data and tag. The
-// tag also covers the key id.
+// tag also covers the key ID.
 func (s *service) Encrypt(_ context.Context, r *api.EncryptRequest) (*api.EncryptResponse, error) {
 	if n := len(r.Plaintext); n == 0 || n > maxPlaintext {
 		return nil, status.Errorf(codes.InvalidArgument, "the plaintext has %d bytes; it must have 1 to %d", n, maxPlaintext)
@@ -105,7 +105,7 @@ func (s *service) Decrypt(_ context.Context, r *api.DecryptRequest) (*api.Decryp
 	}
 	i := slices.IndexFunc(keys, func(k key) bool { return k.id() == r.KeyId })
 	if i < 0 {
-		return nil, status.Errorf(codes.NotFound, "the key file %s has no key with this id", s.path)
+		return nil, status.Errorf(codes.NotFound, "the key file %s has no key with this ID", s.path)
 	}
 	gcm, err := newGCM(keys[i])
 	if err != nil {

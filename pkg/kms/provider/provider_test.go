@@ -17,7 +17,7 @@ func newService(path string) *service {
 	return &service{path: path, log: log}
 }
 
-// Node.js computed this ciphertext and the key id. Both formats must stay readable.
+// Node.js computed this ciphertext and the key ID. Both formats must stay readable.
 func TestStoredCiphertextDecryptsOnlyUnchanged(t *testing.T) {
 	other := key{number: 2}
 	s := newService(keyFile(t, other.line()+storedLine))

@@ -26,7 +26,7 @@ const lockTimeout = time.Minute
 
 var errLocked = errors.New("another process has locked the file: try again")
 
-// Rotate atomically adds a key to a key file and returns the key's id. It creates the file
+// Rotate atomically adds a key to a key file and returns the key's ID. It creates the file
 // and its directory if necessary. Several processes may rotate the same file at once.
 func Rotate(ctx context.Context, path string) (id string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
@@ -102,7 +102,7 @@ func appendKey(path string) (string, error) {
 	return id, atomicfile.Replace(path, []byte(text), 0o600)
 }
 
-// addKey returns the text of a key file with a new key, and the id of that key.
+// addKey returns the text of a key file with a new key, and the ID of that key.
 func addKey(text string, keys []key) (longer, id string, err error) {
 	next := key{number: 1}
 	if len(keys) > 0 {

@@ -21,7 +21,7 @@ const (
 
 var errNoSecret = errors.New("the input is not a Secret: pipe in the output of `kubectl -n tarn get secret tarn-kms-keys -o json`, and use `kubectl exec -i`")
 
-// NewSecret returns the manifest of a Kubernetes Secret with a new key file, and the id of its key.
+// NewSecret returns the manifest of a Kubernetes Secret with a new key file, and the ID of its key.
 //
 // The manifest has a random uid. The API server ignores a uid when it creates an object, and
 // refuses an update with another uid. So `kubectl apply` and `kubectl replace` cannot overwrite
@@ -40,7 +40,7 @@ func NewSecret(name string) (manifest []byte, id string, err error) {
 }
 
 // RotateSecret reads the manifest of a Secret as JSON or YAML, and returns the manifest with an
-// additional key and the id of that key. All other fields stay, so resourceVersion makes the API
+// additional key and the ID of that key. All other fields stay, so resourceVersion makes the API
 // server refuse the result if the Secret has changed in the meantime. Errors never quote the input.
 func RotateSecret(r io.Reader) (manifest []byte, id string, err error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))

@@ -85,7 +85,7 @@ func TestRotateSecretRefusesToLoseKeys(t *testing.T) {
 
 		"kind: Secret":                          "has no key",
 		secretWith("", header):                  "has no key",
-		secretWith("", "2"+line[1:]):            "does not match its id",
+		secretWith("", "2"+line[1:]):            "does not match its ID",
 		"kind: Secret\ndata: {kms.keys: '1-a'}": "base64",
 
 		secretWith("ownerReferences: [{kind: SealedSecret}]", line):          "ownerReferences",

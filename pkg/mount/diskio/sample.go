@@ -23,7 +23,6 @@ type Sample struct {
 
 var zeros [4096]byte
 
-// add appends data to the sample.
 func (s *Sample) add(data []byte) {
 	if s.Bytes < HeaderBytes {
 		copy(s.Header[s.Bytes:], data)

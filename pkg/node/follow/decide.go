@@ -84,7 +84,6 @@ func (t *Table) isInUse(ctx context.Context, pool string) (bool, error) {
 	return staged || err != nil, err
 }
 
-// without returns the answers without the refused reports.
 func without(answers []directory.Answer, refused map[string][]hostReport) []directory.Answer {
 	answers = slices.Clone(answers)
 	for i, a := range answers {

@@ -55,9 +55,9 @@ func (rs Store) MarkOlderStages() error {
 	return err
 }
 
-// PruneFormatted removes the oldest marker files from FormattedDir. The keep argument is the
-// number of markers to retain for disks that are not staged. The markers of staged disks are
-// never removed.
+// PruneFormatted removes the oldest marker files from FormattedDir. keep is the number of
+// markers to retain for disks that are not staged. The markers of staged disks are never
+// removed.
 func (rs Store) PruneFormatted(keep int) error {
 	dir := filepath.Join(rs.Dir, FormattedDir)
 	entries, err := os.ReadDir(dir)

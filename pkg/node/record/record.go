@@ -64,9 +64,9 @@ func (r *Stage) IsSameVolume(other *Stage) bool {
 		r.Target.Key() == other.Target.Key() && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
 }
 
-// ConflictingField returns the name of the first field in which two stage records conflict,
-// or "" if they agree. Access modes need no comparison. For staging, the access mode only
-// decides whether the mount is read-only, and the ReadOnly field covers that.
+// ConflictingField returns the name of the first field in which two stage records conflict, or
+// "" if they agree. Access modes need no comparison. For staging, the access mode only decides
+// whether the mount is read-only, and ReadOnly covers that.
 func (r *Stage) ConflictingField(other *Stage) string {
 	switch {
 	case r.Protocol != other.Protocol:

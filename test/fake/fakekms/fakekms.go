@@ -32,7 +32,7 @@ type Behavior struct {
 	Healthz string
 	// Version replaces "v2" in the status.
 	Version string
-	// FlapKeyID changes the key id before every call.
+	// FlapKeyID changes the key ID before every call.
 	FlapKeyID bool
 	// LongKeyID and LongCiphertext exceed the API's limits by one byte.
 	LongKeyID, LongCiphertext bool
@@ -148,7 +148,7 @@ func (p *Plugin) Replace() {
 	clear(p.issued)
 }
 
-// KeyID returns the id of the current key: "key-1", "key-2" and so on.
+// KeyID returns the ID of the current key: "key-1", "key-2" and so on.
 func (p *Plugin) KeyID() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,7 +39,7 @@ type World interface {
 	Hit() bool
 	// Reconcile makes the daemon run a reconcile.
 	Reconcile(ctx context.Context) error
-	// Keys runs a subcommand of `tarn keys` for a volume id or for allVolumes.
+	// Keys runs a subcommand of `tarn keys` for a volume ID or for allVolumes.
 	Keys(ctx context.Context, action, target string) error
 	// State lists the resources that volumes occupy on the host.
 	State() ([]string, error)

@@ -29,8 +29,7 @@ const (
 	holdTime = 4 * time.Second
 	// probeTimeout limits the search for a portal that accepts connections. The sum of
 	// probeTimeout and holdTime must stay below the initiator's login timeout.
-	probeTimeout = 2 * time.Second
-	// connectionTimeout limits the life of a connection.
+	probeTimeout      = 2 * time.Second
 	connectionTimeout = 10 * time.Second
 	acceptPause       = 100 * time.Millisecond
 )

@@ -141,10 +141,9 @@ func (h *Host) List(p string) ([]Entry, error) {
 	return list, err
 }
 
-// resolve converts the destination of a symbolic link to a path relative to the root of the
-// FS. The dir argument is the directory that contains the link. configfs reports
-// destinations relative to that directory, even if the link was created with an absolute
-// path.
+// resolve converts the destination of a symbolic link to a path relative to the root of the FS.
+// dir is the directory that contains the link. configfs reports destinations relative to that
+// directory, even if the link was created with an absolute path.
 func (h *Host) resolve(dir, target string) string {
 	if rest, ok := strings.CutPrefix(target, h.root+"/"); ok {
 		return path.Clean(rest)
