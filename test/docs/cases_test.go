@@ -10,6 +10,12 @@ import (
 	"testing"
 )
 
+const (
+	casesPage = "test/cases/README.md"
+	// casesFolder has the tests whose package is "." in the table.
+	casesFolder = "test/cases"
+)
+
 // caseNumbers are all cases; numbers have gaps.
 var caseNumbers = []int{1, 2, 4, 5, 7, 8, 10, 11, 13, 14, 16, 17, 19, 20, 22, 23, 25, 26, 28, 29,
 	31, 32, 34, 35, 37, 38, 40, 41, 43, 44, 46, 47, 49, 50, 52, 53, 55, 56, 58, 59}
@@ -19,7 +25,7 @@ var caseRow = regexp.MustCompile("(?m)^\\| (C\\d\\d) \\| [^|]+ \\| [^|]+ \\| `(T
 // Every case has a row with a test that is named after it, each test exists, and
 // runs where the row says.
 func TestEveryCaseHasATest(t *testing.T) {
-	text := read(t, "docs/development/testing.md")
+	text := read(t, casesPage)
 	named := map[string]bool{}
 	rows := caseRow.FindAllStringSubmatch(text, -1)
 	if lines := strings.Count(text, "\n| C"); lines != len(rows) {
@@ -27,6 +33,9 @@ func TestEveryCaseHasATest(t *testing.T) {
 	}
 	for _, row := range rows {
 		number, test, folder, where := row[1], row[2], row[3], row[4]
+		if folder == "." {
+			folder = casesFolder
+		}
 		named[number] = named[number] || strings.Contains(test, number)
 		found := whereTest(t, folder, test)
 		if found == "" {
@@ -46,12 +55,12 @@ func TestEveryCaseHasATest(t *testing.T) {
 	}
 }
 
-// Every test of test/cases that is named after a case is in the table.
+// Every test of casesFolder that is named after a case is in the table.
 func TestEveryTestOfACaseIsListed(t *testing.T) {
-	text := read(t, "docs/development/testing.md")
-	for _, name := range testsIn(t, "test/cases", `TestC\d\d\w+`) {
+	text := read(t, casesPage)
+	for _, name := range testsIn(t, casesFolder, `TestC\d\d\w+`) {
 		if !strings.Contains(text, "`"+name+"`") {
-			t.Errorf("%s is not in docs/development/testing.md", name)
+			t.Errorf("%s is not in %s", name, casesPage)
 		}
 	}
 }

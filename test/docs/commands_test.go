@@ -215,7 +215,7 @@ func TestEveryCommandIsKnown(t *testing.T) {
 		r := newReader(t)
 		for _, b := range d.Blocks {
 			switch b.Language {
-			case "", "text", "yaml": // what a command prints, pictures; see TestEveryYAMLBlockIsValid
+			case "", "text", "yaml", "mermaid": // what a command prints, pictures; see TestEveryYAMLBlockIsValid
 				continue
 			case "console", "sh", "indented":
 			default:

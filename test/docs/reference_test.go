@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -100,8 +101,33 @@ func TestExampleClaimIsValid(t *testing.T) {
 	}
 }
 
+// diagram matches the source of a diagram, which a reader sees as one picture.
+var diagram = regexp.MustCompile("(?s)```mermaid\n.*?```\n\n")
+
 func TestReadmeIsShort(t *testing.T) {
-	if lines := strings.Count(read(t, "README.md"), "\n"); lines > 70 {
-		t.Errorf("README.md has %d lines, want at most 70", lines)
+	if lines := strings.Count(diagram.ReplaceAllString(read(t, "README.md"), ""), "\n"); lines > 70 {
+		t.Errorf("README.md has %d lines of text, want at most 70", lines)
+	}
+}
+
+func TestPropertiesAreListed(t *testing.T) {
+	var listed []string
+	for _, tb := range tables(t, "docs/development/data-format.md") {
+		if tb.header == "Property" {
+			listed = tb.keys
+		}
+	}
+	properties := regexp.MustCompile(`"(tarn:[a-z]+)(\.?)"`).FindAllStringSubmatch(sources(t, "pkg"), -1)
+	for _, m := range properties {
+		name := m[1]
+		if m[2] != "" {
+			name += ".<name>"
+		}
+		if !slices.Contains(listed, name) {
+			t.Errorf("the data format lacks the property %s", name)
+		}
+	}
+	if len(properties) < 10 {
+		t.Errorf("only %d properties were found", len(properties))
 	}
 }
