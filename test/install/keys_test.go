@@ -152,15 +152,5 @@ func TestSecondHostGetsTheKeysAndKeepsItsOwn(t *testing.T) {
 func TestEveryKeyProcedureHasATest(t *testing.T) {
 	untested := commands(t, kmsPage)
 	delete(untested, secondHostSection)
-	for _, s := range story {
-		if s.page == kmsPage {
-			delete(untested, s.name)
-		}
-	}
-	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(kmsPage, "(.+?)"\)`).FindAllStringSubmatch(read(t, "../k8s/install.go"), -1) {
-		delete(untested, markdown.Parse("# " + call[1]).Headings[0])
-	}
-	for anchor, lines := range untested {
-		t.Errorf("no test runs %q: add the section %s to the story, or to test/k8s/install.go", lines, anchor)
-	}
+	wantTested(t, kmsPage, "kmsPage", untested)
 }

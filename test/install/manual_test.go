@@ -16,6 +16,7 @@ import (
 const (
 	root       = "../.."
 	guide      = "docs/install.md"
+	upgrade    = "docs/upgrade.md"
 	outside    = "deploy/systemd/README.md"
 	encryption = "docs/encryption.md"
 	kmsPage    = "docs/kms.md"
@@ -45,7 +46,7 @@ var story = []step{
 	{"", "unmount-volumes"},
 	{"", reboot},
 	{"", "read-volumes"},
-	{guide, "upgrade-a-storage-host"},
+	{upgrade, "upgrade-a-storage-host"},
 	{"", "demo-from-the-image"},
 	{"", "interrupt-the-demo"},
 	{guide, "uninstall-from-a-host"},
@@ -90,6 +91,27 @@ func TestEveryCommandOfTheGuideHasATest(t *testing.T) {
 		delete(untested, markdown.Parse("# " + call[1]).Headings[0])
 	}
 	for anchor, lines := range untested {
+		t.Errorf("no test runs %q: add the section %s to the story, or to test/k8s/install.go", lines, anchor)
+	}
+}
+
+func TestEveryCommandOfTheUpgradeHasATest(t *testing.T) {
+	wantTested(t, upgrade, "upgradePage", commands(t, upgrade))
+}
+
+// wantTested fails for each section that neither the story nor the Kubernetes test runs. constant
+// is the name of the page in test/k8s.
+func wantTested(t *testing.T, page, constant string, sections map[string][]string) {
+	t.Helper()
+	for _, s := range story {
+		if s.page == page {
+			delete(sections, s.name)
+		}
+	}
+	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(`+constant+`, "(.+?)"\)`).FindAllStringSubmatch(read(t, "../k8s/install.go"), -1) {
+		delete(sections, markdown.Parse("# " + call[1]).Headings[0])
+	}
+	for anchor, lines := range sections {
 		t.Errorf("no test runs %q: add the section %s to the story, or to test/k8s/install.go", lines, anchor)
 	}
 }

@@ -178,7 +178,7 @@ func (c *cluster) deleteAll(ctx context.Context) (string, error) {
 	return "", c.gone(ctx, "pods,volumesnapshots,pvc,volumesnapshotcontents,volumeattachments,pv")
 }
 
-// kept lists the empty datasets that are expected to remain. See docs/limitations.md.
+// kept lists the empty datasets that are expected to remain. See docs/development/data-format.md.
 var kept = []string{"tank", "tank/csi", "tank/csi/.tombstones", "tank/csi/.incoming"}
 
 // isEmpty checks that the pool and the host have no leftovers of any volume.

@@ -35,7 +35,7 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 		c.sectionOf(kmsPage, "Back up the Secret"),
 		act{"the volume's key is wrapped by the new key", c.rewrap},
 		c.release(nextVersion),
-		c.section("Upgrade a cluster"),
+		c.sectionOf(upgradePage, "Upgrade a cluster"),
 		act{"the pods still write to their volumes", c.survivedUpgrade},
 		act{"pods are deleted, volumes detached", c.deletePods},
 		act{"a second node joins", c.joinLate},
@@ -81,7 +81,7 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 // movePool returns a step that follows the manual from one host to the other. sed takes the place of the user's editor.
 func (c *cluster) movePool(from, to string) act {
 	edit := fmt.Sprintf("sed -i -e s/%s/%s/ -e s/%s/%s/ tarn-values.yaml\n", from, to, addresses[from], addresses[to])
-	return c.sectionOf(operationsPage, "Move with Helm", "helm upgrade", edit+"helm upgrade", nodeName, from, lateNode, to)
+	return c.sectionOf(movePage, "Move with Helm", "helm upgrade", edit+"helm upgrade", nodeName, from, lateNode, to)
 }
 
 func (c *cluster) undefineSnapshots(ctx context.Context) (string, error) {

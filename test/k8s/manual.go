@@ -16,7 +16,8 @@ const (
 	manual         = "docs/install.md"
 	kmsPage        = "docs/kms.md"
 	encryptionPage = "docs/encryption.md"
-	operationsPage = "docs/operations.md"
+	movePage       = "docs/move-a-pool.md"
+	upgradePage    = "docs/upgrade.md"
 )
 
 var (
