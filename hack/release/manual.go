@@ -15,6 +15,7 @@ var manualDirs = map[string]string{
 	"CHANGELOG.md":                 ".",
 	"docs/*.md":                    ".",
 	"docs/development/*.md":        "development",
+	"docs/images/*.png":            "images",
 	"docs/examples/*.yaml":         "examples/kubernetes",
 	"deploy/samples/*.yaml":        "examples",
 	"deploy/firewall/tarn.nft":     "examples",
