@@ -7,4 +7,4 @@ metadata:
 data:
   warning: >-
     Any node can give itself the label tarn-csi.github.io/storage-host, attract the controller and read the master key.
-    Follow "Upgrade" in docs/install.md, remove the component legacy-storage-host-label, and delete this ConfigMap.
+    Follow "From 0.1.0" in docs/upgrade.md, remove the component legacy-storage-host-label, and delete this ConfigMap.
