@@ -40,7 +40,7 @@ func busy() Sources {
 		list = append(list, v)
 	}
 	list[1].Export, list[1].Conditions = report.ExportMissing, []volume.Condition{{
-		Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "dataset tank/csi/" + list[1].ID + " is not mounted on the storage host"}}
+		Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "dataset tank/csi/" + filepath.Base(list[1].ID) + " is not mounted on the storage host"}}
 	s := sources(list...)
 	round := s.LastReconcile()
 	round.Rounds, round.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
