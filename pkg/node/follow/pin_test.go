@@ -153,7 +153,7 @@ func TestPinCoversAllProtocols(t *testing.T) {
 	}
 }
 
-// The entries have the form that commit 45f0f24 writes.
+// The entries have the form that version 0.2.0 writes.
 func TestUpgradeWithStagedVolumes(t *testing.T) {
 	const report = `{"pool":"tank","protocol":"iscsi","state":"online","addresses":["` + hostA + `"],"guid":"1","host":"a"}`
 	for _, c := range []struct{ entry, answers, want string }{
