@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess"
 )
@@ -56,7 +56,7 @@ func TestC07TheSourceIsInEveryReply(t *testing.T) {
 
 // slowCreate blocks the creation of selected datasets until the test releases it.
 type slowCreate struct {
-	controller.ZFS
+	pool.ZFS
 	word    string
 	entered atomic.Int32
 	let     chan struct{}
