@@ -3,9 +3,8 @@ package pool
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
@@ -42,7 +41,7 @@ func (p *Pool) Acquire() error {
 	return p.acquireLock(p.cfg.LockDir)
 }
 
-// acquireLock locks the lock file of the pool's parent dataset. Service.Close releases the
+// acquireLock locks the lock file of the pool's parent dataset. Set.Close releases the
 // lock.
 func (p *Pool) acquireLock(dir string) error {
 	p.mu.Lock()
@@ -52,13 +51,12 @@ func (p *Pool) acquireLock(dir string) error {
 	}
 	sum := sha256.Sum256([]byte(p.Parent))
 	path := filepath.Join(dir, "parent-"+hex.EncodeToString(sum[:8])+".lock")
-	f, err := lock.Open(path)
+	f, err := lock.TryFile(path)
+	if errors.Is(err, lock.ErrHeld) {
+		return fault.New(fault.Unavailable, "pool %q: another process serves parent %s (lock file %s)", p.Name, p.Parent, path)
+	}
 	if err != nil {
 		return err
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		_ = f.Close()
-		return fault.New(fault.Unavailable, "pool %q: another process serves parent %s (lock file %s: %v)", p.Name, p.Parent, path, err)
 	}
 	p.lock = f
 	return nil
