@@ -58,13 +58,13 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		if err != nil {
 			return err
 		}
-		v, err := volumes.Adopter().Adopt(c.Context(), req)
+		v, err := volumes.Adopter.Adopt(c.Context(), req)
 		if err != nil {
 			return err
 		}
 		if *asPV {
 			c.PrintErrln("adopted", v.ID)
-			recovered, err := volumes.Finder().Recoverable(c.Context(), v.ID)
+			recovered, err := volumes.Finder.Recoverable(c.Context(), v.ID)
 			if err != nil {
 				return fmt.Errorf("%w; `tarn volumes --pv-yaml` prints the PersistentVolume", err)
 			}

@@ -13,7 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
 
@@ -66,7 +65,7 @@ unhealthy or refuses a key.`,
 	return c
 }
 
-func openVolumes(c *cobra.Command, flags *config.Flags) (*controller.Service, error) {
+func openVolumes(c *cobra.Command, flags *config.Flags) (*app.Passive, error) {
 	cfg, err := loadConfig(c, flags)
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 		if err != nil {
 			return err
 		}
-		list, err := volumes.Finder().List(c.Context())
+		list, err := volumes.Finder.List(c.Context())
 		err = errors.Join(printAs(out, list, printOrphans), err)
 		wanted := orphan.Removable(list)
 		if !*remove || len(wanted) == 0 {
@@ -60,7 +60,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 				return errors.Join(err, refused)
 			}
 		}
-		removed, removeErr := volumes.Finder().Remove(c.Context(), wanted)
+		removed, removeErr := volumes.Finder.Remove(c.Context(), wanted)
 		for _, o := range removed {
 			c.PrintErrln("removed", o.Kind, o.Name)
 		}

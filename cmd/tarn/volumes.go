@@ -8,7 +8,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -77,8 +76,8 @@ are reported on stderr and set the exit status to 1.`,
 
 // printPersistentVolumes prints PersistentVolume manifests to stdout. Warnings and skipped
 // volumes go to stderr.
-func printPersistentVolumes(c *cobra.Command, driver string, volumes *controller.Service, classes kube.Classes) error {
-	list, skipped, err := volumes.Finder().ListRecoverable(c.Context())
+func printPersistentVolumes(c *cobra.Command, driver string, volumes *app.Passive, classes kube.Classes) error {
+	list, skipped, err := volumes.Finder.ListRecoverable(c.Context())
 	objects, warnings := kube.PersistentVolumes(driver, list, classes)
 	for _, l := range skipped {
 		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), volume.EscapeLine(l.Why))

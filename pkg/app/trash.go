@@ -52,22 +52,15 @@ func (d daemonTrash) Discard(ctx context.Context, e report.TrashEntry) error {
 // WithTrash calls fn with a Trash and the list of deleted volumes. The Trash calls the running
 // daemon. If no daemon is running, the Trash works on the pools directly.
 func WithTrash(ctx context.Context, c config.Config, log logrus.FieldLogger, fn func(Trash, reclaim.TrashList) error) error {
-	socket, err := AdminSocket(c)
-	if err != nil {
-		return err
-	}
-	list, err := listTrash.Call(ctx, socket, admin.None{}, nil)
-	if err == nil {
-		return fn(daemonTrash{socket}, list)
-	}
-	if !errors.Is(err, admin.ErrNotRunning) {
-		return err
-	}
-	volumes, err := OpenPassive(c, log)
-	if err != nil {
-		return err
-	}
-	err = fn(volumes.Reclaimer(), volumes.Reclaimer().ListTrash(ctx))
-	drainOperations(log, volumes.Drain, drainTimeout)
-	return errors.Join(err, volumes.Close())
+	// The error of fn is kept apart, so that fn does not run again if the daemon stops meanwhile.
+	failure, err := inDaemonOrHere(c, log, func(socket string) (failure, err error) {
+		list, err := listTrash.Call(ctx, socket, admin.None{}, nil)
+		if err != nil {
+			return nil, err
+		}
+		return fn(daemonTrash{socket}, list), nil
+	}, func(p *Passive) (failure, err error) {
+		return fn(p.Reclaimer(), p.Reclaimer().ListTrash(ctx)), nil
+	})
+	return errors.Join(failure, err)
 }

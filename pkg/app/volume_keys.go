@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"errors"
 
 	"github.com/sirupsen/logrus"
 
@@ -29,23 +28,11 @@ func handleKeys(commands *admin.Server, volumes *controller.Service) {
 // ManageKeys verifies, rewraps or replaces the encryption keys of volumes. It sends the request
 // to the running daemon. If no daemon is running, ManageKeys does the work itself.
 func ManageKeys(ctx context.Context, c config.Config, log logrus.FieldLogger, r keyring.Request, report func(admin.Progress)) ([]keyring.Outcome, error) {
-	socket, err := AdminSocket(c)
-	if err != nil {
-		return nil, err
-	}
 	method := manageKeys
 	if r.From != "" || r.To != "" || r.Force {
 		method = moveKeys
 	}
-	outcomes, err := method.Call(ctx, socket, r, report)
-	if !errors.Is(err, admin.ErrNotRunning) {
-		return outcomes, err
-	}
-	volumes, err := OpenPassive(c, log)
-	if err != nil {
-		return nil, err
-	}
-	outcomes, err = volumes.Keys().Manage(ctx, r, report)
-	drainOperations(log, volumes.Drain, drainTimeout)
-	return outcomes, errors.Join(err, volumes.Close())
+	return inDaemonOrHere(c, log,
+		func(socket string) ([]keyring.Outcome, error) { return method.Call(ctx, socket, r, report) },
+		func(p *Passive) ([]keyring.Outcome, error) { return p.Keys().Manage(ctx, r, report) })
 }

@@ -33,22 +33,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// storageHost implements controller.Host for the local machine.
+// storageHost implements pool.Host for the local machine.
 type storageHost struct {
 	*zfs.Client
 	*nfsd.Releaser
 	blockdev.Host
-}
-
-// hostDevices implements controller.Devices for the local machine.
-type hostDevices struct {
-	blockdev.Host
-	filesystems *mount.Filesystems
-}
-
-func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, what string, err error) {
-	c, err := h.filesystems.Probe(ctx, device)
-	return c.FSType, c.Description, err
 }
 
 // newVolumes builds the controller service. If passive is true, the service is safe to use
@@ -104,11 +93,10 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	if err != nil {
 		return nil, err
 	}
-	return controller.New(controller.Config{
+	volumes, err := controller.New(controller.Config{
 		Driver:            c.DriverName,
 		Pools:             pools,
 		RetiredPools:      c.RetiredPools,
-		Naming:            naming,
 		Instance:          instance,
 		MasterKey:         master,
 		ManagedKey:        c.MasterKeySecret != "" && !passive,
@@ -119,18 +107,19 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		Host:              host,
 		Movable:           movable,
 		StaleAfter:        staleAfter,
-		Devices:           hostDevices{blockdev.New(runner), mount.NewFilesystems(runner)},
-		NodeState:         newNodeState(c, runner),
 		Secrets:           chap.Store{Dir: filepath.Join(c.StateDir, "chap")},
 		Operation:         c.OperationTimeout,
 		ReconcileInterval: c.ReconcileInterval,
-		Passive:           passive,
 
 		DefaultProtocol:        c.Protocols[0],
 		DeleteForeignSnapshots: c.DeleteForeignSnapshots,
 		LockDir:                c.RunDir,
 		Log:                    log,
 	})
+	if err != nil || passive {
+		return volumes, err
+	}
+	return volumes, volumes.Publisher().RequireMasterKey()
 }
 
 func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger) (*node.Service, *following, error) {

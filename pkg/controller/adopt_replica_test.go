@@ -36,14 +36,14 @@ func (e *env) replicate(name, to string) {
 // adopt adopts a dataset without any further argument, and returns the warnings.
 func (e *env) adopt(dataset, name string) (v volume.Volume, warnings string) {
 	e.t.Helper()
-	v, err := e.look().Adopter().Adopt(e.t.Context(), adopt.Request{Dataset: dataset, Name: name, Warn: func(line string) { warnings += line }})
+	v, err := e.look().NewAdopter(e.devices()).Adopt(e.t.Context(), adopt.Request{Dataset: dataset, Name: name, Warn: func(line string) { warnings += line }})
 	must(e.t, err)
 	return v, warnings
 }
 
 func (e *env) recoverable(id string) record.Recoverable {
 	e.t.Helper()
-	v, err := e.look().Finder().Recoverable(e.t.Context(), id)
+	v, err := e.look().NewFinder(e.node).Recoverable(e.t.Context(), id)
 	must(e.t, err)
 	return v
 }
@@ -155,7 +155,7 @@ func TestAdoptTakesNoVolumeFromADriver(t *testing.T) {
 	v := e.create(request("v", volume.NFS))
 	refused := func(dataset string, kind error) {
 		t.Helper()
-		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: dataset, Name: "x"})
+		_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: dataset, Name: "x"})
 		wantKind(t, err, kind)
 	}
 	e.replicate("v", parent+"/.tombstones/r")
@@ -260,7 +260,7 @@ func TestAdoptOfAnEncryptedCloneIsInterrupted(t *testing.T) {
 		e.replicateFamily()
 		e.deleteFamily()
 		e.Pool.CutAfter(step, errors.New("killed"))
-		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: backups + "/c"})
+		_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: backups + "/c"})
 		e.Pool.Heal()
 		must(t, e.Reconcile(t.Context()))
 		if slices.Contains(e.Pool.Names(), backups+"/c") {

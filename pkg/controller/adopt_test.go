@@ -50,7 +50,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			} else {
 				e.disk(at, "ext4")
 			}
-			v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: at, Protocol: protocol, Name: "new"})
+			v, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: at, Protocol: protocol, Name: "new"})
 			must(t, err)
 			if v.ID != "tank/new" || v.CapacityBytes != 64<<20 || v.Context["protocol"] != protocol {
 				t.Errorf("%+v", v)
@@ -79,7 +79,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 			if bytes != 128<<20 {
 				t.Errorf("%d bytes", bytes)
 			}
-			_, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: parent + "/new", Protocol: protocol})
+			_, err = e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: parent + "/new", Protocol: protocol})
 			wantKind(t, err, fault.Exists, "a volume already")
 			must(t, e.Unpublish(t.Context(), v.ID, nodeA))
 			must(t, e.DeleteSnapshot(t.Context(), v.ID+"@s"))
@@ -93,7 +93,7 @@ func TestAdoptedVolumeIsUsable(t *testing.T) {
 func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	e := newEnv(t)
 	e.disk("tank/v", "ext3")
-	v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/v", Protocol: volume.ISCSI, FSType: "ext3"})
+	v, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/v", Protocol: volume.ISCSI, FSType: "ext3"})
 	must(t, err)
 	if v.ID != "tank/v" || v.Context["fsType"] != "ext3" {
 		t.Errorf("%+v", v)
@@ -105,7 +105,7 @@ func TestAdoptedVolumeTakesItsName(t *testing.T) {
 	if again := e.create(r); again.ID != v.ID {
 		t.Errorf("%+v", again)
 	}
-	_, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/none", Protocol: volume.ISCSI})
+	_, err = e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/none", Protocol: volume.ISCSI})
 	wantKind(t, err, fault.NotFound)
 }
 
@@ -166,7 +166,7 @@ func TestAdoptRefuses(t *testing.T) {
 			c.prepare(e)
 			before := e.marked("tank/m")
 			names := e.Pool.Names()
-			_, err := e.look().Adopter().Adopt(t.Context(), c.request)
+			_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), c.request)
 			wantKind(t, err, c.kind, c.words)
 			if !slices.Equal(before, e.marked("tank/m")) || !slices.Equal(names, e.Pool.Names()) {
 				t.Errorf("it was %q and is %q", before, e.marked("tank/m"))
@@ -185,7 +185,7 @@ func TestAdoptIsUndoneWhereTheRenameIsRefused(t *testing.T) {
 	if err := e.Pool.Write(parent+"/full", 16<<20); err == nil {
 		t.Fatal("16 MiB went into 8 MiB")
 	}
-	_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/m", Protocol: volume.NFS, SizeBytes: 4 << 20})
+	_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/m", Protocol: volume.NFS, SizeBytes: 4 << 20})
 	wantKind(t, err, fault.Exhausted)
 	if strings.Contains(err.Error(), "cannot restore the previous properties") {
 		t.Error(err)
@@ -233,7 +233,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 				}
 				r := adopt.Request{Dataset: at, Protocol: protocol, Name: "v"}
 				e.Pool.CutAfter(step, errors.New("killed"))
-				_, err := e.look().Adopter().Adopt(t.Context(), r)
+				_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), r)
 				e.Pool.Heal()
 				if err == nil {
 					if step < 2 {
@@ -249,7 +249,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 						t.Errorf("%s %s, step %d: half a volume: %+v", at, protocol, step, list)
 					}
 					e.publish(to(volume.Volume{ID: "tank/v"}, nodeA))
-					_, err := e.look().Adopter().Adopt(t.Context(), r)
+					_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), r)
 					if err == nil || !strings.Contains(err.Error(), "tarn volumes") {
 						t.Errorf("%s %s: again: %v", at, protocol, err)
 					}
@@ -260,7 +260,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 				} else if err == nil {
 					must(t, e.Delete(t.Context(), "tank/v"))
 				}
-				v, err := e.look().Adopter().Adopt(t.Context(), r)
+				v, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), r)
 				must(t, err)
 				e.publish(to(v, nodeA))
 				e.wantHealth(v.ID)
@@ -273,7 +273,7 @@ func TestAdoptInterruptedAtEachStep(t *testing.T) {
 func TestAdoptedSizes(t *testing.T) {
 	e := newEnv(t)
 	e.home("tank/free")
-	v, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/free", Protocol: volume.NFS})
+	v, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/free", Protocol: volume.NFS})
 	must(t, err)
 	d, err := e.Pool.Get(t.Context(), parent+"/free")
 	must(t, err)
@@ -281,7 +281,7 @@ func TestAdoptedSizes(t *testing.T) {
 		t.Errorf("%+v, refquota %s", v, have)
 	}
 	e.disk("tank/raw", "")
-	v, err = e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/raw", Protocol: volume.ISCSI, Block: true})
+	v, err = e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/raw", Protocol: volume.ISCSI, Block: true})
 	must(t, err)
 	p := to(v, nodeA)
 	p.Capability = asBlock(volume.SingleNodeWriter)

@@ -107,7 +107,7 @@ func TestEncryptedDatasetWithoutPropertiesIsReplaced(t *testing.T) {
 	e.addKMS("a")
 	must(t, e.Pool.Create(t.Context(), zfs.Spec{Name: parent + "/.incoming/.copy.v", Key: zfs.NewKey()}))
 	e.powerCycle()
-	if list, err := e.Finder().List(t.Context()); err != nil || len(orphan.Removable(list)) != 1 {
+	if list, err := e.NewFinder(e.node).List(t.Context()); err != nil || len(orphan.Removable(list)) != 1 {
 		t.Errorf("the orphans are %+v, %v", list, err)
 	}
 	e.create(withKey("v", "nfs"))
@@ -126,7 +126,7 @@ func TestDeleteEncryptedCloneWithSnapshots(t *testing.T) {
 		must(t, e.Delete(t.Context(), v.ID))
 		e.powerCycle()
 		e.wantSnapshots(s.ID)
-		list, err := e.Finder().List(t.Context())
+		list, err := e.NewFinder(e.node).List(t.Context())
 		must(t, err)
 		for _, o := range list {
 			if o.Kind == orphan.KindDataset {
@@ -148,7 +148,7 @@ func TestAdoptKeepsTheWrappedKey(t *testing.T) {
 	e.create(withKey("v", "nfs", "relock", "yes"))
 	must(t, e.Pool.Rename(t.Context(), parent+"/v", "tank/backup"))
 	must(t, e.Pool.Receive("tank/backup"))
-	v, err := e.Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/backup", Protocol: "nfs"})
+	v, err := e.NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/backup", Protocol: "nfs"})
 	must(t, err)
 	e.powerCycle()
 	e.wantKeyLoaded("backup", false)

@@ -55,7 +55,7 @@ func TestDeleteBusy(t *testing.T) {
 
 // A client's stale NFS state blocks deletion only if the client has another NFS publication.
 // An iSCSI publication does not count.
-func TestDeleteHeldByNFSClients(t *testing.T) {
+func TestDeleteHeldByFilesystemClients(t *testing.T) {
 	e := newEnv(t)
 	v := e.create(request("v", "nfs"))
 	other := e.create(request("other", "nfs"))
@@ -71,7 +71,7 @@ func TestDeleteHeldByNFSClients(t *testing.T) {
 }
 
 // Right after startup, the publication cache is still empty.
-func TestDeleteHeldByNFSClientsBeforeTheFirstReconcile(t *testing.T) {
+func TestDeleteHeldByFilesystemClientsBeforeTheFirstReconcile(t *testing.T) {
 	e := newEnv(t)
 	v := e.create(request("v", "nfs"))
 	e.publish(to(e.create(request("other", "nfs")), nodeB))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -25,6 +26,8 @@ type env struct {
 	*controller.Service
 	t   *testing.T
 	cfg controller.Config
+	// node is the state of a node service on the same host, or nil.
+	node orphan.NodeState
 }
 
 const (
@@ -48,8 +51,8 @@ func newEnv(t *testing.T, change ...func(*controller.Config)) *env {
 			Name: "tank", Parent: parent, Addresses: []netip.Addr{netip.MustParseAddr(address)}, CHAP: chap.Derived,
 		}},
 		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
-		Naming:       h.Naming, MasterKey: chap.Key(strings.Repeat("k", chap.KeySize)),
-		ZFS: fake, Host: fake, Devices: storage.Devices{Host: h}, Secrets: chap.Store{Dir: h.Dir("chap")},
+		MasterKey:    chap.Key(strings.Repeat("k", chap.KeySize)),
+		ZFS:          fake, Host: fake, Secrets: chap.Store{Dir: h.Dir("chap")},
 		Operation: 5 * time.Second, ReconcileInterval: time.Minute, LockDir: h.Dir("run"), Log: storage.Quiet(),
 	}}
 	for _, c := range change {
@@ -89,6 +92,8 @@ func only(protocol string) func(*controller.Config) {
 	}
 }
 
+func (e *env) devices() storage.Devices { return storage.Devices{Host: e.Host} }
+
 // nothing is a no-op exporter.
 type nothing struct{}
 
@@ -99,6 +104,13 @@ func (nothing) Status(context.Context, string) (export.Status, bool, error) {
 	return export.Status{}, false, nil
 }
 func (nothing) Ready(context.Context) error { return nil }
+func (nothing) Contact(context.Context, export.Volume, export.Client) (map[string]string, error) {
+	return nil, nil
+}
+func (nothing) Admits(export.Status, export.Grant) bool               { return false }
+func (nothing) Name(uuid string) string                               { return uuid }
+func (nothing) ListForeign(context.Context) ([]export.Foreign, error) { return nil, nil }
+func (nothing) Run(context.Context)                                   {}
 
 func mounted(m volume.AccessMode) volume.Capability {
 	return volume.Capability{Type: volume.Mount, Mode: m}

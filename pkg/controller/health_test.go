@@ -171,7 +171,7 @@ func (e *env) dropOne(protocol string) {
 	must(e.t, err)
 	v := export.Volume{ID: "tank/v", UUID: list[0].UUID}
 	name, addr, _ := strings.Cut(nodeA, "@")
-	g := export.Grant{Node: name, Addresses: []netip.Addr{netip.MustParseAddr(addr)}, ReadOnly: true, Initiator: e.Naming.Initiator(name)}
+	g := export.Grant{Node: name, Addresses: []netip.Addr{netip.MustParseAddr(addr)}, ReadOnly: true}
 	if protocol == volume.NFS {
 		v.Source, v.Squash.Mode = e.Dir("tank/csi/v"), "none"
 	} else {

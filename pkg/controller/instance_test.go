@@ -40,7 +40,7 @@ func TestOrphansKeepExportsOfAnotherDaemon(t *testing.T) {
 	e := newEnv(t, func(c *controller.Config) { c.Instance = sharedInstance{} })
 	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
 	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
-	list, err := e.Finder().List(t.Context())
+	list, err := e.NewFinder(e.node).List(t.Context())
 	must(t, err)
 	if len(list) != 1 || list[0].Removal != orphan.RemovalForeign || !strings.Contains(list[0].Why, "other pools") {
 		t.Errorf("the orphans are %+v", list)

@@ -20,7 +20,7 @@ import (
 func (e *env) look() *controller.Service {
 	e.t.Helper()
 	cfg := e.cfg
-	cfg.Passive, cfg.MasterKey = true, nil
+	cfg.MasterKey = nil
 	if cfg.Exporters == nil {
 		cfg.Exporters = e.Exporters(storage.Quiet())
 	}

@@ -20,7 +20,7 @@ import (
 // orphans lists the orphans as "kind name removal", without the parent prefix.
 func (e *env) orphans() ([]orphan.Orphan, []string) {
 	e.t.Helper()
-	list, err := e.look().Finder().List(e.t.Context())
+	list, err := e.look().NewFinder(e.node).List(e.t.Context())
 	must(e.t, err)
 	var words []string
 	for _, o := range list {
@@ -81,7 +81,7 @@ func TestForeignOrphansStay(t *testing.T) {
 	for i := range list {
 		list[i].Removal = orphan.RemovalYes // as if another listing had said so
 	}
-	removed, err := e.look().Finder().Remove(t.Context(), list)
+	removed, err := e.look().NewFinder(e.node).Remove(t.Context(), list)
 	must(t, err)
 	if len(removed) > 0 || !slices.Equal(before, e.Pool.Names()) || !slices.Equal(targets, e.Targets()) || !slices.Equal(exports, e.Exports()) {
 		t.Errorf("removed %+v", removed)
@@ -105,7 +105,7 @@ func TestStrayExportsAreRemoved(t *testing.T) {
 	}
 	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
 	list := e.wantOrphans("dataset gone foreign", "export "+strayUUID+" yes", "target "+e.Naming.Target(uuid)+" yes")
-	removed, err := e.look().Finder().Remove(t.Context(), orphan.Removable(list))
+	removed, err := e.look().NewFinder(e.node).Remove(t.Context(), orphan.Removable(list))
 	must(t, err)
 	if len(removed) != 2 {
 		t.Errorf("removed %+v", removed)
@@ -142,7 +142,7 @@ func TestNoExportIsStrayThatMayHaveAVolume(t *testing.T) {
 	}
 	e.cfg.Pools = append([]pool.Config{}, all...)
 	e.cfg.Pools[1].Parent = "tank/nowhere"
-	list, err := e.look().Finder().List(t.Context())
+	list, err := e.look().NewFinder(e.node).List(t.Context())
 	wantKind(t, err, fault.Unavailable, "tank/nowhere")
 	if len(list) > 0 {
 		t.Errorf("with a pool that cannot be read: %+v", list)
@@ -185,14 +185,14 @@ func TestTombstonesAreExplained(t *testing.T) {
 		t.Fatalf("%q", words)
 	}
 	// While a daemon runs, only the daemon may destroy the tombstone.
-	removed, err := e.look().Finder().Remove(t.Context(), orphan.Removable(free))
+	removed, err := e.look().NewFinder(e.node).Remove(t.Context(), orphan.Removable(free))
 	wantKind(t, err, fault.Unavailable, "another process serves", "stop the daemon")
 	if len(removed) > 0 {
 		t.Errorf("removed %+v", removed)
 	}
 	must(t, e.Close())
 	other := e.look()
-	removed, err = other.Finder().Remove(t.Context(), orphan.Removable(free))
+	removed, err = other.NewFinder(e.node).Remove(t.Context(), orphan.Removable(free))
 	must(t, err)
 	must(t, other.Close())
 	if len(removed) != 1 || slices.Contains(e.Pool.Names(), list[3].Name) || !slices.Contains(e.Pool.Names(), list[2].Name) {
@@ -211,7 +211,7 @@ func TestUnfinishedWorkIsRemoved(t *testing.T) {
 	list := e.wantOrphans("copy .incoming/.copy.w stopped", "dataset .untouched.x stopped")
 	must(t, e.Close())
 	other := e.look()
-	removed, err := other.Finder().Remove(t.Context(), orphan.Removable(list))
+	removed, err := other.NewFinder(e.node).Remove(t.Context(), orphan.Removable(list))
 	must(t, err)
 	must(t, other.Close())
 	if len(removed) != 2 {
@@ -223,7 +223,7 @@ func TestUnfinishedWorkIsRemoved(t *testing.T) {
 	must(t, err)
 }
 
-// fakeNodeState is a fake controller.NodeState.
+// fakeNodeState is a fake orphan.NodeState.
 type fakeNodeState struct {
 	sessions, staged map[string]string
 	// pods holds the results of successive calls of Pods.
@@ -249,14 +249,14 @@ func TestOrphanedEphemeralVolumes(t *testing.T) {
 	pod := with(request("e", volume.NFS), class.ParamEphemeral, "true")
 	e.create(with(with(pod, class.ParamPodName, "web-0"), class.ParamPodNamespace, "shop"))
 	e.wantOrphans()
-	e.cfg.NodeState = fakeNodeState{}
+	e.node = fakeNodeState{}
 	e.wantOrphans() // no node keeps records here
 	is := map[string]bool{"tank/e": true}
 	for _, looks := range [][]map[string]bool{{is, is}, {is, nil}, {nil, is}} {
-		e.cfg.NodeState = fakeNodeState{pods: &looks}
+		e.node = fakeNodeState{pods: &looks}
 		e.wantOrphans()
 	}
-	e.cfg.NodeState = fakeNodeState{pods: &[]map[string]bool{nil, nil}}
+	e.node = fakeNodeState{pods: &[]map[string]bool{nil, nil}}
 	list := e.wantOrphans("ephemeral e kept")
 	if len(list) != 1 || !strings.Contains(list[0].Why, "pod shop/web-0") || !strings.Contains(list[0].Why, "zfs destroy "+parent+"/e") {
 		t.Errorf("%+v", list)
@@ -270,7 +270,7 @@ func TestNodeLeftoversAreListed(t *testing.T) {
 	d, err := e.Pool.Get(t.Context(), parent+"/v")
 	must(t, err)
 	uuid, _ := d.Own("tarn:uuid")
-	e.cfg.NodeState = fakeNodeState{
+	e.node = fakeNodeState{
 		sessions: map[string]string{"iqn.live": uuid, "iqn.gone": strayUUID},
 		staged:   map[string]string{"/staging/live": v.ID, "/staging/gone": "tank/gone", "/staging/other": "elsewhere/gone"},
 	}

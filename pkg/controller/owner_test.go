@@ -74,7 +74,7 @@ func TestEphemeralVolumesAreMarked(t *testing.T) {
 	if got := list[0].Owner.String(); got != "pod shop/web-0" {
 		t.Errorf("the owner is %s", got)
 	}
-	lasting, left, err := e.Finder().ListRecoverable(t.Context())
+	lasting, left, err := e.NewFinder(e.node).ListRecoverable(t.Context())
 	if err != nil || len(lasting) != 1 || len(left) != 1 || !strings.Contains(left[0].Why, "pod shop/web-0") {
 		t.Errorf("%+v, %+v, %v", lasting, left, err)
 	}

@@ -27,7 +27,7 @@ func TestPromotedCloneKeepsTheKeyOfADeletedVolume(t *testing.T) {
 			must(t, e.Reclaimer().Discard(t.Context(), entry))
 		}
 		e.wantDatasets()
-		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: "tank/mine", Protocol: volume.NFS})
+		_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/mine", Protocol: volume.NFS})
 		must(t, err)
 		e.wantData("mine", volume.NFS, "orders")
 	}

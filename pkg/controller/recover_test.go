@@ -32,7 +32,7 @@ func TestRecoverableVolumeMatchesCreate(t *testing.T) {
 	e.publish(publish.Request{VolumeID: made[0].ID, NodeID: nodeA, Capability: mounted(volume.MultiNodeMultiWriter)})
 	commands := 0
 	e.Pool.Observe(func(fakezfs.Call) { commands++ })
-	list, left, err := e.look().Finder().ListRecoverable(t.Context())
+	list, left, err := e.look().NewFinder(e.node).ListRecoverable(t.Context())
 	must(t, err)
 	if len(left) > 0 || commands != 3 || len(list) != 3 {
 		t.Fatalf("%d commands, %+v, left out %+v", commands, list, left)
@@ -94,7 +94,7 @@ func TestListRecoverableSkipsNonVolumes(t *testing.T) {
 	}
 	must(t, e.Pool.Make(parent+"/somebodys"))
 	before := e.Pool.Names()
-	list, left, err := e.look().Finder().ListRecoverable(t.Context())
+	list, left, err := e.look().NewFinder(e.node).ListRecoverable(t.Context())
 	must(t, err)
 	if len(list) != 1 || list[0].ID != source.ID {
 		t.Errorf("%+v", list)
@@ -117,6 +117,6 @@ func TestListRecoverableSkipsNonVolumes(t *testing.T) {
 		t.Error("the pool has changed")
 	}
 	e.Pool.SetState("FAULTED")
-	_, _, err = e.look().Finder().ListRecoverable(t.Context())
+	_, _, err = e.look().NewFinder(e.node).ListRecoverable(t.Context())
 	wantKind(t, err, fault.Unavailable)
 }

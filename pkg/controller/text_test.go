@@ -16,7 +16,7 @@ import (
 func TestAdoptOfAPath(t *testing.T) {
 	e := newEnv(t)
 	adopt := func(typed, protocol string) error {
-		_, err := e.look().Adopter().Adopt(t.Context(), adopt.Request{Dataset: typed, Protocol: protocol})
+		_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: typed, Protocol: protocol})
 		return err
 	}
 	e.home("tank/data")

@@ -97,7 +97,7 @@ func TestTrashOutlivesDependentsAndExpires(t *testing.T) {
 		must(t, e.Delete(t.Context(), v.ID))
 	}
 	must(t, e.DeleteSnapshot(t.Context(), snaps[0]))
-	if orphans, err := e.Finder().List(t.Context()); err != nil || len(orphan.Removable(orphans)) > 0 {
+	if orphans, err := e.NewFinder(e.node).List(t.Context()); err != nil || len(orphan.Removable(orphans)) > 0 {
 		t.Errorf("got %v, %v", orphans, err)
 	}
 	must(t, e.Pool.TakeSnapshot(e.trashed("a").Dataset+"@autosnap"))

@@ -5,6 +5,7 @@ package export
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"slices"
 
@@ -46,8 +47,6 @@ type Grant struct {
 	Node string
 	// Addresses are the node's unicast IP addresses. Only NFS uses them.
 	Addresses []netip.Addr
-	// Initiator is the node's iSCSI name (iscsi).
-	Initiator string
 	// ReadOnly makes the server refuse every write of this node.
 	ReadOnly bool
 	// CHAP holds the credentials that the node must present. If it is nil, only the initiator
@@ -65,16 +64,6 @@ type Status struct {
 	Clients []string
 	// Source is the exported directory or device, or "" if it is unknown.
 	Source string
-}
-
-// Admits reports whether the node described by g currently has access to the export. For
-// iSCSI, the node's initiator name must be among the clients. For NFS, one of the node's
-// addresses must be among the clients.
-func (s Status) Admits(protocol string, g Grant) bool {
-	if protocol == volume.ISCSI {
-		return slices.Contains(s.Clients, g.Initiator)
-	}
-	return slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool { return slices.Contains(s.Clients, a.String()) })
 }
 
 // Foreign is an export that this driver instance does not manage.
@@ -108,24 +97,43 @@ type Exporter interface {
 	Status(ctx context.Context, uuid string) (Status, bool, error)
 	// Ready returns an error if the host cannot serve this protocol.
 	Ready(ctx context.Context) error
+
+	// Contact returns the protocol's own keys of the publish context, which tell a node how to
+	// reach v. It changes nothing, and ignores v.Grants. If a setting of the server would make
+	// the node fail, the error is fault.Precondition and names the setting.
+	Contact(ctx context.Context, v Volume, c Client) (map[string]string, error)
+	// Admits reports whether the node of g is among the clients of an export.
+	Admits(s Status, g Grant) bool
+	// Name returns the name under which people find a volume's export on the host.
+	Name(uuid string) string
+	// ListForeign lists the exports that this driver instance does not manage.
+	ListForeign(ctx context.Context) ([]Foreign, error)
+	// Run does the protocol's background work until ctx ends. Without such work, it returns at once.
+	Run(ctx context.Context)
 }
 
-// Mount describes how a node will mount a volume.
-type Mount struct {
-	// Source is the filesystem's mount point on the storage host.
-	Source string
-	// Server is the address that the node connects to, and Addresses are the node's own.
-	Server    netip.Addr
-	Addresses []netip.Addr
-	// Options are the user's mount options, one in each item.
-	Options []string
+// EarlyRestorer is an Exporter of disks that can restore exports while their pool is still being
+// listed.
+type EarlyRestorer interface {
+	// WithoutReadBack returns an exporter whose Ensure does not verify what it has written.
+	WithoutReadBack() Exporter
+	// OpenDevices opens the devices in a directory, and returns them by path.
+	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
 }
 
-// Sharer is an Exporter whose nodes mount a path.
-type Sharer interface {
-	// Share returns the path that the node must mount. It changes nothing. If a setting of the
-	// server would make the mount fail, the error is fault.Precondition and names the setting.
-	Share(ctx context.Context, m Mount) (string, error)
+// SessionLister is an Exporter that knows which nodes are connected.
+type SessionLister interface {
+	// Sessions returns the clients that are logged in to a volume.
+	Sessions(ctx context.Context, uuid string) ([]string, error)
+}
+
+// Client describes a node that is about to use a volume.
+type Client struct {
+	Node volume.NodeID
+	// CHAP is the source of the node's credentials.
+	CHAP chap.Mode
+	// MountOptions are the user's mount options, one in each item.
+	MountOptions []string
 }
 
 // SortedGrants returns the grants ordered by node name.

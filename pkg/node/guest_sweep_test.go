@@ -67,7 +67,7 @@ func (g *guest) foreignSession() (iqn string) {
 	portal := netip.MustParseAddrPort("127.0.0.1:3260")
 	must(g.t, e.Ensure(g.t.Context(), exports.Volume{
 		ID: "tank/other", UUID: uuid, Source: "/dev/zvol/" + zvol, SizeBytes: guestSize, Portals: []netip.AddrPort{portal},
-		Grants: []exports.Grant{{Node: nodeName, Initiator: other.Initiator(nodeName)}},
+		Grants: []exports.Grant{{Node: nodeName}},
 	}))
 	t := attach.Target{IQN: other.Target(uuid), Portals: []string{portal.String()}, LUN: volume.LUN, Serial: uuid, Initiator: other.Initiator(nodeName)}
 	g.t.Cleanup(func() {

@@ -138,7 +138,7 @@ func (g *guest) disk(c volume.Capability, origin string) *guestVolume {
 
 func (v *guestVolume) grant() exports.Grant {
 	c := chap.Derive(chap.NodeKey(v.g.master, nodeName), nodeName, v.context.Serial)
-	return exports.Grant{Node: nodeName, Initiator: v.context.Initiator, CHAP: &c, ReadOnly: v.context.ReadOnly}
+	return exports.Grant{Node: nodeName, CHAP: &c, ReadOnly: v.context.ReadOnly}
 }
 
 func targetOf(v *guestVolume) attach.Target {

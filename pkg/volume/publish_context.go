@@ -61,13 +61,23 @@ type PublishContext struct {
 
 // Map encodes the context for a CSI response. ParsePublishContext decodes it.
 func (c PublishContext) Map() map[string]string {
-	m := map[string]string{KeyProtocol: c.Protocol}
+	m := c.Contact()
+	m[KeyProtocol] = c.Protocol
 	if c.ReadOnly {
 		m[KeyReadOnly] = "true"
 	}
 	if c.Mode.Known() {
 		m[KeyMode] = c.Mode.String()
 	}
+	if KindOf(c.Protocol) == Disk {
+		c.putDisk(m)
+	}
+	return m
+}
+
+// Contact encodes only the keys that belong to NFS or iSCSI.
+func (c PublishContext) Contact() map[string]string {
+	m := map[string]string{}
 	switch c.Protocol {
 	case NFS:
 		m[KeyServer] = c.Server
@@ -79,9 +89,6 @@ func (c PublishContext) Map() map[string]string {
 		m[KeySerial] = c.Serial
 		m[KeyInitiator] = c.Initiator
 		m[KeyCHAP] = string(c.CHAP)
-	}
-	if KindOf(c.Protocol) == Disk {
-		c.putDisk(m)
 	}
 	return m
 }

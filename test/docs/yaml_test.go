@@ -104,7 +104,7 @@ func TestWrongYAMLIsRefused(t *testing.T) {
 func asked() (*controller.Service, error) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	cfg := controller.Config{Driver: config.DefaultDriverName, Passive: true, Log: log,
+	cfg := controller.Config{Driver: config.DefaultDriverName, Log: log,
 		Exporters: map[string]export.Exporter{volume.NFS: unused{}, volume.ISCSI: unused{}}}
 	for _, name := range []string{"tank", "fast"} {
 		cfg.Pools = append(cfg.Pools, pool.Config{Name: name, Parent: name + "/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}})

@@ -165,7 +165,7 @@ func (d *Driver) start() {
 			Name: "tank", Parent: storage.Parent, Addresses: []netip.Addr{netip.MustParseAddr(PortalAddress)},
 			CHAP: p.CHAP,
 		}},
-		Naming: d.Storage.Naming, MasterKey: master, Exporters: p.Exporters,
+		MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
 		Operation: cmp.Or(p.Operation, 10*time.Second), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
 	})

@@ -82,6 +82,7 @@ type Checker struct {
 // statusReader is the read-only part of export.Exporter.
 type statusReader interface {
 	Status(ctx context.Context, uuid string) (export.Status, bool, error)
+	Admits(s export.Status, g export.Grant) bool
 }
 
 // New returns a Checker for a configuration.

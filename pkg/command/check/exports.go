@@ -8,8 +8,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
@@ -100,7 +100,7 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 	if err != nil {
 		return comparison{}, err
 	}
-	list, broken := publish.DesiredExports(pool.Config{Name: p.Name, Parent: p.Parent}, naming, base, datasets)
+	list, broken := publish.DesiredExports(record.Layout{Name: p.Name, Parent: p.Parent}, base, datasets)
 	s := comparison{wanted: map[string]int{}, missing: map[string]missingExport{}}
 	for _, err := range broken {
 		s.broken = append(s.broken, err.Error())
@@ -143,7 +143,7 @@ func exportProblem(ctx context.Context, l statusReader, w publish.DesiredExport,
 		return "not exported", nil
 	}
 	for _, g := range w.Export.Grants {
-		if !status.Admits(w.Protocol, g) {
+		if !l.Admits(status, g) {
 			return "not exported to " + g.Node, nil
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -43,7 +42,7 @@ func (c *Checker) nfsListeners(s nfsd.Settings) []Finding {
 	var found, advice []string
 	for _, p := range c.cfg.Pools {
 		server, _ := netip.ParseAddr(p.Addresses[0]) // the configuration is valid
-		for _, o := range c.host.nfsServer().Obstacles(s, export.Mount{Server: server}) {
+		for _, o := range c.host.nfsServer().Obstacles(s, nfsd.Mount{Server: server}) {
 			if !slices.Contains(found, o.Found) {
 				found, advice = append(found, o.Found), append(advice, o.Advice)
 			}

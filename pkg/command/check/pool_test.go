@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -143,6 +144,8 @@ func (s seen) Status(_ context.Context, uuid string) (export.Status, bool, error
 	return st, there, nil
 }
 
+func (seen) Admits(s export.Status, g export.Grant) bool { return slices.Contains(s.Clients, g.Node) }
+
 func TestNFSExports(t *testing.T) {
 	file := mine(t, uuidA)
 	served := storageFiles.with(files{file: exportA})
@@ -176,7 +179,7 @@ func TestNFSExports(t *testing.T) {
 
 func TestISCSIExports(t *testing.T) {
 	a := volumeText("a", uuidA, "iscsi", true)
-	const initiator = "iqn.2026-01.io.github.tarn-csi:tarn:node:worker-1"
+	const initiator = "worker-1"
 	for _, r := range []struct {
 		name  string
 		table seen
@@ -211,7 +214,7 @@ func TestPublicationInProgressIsNotAFailure(t *testing.T) {
 			looks := map[string]int{}
 			c.exported = map[string]statusReader{"iscsi": lookFunc(func(uuid string) (export.Status, bool, error) {
 				looks[uuid]++
-				return export.Status{Complete: true, Clients: []string{"iqn.2026-01.io.github.tarn-csi:tarn:node:worker-1"}}, there[uuid][looks[uuid]-1], nil
+				return export.Status{Complete: true}, there[uuid][looks[uuid]-1], nil
 			})}
 			want(t, named(t, look1(c), "iscsi exports of tank"), OK)
 		})
@@ -221,6 +224,7 @@ func TestPublicationInProgressIsNotAFailure(t *testing.T) {
 type lookFunc func(uuid string) (export.Status, bool, error)
 
 func (f lookFunc) Status(_ context.Context, uuid string) (export.Status, bool, error) { return f(uuid) }
+func (lookFunc) Admits(export.Status, export.Grant) bool                              { return true }
 
 func TestBrokenPropertiesAreNamed(t *testing.T) {
 	broken := strings.ReplaceAll(volumeText("a", uuidA, "nfs", true), uuidA, "none")

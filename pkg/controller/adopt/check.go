@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -133,7 +132,7 @@ func (a *adoption) checkNotMounted(ctx context.Context) error {
 		return err
 	}
 	var open []string
-	if e, ok := a.ad.cfg.Exporters[volume.NFS].(publish.ForeignLister); ok {
+	for _, e := range a.ad.publisher.Exporters(volume.Filesystem) {
 		list, err := e.ListForeign(ctx)
 		if err != nil {
 			return err

@@ -150,7 +150,7 @@ func (ob *Observer) exportConditions(p *pool.Pool, rec *record.Volume, st export
 	}
 	var unpaired, closed []string
 	for _, name := range rec.Nodes() {
-		g, err := publish.GrantOf(rec, name, ob.cfg.Naming)
+		g, err := publish.GrantOf(rec, name)
 		if err != nil {
 			closed = append(closed, name)
 			continue
@@ -161,7 +161,7 @@ func (ob *Observer) exportConditions(p *pool.Pool, rec *record.Volume, st export
 				continue
 			}
 		}
-		if !st.Admits(rec.Params.Protocol, g) {
+		if !ob.cfg.Exporters[rec.Params.Protocol].Admits(st, g) {
 			closed = append(closed, name)
 		}
 	}

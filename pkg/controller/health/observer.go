@@ -5,12 +5,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Config holds the settings and dependencies of an Observer.
 type Config struct {
-	Naming volume.IQNScheme
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS

@@ -113,7 +113,7 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
-		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.cfg.Exporters[volume.ISCSI] != nil
+		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.publisher.UsesCredentials()
 	}
 	if len(pools) == 0 {
 		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(m.pools.Names(), ", "))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -65,37 +64,35 @@ func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.
 }
 
 func (f *Finder) exportOrphan(protocol string, st export.Status) Orphan {
-	o := Orphan{Kind: KindExport, Name: st.UUID, Removal: RemovalYes, uuid: st.UUID, protocol: protocol, source: st.Source,
+	o := Orphan{Kind: exportKind(protocol), Name: f.cfg.Exporters[protocol].Name(st.UUID), Removal: RemovalYes, uuid: st.UUID, protocol: protocol, source: st.Source,
 		Why: "created by this instance, but no dataset in any pool has its uuid"}
-	if protocol == volume.ISCSI {
-		o.Kind, o.Name = KindTarget, f.cfg.Naming.Target(st.UUID)
-	}
 	if len(st.Clients) > 0 {
 		o.Why += "; exported to " + strings.Join(st.Clients, ", ")
 	}
 	return o
 }
 
-// otherExports returns exports that this instance did not create. It includes every such
-// iSCSI target. It includes an NFS export only if the directory is below a pool's parent
-// dataset.
+// exportKind returns the kind of orphan that an export of the protocol is.
+func exportKind(protocol string) string {
+	if volume.KindOf(protocol) == volume.Disk {
+		return KindTarget
+	}
+	return KindExport
+}
+
+// otherExports returns exports that this instance did not create. It includes every such disk, but a
+// directory only if it is below a pool's parent dataset.
 func (f *Finder) otherExports(ctx context.Context) ([]Orphan, error) {
 	var all []Orphan
 	var errs []error
 	for _, protocol := range f.publisher.Protocols() {
-		e, ok := f.cfg.Exporters[protocol].(publish.ForeignLister)
-		if !ok {
-			continue
-		}
-		list, err := e.ListForeign(ctx)
+		list, err := f.cfg.Exporters[protocol].ListForeign(ctx)
 		errs = append(errs, err)
 		for _, other := range list {
 			parent := f.parentOf(other.Source)
-			o := Orphan{Kind: KindExport, Name: other.Name, Removal: RemovalForeign, Why: "this instance did not create it"}
-			if protocol == volume.ISCSI {
-				o.Kind = KindTarget
-			} else if parent == "" {
-				continue // skip an NFS export outside the configured pools
+			o := Orphan{Kind: exportKind(protocol), Name: other.Name, Removal: RemovalForeign, Why: "this instance did not create it"}
+			if o.Kind == KindExport && parent == "" {
+				continue
 			}
 			if parent != "" {
 				o.Why += ", and it exports " + other.Source + ", which is below parent " + parent

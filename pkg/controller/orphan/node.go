@@ -48,9 +48,9 @@ func (f *Finder) readNodeUsage(ctx context.Context) (l nodeUsage, err error) {
 // remove.
 func (l nodeUsage) orphans(pools *pool.Set, uuids, ids map[string]bool) []Orphan {
 	var all []Orphan
-	for iqn, uuid := range l.sessions {
+	for target, uuid := range l.sessions {
 		if !uuids[uuid] {
-			all = append(all, Orphan{Kind: KindSession, Name: iqn, Removal: RemovalKept,
+			all = append(all, Orphan{Kind: KindSession, Name: target, Removal: RemovalKept,
 				Why: "an iSCSI session or node record of a volume that does not exist: the node service removes it in its next sweep, unless it is in use"})
 		}
 	}

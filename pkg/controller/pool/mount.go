@@ -78,16 +78,7 @@ func (s *Set) Unmount(ctx context.Context, r *record.Volume) error {
 // MountpointOf returns the mount point of an NFS volume on this host. If the volume inherits
 // its mountpoint property, the path is computed from the parent dataset's mount point,
 // because volume listings omit inherited properties.
-func (p *Pool) MountpointOf(r *record.Volume) string {
-	if own, ok := r.Dataset.Own("mountpoint"); ok {
-		return own
-	}
-	dir, err := p.Mountpoint(r.ID.Component)
-	if err != nil {
-		return ""
-	}
-	return dir
-}
+func (p *Pool) MountpointOf(r *record.Volume) string { return r.Mountpoint(p.Inherited().Mountpoint) }
 
 // WantsAtime reports whether a volume records access times. The argument is the volume's own
 // value of atime, or "" if the volume inherits the property.

@@ -75,14 +75,6 @@ func newPool(c Config) *Pool {
 	}
 }
 
-// Detached returns a pool for a command that has read the parent itself. The pool belongs to no
-// service, and only describes where its volumes are mounted and served.
-func Detached(c Config, mountpoint string) *Pool {
-	p := newPool(c)
-	p.parent.Mountpoint = mountpoint
-	return p
-}
-
 // Endpoints returns the addresses and ports at which this host serves a protocol.
 func (p *Pool) Endpoints(protocol string) []netip.AddrPort {
 	port := cmp.Or(p.ports[protocol], volume.ProtocolNamed(protocol).Port)

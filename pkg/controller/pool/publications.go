@@ -89,8 +89,8 @@ func (p *Publications) forget(pool string) {
 	maps.DeleteFunc(p.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == pool })
 }
 
-// NFSClients returns the addresses of all nodes to which an NFS volume is published.
-func (p *Publications) NFSClients() []netip.Addr {
+// FilesystemClients returns the addresses of all nodes to which a filesystem is published.
+func (p *Publications) FilesystemClients() []netip.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	seen := map[netip.Addr]bool{}

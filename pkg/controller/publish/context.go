@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"maps"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -10,20 +11,32 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// shareFor returns the path that a node must mount for an NFS volume. It fails if a setting of the
-// NFS server would make that mount fail.
-func shareFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (string, error) {
-	dir := p.MountpointOf(r)
-	if err := pool.CheckSharePath(dir); err != nil {
-		return "", err
-	}
-	sharer, ok := e.(export.Sharer)
-	if !ok || !volume.ValidShare(dir) { // EnsureMounted rejects "none" and "legacy"
-		return dir, nil
+// contactFor returns the exporter's keys of the publish context. The server addresses come from the
+// current configuration. It fails if a setting of the server would keep the node out.
+func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (map[string]string, error) {
+	v := exportOf(p, r)
+	if r.Params.Kind() == volume.Filesystem {
+		if err := pool.CheckSharePath(v.Source); err != nil {
+			return nil, err
+		}
+		if !volume.ValidShare(v.Source) {
+			return nil, nil // the mountpoint is "none" or "legacy", which EnsureMounted rejects
+		}
 	}
 	options := c.MountFlags
 	if len(options) == 0 {
 		options = []string{r.Params.MountOptions}
 	}
-	return sharer.Share(ctx, export.Mount{Source: dir, Server: p.Addresses[0], Addresses: node.Addresses, Options: input.MountOptions(options...)})
+	return e.Contact(ctx, v, export.Client{Node: node, CHAP: p.CHAP, MountOptions: input.MountOptions(options...)})
+}
+
+// publishContext adds the keys that all protocols share to the result of contactFor.
+func publishContext(r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
+	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
+	if r.Params.Kind() == volume.Disk {
+		c.Format, c.Root = format, r.NewRoot()
+	}
+	m := c.Map()
+	maps.Copy(m, contact)
+	return m
 }

@@ -3,9 +3,11 @@ package publish
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -17,25 +19,41 @@ func (pb *Publisher) exportedAs(ctx context.Context, r *record.Volume) ([]string
 	if uuid, known := pb.pools.Publications().UUID(r.ID); known {
 		return []string{uuid}, nil
 	}
-	e, source := pb.cfg.Exporters[volume.ISCSI], r.Device()
-	if r.Dataset.Type() == zfs.Filesystem {
+	source := r.Device()
+	if r.DatasetKind() == volume.Filesystem {
 		dir, mounted, err := pb.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 		if err != nil || !mounted {
 			return nil, err
 		}
-		e, source = pb.cfg.Exporters[volume.NFS], dir
+		source = dir
 	}
-	if e == nil {
-		return nil, nil
-	}
-	list, err := e.List(ctx)
 	var uuids []string
-	for _, st := range list {
-		if st.Source == source && !pb.pools.Publications().Has(st.UUID) {
-			uuids = append(uuids, st.UUID)
+	for _, e := range pb.Exporters(r.DatasetKind()) {
+		list, err := e.List(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, st := range list {
+			if st.Source == source && !pb.pools.Publications().Has(st.UUID) {
+				uuids = append(uuids, st.UUID)
+			}
 		}
 	}
-	return uuids, err
+	return uuids, nil
+}
+
+// possibleExporters returns the exporters that may have an export of the volume. The protocol of a
+// damaged volume cannot be trusted, so every exporter of its kind is among them.
+func (pb *Publisher) possibleExporters(r *record.Volume) ([]export.Exporter, error) {
+	protocols := r.DatasetKind().Protocols()
+	if r.Err == nil && slices.Contains(protocols, r.Params.Protocol) {
+		protocols = []string{r.Params.Protocol}
+	}
+	list := pb.enabled(protocols)
+	if len(list) == 0 {
+		return nil, ProtocolDisabledError("volume "+r.ID.String(), protocols[0])
+	}
+	return list, nil
 }
 
 // ClaimDamaged prevents the reconcile from removing the exports of published volumes whose

@@ -13,27 +13,24 @@ import (
 // volume is published to.
 type DesiredExport struct {
 	// Dataset is the name of the volume's dataset.
-	Dataset string
-	// Protocol is nfs or iscsi.
+	Dataset  string
 	Protocol string
 	// Export describes the export. CHAP credentials are omitted.
 	Export export.Volume
 }
 
-// DesiredExports returns the desired export of each published volume. It is used by
-// read-only commands. The datasets must be the children of the pool's parent dataset, and
-// the base argument is the mountpoint of that parent. A volume with invalid properties is
-// skipped and reported in the list of errors.
-func DesiredExports(cfg pool.Config, naming volume.IQNScheme, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
-	p := pool.Detached(cfg, base)
+// DesiredExports returns the desired export of each published volume, for read-only commands. The
+// datasets are the children of the layout's parent, which has the mountpoint base. A volume with
+// invalid properties is skipped and reported in the list of errors.
+func DesiredExports(layout record.Layout, base string, datasets []zfs.Dataset) ([]DesiredExport, []error) {
 	var list []DesiredExport
 	var broken []error
 	for _, d := range datasets {
-		r, ours := p.ReadChild(d)
+		r, ours := layout.ReadChild(d)
 		if !ours {
 			continue
 		}
-		w, err := desiredExport(p, r, naming)
+		w, err := desiredExport(r, base)
 		if err != nil {
 			broken = append(broken, err)
 		} else if len(w.Export.Grants) > 0 {
@@ -43,13 +40,13 @@ func DesiredExports(cfg pool.Config, naming volume.IQNScheme, base string, datas
 	return list, broken
 }
 
-func desiredExport(p *pool.Pool, r *record.Volume, naming volume.IQNScheme) (DesiredExport, error) {
+func desiredExport(r *record.Volume, base string) (DesiredExport, error) {
 	if r.Err != nil {
 		return DesiredExport{}, r.Err
 	}
-	w := DesiredExport{Dataset: r.Dataset.Name, Protocol: r.Params.Protocol, Export: exportOf(p, r)}
+	w := DesiredExport{Dataset: r.Dataset.Name, Protocol: r.Params.Protocol, Export: exportBelow(base, r)}
 	for _, name := range r.Nodes() {
-		g, err := GrantOf(r, name, naming)
+		g, err := GrantOf(r, name)
 		if err != nil {
 			return DesiredExport{}, err
 		}
@@ -58,28 +55,32 @@ func desiredExport(p *pool.Pool, r *record.Volume, naming volume.IQNScheme) (Des
 	return w, nil
 }
 
-// exportOf returns the desired export of the volume. The Grants field, which lists the nodes
-// that have access, is left empty.
+// exportOf returns the desired export of a volume, without grants.
 func exportOf(p *pool.Pool, r *record.Volume) export.Volume {
-	v := export.Volume{ID: r.ID.String(), UUID: r.UUID, SizeBytes: r.SizeBytes}
-	if r.Dataset.Type() == zfs.Volume {
-		v.Source = r.Device()
-		v.Portals = p.Endpoints(r.Params.Protocol)
-		return v
+	v := exportBelow(p.Inherited().Mountpoint, r)
+	v.Portals = p.Endpoints(r.Params.Protocol)
+	return v
+}
+
+// exportBelow returns the export of a volume whose parent has the mountpoint base. It has neither
+// portals nor grants.
+func exportBelow(base string, r *record.Volume) export.Volume {
+	v := export.Volume{ID: r.ID.String(), UUID: r.UUID, SizeBytes: r.SizeBytes, Source: r.Device()}
+	if r.DatasetKind() == volume.Filesystem {
+		v.Source = r.Mountpoint(base)
+		v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}
 	}
-	v.Source = p.MountpointOf(r)
-	v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}
 	return v
 }
 
 // GrantOf describes the access that the given node should have to the volume. The result
 // contains no CHAP credentials.
-func GrantOf(r *record.Volume, name string, naming volume.IQNScheme) (export.Grant, error) {
+func GrantOf(r *record.Volume, name string) (export.Grant, error) {
 	pub := r.Publications[name]
 	node, err := volume.ParseNodeID(pub.NodeID)
 	if err != nil {
 		return export.Grant{}, fault.New(fault.Precondition, "volume %s: property %s%s has the invalid node id %q: unpublish the volume from that node",
 			r.ID, volume.PropNode, name, volume.Printable(pub.NodeID))
 	}
-	return export.Grant{Node: name, Addresses: node.Addresses, Initiator: naming.Initiator(name), ReadOnly: pub.IsReadOnly()}, nil
+	return export.Grant{Node: name, Addresses: node.Addresses, ReadOnly: pub.IsReadOnly()}, nil
 }

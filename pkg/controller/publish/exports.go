@@ -53,45 +53,63 @@ func (pb *Publisher) ReadTables(ctx context.Context) map[string]Table {
 	return all
 }
 
-// ForeignLister is an exporter that can list the exports that this driver instance does not
-// manage.
-type ForeignLister interface {
-	// ListForeign lists the exports that this instance does not manage.
-	ListForeign(ctx context.Context) ([]export.Foreign, error)
+// Exporters returns the enabled exporters of one kind, in the order of their protocols.
+func (pb *Publisher) Exporters(kind volume.Kind) []export.Exporter {
+	return pb.enabled(kind.Protocols())
 }
 
-// NFSClients returns the addresses of the clients that might be using a volume over NFS. It
-// consults the kernel's exports in addition to the cached publications, because the cache is
-// incomplete right after startup.
-func (pb *Publisher) LiveClients(ctx context.Context) ([]netip.Addr, error) {
-	list := pb.pools.Publications().NFSClients()
-	e := pb.cfg.Exporters[volume.NFS]
-	if e == nil {
-		return list, nil
+func (pb *Publisher) enabled(protocols []string) []export.Exporter {
+	var list []export.Exporter
+	for _, protocol := range protocols {
+		if e := pb.cfg.Exporters[protocol]; e != nil {
+			list = append(list, e)
+		}
 	}
+	return list
+}
+
+// UsesCredentials reports whether an enabled protocol asks nodes for a password.
+func (pb *Publisher) UsesCredentials() bool {
+	return slices.ContainsFunc(pb.Protocols(), func(name string) bool { return volume.ProtocolNamed(name).Credentials })
+}
+
+// LiveClients returns the addresses of the clients that might be using a filesystem. It consults
+// the kernel's exports in addition to the cached publications, because the cache is incomplete
+// right after startup.
+func (pb *Publisher) LiveClients(ctx context.Context) ([]netip.Addr, error) {
+	list := pb.pools.Publications().FilesystemClients()
+	for _, e := range pb.Exporters(volume.Filesystem) {
+		clients, err := clientsOf(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		for _, client := range clients {
+			if a, err := netip.ParseAddr(client); err == nil {
+				list = append(list, a)
+			}
+		}
+	}
+	return list, nil
+}
+
+// clientsOf returns the clients of all exports of a server. It includes those of other driver
+// instances. The NFS server has a single state record per client, so dropping that record would
+// disrupt the client's mounts from every instance.
+func clientsOf(ctx context.Context, e export.Exporter) ([]string, error) {
 	exports, err := e.List(ctx)
 	if err != nil {
-		return nil, fault.New(fault.Unavailable, "cannot list the NFS clients of other volumes: %w", err)
+		return nil, fault.New(fault.Unavailable, "cannot list the clients of other volumes: %w", err)
+	}
+	others, err := e.ListForeign(ctx)
+	if err != nil {
+		return nil, fault.New(fault.Unavailable, "cannot list the exports of other instances: %w", err)
 	}
 	var clients []string
 	for _, st := range exports {
 		clients = append(clients, st.Clients...)
 	}
-	// Include the clients of other driver instances. The NFS server has a single state record
-	// per client, so dropping that record would disrupt the client's mounts from every instance.
-	if e, ok := e.(ForeignLister); ok {
-		others, err := e.ListForeign(ctx)
-		if err != nil {
-			return nil, fault.New(fault.Unavailable, "cannot list the exports of other instances: %w", err)
-		}
-		for _, other := range others {
-			clients = append(clients, other.Client)
-		}
+	for _, other := range others {
+		clients = append(clients, other.Client)
 	}
-	for _, client := range clients {
-		if a, err := netip.ParseAddr(client); err == nil {
-			list = append(list, a)
-		}
-	}
-	return list, nil
+	return clients, nil
 }

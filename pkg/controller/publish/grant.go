@@ -37,7 +37,7 @@ func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.V
 func (pb *Publisher) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, error) {
 	var list []export.Grant
 	for _, name := range r.Nodes() {
-		g, err := GrantOf(r, name, pb.cfg.Naming)
+		g, err := GrantOf(r, name)
 		if err != nil {
 			return nil, err
 		}

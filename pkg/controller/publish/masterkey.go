@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -57,8 +56,18 @@ func (pb *Publisher) MasterKeyError() error {
 	return errors.Join(errs...)
 }
 
+// RequireMasterKey returns an error if a pool needs a master key, and none is configured or expected.
+func (pb *Publisher) RequireMasterKey() error {
+	for _, p := range pb.pools.All() {
+		if pb.derivesPasswords(p) && pb.cfg.MasterKey == nil && !pb.cfg.ManagedKey {
+			return fault.New(fault.Invalid, "pool %q uses derived CHAP passwords, but no master key is configured", p.Name)
+		}
+	}
+	return nil
+}
+
 func (pb *Publisher) derivesPasswords(p *pool.Pool) bool {
-	return p.CHAP == chap.Derived && pb.cfg.Exporters[volume.ISCSI] != nil
+	return p.CHAP == chap.Derived && pb.UsesCredentials()
 }
 
 // MasterKeyOf returns the key from which a pool's passwords are derived.

@@ -81,12 +81,9 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err := pb.checkParentForPublish(ctx, p, rec, !repeated && !wanted.IsReadOnly()); err != nil {
 		return nil, err
 	}
-	var share string
-	if volume.KindOf(protocol) == volume.Filesystem {
-		var err error
-		if share, err = shareFor(ctx, p, rec, exporter, node, req.Capability); err != nil {
-			return nil, err
-		}
+	contact, err := contactFor(ctx, p, rec, exporter, node, req.Capability)
+	if err != nil {
+		return nil, err
 	}
 	done, err := pb.keys.Use(ctx, rec)
 	if err != nil {
@@ -124,7 +121,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err := pb.MountAndExport(ctx, p, rec, exporter); err != nil {
 		return nil, err
 	}
-	return pb.publishContext(p, rec, node.Name, share, wanted, format), nil
+	return publishContext(rec, wanted, format, contact), nil
 }
 
 // storePublication writes the ZFS property that records a publication. The same command
@@ -141,27 +138,6 @@ func (pb *Publisher) storePublication(ctx context.Context, r *record.Volume, pub
 		return pb.cfg.ZFS.Set(ctx, r.Dataset.Name, publication)
 	}
 	return pb.cfg.ZFS.SetAll(ctx, r.Dataset.Name, append(others, publication))
-}
-
-// publishContext returns the details that the node needs to connect to the volume. The
-// server addresses come from the current configuration.
-func (pb *Publisher) publishContext(p *pool.Pool, r *record.Volume, node, share string, pub record.Publication, format volume.Format) map[string]string {
-	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
-	if r.Params.Kind() == volume.Filesystem {
-		c.Server = p.Addresses[0].String()
-		c.Share = share
-		return c.Map()
-	}
-	c.IQN = pb.cfg.Naming.Target(r.UUID)
-	for _, a := range p.Endpoints(c.Protocol) {
-		c.Portals = append(c.Portals, a.String())
-	}
-	c.LUN = volume.LUN
-	c.Serial = r.UUID
-	c.Initiator = pb.cfg.Naming.Initiator(node)
-	c.CHAP = p.CHAP
-	c.Format, c.Root = format, r.NewRoot()
-	return c.Map()
 }
 
 // checkParentForPublish returns an error if a new publication is writable and the volume inherits

@@ -9,13 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Config holds the settings and dependencies of a Publisher.
 type Config struct {
-	Pools  []pool.Config
-	Naming volume.IQNScheme
 	// MasterKey is required if a pool uses derived CHAP passwords.
 	MasterKey chap.Key
 	// ManagedKey means that the master key arrives later, through SetMasterKey, so MasterKey may

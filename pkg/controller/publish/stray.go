@@ -24,7 +24,7 @@ func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error
 	if err != nil || name == "" {
 		return err
 	}
-	if slices.ContainsFunc(pb.cfg.Pools, func(p pool.Config) bool { return p.Parent == path.Dir(name) }) {
+	if slices.ContainsFunc(pb.pools.All(), func(p *pool.Pool) bool { return p.Parent == path.Dir(name) }) {
 		return nil
 	}
 	d, err := pb.cfg.ZFS.Get(ctx, name)

@@ -10,8 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Unpublish revokes a node's access to a volume and closes the node's sessions. An empty
@@ -137,30 +137,34 @@ func (pb *Publisher) Unexport(ctx context.Context, p *pool.Pool, rec *record.Vol
 	if other, err := pb.pools.OtherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
 		return err // if another volume has this uuid, it owns the export, so do not remove the export
 	}
-	protocol := volume.ISCSI
-	if rec.Dataset.Type() == zfs.Filesystem {
-		protocol = volume.NFS
-	}
-	e := pb.cfg.Exporters[protocol]
-	if e == nil {
-		return ProtocolDisabledError("volume "+rec.ID.String(), protocol)
+	exporters, err := pb.possibleExporters(rec)
+	if err != nil {
+		return err
 	}
 	if !volume.ValidUUID(rec.UUID) {
-		// The volume may have been exported before its uuid was damaged. Find such exports by device
-		// or mount point, and remove them.
-		uuids, err := pb.exportedAs(ctx, rec)
-		if err != nil {
+		return pb.unexportDamaged(ctx, rec, exporters)
+	}
+	for _, e := range exporters {
+		if err := e.Ensure(ctx, exportOf(p, rec)); err != nil {
 			return err
 		}
-		for _, uuid := range uuids {
+	}
+	return nil
+}
+
+// unexportDamaged removes the exports that a volume got before its UUID was damaged.
+func (pb *Publisher) unexportDamaged(ctx context.Context, rec *record.Volume, exporters []export.Exporter) error {
+	uuids, err := pb.exportedAs(ctx, rec)
+	if err != nil {
+		return err
+	}
+	for _, uuid := range uuids {
+		for _, e := range exporters {
 			if err := e.Remove(ctx, uuid); err != nil {
 				return err
 			}
-			pb.pools.Publications().Drop(uuid, rec.ID)
 		}
-		return nil
+		pb.pools.Publications().Drop(uuid, rec.ID)
 	}
-	v := exportOf(p, rec)
-	v.Grants = nil
-	return e.Ensure(ctx, v)
+	return nil
 }

@@ -3,18 +3,16 @@ package reconcile
 import (
 	"context"
 	"io"
-	"maps"
 	"slices"
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// earlyTargets restores the missing iSCSI targets of a pool while the pool is still being
+// earlyTargets restores the missing disk targets of a pool while the pool is still being
 // listed. It verifies the targets only after all of them are written. Verifying one target
 // therefore never delays a node that waits for another target.
 type earlyTargets struct {
@@ -33,12 +31,6 @@ type earlyTargets struct {
 	written []*record.Volume
 }
 
-// earlyExporter has the methods of *lio.Exporter that earlyTargets needs.
-type earlyExporter interface {
-	WithoutReadBack() export.Exporter
-	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
-}
-
 func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets {
 	return &earlyTargets{rc: rc, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
@@ -51,17 +43,18 @@ func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
 		return e.rc.cfg.ZFS.Children
 	}
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
-		exporter, ok := e.rc.cfg.Exporters[volume.ISCSI].(earlyExporter)
-		if !ok {
-			return e.rc.cfg.ZFS.ScanChildren(listing, parent, func(zfs.Dataset) {})
-		}
-		exporters := maps.Clone(e.rc.cfg.Exporters)
-		exporters[volume.ISCSI] = exporter.WithoutReadBack()
-		var open openZvols
-		if len(e.state.before[volume.ISCSI].ByUUID) == 0 {
-			// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
-			// listing and once for its target. An open zvol stays loaded.
-			open = exporter.OpenDevices(listing, zfs.DevicePath(parent))
+		exporters, open := map[string]export.Exporter{}, openZvols{}
+		for protocol, exporter := range e.rc.cfg.Exporters {
+			early, ok := exporter.(export.EarlyRestorer)
+			if !ok {
+				continue
+			}
+			exporters[protocol] = early.WithoutReadBack()
+			if len(e.state.before[protocol].ByUUID) == 0 && len(open) == 0 {
+				// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
+				// listing and once for its target. An open zvol stays loaded.
+				open = early.OpenDevices(listing, zfs.DevicePath(parent))
+			}
 		}
 		defer open.closeAll()
 		return e.rc.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
@@ -80,12 +73,12 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		return false
 	}
 	r, ours := e.p.ReadChild(d)
-	if !ours || r.Err != nil || len(r.Publications) == 0 || r.IsEncrypted() {
+	if !ours || r.Err != nil || exporters[r.Params.Protocol] == nil || len(r.Publications) == 0 || r.IsEncrypted() {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, exists := e.state.before[volume.ISCSI].ByUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
+	if _, exists := e.state.before[r.Params.Protocol].ByUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
 		return false
 	}
 	e.started[d.Name] = true

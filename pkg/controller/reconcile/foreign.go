@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-
-	"github.com/tarn-csi/tarn/pkg/controller/publish"
 )
 
 // maxForeign is the maximum number of exports that reportForeign lists in one log entry.
@@ -42,11 +40,7 @@ func (f *foreignExports) update(protocol string, list []string) []string {
 // Each of them is logged only once.
 func (rc *Reconciler) reportForeign(ctx context.Context) {
 	for _, protocol := range rc.publisher.Protocols() {
-		e, ok := rc.cfg.Exporters[protocol].(publish.ForeignLister)
-		if !ok {
-			continue
-		}
-		others, err := e.ListForeign(ctx)
+		others, err := rc.cfg.Exporters[protocol].ListForeign(ctx)
 		if err != nil {
 			if rc.logOnce.IsNewError("foreign "+protocol, err) {
 				rc.cfg.Log.WithError(err).WithField("protocol", protocol).Error("cannot list the kernel's exports")

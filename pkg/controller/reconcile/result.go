@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -158,8 +159,8 @@ func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Po
 	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()
 	}
-	if e.Protocol == volume.ISCSI && e.Published() {
-		e.Sessions = rc.sessions(ctx, rec.UUID)
+	if e.Published() {
+		e.Sessions = rc.sessions(ctx, e.Protocol, rec.UUID)
 	}
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
@@ -185,17 +186,15 @@ func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Po
 	return e
 }
 
-// sessions counts the initiators that are logged in to a volume.
-func (rc *Reconciler) sessions(ctx context.Context, uuid string) int {
-	e, ok := rc.cfg.Exporters[volume.ISCSI].(interface {
-		Sessions(ctx context.Context, uuid string) ([]string, error)
-	})
+// sessions counts the nodes that are logged in to a volume. It is 0 if the protocol has no logins.
+func (rc *Reconciler) sessions(ctx context.Context, protocol, uuid string) int {
+	e, ok := rc.cfg.Exporters[protocol].(export.SessionLister)
 	if !ok {
 		return 0
 	}
 	list, err := e.Sessions(ctx, uuid)
 	if rc.logOnce.IsNewError("sessions", err) {
-		rc.cfg.Log.WithError(err).Warn("cannot read the iSCSI sessions of a volume")
+		rc.cfg.Log.WithError(err).Warn("cannot read the sessions of a volume")
 	}
 	return len(list)
 }

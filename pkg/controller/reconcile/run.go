@@ -10,7 +10,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // startInterval is the initial delay before Run retries a failed reconcile.
@@ -43,10 +42,8 @@ const (
 // ends. An unavailable pool does not block the others. Run detects an imported or resumed
 // pool within a second.
 func (rc *Reconciler) Run(ctx context.Context) {
-	if e, ok := rc.cfg.Exporters[volume.NFS].(interface{ ResumeClients(context.Context) }); ok {
-		// A suspended pool can block ResumeClients, so run it in the background and do not wait for
-		// it.
-		go e.ResumeClients(ctx)
+	for _, e := range rc.cfg.Exporters {
+		go e.Run(ctx) // do not wait for it, because a suspended pool can block it
 	}
 	var pollers sync.WaitGroup
 	defer pollers.Wait()

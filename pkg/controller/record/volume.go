@@ -3,7 +3,9 @@ package record
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -174,4 +176,25 @@ func ParseUsable(id volume.ID, d zfs.Dataset) (*Volume, error) {
 
 func ForeignDatasetError(id volume.ID, d zfs.Dataset) error {
 	return fault.New(fault.NotFound, "volume %s does not exist: dataset %s was not created by this driver", id, d.Name)
+}
+
+// DatasetKind returns the kind that the dataset's type implies. Unlike Params.Kind, it is also known
+// for a damaged volume.
+func (r *Volume) DatasetKind() volume.Kind {
+	if r.Dataset.Type() == zfs.Filesystem {
+		return volume.Filesystem
+	}
+	return volume.Disk
+}
+
+// Mountpoint returns the volume's own mountpoint, or else the one that it inherits from a parent
+// with the mountpoint base. It returns "" if it would inherit "none" or "legacy".
+func (r *Volume) Mountpoint(base string) string {
+	if own, ok := r.Dataset.Own("mountpoint"); ok {
+		return own
+	}
+	if !strings.HasPrefix(base, "/") {
+		return ""
+	}
+	return filepath.Join(base, r.ID.Component)
 }

@@ -35,7 +35,7 @@ type attempt struct {
 // allowed reports whether one of the grants lets the attempt read and write.
 func (a attempt) allowed(list []export.Grant) (read, write bool) {
 	for _, g := range list {
-		if g.Initiator != a.initiator || g.CHAP != nil && (g.CHAP.User != a.chap.User || g.CHAP.Password != a.chap.Password) {
+		if initiator(g.Node) != a.initiator || g.CHAP != nil && (g.CHAP.User != a.chap.User || g.CHAP.Password != a.chap.Password) {
 			continue
 		}
 		read, write = true, write || !g.ReadOnly
@@ -74,10 +74,10 @@ func missing(f *fakelio.FS, n targetPaths, list []export.Grant) error {
 		if g.CHAP != nil {
 			c = *g.CHAP
 		}
-		disks, _ := f.Try(n.iqn, g.Initiator, c.User, c.Password)
+		disks, _ := f.Try(n.iqn, initiator(g.Node), c.User, c.Password)
 		d, ok := disks[lunDir]
 		if want := g.CHAP != nil || !strict; ok != want || ok && d.ReadOnly != g.ReadOnly {
-			return fmt.Errorf("%s with %v: %v, read-only %v", g.Initiator, c, ok, d.ReadOnly)
+			return fmt.Errorf("%s with %v: %v, read-only %v", initiator(g.Node), c, ok, d.ReadOnly)
 		}
 	}
 	return nil
@@ -157,9 +157,9 @@ func TestSessionsOfUnchangedGrantsLive(t *testing.T) {
 	i.ensure(t, grants(v, chapA, chapB))
 	login := func(g export.Grant) *fakelio.Session {
 		t.Helper()
-		s := h.fake.Login(n.iqn, g.Initiator, g.CHAP.User, g.CHAP.Password)
+		s := h.fake.Login(n.iqn, initiator(g.Node), g.CHAP.User, g.CHAP.Password)
 		if s == nil {
-			t.Fatalf("%s cannot log in", g.Initiator)
+			t.Fatalf("%s cannot log in", initiator(g.Node))
 		}
 		return s
 	}

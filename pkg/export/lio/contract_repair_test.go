@@ -208,7 +208,7 @@ func testOthersKept(t *testing.T, h *host) {
 	n := i.pathsFor(v.UUID)
 	i.ensure(t, grants(v, chapA, chapB))
 	renamed := chapA
-	renamed.Initiator = initiator("a2")
+	renamed.Node = "a2"
 	for _, g := range []export.Grant{chapOther, mutualA, readOnlyA, renamed, chapA} {
 		changes := i.changes(t, func() { i.ensure(t, grants(v, g, chapB)) })
 		if len(changes) == 0 {

@@ -254,7 +254,7 @@ func testList(t *testing.T, h *host) {
 
 func testLowerCase(t *testing.T, h *host) {
 	i := h.instance(t, "Upper-Case")
-	v := grants(h.volume(t, 1), export.Grant{Node: "a", Initiator: strings.ToUpper(initiator("a"))})
+	v := grants(h.volume(t, 1), export.Grant{Node: "A"})
 	i.ensure(t, v)
 	for _, line := range h.view(t) {
 		for p := range strings.SplitSeq(strings.SplitN(line, " ", 2)[0], "/") {

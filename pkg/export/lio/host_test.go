@@ -169,10 +169,11 @@ var (
 )
 
 func grant(node string, c *chap.Credentials, readOnly bool) export.Grant {
-	return export.Grant{Node: node, Initiator: initiator(node), CHAP: c, ReadOnly: readOnly}
+	return export.Grant{Node: node, CHAP: c, ReadOnly: readOnly}
 }
 
-func initiator(node string) string { return "iqn.2026-01.io.example:node:" + node }
+// initiator returns the name of a node in the instance "a".
+func initiator(node string) string { return "iqn.2026-01.io.example:a:node:" + node }
 
 // view returns all settings of the host's targets and backstores that affect access.
 func (h *host) view(t *testing.T) []string {

@@ -55,7 +55,7 @@ func (e *Exporter) newSpec(v export.Volume) (targetSpec, error) {
 		return spec, err
 	}
 	for _, g := range v.SortedGrants() {
-		if err := spec.addGrant(g); err != nil {
+		if err := spec.addGrant(g, e.naming.Initiator(g.Node)); err != nil {
 			return spec, err
 		}
 	}
@@ -77,10 +77,10 @@ func (spec *targetSpec) setPortals(portals []netip.AddrPort) error {
 	return nil
 }
 
-func (spec *targetSpec) addGrant(g export.Grant) error {
-	initiator := strings.ToLower(g.Initiator) // The kernel compares names case-sensitively.
-	if !volume.SafeISCSIName(initiator) {
-		return fault.New(fault.Invalid, "node %s has no usable initiator name: %q", volume.Printable(g.Node), volume.Printable(g.Initiator))
+func (spec *targetSpec) addGrant(g export.Grant, initiator string) error {
+	initiator = strings.ToLower(initiator) // The kernel compares names case-sensitively.
+	if g.Node == "" || !volume.SafeISCSIName(initiator) {
+		return fault.New(fault.Invalid, "node %s has no usable initiator name: %q", volume.Printable(g.Node), volume.Printable(initiator))
 	}
 	if slices.ContainsFunc(spec.acls, func(a aclState) bool { return a.initiator == initiator }) {
 		return fault.New(fault.Invalid, "initiator name %s is used by two nodes", initiator)

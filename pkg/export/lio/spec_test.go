@@ -24,33 +24,29 @@ func TestInvalidVolumeIsRejectedWithoutChanges(t *testing.T) {
 		return func(v *export.Volume) { v.Portals = []netip.AddrPort{netip.MustParseAddrPort(p)} }
 	}
 	source := func(s string) func(*export.Volume) { return func(v *export.Volume) { v.Source = s } }
-	name := func(s string) func(*export.Volume) { return func(v *export.Volume) { v.Grants[0].Initiator = s } }
+	name := func(s string) func(*export.Volume) { return func(v *export.Volume) { v.Grants[0].Node = s } }
 	const secret = "sentinel-pass"
 	for what, change := range map[string]func(*export.Volume){
-		"no uuid":                func(v *export.Volume) { v.UUID = "" },
-		"uuid that is a path":    func(v *export.Volume) { v.UUID = "../" + strings.Repeat("a", 29) },
-		"no source":              source(""),
-		"source that is no path": source("zvol"),
-		"source outside /dev":    source("/etc/passwd"),
-		"source with dots":       source("/dev/zvol/../sda"),
-		"source with a comma":    source("/dev/zvol/tank/a,readonly=1"),
-		"source with a newline":  source("/dev/zvol/tank/a\n"),
-		"source too long":        source("/dev/" + strings.Repeat("x", 507)),
-		"no size":                func(v *export.Volume) { v.SizeBytes = 0 },
-		"no portals":             func(v *export.Volume) { v.Portals = nil },
-		"portal without a port":  portal("127.0.0.1:0"),
-		"portal with a zone":     portal("[fe80::1%eth0]:3260"),
-		"portal that is nothing": func(v *export.Volume) { v.Portals = []netip.AddrPort{{}} },
-		"no initiator":           name(""),
-		"initiator of no form":   name("node-a"),
-		"initiator that is path": name("iqn.2026-01.io.example:../x"),
-		"initiator with a slash": name("iqn.2026-01.io.example:a/b"),
-		"initiator with a blank": name("iqn.2026-01.io.example:a b"),
-		"initiator of 224 bytes": name("iqn." + strings.Repeat("x", 220)),
-		"an initiator twice": func(v *export.Volume) {
-			v.Grants = append(v.Grants, grant("b", nil, true))
-			v.Grants[1].Initiator = strings.ToUpper(initiator("a"))
-		},
+		"no uuid":                 func(v *export.Volume) { v.UUID = "" },
+		"uuid that is a path":     func(v *export.Volume) { v.UUID = "../" + strings.Repeat("a", 29) },
+		"no source":               source(""),
+		"source that is no path":  source("zvol"),
+		"source outside /dev":     source("/etc/passwd"),
+		"source with dots":        source("/dev/zvol/../sda"),
+		"source with a comma":     source("/dev/zvol/tank/a,readonly=1"),
+		"source with a newline":   source("/dev/zvol/tank/a\n"),
+		"source too long":         source("/dev/" + strings.Repeat("x", 507)),
+		"no size":                 func(v *export.Volume) { v.SizeBytes = 0 },
+		"no portals":              func(v *export.Volume) { v.Portals = nil },
+		"portal without a port":   portal("127.0.0.1:0"),
+		"portal with a zone":      portal("[fe80::1%eth0]:3260"),
+		"portal that is nothing":  func(v *export.Volume) { v.Portals = []netip.AddrPort{{}} },
+		"no node":                 name(""),
+		"node that is a path":     name("../x"),
+		"node with a slash":       name("a/b"),
+		"node with a blank":       name("a b"),
+		"initiator of 224 bytes":  name(strings.Repeat("x", 224-len(initiator("")))),
+		"an initiator twice":      func(v *export.Volume) { v.Grants = append(v.Grants, grant("A", nil, true)) },
 		"C22 user alone":          pair("u", "", "", ""),
 		"C22 password alone":      pair("", secret, "", ""),
 		"C22 mutual user alone":   pair("u", secret, "m", ""),
@@ -91,19 +87,19 @@ func TestNamesAreBounded(t *testing.T) {
 	longest := strings.Repeat("i", volume.MaxIQN-volume.MaxNodeName-len(":node:")-len("iqn.2026-01.io.example:"))
 	h := fakeHost(t)
 	i := h.instance(t, longest)
-	node := grant("a", &credentials, false)
-	node.Initiator = i.naming.Initiator(strings.Repeat("n", volume.MaxNodeName))
+	node := grant(strings.Repeat("n", volume.MaxNodeName), &credentials, false)
+	name := i.naming.Initiator(node.Node)
 	v := grants(h.volume(t, 1), node)
 	n := i.pathsFor(v.UUID)
-	if len(n.iqn) > volume.MaxIQN || len(node.Initiator) != volume.MaxIQN {
-		t.Fatalf("IQNs of %d and %d bytes", len(n.iqn), len(node.Initiator))
+	if len(n.iqn) > volume.MaxIQN || len(name) != volume.MaxIQN {
+		t.Fatalf("IQNs of %d and %d bytes", len(n.iqn), len(name))
 	}
 	back := n.backstore[strings.LastIndex(n.backstore, "/")+1:]
 	if len(back) > 64 || !strings.HasSuffix(back, v.UUID) {
 		t.Fatalf("backstore %q", back)
 	}
 	i.ensure(t, v)
-	if list, err := i.List(t.Context()); err != nil || len(list) != 1 || !list[0].Complete || list[0].Clients[0] != node.Initiator {
+	if list, err := i.List(t.Context()); err != nil || len(list) != 1 || !list[0].Complete || list[0].Clients[0] != name {
 		t.Fatalf("%v, %v", list, err)
 	}
 }

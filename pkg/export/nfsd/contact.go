@@ -11,12 +11,40 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd/nfsconf"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-var _ export.Sharer = (*Exporter)(nil)
+// Mount describes how a node will mount a volume.
+type Mount struct {
+	// Source is the filesystem's mount point on the storage host.
+	Source string
+	// Server is the address that the node connects to, and Addresses are the node's own.
+	Server    netip.Addr
+	Addresses []netip.Addr
+	// Options are the user's mount options, one in each item.
+	Options []string
+}
 
-// Share implements export.Sharer.
-func (e *Exporter) Share(_ context.Context, m export.Mount) (string, error) {
+// Contact implements export.Exporter.
+func (e *Exporter) Contact(_ context.Context, v export.Volume, c export.Client) (map[string]string, error) {
+	server := v.Portals[0].Addr()
+	share, err := e.share(Mount{Source: v.Source, Server: server, Addresses: c.Node.Addresses, Options: c.MountOptions})
+	if err != nil {
+		return nil, err
+	}
+	return volume.PublishContext{Protocol: volume.NFS, Server: server.String(), Share: share}.Contact(), nil
+}
+
+// Admits implements export.Exporter. One address of the node is enough.
+func (*Exporter) Admits(s export.Status, g export.Grant) bool {
+	return slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool { return slices.Contains(s.Clients, a.String()) })
+}
+
+// Name implements export.Exporter. The UUID is the export's fsid, and is part of its file's name.
+func (*Exporter) Name(uuid string) string { return uuid }
+
+// share returns the path that the node must mount.
+func (e *Exporter) share(m Mount) (string, error) {
 	s, err := e.settings.refresh()
 	if err != nil {
 		return "", err
@@ -50,7 +78,7 @@ type Obstacle struct {
 
 // Obstacles returns the reasons why the running server does not offer the version, port or
 // address of a mount. It returns none for a stopped server.
-func (s Server) Obstacles(set Settings, m export.Mount) []Obstacle {
+func (s Server) Obstacles(set Settings, m Mount) []Obstacle {
 	ports, err := s.read("portlist")
 	versions, versionsErr := s.Versions()
 	if err != nil || ports == "" {

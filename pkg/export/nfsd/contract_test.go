@@ -53,6 +53,9 @@ type world struct {
 	log *strings.Builder
 }
 
+// Name resolves the conflict between the two embedded types.
+func (w *world) Name() string { return w.T.Name() }
+
 // counter counts child processes.
 type counter struct {
 	below nfsd.Runner

@@ -43,7 +43,7 @@ func TestGuestDenialForALateVolumeIsReplaced(t *testing.T) {
 	before := w.lastFlush()
 	ctx, stop := context.WithCancel(t.Context())
 	var resuming sync.WaitGroup
-	resuming.Go(func() { w.ResumeClients(ctx) })
+	resuming.Go(func() { w.Exporter.Run(ctx) })
 	defer resuming.Wait()
 	defer stop()
 	machine.Eventually(t, "the client writes again", func() bool { return w.canWrite(f) })

@@ -17,28 +17,28 @@ const (
 	// fsidUUID16 is the file handle type that the NFS server uses when a whole filesystem is
 	// exported.
 	fsidUUID16 = "6"
-	// resumeInterval is how long ResumeClients waits for mountd to answer a kernel request.
+	// resumeInterval is how long Run waits for mountd to answer a kernel request.
 	resumeInterval = time.Second
-	// answerLifetime is how long the kernel caches an answer from ResumeClients. After that
+	// answerLifetime is how long the kernel caches an answer from Run. After that
 	// time, the kernel asks mountd again.
 	answerLifetime = 30 * time.Second
 )
 
-// ResumeClients unblocks NFS clients that tried to access a volume before it was mounted on
+// Run unblocks NFS clients that tried to access a volume before it was mounted on
 // the server. It runs until ctx ends.
 //
 // When a client accesses a volume, the kernel asks mountd for the volume's path. If the
 // volume is not mounted, mountd does not answer and waits two minutes before it checks again
 // (RETRY_SEC in nfs-utils). The kernel never repeats a pending request, even after a cache
-// flush (cache_is_expired in include/linux/sunrpc/cache.h). ResumeClients therefore sends
+// flush (cache_is_expired in include/linux/sunrpc/cache.h). Run therefore sends
 // the answer itself once the volume is mounted.
 //
-// Newer versions of mountd deny such a request instead. ResumeClients replaces that denial with
+// Newer versions of mountd deny such a request instead. Run replaces that denial with
 // the same answer.
 //
 // The answer grants no access, because the kernel still asks mountd which clients are
 // allowed to use the path.
-func (e *Exporter) ResumeClients(ctx context.Context) {
+func (e *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(resumeInterval)
 	defer tick.Stop()
 	var open map[handleRequest]bool

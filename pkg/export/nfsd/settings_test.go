@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // put writes files below the fake host's root. The content "-> TARGET" creates a symbolic link to
@@ -117,7 +118,7 @@ func TestRootDirIsLeftOutOfExportedPaths(t *testing.T) {
 		"etc/nfs.conf": "[exports]\nrootdir=/link/\n", "link": "-> srv", "proc/4711/task/4711/root": "-> /",
 		"proc/4712/stat": "4712 (rpc.mountd) S 4711\n", "proc/4712/task/4712/root": "-> /", "proc/4712/task/4713/root": "-> srv",
 	})
-	share, err := w.Share(t.Context(), export.Mount{Source: v.Source})
+	share, err := w.share(v.Source, "")
 	w.works(err)
 	equal(w, "share", share, "/csi/0123")
 	w.works(w.Ensure(t.Context(), v))
@@ -132,7 +133,7 @@ func TestRootDirIsLeftOutOfExportedPaths(t *testing.T) {
 	w.granted(share)
 	equal(w, "expired entry", k.text("nfsd.export/channel"), "192.0.2.1 "+w.onHost("proc/4712/root")+v.Source+" 1")
 
-	_, err = w.Share(t.Context(), export.Mount{Source: outside.Source})
+	_, err = w.share(outside.Source, "")
 	w.refuses(err, fault.Precondition, "/etc/nfs.conf sets rootdir=", "mountpoint below")
 	w.refuses(w.Ensure(t.Context(), outside), fault.Precondition, "rootdir")
 }
@@ -180,13 +181,19 @@ func TestShareNamesTheSettingThatDefeatsAMount(t *testing.T) {
 	} {
 		w := fakeWorld(t)
 		w.put(map[string]string{c.file: c.text})
-		_, err := w.Share(t.Context(), export.Mount{
-			Source: "/proc/sys/v", Server: netip.MustParseAddr("192.0.2.10"), Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Options: strings.Fields(c.options),
-		})
+		_, err := w.share("/proc/sys/v", c.options)
 		if c.want == "" && err != nil || c.want != "" && (fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "private")) {
 			t.Errorf("%q with %q: %v, want %q", c.text, c.options, err, c.want)
 		}
 	}
+}
+
+// share returns the path that a node with the given mount options is told to mount.
+func (w *world) share(source, options string) (string, error) {
+	v := export.Volume{Source: source, Portals: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.10:2049")}}
+	node := volume.NodeID{Name: "a", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+	contact, err := w.Contact(w.Context(), v, export.Client{Node: node, MountOptions: strings.Fields(options)})
+	return contact[volume.KeyShare], err
 }
 
 func TestManagedGroupsAreTracedToTheirSource(t *testing.T) {

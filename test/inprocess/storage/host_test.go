@@ -53,7 +53,7 @@ func TestClaimedZvolIsBusy(t *testing.T) {
 	e := h.Exporters(Quiet())["iscsi"]
 	v := export.Volume{ID: "tank/v", UUID: uuid, Source: "/dev/zvol/tank/csi/v", SizeBytes: 1 << 20,
 		Portals: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.10:3260")},
-		Grants:  []export.Grant{{Node: "a", Initiator: h.Naming.Initiator("a"), CHAP: &chap.Credentials{User: "a", Password: "sixteen-letters!"}}}}
+		Grants:  []export.Grant{{Node: "a", CHAP: &chap.Credentials{User: "a", Password: "sixteen-letters!"}}}}
 	must(t, e.Ensure(ctx, v))
 	if err := h.ZFS().Destroy(ctx, "tank/csi/v"); err == nil || !strings.Contains(err.Error(), "busy") {
 		t.Errorf("destroy of an exported zvol: %v", err)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
@@ -32,7 +32,7 @@ func TestClassesAreOnesThatTarnTakes(t *testing.T) {
 			var known []string
 			switch o.Text("kind") {
 			case "StorageClass":
-				name, known = o.Text("provisioner"), controller.KnownParameters()
+				name, known = o.Text("provisioner"), class.KnownParameters()
 				protocol := o.Text("parameters", "protocol")
 				if strings.HasPrefix(name, "io.github.tarn-csi-") && name != "io.github.tarn-csi-"+protocol {
 					t.Errorf("%s: %s is of %s, for %s", overlay, o, name, protocol)
@@ -42,7 +42,7 @@ func TestClassesAreOnesThatTarnTakes(t *testing.T) {
 					t.Errorf("%s: %s over %s has the filesystem %q", overlay, o, protocol, fs)
 				}
 			case "VolumeAttributesClass":
-				name, known = o.Text("driverName"), controller.MutableParameters("")
+				name, known = o.Text("driverName"), class.MutableParameters("")
 			case "VolumeSnapshotClass":
 				name = o.Text("driver")
 			default:

@@ -14,6 +14,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/manifests/render"
@@ -30,9 +32,9 @@ func checkParameters(t *testing.T, parameters map[string]string) error {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	var unused struct{ export.Exporter }
-	s, err := controller.New(controller.Config{Driver: config.DefaultDriverName, Passive: true, Log: log,
+	s, err := controller.New(controller.Config{Driver: config.DefaultDriverName, Log: log,
 		Exporters: map[string]export.Exporter{volume.NFS: unused, volume.ISCSI: unused},
-		Pools:     []controller.PoolConfig{{Name: "tank", Parent: "tank/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}}}})
+		Pools:     []pool.Config{{Name: "tank", Parent: "tank/csi", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.10")}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,13 +109,13 @@ func TestChartAndProgramReadParametersAlike(t *testing.T) {
 }
 
 func TestChartKnowsWhichParametersAreMutable(t *testing.T) {
-	for _, key := range controller.KnownParameters() {
+	for _, key := range class.KnownParameters() {
 		value, _, _ := strings.Cut(parameterForms[key].accepted, "|")
 		if value == "" {
 			t.Errorf("add %s to the chart's rules.yaml and to parameterForms", key)
 		}
 		_, err := chart(t, "attributesClasses: [{name: a, parameters: {"+key+": "+value+"}}]")
-		if mutable := slices.Contains(controller.MutableParameters(""), key); mutable != (err == nil) {
+		if mutable := slices.Contains(class.MutableParameters(""), key); mutable != (err == nil) {
 			t.Errorf("%s is mutable: %t; the chart returns %v", key, mutable, err)
 		}
 	}

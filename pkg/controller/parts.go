@@ -1,0 +1,52 @@
+package controller
+
+import (
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
+	"github.com/tarn-csi/tarn/pkg/controller/health"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
+)
+
+// Commands and the daemon's other listeners use the parts directly.
+
+// Pools returns the configured pools.
+func (s *Service) Pools() *pool.Set { return s.pools }
+
+// Keys returns the part that manages the keys of encrypted volumes.
+func (s *Service) Keys() *keyring.Keyring { return s.keys }
+
+// Publisher returns the part that gives nodes access to volumes.
+func (s *Service) Publisher() *publish.Publisher { return s.publisher }
+
+// Reclaimer returns the part that deletes volumes and keeps the trash.
+func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
+
+// Provisioner returns the part that creates and changes volumes.
+func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
+
+// Observer returns the part that reports volumes and their conditions.
+func (s *Service) Observer() *health.Observer { return s.observer }
+
+// Reconciler returns the part that makes the kernel match the stored publications.
+func (s *Service) Reconciler() *reconcile.Reconciler { return s.reconciler }
+
+// Mover returns the part that drains pools and reports them to the directory.
+func (s *Service) Mover() *move.Mover { return s.mover }
+
+// NewFinder builds the part that finds orphans. node is nil unless the host is also a node.
+func (s *Service) NewFinder(node orphan.NodeState) *orphan.Finder {
+	cfg := orphan.Config{Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, NodeState: node, Operation: s.cfg.Operation}
+	return orphan.New(cfg, s.pools, s.publisher, s.reclaimer, s.observer)
+}
+
+// NewAdopter builds the part that turns existing datasets into volumes.
+func (s *Service) NewAdopter(devices adopt.Devices) *adopt.Adopter {
+	cfg := adopt.Config{Driver: s.cfg.Driver, Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, Host: s.cfg.Host, Devices: devices}
+	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.reclaimer)
+}
