@@ -65,10 +65,10 @@ func makeDir(path string) error {
 // The driver passes the csi.v0 suite for each kind of volume without leaks. The daemon
 // restarts after each lifecycle step.
 func TestConformance(t *testing.T) {
-	for _, u := range []use{overNFS, asExt4, asBlock, encryptedNFS, relockedExt4} {
+	for _, u := range []use{overNFS, asExt4, asBlock, encryptedNFS, relockedExt4, cableExt4, cableBlock} {
 		t.Run(u.name, func(t *testing.T) {
 			t.Parallel()
-			d := Start(t, withPlugin(t))
+			d := Start(t, withPlugin(t), withCable())
 			o := d.options(u)
 			leftOut := map[string]string{"needs separate endpoints": "one process serves all services here"}
 			if !u.multiNode {

@@ -195,7 +195,7 @@ func TestFinalCodes(t *testing.T) {
 		if slices.Contains(withoutContract, rpc) {
 			continue
 		}
-		for _, protocol := range []string{"nfs", "iscsi"} {
+		for _, protocol := range []string{"nfs", "iscsi", "cable"} {
 			t.Run(rpc+"/"+protocol, func(t *testing.T) {
 				t.Parallel()
 				provoked := false

@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -20,7 +21,7 @@ type orchestrator struct {
 func newOrchestrator(t *testing.T, protocol string, change ...func(*Parts)) *orchestrator {
 	t.Helper()
 	o := &orchestrator{
-		claim:      claim{answers: answers{t}, d: Start(t, change...), use: mountCapability("")},
+		claim:      claim{answers: answers{t}, d: Start(t, slices.Insert(change, 0, withCable())...), use: mountCapability("")},
 		parameters: map[string]string{"protocol": protocol},
 	}
 	var err error
@@ -68,7 +69,7 @@ func TestNFSIgnoresDiskFilesystemTypes(t *testing.T) {
 // modes that Kubernetes sends for ReadWriteOnce.
 func eachReadWriteOnce(t *testing.T, test func(o *orchestrator, first, second *csi.VolumeCapability)) {
 	modes := []csi.VolumeCapability_AccessMode_Mode{csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER, csi.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER}
-	for _, u := range []use{overNFS, asExt4, asBlock} {
+	for _, u := range []use{overNFS, asExt4, asBlock, cableExt4} {
 		in := func(mode csi.VolumeCapability_AccessMode_Mode) *csi.VolumeCapability {
 			c := mountCapability(u.fsType)
 			if u.block {
@@ -122,7 +123,7 @@ func TestRollingUpdateOnOneNode(t *testing.T) {
 }
 
 func TestCapacityForTheScheduler(t *testing.T) {
-	for _, protocol := range []string{"nfs", "iscsi"} {
+	for _, protocol := range []string{"nfs", "iscsi", "cable"} {
 		o := newOrchestrator(t, protocol)
 		for provisioner, uses := range map[string][]*csi.VolumeCapability{
 			"5.0": nil,

@@ -11,8 +11,8 @@ import (
 // The driver passes the csi.v1 suite of csi-test for each kind of volume.
 func TestSanityV1(t *testing.T) {
 	var kinds []sanityv1.Kind
-	for _, u := range []use{overNFS, asExt4, asBlock, encryptedNFS, relockedExt4} {
-		d := Start(t, withPlugin(t))
+	for _, u := range []use{overNFS, asExt4, asBlock, encryptedNFS, relockedExt4, cableExt4, cableBlock} {
+		d := Start(t, withPlugin(t), withCable())
 		kinds = append(kinds, sanityv1.Kind{
 			Name: u.name, Address: d.Endpoint, Parameters: u.parameters, Block: u.block,
 			SizeBytes: 64 << 20, ExpandedBytes: 128 << 20, Dir: d.Storage.Dir(""),

@@ -13,9 +13,9 @@ import (
 
 // A volume is created, published, expanded, modified and health-checked over the socket.
 func TestLifeOfAVolumeInV1(t *testing.T) {
-	for _, protocol := range []string{"nfs", "iscsi"} {
+	for _, protocol := range []string{"nfs", "iscsi", "cable"} {
 		t.Run(protocol, func(t *testing.T) {
-			d := Start(t)
+			d := Start(t, withCable())
 			conn, err := grpc.NewClient(d.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials()))
 			if err != nil {
 				t.Fatal(err)
@@ -45,7 +45,7 @@ func TestLifeOfAVolumeInV1(t *testing.T) {
 				t.Fatal(err)
 			}
 			grown, err := c.ControllerExpandVolume(ctx, &csiv1.ControllerExpandVolumeRequest{VolumeId: id, CapacityRange: &csiv1.CapacityRange{RequiredBytes: 2 << 30}, VolumeCapability: use})
-			if err != nil || grown.GetCapacityBytes() != 2<<30 || grown.GetNodeExpansionRequired() != (protocol == "iscsi") {
+			if err != nil || grown.GetCapacityBytes() != 2<<30 || grown.GetNodeExpansionRequired() != (protocol != "nfs") {
 				t.Errorf("%v, %v", grown, err)
 			}
 			if _, err := c.ControllerModifyVolume(ctx, &csiv1.ControllerModifyVolumeRequest{VolumeId: id, MutableParameters: map[string]string{"zfs.compression": "zstd"}}); err != nil {
