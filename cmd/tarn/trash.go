@@ -9,9 +9,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -47,7 +47,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ app.Trash, list trash.Contents) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -77,12 +77,12 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(trash app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin app.Trash, list trash.Contents) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
 			}
-			restored, err := trash.Restore(c.Context(), e)
+			restored, err := bin.Restore(c.Context(), e)
 			if err != nil {
 				return err
 			}
@@ -128,9 +128,9 @@ freed only after its snapshots and clones are deleted.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(trash app.Trash, list reclaim.TrashList) error {
+		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin app.Trash, list trash.Contents) error {
 			if len(args) == 0 {
-				return errors.Join(emptyTrash(c, trash, list.Entries, *yes), list.Err())
+				return errors.Join(emptyTrash(c, bin, list.Entries, *yes), list.Err())
 			}
 			wanted := make([]report.TrashEntry, len(args))
 			for i, name := range args {
@@ -138,7 +138,7 @@ freed only after its snapshots and clones are deleted.`,
 					return err
 				}
 			}
-			return emptyTrash(c, trash, wanted, *yes)
+			return emptyTrash(c, bin, wanted, *yes)
 		})
 	}
 	return c
@@ -146,7 +146,7 @@ freed only after its snapshots and clones are deleted.`,
 
 // emptyTrash asks for confirmation and destroys the listed volumes. A volume that enters the
 // trash while the prompt is waiting is not destroyed.
-func emptyTrash(c *cobra.Command, trash app.Trash, list []report.TrashEntry, confirmed bool) error {
+func emptyTrash(c *cobra.Command, bin app.Trash, list []report.TrashEntry, confirmed bool) error {
 	if len(list) == 0 {
 		c.PrintErrln("nothing to remove")
 		return nil
@@ -164,7 +164,7 @@ func emptyTrash(c *cobra.Command, trash app.Trash, list []report.TrashEntry, con
 		if err := c.Context().Err(); err != nil {
 			return errors.Join(failures, err)
 		}
-		if err := trash.Discard(c.Context(), e); err != nil {
+		if err := bin.Discard(c.Context(), e); err != nil {
 			failures = errors.Join(failures, err)
 			continue
 		}

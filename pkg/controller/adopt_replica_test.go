@@ -131,7 +131,7 @@ func TestAdoptTheReplicaOfATombstone(t *testing.T) {
 	e.trash("v", 1)
 	entry := e.trashed("v")
 	replica := backups + "/v." + entry.UUID
-	must(t, errors.Join(e.Pool.Replicate(entry.Dataset, replica, ""), e.Reclaimer().Discard(t.Context(), entry)))
+	must(t, errors.Join(e.Pool.Replicate(entry.Dataset, replica, ""), e.Trash().Discard(t.Context(), entry)))
 	if v, _ := e.adopt(replica, ""); v.ID != "tank/v" || e.property(parent+"/v", "tarn:deleted") != "" {
 		t.Errorf("got %+v", v)
 	}

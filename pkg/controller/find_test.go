@@ -40,7 +40,7 @@ func TestEveryCommandAcceptsTheSameNames(t *testing.T) {
 	must(t, e.Delete(t.Context(), "tank/pvc-1"))
 	for _, name := range names {
 		wantKey(name)
-		_, err := e.Reclaimer().ListTrash(t.Context()).Find(name)
+		_, err := e.Trash().List(t.Context()).Find(name)
 		must(t, err)
 		_, err = e.Pools().FindVolume(t.Context(), name)
 		wantKind(t, err, fault.NotFound, "tarn volumes")

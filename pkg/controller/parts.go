@@ -9,8 +9,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
 // Commands and the daemon's other listeners use the parts directly.
@@ -24,8 +24,8 @@ func (s *Service) Keys() *keyring.Keyring { return s.keys }
 // Publisher returns the part that gives nodes access to volumes.
 func (s *Service) Publisher() *publish.Publisher { return s.publisher }
 
-// Reclaimer returns the part that deletes volumes and keeps the trash.
-func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
+// Trash returns the part that keeps deleted volumes.
+func (s *Service) Trash() *trash.Bin { return s.bin }
 
 // Provisioner returns the part that creates and changes volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
@@ -42,11 +42,11 @@ func (s *Service) Mover() *move.Mover { return s.mover }
 // NewFinder builds the part that finds orphans. node is nil unless the host is also a node.
 func (s *Service) NewFinder(node orphan.NodeState) *orphan.Finder {
 	cfg := orphan.Config{Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, NodeState: node, Operation: s.cfg.Operation}
-	return orphan.New(cfg, s.pools, s.publisher, s.reclaimer, s.observer)
+	return orphan.New(cfg, s.pools, s.publisher, s.destroyer, s.observer)
 }
 
 // NewAdopter builds the part that turns existing datasets into volumes.
 func (s *Service) NewAdopter(devices adopt.Devices) *adopt.Adopter {
 	cfg := adopt.Config{Driver: s.cfg.Driver, Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, Host: s.cfg.Host, Devices: devices}
-	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.reclaimer)
+	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.destroyer)
 }

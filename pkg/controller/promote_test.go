@@ -23,8 +23,8 @@ func TestPromotedCloneKeepsTheKeyOfADeletedVolume(t *testing.T) {
 		}
 		must(t, e.Pool.Promote(t.Context(), "tank/mine"))
 		e.deleteAll("v")
-		for _, entry := range e.Reclaimer().ListTrash(t.Context()).Entries {
-			must(t, e.Reclaimer().Discard(t.Context(), entry))
+		for _, entry := range e.Trash().List(t.Context()).Entries {
+			must(t, e.Trash().Discard(t.Context(), entry))
 		}
 		e.wantDatasets()
 		_, err := e.look().NewAdopter(e.devices()).Adopt(t.Context(), adopt.Request{Dataset: "tank/mine", Protocol: volume.NFS})
@@ -54,7 +54,7 @@ func TestTrashRestoreAfterAPromotion(t *testing.T) {
 	e.deleteAll("v")
 	must(t, e.Pool.Promote(t.Context(), parent+"/c"))
 	entry := e.trashed("v")
-	_, err := e.Reclaimer().Restore(t.Context(), entry)
+	_, err := e.Trash().Restore(t.Context(), entry)
 	wantKind(t, err, fault.Precondition, "zfs promote "+entry.Dataset)
 	must(t, e.Pool.Promote(t.Context(), entry.Dataset))
 	e.publish(to(e.restore("v").Volume.Volume, nodeA))

@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
@@ -20,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -79,6 +81,8 @@ type Service struct {
 	pools       *pool.Set
 	keys        *keyring.Keyring
 	publisher   *publish.Publisher
+	destroyer   *destroy.Destroyer
+	bin         *trash.Bin
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
 	provisioner *provision.Provisioner
@@ -103,19 +107,23 @@ func New(cfg Config) (*Service, error) {
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Log: cfg.Log,
 	}, s.pools, s.keys)
 	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
-	s.reclaimer = reclaim.New(reclaim.Config{
+	s.destroyer = destroy.New(destroy.Config{
+		ZFS: cfg.ZFS, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, Log: cfg.Log,
+	}, s.pools, s.keys)
+	s.bin = trash.New(trash.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots,
 		Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
-	}, s.pools, s.keys, s.publisher)
-	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.reclaimer)
+	}, s.pools, s.keys, s.destroyer)
+	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin)
+	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.destroyer, s.bin)
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log,
-	}, s.pools, s.rules, s.keys, s.reclaimer, s.snapshots)
+	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,
 		KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
-	}, s.pools, s.keys, s.publisher, s.reclaimer, s.observer, heartbeat)
+	}, s.pools, s.keys, s.publisher, s.bin, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{
 		Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.keys, s.publisher)

@@ -27,7 +27,7 @@ func TestTrashKeepsAVolumeWithADamagedRequest(t *testing.T) {
 			if !entry.Expires.IsZero() || entry.Deleted.IsZero() {
 				t.Errorf("got %+v", entry)
 			}
-			_, err = e.Reclaimer().Restore(t.Context(), entry)
+			_, err = e.Trash().Restore(t.Context(), entry)
 			wantKind(t, err, fault.Precondition, "tarn:request")
 			stored, _ := d.Own("tarn:request")
 			must(t, e.Pool.Put(entry.Dataset, "tarn:request", stored))
@@ -54,6 +54,6 @@ func TestTrashDistrustsAClockFarAhead(t *testing.T) {
 func (e *env) discardDamaged(property string) {
 	e.t.Helper()
 	if property == "tarn:request" {
-		must(e.t, e.Reclaimer().Discard(e.t.Context(), e.trashed("v")))
+		must(e.t, e.Trash().Discard(e.t.Context(), e.trashed("v")))
 	}
 }

@@ -122,7 +122,7 @@ func TestTrashYieldsBetweenReconciles(t *testing.T) {
 	e := newEnv(t)
 	e.limitParent(1000 * mebibyte)
 	e.trash("a", 950*mebibyte)
-	must(t, e.Reclaimer().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
+	must(t, e.Trash().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
 	e.wantDatasets()
 }
 
@@ -135,7 +135,7 @@ func TestTrashExpiryKeepsForeignSnapshots(t *testing.T) {
 	if !slices.Contains(e.Pool.Names(), entry.Dataset+"@backup") {
 		t.Error("the snapshot was destroyed")
 	}
-	_, err := e.Reclaimer().Restore(t.Context(), entry)
+	_, err := e.Trash().Restore(t.Context(), entry)
 	wantKind(t, err, fault.NotFound, "no longer in the trash")
 }
 
@@ -148,10 +148,10 @@ func TestTrashRestoreWaitsForAnEviction(t *testing.T) {
 		if c.Verb == "inventory" {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
-			_, restored = e.Reclaimer().Restore(ctx, entry)
+			_, restored = e.Trash().Restore(ctx, entry)
 		}
 	})
-	must(t, e.Reclaimer().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
+	must(t, e.Trash().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
 	if !errors.Is(restored, context.DeadlineExceeded) && !errors.Is(restored, fault.Busy) {
 		t.Errorf("the restore during the eviction: %v", restored)
 	}

@@ -207,7 +207,7 @@ func TestTrashYieldsToADeletion(t *testing.T) {
 		wantKind(t, e.Pool.Write(parent+"/live", gib/2), syscall.ENOSPC)
 		e.deleteAll("v")
 		e.wantSnapshots("tank/v@s")
-		if _, err := e.Reclaimer().ListTrash(t.Context()).Find("v"); (err == nil) != (keepDeleted == "7d") {
+		if _, err := e.Trash().List(t.Context()).Find("v"); (err == nil) != (keepDeleted == "7d") {
 			t.Errorf("keepDeleted %s: %v", keepDeleted, err)
 		}
 	}
@@ -263,7 +263,7 @@ func TestTrashIsKeptForAClaimThatCannotFit(t *testing.T) {
 			e.trash("b", 200*mebibyte)
 			_, err := e.Create(t.Context(), c.request)
 			wantKind(t, err, fault.Exhausted)
-			if got := len(e.Reclaimer().ListTrash(t.Context()).Entries); got != 2 {
+			if got := len(e.Trash().List(t.Context()).Entries); got != 2 {
 				t.Errorf("%d volumes are left in the trash", got)
 			}
 		})
@@ -276,7 +276,7 @@ func TestTrashIsKeptDuringACopyThatCannotFit(t *testing.T) {
 		e := newEnv(t)
 		e.cfg.ZFS = beforeCopy{e.cfg.ZFS, func(string, zfs.Spec) error {
 			err := errors.Join(e.Pool.Make(parent+"/growing"), e.Pool.Write(parent+"/growing", 799*mebibyte-data), e.Reconcile(t.Context()))
-			if got := len(e.Reclaimer().ListTrash(t.Context()).Entries); got != want || err != nil {
+			if got := len(e.Trash().List(t.Context()).Entries); got != want || err != nil {
 				t.Errorf("a copy of %d bytes leaves %d volumes in the trash: %v", data, got, err)
 			}
 			return e.Pool.Destroy(t.Context(), parent+"/growing")

@@ -16,8 +16,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -35,14 +35,14 @@ func (e *env) trash(name string, bytes int64) {
 
 func (e *env) trashed(name string) report.TrashEntry {
 	e.t.Helper()
-	entry, err := e.Reclaimer().ListTrash(e.t.Context()).Find(name)
+	entry, err := e.Trash().List(e.t.Context()).Find(name)
 	must(e.t, err)
 	return entry
 }
 
-func (e *env) restore(name string) reclaim.Restored {
+func (e *env) restore(name string) trash.Restored {
 	e.t.Helper()
-	r, err := e.Reclaimer().Restore(e.t.Context(), e.trashed(name))
+	r, err := e.Trash().Restore(e.t.Context(), e.trashed(name))
 	must(e.t, err)
 	return r
 }
@@ -52,7 +52,7 @@ func (e *env) wantTrash(want ...string) {
 	e.t.Helper()
 	must(e.t, e.Reconcile(e.t.Context()))
 	var got []string
-	for _, entry := range e.Reclaimer().ListTrash(e.t.Context()).Entries {
+	for _, entry := range e.Trash().List(e.t.Context()).Entries {
 		got = append(got, strings.TrimPrefix(entry.ID, "tank/"))
 	}
 	if n := e.Reconciler().Last().Pools[0].Trash.Volumes; !slices.Equal(got, want) || n != len(want) {
@@ -75,7 +75,7 @@ func TestTrashRestoresDataSnapshotsAndReservation(t *testing.T) {
 		}
 		stale := e.trashed("a")
 		e.restore("shop/data")
-		must(t, e.Reclaimer().Discard(t.Context(), stale))
+		must(t, e.Trash().Discard(t.Context(), stale))
 		e.create(from(request("b", protocol), ofSnapshot(snap.ID)))
 		e.create(with(r, "keepDeleted", "168 Hours"))
 		e.create(with(r, "keepDeleted", "1w"))
@@ -117,13 +117,13 @@ func TestTrashWithAReusedName(t *testing.T) {
 	e.trash("a", 1)
 	first := e.trashed("a")
 	e.trash("a", 1)
-	_, err := e.Reclaimer().ListTrash(t.Context()).Find("a")
+	_, err := e.Trash().List(t.Context()).Find("a")
 	wantKind(t, err, fault.Invalid, first.UUID)
 	e.restore(first.UUID)
-	_, err = e.Reclaimer().Restore(t.Context(), e.trashed("a"))
+	_, err = e.Trash().Restore(t.Context(), e.trashed("a"))
 	wantKind(t, err, fault.Exists)
-	wantKind(t, e.Reclaimer().Discard(t.Context(), report.TrashEntry{ID: "tank/a", Dataset: parent + "/a"}), fault.Invalid)
-	must(t, e.Reclaimer().Discard(t.Context(), e.trashed("a")))
+	wantKind(t, e.Trash().Discard(t.Context(), report.TrashEntry{ID: "tank/a", Dataset: parent + "/a"}), fault.Invalid)
+	must(t, e.Trash().Discard(t.Context(), e.trashed("a")))
 	e.wantDatasets("a")
 }
 
@@ -207,8 +207,8 @@ func TestTrashOfADrainedPoolIsUntouched(t *testing.T) {
 	m.trash("a", 1)
 	entry := m.trashed("a")
 	must(t, m.drain(false))
-	_, err := m.Reclaimer().Restore(t.Context(), entry)
-	for _, err := range []error{err, m.Reclaimer().Discard(t.Context(), entry), m.Reclaimer().ListTrash(t.Context()).Err()} {
+	_, err := m.Trash().Restore(t.Context(), entry)
+	for _, err := range []error{err, m.Trash().Discard(t.Context(), entry), m.Trash().List(t.Context()).Err()} {
 		wantKind(t, err, fault.Unavailable, "drained")
 	}
 }

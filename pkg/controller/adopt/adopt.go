@@ -193,7 +193,7 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 	}
 	if a.needsCloneMove() {
 		err := a.cloneMove().finish(ctx, func(old zfs.Dataset) error {
-			return a.ad.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: old})
+			return a.ad.destroyer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: old})
 		})
 		if errors.Is(err, errChangedDuringMove) {
 			a.warn("%s was kept, because %v", a.dataset.Name, err)
@@ -259,7 +259,7 @@ func (a *adoption) findInterruptedMove(ctx context.Context) (string, error) {
 		return "", pool.WrapError(err, "read %s", a.to)
 	}
 	if d.HasNoUserProperties() && d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes {
-		return "", pool.WrapError(a.ad.reclaimer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
+		return "", pool.WrapError(a.ad.destroyer.Destroy(ctx, &record.Volume{ID: a.id, Dataset: d}), "replace the unfinished clone %s", d.Name)
 	}
 	return record.UUIDOf(d), nil
 }

@@ -2,10 +2,10 @@ package adopt
 
 import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
@@ -28,10 +28,10 @@ type Adopter struct {
 	rules     class.Rules
 	keys      *keyring.Keyring
 	publisher *publish.Publisher
-	reclaimer *reclaim.Reclaimer
+	destroyer *destroy.Destroyer
 }
 
 // New returns an Adopter.
-func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, publisher *publish.Publisher, reclaimer *reclaim.Reclaimer) *Adopter {
-	return &Adopter{cfg: cfg, pools: pools, rules: rules, keys: keys, publisher: publisher, reclaimer: reclaimer}
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, publisher *publish.Publisher, destroyer *destroy.Destroyer) *Adopter {
+	return &Adopter{cfg: cfg, pools: pools, rules: rules, keys: keys, publisher: publisher, destroyer: destroyer}
 }

@@ -64,7 +64,7 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 // tidyReplica gives a new volume the state that `zfs receive` does not preserve. The volume works
 // without these steps, so their failures are only warnings.
 func (a *adoption) tidyReplica(ctx context.Context, r *record.Volume) {
-	warning, err := a.ad.reclaimer.ReserveAgain(ctx, r, r.Dataset.Name)
+	warning, err := a.ad.pools.ReserveAgain(ctx, r, r.Dataset.Name)
 	if warning != "" {
 		a.warn("%s", warning)
 	}

@@ -3,10 +3,10 @@ package orphan
 import (
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
@@ -26,11 +26,11 @@ type Finder struct {
 	cfg       Config
 	pools     *pool.Set
 	publisher *publish.Publisher
-	reclaimer *reclaim.Reclaimer
+	destroyer *destroy.Destroyer
 	observer  *health.Observer
 }
 
 // New returns a Finder.
-func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, reclaimer *reclaim.Reclaimer, observer *health.Observer) *Finder {
-	return &Finder{cfg: cfg, pools: pools, publisher: publisher, reclaimer: reclaimer, observer: observer}
+func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, destroyer *destroy.Destroyer, observer *health.Observer) *Finder {
+	return &Finder{cfg: cfg, pools: pools, publisher: publisher, destroyer: destroyer, observer: observer}
 }

@@ -79,7 +79,7 @@ func (f *Finder) removeOrphan(ctx context.Context, o Orphan) error {
 	if err != nil {
 		return pool.WrapError(err, "read %s", o.Name)
 	}
-	err = f.reclaimer.Destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
+	err = f.destroyer.Destroy(ctx, &record.Volume{ID: o.volume, Dataset: d})
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil
 	}

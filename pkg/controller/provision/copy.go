@@ -224,5 +224,5 @@ func (c creation) destroyCopySnapshot(ctx context.Context) {
 		c.pools.Log(c.id).WithError(err).WithField("snapshot", full).Warn("cannot destroy the temporary snapshot of a copy, will retry")
 		return
 	}
-	c.reclaimer.DestroyUnusedTombstones(ctx, source, o.uuid)
+	c.destroyer.DestroyUnusedTombstones(ctx, source, o.uuid)
 }

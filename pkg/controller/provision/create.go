@@ -7,10 +7,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -58,7 +59,7 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 		return volume.Volume{}, err
 	}
 	c := creation{
-		provisioner: pr, cfg: &pr.cfg, pools: pr.pools, keys: pr.keys, reclaimer: pr.reclaimer,
+		provisioner: pr, cfg: &pr.cfg, pools: pr.pools, keys: pr.keys, destroyer: pr.destroyer, bin: pr.bin,
 		id:      volume.ID{Pool: params.Pool, Component: volume.NameComponent(req.Name)},
 		request: req,
 		Variant: allowed[0],
@@ -94,11 +95,12 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 // creation contains the validated request and the state of one call to Create.
 type creation struct {
 	provisioner *Provisioner
-	// cfg, pools, keys and reclaimer are those of the provisioner.
+	// cfg, pools, keys, destroyer and bin are those of the provisioner.
 	cfg       *Config
 	pools     *pool.Set
 	keys      *keyring.Keyring
-	reclaimer *reclaim.Reclaimer
+	destroyer *destroy.Destroyer
+	bin       *trash.Bin
 
 	id      volume.ID
 	request CreateRequest

@@ -8,8 +8,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -66,7 +66,7 @@ type expansion struct {
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
 func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
 	id, first := r.ID, true
-	err = pr.reclaimer.WithRoom(ctx, func() (err error) {
+	err = pr.bin.WithRoom(ctx, func() (err error) {
 		if !first {
 			if r, parent, err = pr.loadWithParent(ctx, id); err != nil {
 				return err
@@ -75,14 +75,14 @@ func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, par
 		first = false
 		bytes, err = pr.expand(ctx, r, parent, size)
 		return err
-	}, func(ctx context.Context) (reclaim.SpaceNeeds, error) {
+	}, func(ctx context.Context) (trash.SpaceNeeds, error) {
 		wanted, err := r.ExpandedSize(size)
 		if err != nil {
 			return nil, err
 		}
 		p := pr.pools.Find(id.Pool)
 		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
-		return reclaim.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
+		return trash.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	})
 	return bytes, err
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
@@ -34,7 +35,8 @@ type Provisioner struct {
 	pools     *pool.Set
 	rules     class.Rules
 	keys      *keyring.Keyring
-	reclaimer *reclaim.Reclaimer
+	destroyer *destroy.Destroyer
+	bin       *trash.Bin
 	snapshots *snapshot.Store
 
 	failures copyFailures
@@ -44,8 +46,8 @@ type Provisioner struct {
 }
 
 // New returns a Provisioner.
-func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, reclaimer *reclaim.Reclaimer, snapshots *snapshot.Store) *Provisioner {
-	pr := &Provisioner{cfg: cfg, pools: pools, rules: rules, keys: keys, reclaimer: reclaimer, snapshots: snapshots}
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, destroyer *destroy.Destroyer, bin *trash.Bin, snapshots *snapshot.Store) *Provisioner {
+	pr := &Provisioner{cfg: cfg, pools: pools, rules: rules, keys: keys, destroyer: destroyer, bin: bin, snapshots: snapshots}
 	pr.stopping, pr.stop = context.WithCancel(context.Background())
 	return pr
 }

@@ -47,7 +47,7 @@ func (c creation) rollBack(ctx context.Context, p *pool.Pool, cause error) error
 		err = c.removeCreated(ctx, p)
 	}
 	if err == nil && (c.isFullCopy() || c.Params.Encrypted) {
-		err = c.reclaimer.DeleteCopy(ctx, c.id)
+		err = c.destroyer.DeleteCopy(ctx, c.id)
 	}
 	if err != nil {
 		return fault.New(fault.Unavailable, "%w; cannot remove the unfinished volume (%v): retry", cause, err)
@@ -73,7 +73,7 @@ func (c creation) removeCreated(ctx context.Context, p *pool.Pool) error {
 		return err
 	}
 	if r, ours := record.Read(c.id, d); ours && r.UUID == c.attempt.uuid {
-		return c.reclaimer.RemoveDataset(ctx, p, r, c.reclaimer.DestroyOrHide)
+		return c.destroyer.RemoveDataset(ctx, p, r, c.destroyer.DestroyOrHide)
 	}
 	return nil
 }

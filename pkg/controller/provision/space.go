@@ -6,7 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -20,10 +20,10 @@ type demand struct {
 }
 
 // needs returns the most space that the creation takes from each pool at any moment.
-func (c creation) needs(ctx context.Context) (reclaim.SpaceNeeds, error) {
+func (c creation) needs(ctx context.Context) (trash.SpaceNeeds, error) {
 	d, p := c.attempt.demand, c.pools.Find(c.id.Pool)
 	reserved, err := reservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
-	needs := reclaim.SpaceNeeds{p: reserved}
+	needs := trash.SpaceNeeds{p: reserved}
 	if d.source == nil {
 		return needs, err
 	}
@@ -52,7 +52,7 @@ func reservedBytes(ctx context.Context, host pool.Host, p *pool.Pool, params cla
 
 // runWithRoom calls run, and evicts deleted volumes if the new volume needs their space.
 func (c creation) runWithRoom(ctx context.Context) (v volume.Volume, err error) {
-	err = c.reclaimer.WithRoom(ctx, func() (err error) {
+	err = c.bin.WithRoom(ctx, func() (err error) {
 		*c.attempt = attempt{}
 		v, err = c.run(ctx)
 		if resume := c.attempt.resumeEvictions; resume != nil {
@@ -67,16 +67,16 @@ func (c creation) runWithRoom(ctx context.Context) (v volume.Volume, err error) 
 // trash. Such a copy would use up the headroom and empty the trash before it fails. The copy still
 // runs, because compression can make it smaller than its source.
 func (c creation) spareTrashIfOversized(ctx context.Context, p *pool.Pool) error {
-	if !reclaim.HasTrash(p) {
+	if !trash.HasVolumes(p) {
 		return nil
 	}
 	needs, err := c.needs(ctx)
 	if err != nil {
 		return err
 	}
-	fits, err := c.reclaimer.CouldFit(ctx, needs)
+	fits, err := c.bin.CouldFit(ctx, needs)
 	if err == nil && !fits {
-		c.attempt.resumeEvictions = c.reclaimer.PauseEvictions(p)
+		c.attempt.resumeEvictions = c.bin.PauseEvictions(p)
 	}
 	return err
 }

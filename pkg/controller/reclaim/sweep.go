@@ -41,8 +41,8 @@ func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, own []record.Hidde
 		}
 	}
 	p.Index.PruneDeferred(listed)
-	rc.cleanTrash(ctx, p)
-	if err := rc.cleanTombstones(ctx, p); rc.logOnce.IsNewError("tombstones "+p.Name, err) {
+	rc.bin.Clean(ctx, p)
+	if err := rc.destroyer.CleanTombstones(ctx, p); rc.logOnce.IsNewError("tombstones "+p.Name, err) {
 		rc.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
 )
@@ -42,6 +43,7 @@ type Reconciler struct {
 	pools     *pool.Set
 	keys      *keyring.Keyring
 	publisher *publish.Publisher
+	bin       *trash.Bin
 	reclaimer *reclaim.Reclaimer
 	observer  *health.Observer
 	heartbeat *op.Heartbeat
@@ -58,8 +60,8 @@ type Reconciler struct {
 }
 
 // New returns a Reconciler.
-func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.Publisher, reclaimer *reclaim.Reclaimer, observer *health.Observer, heartbeat *op.Heartbeat) *Reconciler {
-	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat}
+func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.Publisher, bin *trash.Bin, reclaimer *reclaim.Reclaimer, observer *health.Observer, heartbeat *op.Heartbeat) *Reconciler {
+	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, bin: bin, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat}
 }
 
 // NewHeartbeat returns the heartbeat that a Reconciler and its pools share. The argument is the

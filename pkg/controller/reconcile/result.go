@@ -91,7 +91,7 @@ func (rc *Reconciler) poolResult(ctx context.Context, r *round, p *pool.Pool, wa
 	defer cancel()
 	v, outage, err := rc.observer.ObservePool(ctx, p)
 	state, _ := rc.cfg.Host.PoolState(ctx, p.Parent) // ObservePool has already handled the error
-	now.State, now.Trash = state, rc.reclaimer.Trash(p)
+	now.State, now.Trash = state, rc.bin.State(p)
 	now.UsedBytes, now.AvailableBytes = p.Usage()
 	if now.Err = p.Err(); now.Err == nil {
 		now.Err = err

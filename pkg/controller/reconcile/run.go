@@ -49,7 +49,7 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	defer pollers.Wait()
 	pollers.Go(func() { rc.cfg.KMS.Run(ctx) })
 	for _, p := range rc.pools.All() {
-		pollers.Go(func() { rc.reclaimer.WatchSpace(ctx, p) })
+		pollers.Go(func() { rc.bin.WatchSpace(ctx, p) })
 	}
 	retry := startInterval
 	for {

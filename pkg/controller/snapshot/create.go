@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -93,7 +93,7 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	}
 	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.reclaimer.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, reclaim.NeedsBytes(p, SnapshotBytes(rec.Dataset)))
+	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, SnapshotBytes(rec.Dataset)))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}

@@ -33,7 +33,7 @@ func (s *Store) Delete(ctx context.Context, snapshotID string) error {
 		if err := s.removeSnapshot(ctx, p, snap); err != nil {
 			return err
 		}
-		s.reclaimer.DestroyUnusedTombstones(ctx, p, snap.UUID())
+		s.destroyer.DestroyUnusedTombstones(ctx, p, snap.UUID())
 		return nil
 	})
 }

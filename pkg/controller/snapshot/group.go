@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -147,7 +147,7 @@ func (s *Store) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, n
 		return nil, err
 	}
 	spec := zfs.SnapshotSpec{Names: names, Properties: marks}
-	err = s.reclaimer.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, reclaim.NeedsBytes(p, needed))
+	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, needed))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingGroup(ctx, p, id, records)
 	}

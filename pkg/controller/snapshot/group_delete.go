@@ -88,7 +88,7 @@ func (s *Store) removeGroup(ctx context.Context, p *pool.Pool, id volume.GroupID
 		if err := s.removeSnapshot(ctx, p, n); err != nil {
 			return err
 		}
-		s.reclaimer.DestroyUnusedTombstones(ctx, p, n.UUID())
+		s.destroyer.DestroyUnusedTombstones(ctx, p, n.UUID())
 	}
 	return nil
 }

@@ -1,8 +1,9 @@
 package snapshot
 
 import (
+	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
 // Config holds the settings and dependencies of a Store.
@@ -14,10 +15,11 @@ type Config struct {
 type Store struct {
 	cfg       Config
 	pools     *pool.Set
-	reclaimer *reclaim.Reclaimer
+	destroyer *destroy.Destroyer
+	bin       *trash.Bin
 }
 
 // New returns a Store.
-func New(cfg Config, pools *pool.Set, reclaimer *reclaim.Reclaimer) *Store {
-	return &Store{cfg: cfg, pools: pools, reclaimer: reclaimer}
+func New(cfg Config, pools *pool.Set, destroyer *destroy.Destroyer, bin *trash.Bin) *Store {
+	return &Store{cfg: cfg, pools: pools, destroyer: destroyer, bin: bin}
 }

@@ -31,7 +31,7 @@ func trashCalls(l *lifecycle) []call {
 			if len(s.Pools().Operations()) > 0 { // an interrupted attempt is still running
 				return commandResult(ctx, fault.Busy)
 			}
-			e, err := s.Reclaimer().ListTrash(ctx).Find(id(volume))
+			e, err := s.Trash().List(ctx).Find(id(volume))
 			if err == nil {
 				err = do(s, ctx, e)
 			}
@@ -42,11 +42,11 @@ func trashCalls(l *lifecycle) []call {
 		}}
 	}
 	restore := func(s *controller.Service, ctx context.Context, e report.TrashEntry) error {
-		_, err := s.Reclaimer().Restore(ctx, e)
+		_, err := s.Trash().Restore(ctx, e)
 		return err
 	}
 	discard := func(s *controller.Service, ctx context.Context, e report.TrashEntry) error {
-		return s.Reclaimer().Discard(ctx, e)
+		return s.Trash().Discard(ctx, e)
 	}
 	return slices.Concat(
 		unnamed(l.create("", v, nil, ""), l.publish(v), l.stage(v), l.nodePublish(v, l.write(v)), l.nodeUnpublish(v), l.unstage(v), l.unpublish(v)),

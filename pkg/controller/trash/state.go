@@ -1,4 +1,4 @@
-package reclaim
+package trash
 
 import (
 	"slices"
@@ -15,7 +15,7 @@ import (
 )
 
 // evictionLifetime and maxEvictions limit the age and number of the entries in
-// Trash.Recent.
+// report.Trash.Recent.
 const (
 	evictionLifetime = 10 * time.Minute
 	maxEvictions     = 20
@@ -36,8 +36,8 @@ type trashState struct {
 }
 
 // PauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
-func (rc *Reclaimer) PauseEvictions(p *pool.Pool) (resume func()) {
-	t := rc.trashes[p]
+func (b *Bin) PauseEvictions(p *pool.Pool) (resume func()) {
+	t := b.trashes[p]
 	t.pauses.Add(1)
 	return func() { t.pauses.Add(-1) }
 }
@@ -71,25 +71,25 @@ func (t *trashState) evictions() uint64 {
 	return t.evicted
 }
 
-// Trash returns the last known state of the trash. It runs no command.
-func (rc *Reclaimer) Trash(p *pool.Pool) report.Trash {
+// State returns the last known state of the trash. It runs no command.
+func (b *Bin) State(p *pool.Pool) report.Trash {
 	records := inTrash(p.Index.ListTombstones())
-	t := rc.trashes[p]
+	t := b.trashes[p]
 	bytes, _ := t.size(records)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+rc.cfg.ReconcileInterval })
+	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+b.cfg.ReconcileInterval })
 	return report.Trash{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
-func (rc *Reclaimer) reportEviction(p *pool.Pool, e trashed) {
-	rc.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
+func (b *Bin) reportEviction(p *pool.Pool, e trashed) {
+	b.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
-	t := rc.trashes[p]
+	t := b.trashes[p]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
-func HasTrash(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }
+func HasVolumes(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }

@@ -1,4 +1,4 @@
-package reclaim
+package trash
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 // moveToTrash turns an unmounted volume into a tombstone with a trash mark, and releases its
 // reservation. The mark is set before the rename, because a reconcile destroys unmarked
 // tombstones.
-func (rc *Reclaimer) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	now := time.Now().UTC()
 	r.Trash = &record.TrashMark{At: now}
 	keep, known := r.Retention()
@@ -32,33 +32,33 @@ func (rc *Reclaimer) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Vo
 	if !r.Params.Thin {
 		list = append(list, zfs.Setting{Name: "refreservation", Value: "none"})
 	}
-	if err := rc.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list); err != nil {
+	if err := b.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list); err != nil {
 		return pool.WrapError(err, "move volume %s to the trash", r.ID)
 	}
-	if err := rc.moveToTombstones(ctx, p, r); err != nil {
+	if err := b.destroyer.MoveToTombstones(ctx, p, r); err != nil {
 		return err
 	}
 	if !known {
-		rc.pools.Log(r.ID).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
+		b.pools.Log(r.ID).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
 		return nil
 	}
-	rc.pools.Log(r.ID).WithField("until", r.Trash.Until.Format(time.RFC3339)).Info("moved volume to the trash")
+	b.pools.Log(r.ID).WithField("until", r.Trash.Until.Format(time.RFC3339)).Info("moved volume to the trash")
 	return nil
 }
 
-// trashOrDestroy moves a volume to the trash. If the pool is too full for that, and evicting
+// Put moves a volume to the trash. If the pool is too full for that, and evicting
 // older volumes would not help, it destroys the volume. Users can then still free space.
-func (rc *Reclaimer) trashOrDestroy(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	err := rc.WithRoom(ctx, func() error { return rc.moveToTrash(ctx, p, r) }, NeedsBytes(p, 0))
+func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	err := b.WithRoom(ctx, func() error { return b.moveToTrash(ctx, p, r) }, NeedsBytes(p, 0))
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
 	}
-	if err := rc.DestroyOrHide(ctx, p, r); err != nil {
+	if err := b.destroyer.DestroyOrHide(ctx, p, r); err != nil {
 		return err
 	}
-	if rc.pools.CurrentName(ctx, r) == r.Dataset.Name {
+	if b.pools.CurrentName(ctx, r) == r.Dataset.Name {
 		// The name is unchanged, so the volume was destroyed and did not become a tombstone.
-		rc.reportEviction(p, rc.trashEntry(r, r.Dataset, nil))
+		b.reportEviction(p, b.trashEntry(r, r.Dataset, nil))
 	}
 	return nil
 }
@@ -70,12 +70,12 @@ type trashed struct {
 	snapshots []zfs.Dataset
 }
 
-func (rc *Reclaimer) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
+func (b *Bin) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
 	return trashed{record: r, snapshots: snapshots, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usage.Bytes("used"), Deleted: r.Trash.At, Expires: r.Trash.Until,
 		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {
-			return !rc.cfg.DeleteForeignSnapshots || !record.IsForeignSnapshot(d) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
+			return !b.cfg.DeleteForeignSnapshots || !record.IsForeignSnapshot(d) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
 		}),
 	}}
 }
@@ -86,16 +86,16 @@ func inTrash(tombstones []*record.Volume) []*record.Volume {
 
 // readTrash reads from ZFS those of the given tombstones that are in the trash. It returns them
 // in the order of their deletion.
-func (rc *Reclaimer) readTrash(ctx context.Context, p *pool.Pool, tombstones []*record.Volume) ([]trashed, error) {
+func (b *Bin) readTrash(ctx context.Context, p *pool.Pool, tombstones []*record.Volume) ([]trashed, error) {
 	records := inTrash(tombstones)
 	if len(records) == 0 {
 		return nil, nil
 	}
-	found, err := rc.readDescendants(ctx, p, p.CommonAncestor(datasetNames(records)))
+	found, err := b.readDescendants(ctx, p, p.CommonAncestor(datasetNames(records)))
 	if err != nil {
 		return nil, err
 	}
-	return rc.trashEntries(records, found), nil
+	return b.trashEntries(records, found), nil
 }
 
 func datasetNames(records []*record.Volume) []string {
@@ -106,19 +106,19 @@ func datasetNames(records []*record.Volume) []string {
 	return names
 }
 
-func (rc *Reclaimer) readDescendants(ctx context.Context, p *pool.Pool, below string) (record.Descendants, error) {
-	all, err := rc.cfg.ZFS.Inventory(ctx, below)
+func (b *Bin) readDescendants(ctx context.Context, p *pool.Pool, below string) (record.Descendants, error) {
+	all, err := b.cfg.ZFS.Inventory(ctx, below)
 	return record.GroupDescendants(all), pool.WrapParentError(err, "list the trash of pool %q", p.Name)
 }
 
 // trashEntries describes the tombstones that have a trash mark in found, oldest first.
-func (rc *Reclaimer) trashEntries(tombstones []*record.Volume, found record.Descendants) []trashed {
+func (b *Bin) trashEntries(tombstones []*record.Volume, found record.Descendants) []trashed {
 	hasChild := found.Parents()
 	var list []trashed
 	for _, r := range tombstones {
 		current, d := *r, found.Datasets[r.Dataset.Name]
 		if current.Trash = record.ReadTrashMark(d); current.Trash != nil {
-			e := rc.trashEntry(&current, d, found.Snapshots[d.Name])
+			e := b.trashEntry(&current, d, found.Snapshots[d.Name])
 			e.Held = e.Held || hasChild[d.Name]
 			list = append(list, e)
 		}
@@ -132,28 +132,28 @@ func (rc *Reclaimer) trashEntries(tombstones []*record.Volume, found record.Desc
 func trashKey(p *pool.Pool) string { return "trash " + p.Name }
 
 // lockTrash returns a Runner that holds the lock of the pool's trash.
-func (rc *Reclaimer) lockTrash(p *pool.Pool) op.Runner {
-	return rc.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
+func (b *Bin) lockTrash(p *pool.Pool) op.Runner {
+	return b.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an
 // ordinary tombstone. The caller must have read e while holding the lock of the trash.
-func (rc *Reclaimer) discard(ctx context.Context, p *pool.Pool, e trashed) error {
+func (b *Bin) discard(ctx context.Context, p *pool.Pool, e trashed) error {
 	err := zfs.ErrDependents
 	if !e.Held {
-		if err := rc.destroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {
+		if err := b.destroyer.DestroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {
 			return err
 		}
-		err = rc.Destroy(ctx, e.record)
+		err = b.destroyer.Destroy(ctx, e.record)
 	}
 	switch {
 	case errors.Is(err, zfs.ErrDependents):
-		if err := rc.cfg.ZFS.Inherit(ctx, e.Dataset, volume.PropDeleted); err != nil {
+		if err := b.cfg.ZFS.Inherit(ctx, e.Dataset, volume.PropDeleted); err != nil {
 			return pool.WrapError(err, "remove volume %s from the trash", e.ID)
 		}
 		p.Index.UnmarkTombstone(*e.record)
 	case err == nil || errors.Is(err, zfs.ErrNotExist):
-		rc.DestroyUnusedTombstones(ctx, p, p.Index.RemoveTombstone(e.record.IndexKey()))
+		b.destroyer.DestroyUnusedTombstones(ctx, p, p.Index.RemoveTombstone(e.record.IndexKey()))
 	default:
 		return pool.WrapError(err, "remove volume %s from the trash", e.ID)
 	}

@@ -1,4 +1,4 @@
-package reclaim
+package destroy
 
 import (
 	"context"
@@ -11,28 +11,28 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// moveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
+// MoveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
 // has snapshots or clones. The volume's name can then be reused, and the ids of its
 // snapshots remain valid.
-func (rc *Reclaimer) moveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if err := rc.renewTakenUUID(ctx, p, r); err != nil {
+func (ds *Destroyer) MoveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := ds.renewTakenUUID(ctx, p, r); err != nil {
 		return err
 	}
 	from, to := r.Dataset.Name, p.Tombstone(r)
 	if canmount, _ := r.Dataset.Value("canmount"); canmount == "on" && !p.CanMove(r.Dataset) {
 		// This tombstone still inherits a mount point, so `zfs mount -a` would mount it.
-		if err := rc.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
+		if err := ds.cfg.ZFS.Set(ctx, from, zfs.Setting{Name: "canmount", Value: "noauto"}); err != nil {
 			return pool.WrapError(err, "delete volume %s", r.ID)
 		}
 	}
-	err := rc.cfg.ZFS.Rename(ctx, from, to)
+	err := ds.cfg.ZFS.Rename(ctx, from, to)
 	if errors.Is(err, zfs.ErrNoParent) {
-		if err := rc.pools.CreateContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
+		if err := ds.pools.CreateContainer(ctx, p.Dataset(record.TombstoneDir)); err != nil {
 			return err
 		}
-		err = rc.cfg.ZFS.Rename(ctx, from, to)
+		err = ds.cfg.ZFS.Rename(ctx, from, to)
 	}
-	if err != nil && (errors.Is(err, zfs.ErrExists) || !rc.pools.DatasetExists(ctx, to)) {
+	if err != nil && (errors.Is(err, zfs.ErrExists) || !ds.pools.DatasetExists(ctx, to)) {
 		if errors.Is(err, zfs.ErrNoSpace) {
 			err = fmt.Errorf("%w: ZFS cannot rename datasets while the quota of %s or an ancestor is exceeded: raise the quota, or delete snapshots first", err, p.Parent)
 		}
@@ -46,12 +46,12 @@ func (rc *Reclaimer) moveToTombstones(ctx context.Context, p *pool.Pool, r *reco
 
 // renewTakenUUID gives a deleted volume a new UUID if a tombstone has the same one. That happens
 // with a replica and its original. The UUID is part of a tombstone's name and its key in the index.
-func (rc *Reclaimer) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+func (ds *Destroyer) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !volume.ValidUUID(r.UUID) || p.Index.CurrentDataset(r.UUID, "") == "" {
 		return nil
 	}
 	uuid := volume.NewUUID()
-	if err := rc.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
+	if err := ds.cfg.ZFS.Set(ctx, r.Dataset.Name, record.UUIDSetting(uuid)); err != nil {
 		return pool.WrapError(err, "delete volume %s", r.ID)
 	}
 	r.UUID = uuid
@@ -64,18 +64,18 @@ func (rc *Reclaimer) renewTakenUUID(ctx context.Context, p *pool.Pool, r *record
 //
 // Datasets are never destroyed recursively. This protects snapshots that the index does not
 // know, such as those of other tools. Failures are logged, and the next reconcile retries.
-func (rc *Reclaimer) DestroyUnusedTombstones(ctx context.Context, p *pool.Pool, key string) {
+func (ds *Destroyer) DestroyUnusedTombstones(ctx context.Context, p *pool.Pool, key string) {
 	for key != "" {
 		r, free := p.Index.UnusedTombstone(key)
 		if !free {
 			return
 		}
-		err := rc.Destroy(ctx, r)
+		err := ds.Destroy(ctx, r)
 		switch {
 		case errors.Is(err, zfs.ErrDependents):
 			return
 		case err != nil && !errors.Is(err, zfs.ErrNotExist):
-			rc.pools.Log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
+			ds.pools.Log(r.ID).WithError(err).WithField("dataset", r.Dataset.Name).Warn("cannot destroy tombstone, will retry")
 			return
 		}
 		key = p.Index.RemoveTombstone(key)

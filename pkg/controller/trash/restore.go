@@ -1,4 +1,4 @@
-package reclaim
+package trash
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -19,8 +18,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// TrashList is the content of the trash.
-type TrashList struct {
+// Contents is the content of the trash.
+type Contents struct {
 	// Entries is sorted by pool and then by the time of deletion.
 	Entries []report.TrashEntry `json:"entries"`
 	// Unreadable holds the error of each pool that is missing from Entries.
@@ -28,7 +27,7 @@ type TrashList struct {
 }
 
 // Err returns an error if the list is incomplete.
-func (l TrashList) Err() error {
+func (l Contents) Err() error {
 	if len(l.Unreadable) == 0 {
 		return nil
 	}
@@ -36,7 +35,7 @@ func (l TrashList) Err() error {
 }
 
 // Find returns the one entry that has the given id, uuid, PersistentVolume or claim.
-func (l TrashList) Find(name string) (report.TrashEntry, error) {
+func (l Contents) Find(name string) (report.TrashEntry, error) {
 	name = strings.TrimSpace(name)
 	var found report.TrashEntry
 	var uuids []string
@@ -56,11 +55,11 @@ func (l TrashList) Find(name string) (report.TrashEntry, error) {
 	return report.TrashEntry{}, fault.New(fault.NotFound, "%q is not in the trash: use a volume from `tarn trash list`", name)
 }
 
-// ListTrash returns the deleted volumes that can be restored. It changes nothing.
-func (rc *Reclaimer) ListTrash(ctx context.Context) TrashList {
-	all := TrashList{Entries: []report.TrashEntry{}}
-	for _, p := range rc.pools.All() {
-		list, err := op.Get(ctx, rc.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return rc.poolTrash(ctx, p) })
+// List returns the deleted volumes that can be restored. It changes nothing.
+func (b *Bin) List(ctx context.Context) Contents {
+	all := Contents{Entries: []report.TrashEntry{}}
+	for _, p := range b.pools.All() {
+		list, err := op.Get(ctx, b.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return b.poolTrash(ctx, p) })
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
 			continue
@@ -74,11 +73,11 @@ func (rc *Reclaimer) ListTrash(ctx context.Context) TrashList {
 
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is
 // empty outside the daemon.
-func (rc *Reclaimer) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error) {
+func (b *Bin) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, error) {
 	if _, err := p.ReadParent(ctx); err != nil {
 		return nil, err
 	}
-	l, err := p.ListChildren(ctx, rc.cfg.ZFS.Children)
+	l, err := p.ListChildren(ctx, b.cfg.ZFS.Children)
 	if err != nil {
 		return nil, err
 	}
@@ -93,26 +92,26 @@ func (rc *Reclaimer) poolTrash(ctx context.Context, p *pool.Pool) ([]trashed, er
 			records = append(records, r)
 		}
 	}
-	return rc.readTrash(ctx, p, records)
+	return b.readTrash(ctx, p, records)
 }
 
 // lockTrashed returns the pool of e, and a Runner that locks the volume and the trash. It also
 // locks the pool for this process.
-func (rc *Reclaimer) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runner, error) {
-	id, err := rc.pools.ParseVolumeID(e.ID)
+func (b *Bin) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runner, error) {
+	id, err := b.pools.ParseVolumeID(e.ID)
 	if err != nil {
 		return nil, nil, err
 	}
-	p := rc.pools.Find(id.Pool)
+	p := b.pools.Find(id.Pool)
 	if of, _ := p.VolumeOf(e.Dataset); of != id || e.Dataset == p.Dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	return p, rc.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
+	return p, b.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
-func (rc *Reclaimer) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashEntry) (*record.Volume, error) {
-	d, err := rc.cfg.ZFS.Get(ctx, e.Dataset)
+func (b *Bin) readTrashed(ctx context.Context, p *pool.Pool, e report.TrashEntry) (*record.Volume, error) {
+	d, err := b.cfg.ZFS.Get(ctx, e.Dataset)
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return nil, pool.WrapError(err, "read %s", e.Dataset)
 	}
@@ -124,24 +123,24 @@ func (rc *Reclaimer) readTrashed(ctx context.Context, p *pool.Pool, e report.Tra
 }
 
 // Discard removes a volume from the trash for good. It succeeds if the volume has left the trash.
-func (rc *Reclaimer) Discard(ctx context.Context, e report.TrashEntry) error {
-	p, locked, err := rc.lockTrashed("empty trash", e)
+func (b *Bin) Discard(ctx context.Context, e report.TrashEntry) error {
+	p, locked, err := b.lockTrashed("empty trash", e)
 	if err != nil {
 		return err
 	}
 	return locked.Do(ctx, func(ctx context.Context) error {
-		r, err := rc.readTrashed(ctx, p, e)
+		r, err := b.readTrashed(ctx, p, e)
 		if r == nil {
 			return err
 		}
-		list, err := rc.readTrash(ctx, p, []*record.Volume{r})
+		list, err := b.readTrash(ctx, p, []*record.Volume{r})
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		if err := rc.discard(ctx, p, list[0]); err != nil {
+		if err := b.discard(ctx, p, list[0]); err != nil {
 			return err
 		}
-		rc.pools.Log(r.ID).Info("removed volume from the trash on request")
+		b.pools.Log(r.ID).Info("removed volume from the trash on request")
 		return nil
 	})
 }
@@ -154,35 +153,35 @@ type Restored struct {
 
 // Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
 // fault.Exists if another dataset has taken the name.
-func (rc *Reclaimer) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
-	p, locked, err := rc.lockTrashed("restore", e)
+func (b *Bin) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
+	p, locked, err := b.lockTrashed("restore", e)
 	if err != nil {
 		return Restored{}, err
 	}
 	return op.Get(ctx, locked, func(ctx context.Context) (Restored, error) {
-		r, err := rc.readTrashed(ctx, p, e)
+		r, err := b.readTrashed(ctx, p, e)
 		if r == nil {
 			return Restored{}, cmp.Or(err, fault.New(fault.NotFound, "volume %s is no longer in the trash: check `tarn volumes`", e.ID))
 		}
-		return rc.restore(ctx, p, r)
+		return b.restore(ctx, p, r)
 	})
 }
 
 // restore gives the tombstone r its original name. After an interruption, the volume is either
 // still in the trash or usable.
-func (rc *Reclaimer) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
+func (b *Bin) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
 	v, why := r.Recoverable()
 	if why != "" {
 		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.ID, why)
 	}
 	result, to := Restored{Volume: v}, p.Dataset(r.ID.Component)
-	if _, err := rc.cfg.ZFS.Get(ctx, to); err == nil {
+	if _, err := b.cfg.ZFS.Get(ctx, to); err == nil {
 		return result, fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.ID)
 	} else if !errors.Is(err, zfs.ErrNotExist) {
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	if r.IsEncrypted() {
-		release, err := rc.keys.Lock(ctx, r.KeyLockID())
+		release, err := b.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {
 			return result, err
 		}
@@ -192,34 +191,20 @@ func (rc *Reclaimer) restore(ctx context.Context, p *pool.Pool, r *record.Volume
 		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
 			r.ID, d.EncryptionRoot(), d.Name)
 	}
-	warning, err := rc.ReserveAgain(ctx, r, to)
+	warning, err := b.pools.ReserveAgain(ctx, r, to)
 	if err != nil {
 		return result, err
 	}
 	if warning != "" {
 		result.Warnings = append(result.Warnings, warning)
 	}
-	if err := rc.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !rc.pools.DatasetExists(ctx, to)) {
+	if err := b.cfg.ZFS.Rename(ctx, r.Dataset.Name, to); err != nil && (errors.Is(err, zfs.ErrExists) || !b.pools.DatasetExists(ctx, to)) {
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
 	}
 	p.Index.RestoreTombstone(r, to)
-	rc.pools.Log(r.ID).Info("restored volume from the trash")
-	if err := rc.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
+	b.pools.Log(r.ID).Info("restored volume from the trash")
+	if err := b.cfg.ZFS.Inherit(ctx, to, volume.PropDeleted); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("volume %s keeps the unused property %s: %v", r.ID, volume.PropDeleted, err))
 	}
 	return result, nil
-}
-
-// ReserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
-// warning with the command for the dataset's final name.
-func (rc *Reclaimer) ReserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
-	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
-		if err := rc.pools.Resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
-			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
-				r.ID, reserve.Name, reserve.Value, finalName), nil
-		} else if err != nil {
-			return "", pool.WrapError(err, "reserve the space of volume %s", r.ID)
-		}
-	}
-	return "", nil
 }

@@ -1,4 +1,4 @@
-package reclaim
+package trash
 
 import (
 	"context"
@@ -43,12 +43,12 @@ func (room space) headroomShortfall(freeable int64) int64 {
 // readSpace returns the free space of a pool. It reads the bytes that ZFS is still freeing
 // before it reads the available bytes. In the opposite order, bytes that are freed in between
 // would be missed, and a volume could be evicted needlessly.
-func (rc *Reclaimer) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
-	freeing, err := rc.cfg.Host.Freeing(ctx, p.Parent)
+func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
+	freeing, err := b.cfg.Host.Freeing(ctx, p.Parent)
 	if err != nil {
 		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 	}
-	d, err := rc.cfg.ZFS.Get(ctx, p.Parent)
+	d, err := b.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
 		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 	}
@@ -57,7 +57,7 @@ func (rc *Reclaimer) readSpace(ctx context.Context, p *pool.Pool) (space, error)
 	if d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0 {
 		// These properties change the available space of the parent itself, but not that of the
 		// volumes below it. Read the available space of a child instead.
-		available, err = rc.cfg.Host.Available(ctx, p.Dataset(record.TombstoneDir))
+		available, err = b.cfg.Host.Available(ctx, p.Dataset(record.TombstoneDir))
 	}
 	if quota := d.Bytes("quota"); quota > 0 {
 		available = min(available, quota-d.Bytes("used"))
@@ -68,73 +68,73 @@ func (rc *Reclaimer) readSpace(ctx context.Context, p *pool.Pool) (space, error)
 
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
-func (rc *Reclaimer) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
-	if rc.trashes[p].pauses.Load() > 0 || !HasTrash(p) {
+func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
+	if b.trashes[p].pauses.Load() > 0 || !HasVolumes(p) {
 		return nil
 	}
-	room, err := rc.readSpace(ctx, p)
+	room, err := b.readSpace(ctx, p)
 	if err != nil {
 		return err
 	}
 	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	freeable, complete := rc.trashes[p].size(inTrash(p.Index.ListTombstones()))
+	freeable, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
 	if !complete {
 		freeable = room.total
 	}
 	if room.headroomShortfall(freeable) == 0 {
 		return nil
 	}
-	g, _, err := rc.measureTrash(ctx, p)
+	g, _, err := b.measureTrash(ctx, p)
 	if err != nil {
 		return err
 	}
-	_, err = rc.evict(ctx, p, g, room.headroomShortfall(g.gain(g.trash)))
+	_, err = b.evict(ctx, p, g, room.headroomShortfall(g.gain(g.trash)))
 	return err
 }
 
-// cleanTrash removes the expired volumes from the trash, and then restores the headroom.
-func (rc *Reclaimer) cleanTrash(ctx context.Context, p *pool.Pool) {
-	if !HasTrash(p) {
+// Clean removes the expired volumes from the trash, and then restores the headroom.
+func (b *Bin) Clean(ctx context.Context, p *pool.Pool) {
+	if !HasVolumes(p) {
 		return
 	}
-	rc.logTrashError(p, rc.pools.Background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
-		_, list, failures := rc.measureTrash(ctx, p)
+	b.logTrashError(p, b.pools.Background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
+		_, list, failures := b.measureTrash(ctx, p)
 		if failures != nil {
 			return failures
 		}
-		expired, postponed := rc.trashes[p].expiry.check(list, currentInstant())
+		expired, postponed := b.trashes[p].expiry.check(list, currentInstant())
 		for _, e := range postponed {
-			rc.pools.Log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
+			b.pools.Log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")
 		}
 		for _, e := range expired {
-			if err := rc.discard(ctx, p, e); err != nil {
+			if err := b.discard(ctx, p, e); err != nil {
 				failures = errors.Join(failures, err)
 				continue
 			}
-			rc.pools.Log(e.record.ID).Info("removed expired volume from the trash")
+			b.pools.Log(e.record.ID).Info("removed expired volume from the trash")
 		}
-		return errors.Join(failures, rc.restoreHeadroom(ctx, p))
+		return errors.Join(failures, b.restoreHeadroom(ctx, p))
 	}))
 }
 
 // WatchSpace calls CheckHeadroom between reconciles. It runs until ctx ends.
-func (rc *Reclaimer) WatchSpace(ctx context.Context, p *pool.Pool) {
+func (b *Bin) WatchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.Err() == nil && HasTrash(p) {
-			rc.logTrashError(p, rc.CheckHeadroom(ctx, p))
+		if p.Err() == nil && HasVolumes(p) {
+			b.logTrashError(p, b.CheckHeadroom(ctx, p))
 		}
 		return true
 	})
 }
 
 // CheckHeadroom evicts deleted volumes if that gives a pool its headroom back.
-func (rc *Reclaimer) CheckHeadroom(ctx context.Context, p *pool.Pool) error {
-	return rc.lockTrash(p).Do(ctx, func(ctx context.Context) error { return rc.restoreHeadroom(ctx, p) })
+func (b *Bin) CheckHeadroom(ctx context.Context, p *pool.Pool) error {
+	return b.lockTrash(p).Do(ctx, func(ctx context.Context) error { return b.restoreHeadroom(ctx, p) })
 }
 
-func (rc *Reclaimer) logTrashError(p *pool.Pool, err error) {
-	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && rc.logOnce.IsNewError(trashKey(p), err) {
-		rc.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot free deleted volumes, will retry")
+func (b *Bin) logTrashError(p *pool.Pool, err error) {
+	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && b.logOnce.IsNewError(trashKey(p), err) {
+		b.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot free deleted volumes, will retry")
 	}
 }

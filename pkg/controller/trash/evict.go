@@ -1,4 +1,4 @@
-package reclaim
+package trash
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 
 // measureTrash reads a pool's tombstones from ZFS, and caches the space that the trash can free.
 // It also returns all volumes in the trash.
-func (rc *Reclaimer) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph, []trashed, error) {
-	if !HasTrash(p) {
+func (b *Bin) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph, []trashed, error) {
+	if !HasVolumes(p) {
 		return trashGraph{}, nil, nil
 	}
 	tombstones := p.Index.ListTombstones()
@@ -21,13 +21,13 @@ func (rc *Reclaimer) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph
 	if hasLiveOrigin(tombstones) {
 		below = p.Parent
 	}
-	found, err := rc.readDescendants(ctx, p, below)
+	found, err := b.readDescendants(ctx, p, below)
 	if err != nil {
 		return trashGraph{}, nil, err
 	}
-	list := rc.trashEntries(tombstones, found)
-	g := newTrashGraph(tombstones, list, found, rc.cfg.DeleteForeignSnapshots)
-	rc.trashes[p].setSizes(list, g.freeable())
+	list := b.trashEntries(tombstones, found)
+	g := newTrashGraph(tombstones, list, found, b.cfg.DeleteForeignSnapshots)
+	b.trashes[p].setSizes(list, g.freeable())
 	return g, list, nil
 }
 
@@ -43,7 +43,7 @@ func hasLiveOrigin(tombstones []*record.Volume) bool {
 // evict frees the given number of bytes, and reports whether it did. It destroys nothing if even
 // an empty trash would not free them. If a volume cannot be destroyed, evict plans again without
 // that volume. The caller must have read g while holding the lock of the trash.
-func (rc *Reclaimer) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64) (bool, error) {
+func (b *Bin) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64) (bool, error) {
 	var failures error
 	for bytes > 0 {
 		steps := g.plan(bytes)
@@ -52,7 +52,7 @@ func (rc *Reclaimer) evict(ctx context.Context, p *pool.Pool, g trashGraph, byte
 		}
 		for _, step := range steps {
 			name := step.record.Dataset.Name
-			if err := rc.destroyEvicted(ctx, p, step.tombstoneNode); err != nil {
+			if err := b.destroyEvicted(ctx, p, step.tombstoneNode); err != nil {
 				failures = errors.Join(failures, pool.WrapError(err, "evict %s", name))
 				g.keep(name)
 				break
@@ -65,21 +65,21 @@ func (rc *Reclaimer) evict(ctx context.Context, p *pool.Pool, g trashGraph, byte
 }
 
 // destroyEvicted destroys a tombstone whose clones are gone.
-func (rc *Reclaimer) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
+func (b *Bin) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
 	for _, snapshot := range n.snapshots {
 		if endsWithClones(snapshot) {
 			continue
 		}
-		if err := rc.cfg.ZFS.Destroy(ctx, snapshot.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		if err := b.cfg.ZFS.Destroy(ctx, snapshot.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return err
 		}
 	}
-	if err := rc.Destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+	if err := b.destroyer.Destroy(ctx, n.record); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return err
 	}
 	p.Index.RemoveTombstone(n.record.IndexKey())
 	if n.entry != nil {
-		rc.reportEviction(p, *n.entry)
+		b.reportEviction(p, *n.entry)
 	}
 	return nil
 }

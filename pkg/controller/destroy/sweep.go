@@ -1,4 +1,4 @@
-package reclaim
+package destroy
 
 import (
 	"context"
@@ -12,44 +12,44 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// cleanTombstones destroys the datasets of deleted volumes (tombstones) that the driver no
+// CleanTombstones destroys the datasets of deleted volumes (tombstones) that the driver no
 // longer needs. Other tools might have created snapshots of these datasets, so it first
 // lists the snapshots of all tombstones.
-func (rc *Reclaimer) cleanTombstones(ctx context.Context, p *pool.Pool) error {
+func (ds *Destroyer) CleanTombstones(ctx context.Context, p *pool.Pool) error {
 	free := p.Index.UnusedTombstones()
 	if len(free) == 0 {
 		return nil
 	}
 	below := p.CommonAncestor(slices.Collect(maps.Values(free)))
-	uses, err := rc.tombstoneSnapshots(ctx, p, below)
+	uses, err := ds.tombstoneSnapshots(ctx, p, below)
 	if err != nil {
 		return err
 	}
-	foreign, err := rc.foreignSnapshotFilter(ctx, p, below)
+	foreign, err := ds.foreignSnapshotFilter(ctx, p, below)
 	if err != nil {
 		return err
 	}
 	for key, dataset := range free {
-		err := rc.pools.Background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
-			if err := rc.destroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
+		err := ds.pools.Background("destroy tombstone", p.Name, "tombstone "+key).Do(ctx, func(ctx context.Context) error {
+			if err := ds.DestroyForeignSnapshots(ctx, uses[dataset], foreign); err != nil {
 				return err
 			}
-			rc.DestroyUnusedTombstones(ctx, p, key)
+			ds.DestroyUnusedTombstones(ctx, p, key)
 			return nil
 		})
-		if !errors.Is(err, errHeld) && rc.logOnce.IsNewError(dataset, err) {
-			rc.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
+		if !errors.Is(err, errHeld) && ds.logOnce.IsNewError(dataset, err) {
+			ds.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
 		}
 	}
 	return nil
 }
 
 // tombstoneSnapshots lists the snapshots of tombstones, by dataset.
-func (rc *Reclaimer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below string) (map[string][]zfs.Dataset, error) {
-	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
+func (ds *Destroyer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below string) (map[string][]zfs.Dataset, error) {
+	ctx, cancel := context.WithTimeout(ctx, ds.cfg.Operation)
 	defer cancel()
-	list, err := op.Get(ctx, rc.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
-		return rc.cfg.ZFS.SnapshotUses(ctx, below)
+	list, err := op.Get(ctx, ds.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return ds.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
 		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
@@ -68,14 +68,14 @@ func (rc *Reclaimer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below
 //
 // The snapshots are read from ZFS and not from the index, because an outdated index could
 // cause a CSI snapshot to be destroyed.
-func (rc *Reclaimer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, below string) (func(name string) bool, error) {
-	if !rc.cfg.DeleteForeignSnapshots {
+func (ds *Destroyer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, below string) (func(name string) bool, error) {
+	if !ds.cfg.DeleteForeignSnapshots {
 		return func(string) bool { return false }, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
+	ctx, cancel := context.WithTimeout(ctx, ds.cfg.Operation)
 	defer cancel()
-	marked, err := op.Get(ctx, rc.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
-		return rc.cfg.ZFS.Snapshots(ctx, below)
+	marked, err := op.Get(ctx, ds.pools.Read("list tombstones", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		return ds.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
 		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
@@ -93,17 +93,17 @@ func (rc *Reclaimer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, be
 // errHeld means that a tombstone has snapshots that must be kept.
 var errHeld = errors.New("tombstone still has snapshots")
 
-// destroyForeignSnapshots destroys the given snapshots of a deleted volume. It destroys
+// DestroyForeignSnapshots destroys the given snapshots of a deleted volume. It destroys
 // nothing and returns errHeld if any snapshot has a clone or a `zfs hold`, or if the filter
 // function returns false for any snapshot.
-func (rc *Reclaimer) destroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
+func (ds *Destroyer) DestroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
 	for _, d := range snapshots {
 		if !foreign(d.Name) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0 {
 			return errHeld
 		}
 	}
 	for _, d := range snapshots {
-		if err := rc.cfg.ZFS.Destroy(ctx, d.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		if err := ds.cfg.ZFS.Destroy(ctx, d.Name); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return pool.WrapError(err, "destroy the foreign snapshot %s", d.Name)
 		}
 	}

@@ -1,0 +1,106 @@
+package destroy
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Config holds the settings and dependencies of a Destroyer.
+type Config struct {
+	ZFS pool.ZFS
+	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
+	// The driver does so only if the volume has been deleted and nothing else depends on it.
+	DeleteForeignSnapshots bool
+	// Operation is the timeout of a call that changes a pool or an export.
+	Operation time.Duration
+	Log       logrus.FieldLogger
+}
+
+// Destroyer destroys datasets, or keeps them as tombstones while something depends on them.
+type Destroyer struct {
+	cfg   Config
+	pools *pool.Set
+	keys  *keyring.Keyring
+
+	logOnce op.LogOnce
+}
+
+// New returns a Destroyer.
+func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Destroyer {
+	return &Destroyer{cfg: cfg, pools: pools, keys: keys}
+}
+
+// DeleteCopy removes the volume's unfinished copy, if any.
+func (ds *Destroyer) DeleteCopy(ctx context.Context, id volume.ID) error {
+	p, err := ds.pools.Usable(id.Pool)
+	if err != nil || !p.Index.MayHaveCopy(id) {
+		return err
+	}
+	return p.DropIncoming(ctx, id)
+}
+
+// RemoveDataset unmounts a volume that has no export, and passes the volume to dispose.
+func (ds *Destroyer) RemoveDataset(ctx context.Context, p *pool.Pool, r *record.Volume, dispose func(context.Context, *pool.Pool, *record.Volume) error) error {
+	if r.IsEncrypted() {
+		release, err := ds.keys.Lock(ctx, r.KeyLockID())
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	if r.Dataset.Type() == zfs.Filesystem {
+		if err := ds.pools.Unmount(ctx, r); err != nil {
+			return err
+		}
+	}
+	return dispose(ctx, p, r)
+}
+
+// DestroyOrHide destroys an unmounted volume. A volume with dependents becomes a tombstone.
+func (ds *Destroyer) DestroyOrHide(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	err := ds.Destroy(ctx, r)
+	if errors.Is(err, zfs.ErrDependents) {
+		return ds.MoveToTombstones(ctx, p, r)
+	}
+	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		return pool.WrapError(err, "delete volume %s", r.ID)
+	}
+	ds.DestroyUnusedTombstones(ctx, p, p.Index.RemoveVolume(r))
+	return nil
+}
+
+// Destroy destroys the dataset. It retries while the dataset is busy, because programs such
+// as udev open a zvol briefly to scan it.
+func (ds *Destroyer) Destroy(ctx context.Context, r *record.Volume) error {
+	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
+	defer cancel()
+	if err := ds.keys.PassKeyToRoot(ctx, r.Dataset); err != nil {
+		return err
+	}
+	released := false
+	var err error
+	for range zfs.BusyBackoff.Attempts(ctx) {
+		err = ds.cfg.ZFS.Destroy(ctx, r.Dataset.Name)
+		if !errors.Is(err, zfs.ErrBusy) {
+			return err
+		}
+		if !released {
+			if err := ds.pools.ReleaseBusy(ctx, r, ""); err != nil {
+				return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)
+			}
+			released = true
+		}
+	}
+	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.ID, err, r.Device())
+}
