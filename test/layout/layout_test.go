@@ -36,6 +36,18 @@ var layers = [][]string{
 	{"pkg/node/sweep"},
 	{"pkg/node/record"},
 
+	// The parts of the controller.
+	{"pkg/controller/adopt", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reconcile"},
+	{"pkg/controller/health", "pkg/controller/provision"},
+	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
+	{"pkg/controller/trash"},
+	{"pkg/controller/destroy", "pkg/controller/publish"},
+	{"pkg/controller/keyring"},
+	{"pkg/controller/pool"},
+	{"pkg/controller/index", "pkg/controller/report"},
+	{"pkg/controller/record"},
+	{"pkg/controller/class"},
+
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},
 	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/export/lio", "pkg/export/nfsd"},

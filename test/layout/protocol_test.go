@@ -13,9 +13,10 @@ import (
 // protocolNeutral lists the folders that must work for any protocol. Each may name one only in the
 // listed files.
 var protocolNeutral = map[string][]string{
-	"pkg/csi":       nil,
-	"pkg/ephemeral": nil,
-	"pkg/node":      {"pkg/node/nfs.go"},
+	"pkg/controller": nil,
+	"pkg/csi":        nil,
+	"pkg/ephemeral":  nil,
+	"pkg/node":       {"pkg/node/nfs.go"},
 }
 
 // A comparison with one protocol treats every other protocol alike, whatever its kind.
