@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// This file has one method for each CSI call. The parts document the calls.
+// This file forwards the CSI calls and the reconcile loop. The parts document the calls.
 
 // Publish calls [publish.Publisher.Publish].
 func (s *Service) Publish(ctx context.Context, r publish.Request) (map[string]string, error) {

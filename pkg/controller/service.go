@@ -38,15 +38,15 @@ type Config struct {
 	// MasterKey is the key from which CHAP passwords are derived. A command that publishes nothing
 	// needs none.
 	MasterKey chap.Key
-	// ManagedKey means that the master key arrives later, through SetMasterKey, so MasterKey may
-	// be nil. Each pool records the fingerprint of that key before using the key.
+	// ManagedKey means that the master key arrives later, through Publisher.SetMasterKey, so
+	// MasterKey may be nil. Each pool records the fingerprint of that key before using the key.
 	ManagedKey bool
 	// NodeNetworks restricts node addresses; empty allows all.
 	NodeNetworks []netip.Prefix
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	// DefaultProtocol is used if a request does not determine the protocol. An empty value means
-	// NFS.
+	// the first of volume.Protocols.
 	DefaultProtocol string
 
 	ZFS     pool.ZFS
@@ -77,7 +77,7 @@ type Service struct {
 	cfg   Config
 	rules class.Rules
 
-	// Each part uses only parts above it in this list.
+	// Each part uses only the parts that precede it.
 	pools       *pool.Set
 	keys        *keyring.Keyring
 	publisher   *publish.Publisher
@@ -140,7 +140,7 @@ func (s *Service) newPools(heartbeat *op.Heartbeat) (*pool.Set, error) {
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable,
 		Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance, Heartbeat: heartbeat, Log: cfg.Log,
 		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled),
-		// These calls point upwards, to a part that does not exist yet.
+		// The publisher is built after the pools, so these functions look it up when they run.
 		OnOpen: func(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 			s.publisher.AdmitMasterKey(ctx, p, parent)
 		},

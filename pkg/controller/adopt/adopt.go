@@ -45,20 +45,19 @@ type Request struct {
 type Devices interface {
 	// Users returns a description of everything that has opened the device exclusively.
 	Users(device string) ([]string, error)
-	// Filesystem inspects the content of a device. The result fsType is the filesystem type, or
-	// "" if no filesystem is recognized. The second result describes the content for use in
-	// messages.
+	// Filesystem inspects the content of a device. fsType is the filesystem type, or "" if no
+	// filesystem is recognized. The second result describes the content for use in messages.
 	Filesystem(ctx context.Context, device string) (fsType, what string, err error)
 }
 
 // Adopt converts an existing filesystem or zvol into a volume without changing its data. The
 // replica of a volume keeps its parameters and its claim, and gets a new UUID.
 //
-// Adopt needs no lock, because the dataset only becomes a volume in the final step, which is
-// atomic. The final step moves the dataset below the pool's parent dataset. If the dataset
-// is already there, the final step sets the name property instead. An interrupted call has
-// only set harmless properties and can be retried. An encrypted clone becomes a volume through
-// the first step of a cloneMove.
+// Adopt locks no volume, because the dataset only becomes a volume in the final step, which is
+// atomic. The final step moves the dataset below the pool's parent dataset. If the dataset is
+// already there, the final step sets the name property instead. An interrupted call has only set
+// harmless properties and can be retried. An encrypted clone becomes a volume through the first
+// step of a cloneMove.
 //
 // Adopt returns fault.NotFound if the dataset does not exist, fault.Exists if the name is
 // taken, and fault.Precondition if the dataset is in use or unsuitable.
@@ -94,8 +93,7 @@ type adoption struct {
 	request Request
 	p       *pool.Pool
 	id      volume.ID
-	// The field "name" is the volume name. The field "to" is the name that the dataset has after
-	// the adoption.
+	// name is the volume's name, and to is the dataset's name after the adoption.
 	name, to string
 	dataset  zfs.Dataset
 	// encryption and keySettings are set if the dataset has a wrapped key.

@@ -11,13 +11,13 @@ import (
 
 // Config holds the settings and dependencies of an Adopter.
 type Config struct {
-	// Driver is the driver name. It is stored on each parent dataset to mark ownership.
+	// Driver is the driver name, which the parent dataset must have as its owner.
 	Driver string
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
 	Host      pool.Host
-	// Devices is only used by Adopt.
+	// Devices is needed only for zvols.
 	Devices Devices
 }
 

@@ -67,8 +67,8 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	return nil
 }
 
-// planFilesystem checks that a filesystem can be served over NFS. It returns the user
-// properties and the native properties to set.
+// planFilesystem checks that a filesystem can become a volume. It returns the user properties and
+// the native properties to set.
 func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, native []zfs.Setting, err error) {
 	d := a.dataset
 	if a.request.FSType != "" || a.request.Block {
@@ -173,8 +173,8 @@ func (a *adoption) checkMountpoint(ctx context.Context) error {
 	return nil
 }
 
-// planZvol checks that a zvol can be served over iSCSI. It returns the user properties and
-// the native properties to set.
+// planZvol checks that a zvol can become a volume. It returns the user properties and the native
+// properties to set.
 func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []zfs.Setting, err error) {
 	d, device := a.dataset, zfs.DevicePath(a.dataset.Name)
 	bytes := d.Bytes("volsize")

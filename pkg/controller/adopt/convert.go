@@ -92,7 +92,7 @@ func (a *adoption) hasNoMountpoint() bool {
 	return set && !strings.HasPrefix(own, "/")
 }
 
-// readBack verifies that the dataset is now a usable volume with the given uuid.
+// readBack verifies that the dataset is now a usable volume with the given UUID.
 func (a *adoption) readBack(ctx context.Context, uuid string) (*record.Volume, error) {
 	d, err := a.ad.cfg.ZFS.Get(ctx, a.to)
 	if err != nil {
@@ -108,8 +108,8 @@ func (a *adoption) readBack(ctx context.Context, uuid string) (*record.Volume, e
 	return r, nil
 }
 
-// VolumeSettings returns the user properties of the new volume. The first element is the
-// name property.
+// volumeSettings returns the user properties of the new volume. The first element is the name
+// property.
 func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, bytes int64) ([]zfs.Setting, error) {
 	if p.Encrypted && !a.encryption.Encrypted {
 		a.warn("the original of volume %s had its own key, but this dataset has no wrapped key: send encrypted volumes with `zfs send --raw --props`", a.id)
@@ -136,9 +136,9 @@ func (a *adoption) baseParams() (class.Params, error) {
 	return p, nil
 }
 
-// ChangedSettings returns only the settings that differ from the dataset's own values. An
-// inherited value would change with the parent. Unchanged settings must be skipped, because ZFS
-// briefly removes the zvol's device whenever volmode is set.
+// changedSettings returns only the settings that differ from the dataset's own values. An inherited
+// value would change with the parent. Unchanged settings must be skipped, because ZFS briefly
+// removes the zvol's device whenever volmode is set.
 func (a *adoption) changedSettings(list []zfs.Setting) []zfs.Setting {
 	var rest []zfs.Setting
 	for _, set := range list {

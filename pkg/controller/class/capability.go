@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
+// CheckFSType returns fault.Invalid unless a node can put this filesystem on a disk.
 func CheckFSType(fsType string) error {
 	if volume.IsNFSFilesystem(fsType) {
 		return fault.New(fault.Invalid, "filesystem type %q needs protocol nfs: for iscsi, use ext4, ext3 or xfs", fsType)
@@ -50,6 +51,7 @@ func CheckCapability(protocol string, c volume.Capability) error {
 	return nil
 }
 
+// CheckCapabilities calls CheckCapability for each element of caps, which must not be empty.
 func CheckCapabilities(protocol string, caps []volume.Capability) error {
 	if len(caps) == 0 {
 		return fault.New(fault.Invalid, "no volume capability is given")

@@ -26,7 +26,7 @@ func IneffectiveProperties(properties map[string]string, encrypted bool) []strin
 	return list
 }
 
-// OwnProperties returns the properties of zfsProperties that are set on the volume itself.
+// OwnProperties returns the properties that a parameter can set and that d does not inherit.
 func OwnProperties(d zfs.Dataset) map[string]string {
 	m := map[string]string{}
 	for name := range zfsProperties {

@@ -18,8 +18,8 @@ const (
 // has the zero value.
 type Encryption struct {
 	Encrypted bool
-	// KMS is the name of the KMS that wraps the key. If a request omits the name, withKMS sets the
-	// default.
+	// KMS is the name of the KMS that wraps the key. If a request omits the name, the creation of
+	// the volume sets the default.
 	KMS string
 	// Relock is true if the key is loaded only while a volume needs it.
 	Relock bool

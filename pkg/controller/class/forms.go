@@ -32,6 +32,8 @@ func Normalize(given map[string]string, known []string) (map[string]string, erro
 // squashOptions maps the options of exports(5) to the values of parameter squash.
 var squashOptions = map[string]string{"no_root_squash": "none", "root_squash": "root", "all_squash": "all"}
 
+// NormalizeValue returns the canonical spelling of a parameter's value. It leaves the rejection of
+// an invalid value to the caller.
 func NormalizeValue(key, value string) string {
 	word := input.Word(value)
 	switch key {

@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// MutableParameters returns the sorted names of the parameters that Modify accepts for a
+// MutableParameters returns the sorted names of the parameters that can change on a volume of the
 // protocol. If the protocol is "", the result covers all protocols.
 func MutableParameters(protocol string) []string {
 	var list []string

@@ -20,8 +20,7 @@ import (
 type Params struct {
 	Pool     string
 	Protocol string
-	// FSType is the filesystem type of an iSCSI volume. A type in a volume capability overrides
-	// it.
+	// FSType is the filesystem type of a disk. A type in a volume capability overrides it.
 	FSType string
 	Thin   bool
 	// Full is true if the volume gets its own copy of the source's data. Otherwise the volume
@@ -42,6 +41,7 @@ type Params struct {
 	Encryption
 }
 
+// Kind returns the kind of the volume's protocol, or zero if the protocol is unknown.
 func (p Params) Kind() volume.Kind { return volume.KindOf(p.Protocol) }
 
 // HasCredentials reports whether each node needs a password for the volume.
@@ -104,7 +104,7 @@ var baseParameters = []string{
 	"mode", "uid", "gid", "mountOptions", "cloneMode", "encryption", "kms", "relock", "keepDeleted",
 }
 
-// The kubelet sets these keys for an ephemeral volume, and the node passes them to Create. A
+// The kubelet sets these keys for an ephemeral volume, and the node passes them to CreateVolume. A
 // StorageClass cannot set these keys, because the sidecars reject them.
 const (
 	ParamEphemeral    = volume.ContextEphemeral
@@ -139,9 +139,8 @@ func IsIgnoredKey(key string) bool {
 	return false
 }
 
-// Parse parses and validates the normalized parameters in m. If m specifies no pool,
-// the first configured pool is used. If m specifies no protocol, the protocol argument is
-// used.
+// Parse parses and validates the normalized parameters in m. If m specifies no pool, the first
+// configured pool is used. If m specifies no protocol, the given one is used.
 func (r Rules) Parse(protocol string, m map[string]string) (Params, error) {
 	p := Params{
 		Pool:     r.pools[0],
@@ -295,6 +294,7 @@ func parseBlockSize(s string) int64 {
 	return 0
 }
 
+// InvalidParam returns fault.Invalid for a parameter's value. want describes the valid values.
 func InvalidParam(key, value, want string) error {
 	return fault.New(fault.Invalid, "parameter %s is %q; it must be %s", key, volume.Printable(value), want)
 }
@@ -341,8 +341,8 @@ func (p Params) Canonical() map[string]string {
 	for k, v := range p.ZFS {
 		m["zfs."+k] = v
 	}
-	// For iSCSI, store uid, gid and mode only if they differ from the defaults. Older iSCSI
-	// volumes were stored without these keys, and they must still match a repeated request.
+	// For a disk, store uid, gid and mode only if they differ from the defaults. Older disks were
+	// stored without these keys, and they must still match a repeated request.
 	if p.Kind() != volume.Disk || p.Root != DefaultRoot {
 		m["uid"] = strconv.FormatUint(uint64(p.Root.UID), 10)
 		m["gid"] = strconv.FormatUint(uint64(p.Root.GID), 10)
@@ -358,7 +358,7 @@ func (p Params) Canonical() map[string]string {
 	return m
 }
 
-// FromCanonical is the inverse of canonical.
+// FromCanonical is the inverse of Params.Canonical.
 func FromCanonical(m map[string]string) (Params, error) {
 	p := Params{ZFS: map[string]string{}, Root: DefaultRoot}
 	for key, value := range m {
@@ -384,6 +384,7 @@ func (p Params) VolumeContext() map[string]string {
 	return m
 }
 
+// Merge returns a new map with the entries of a and b. The entries of b take precedence.
 func Merge(a, b map[string]string) map[string]string {
 	m := map[string]string{}
 	maps.Copy(m, a)

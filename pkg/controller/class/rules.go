@@ -66,8 +66,8 @@ func (r Rules) Variants(parameters, mutable map[string]string, caps []volume.Cap
 	return nil, fault.New(fault.Invalid, "parameter protocol is not set, and no protocol can serve the request: %s", strings.Join(reasons, "; "))
 }
 
-// parseVariant parses and validates a request. The protocol argument is used only if the
-// parameters do not specify a protocol.
+// parseVariant parses and validates a request. It uses protocol only if the parameters do not
+// specify one.
 func (r Rules) parseVariant(protocol string, parameters, mutable map[string]string, caps []volume.Capability) (Variant, error) {
 	p, err := r.Parse(protocol, parameters)
 	if err != nil {

@@ -34,9 +34,8 @@ func SizeFor(p Params, caps []volume.Capability, r volume.Range) (int64, error) 
 	return size, nil
 }
 
-// MinSize returns the minimum volume size, rounded up to a multiple of the block size. The
-// second result is for error messages. It says what requires this minimum, for example
-// "xfs".
+// MinSize returns the minimum volume size, rounded up to a multiple of the block size. The second
+// result is for error messages. It names the cause of this minimum, for example "xfs".
 func (p Params) MinSize(caps []volume.Capability) (int64, string) {
 	least, why := volume.MinBytes, "a volume"
 	if p.Kind() == volume.Disk {
@@ -115,6 +114,7 @@ func (p Params) BlockBytes() int64 {
 	return 1
 }
 
+// RoundUp returns the smallest multiple of block that is at least n.
 func RoundUp(n, block int64) int64 { return (n + block - 1) / block * block }
 
 // SizeSpec returns the size and reservation for a new dataset.

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 )
 
+// MaxKeepDeleted is the longest time for which the trash keeps a volume that can expire.
 const MaxKeepDeleted = 3650 * 24 * time.Hour
 
 // unclearDuration matches values such as 7 and 1M. The user probably means days and months, but

@@ -93,9 +93,9 @@ func (ds *Destroyer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, be
 // errHeld means that a tombstone has snapshots that must be kept.
 var errHeld = errors.New("tombstone still has snapshots")
 
-// DestroyForeignSnapshots destroys the given snapshots of a deleted volume. It destroys
-// nothing and returns errHeld if any snapshot has a clone or a `zfs hold`, or if the filter
-// function returns false for any snapshot.
+// DestroyForeignSnapshots destroys the given snapshots of a deleted volume. It destroys nothing and
+// returns an error if any snapshot has a clone or a `zfs hold`, or if foreign returns false for any
+// snapshot.
 func (ds *Destroyer) DestroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
 	for _, d := range snapshots {
 		if !foreign(d.Name) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // MoveToTombstones moves a deleted volume into TombstoneDir. It is used if the volume still
-// has snapshots or clones. The volume's name can then be reused, and the ids of its
+// has snapshots or clones. The volume's name can then be reused, and the IDs of its
 // snapshots remain valid.
 func (ds *Destroyer) MoveToTombstones(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if err := ds.renewTakenUUID(ctx, p, r); err != nil {

@@ -34,13 +34,13 @@ type Observation struct {
 	Pool       *volume.Condition
 	KeyMissing func(dataset string) bool
 	Mounts     map[string]string
-	// The export function returns the kernel's export of the volume that is being checked. The
-	// ready function returns an error if the protocol's server is down.
+	// export returns the kernel's export of the volume that is being checked. ready returns an
+	// error if the protocol's server is down.
 	export func(protocol string) (export.Status, bool, error)
 	ready  func(protocol string) error
 }
 
-// with returns a copy of obs for the volume with the given uuid. The copy reads export and
+// with returns a copy of obs for the volume with the given UUID. The copy reads export and
 // server status from the given tables instead of from the kernel.
 func (obs Observation) with(tables map[string]publish.Table, uuid string) Observation {
 	obs.ready = func(protocol string) error { return tables[protocol].Err }

@@ -46,7 +46,7 @@ func (ob *Observer) Health(ctx context.Context, volumeID string) ([]volume.Condi
 			return nil, record.ForeignDatasetError(id, d)
 		}
 		if rec.Err == nil {
-			rec.Err = ob.pools.CheckUniqueUUID(ctx, rec) // report a duplicate uuid, as ListHealth does
+			rec.Err = ob.pools.CheckUniqueUUID(ctx, rec) // report a duplicate UUID, as ListHealth does
 		}
 		obs.KeyMissing = func(string) bool { return d.KeyMissing() }
 		if obs.Mounts, err = ob.cfg.Host.Mounts(ctx); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Inventory lists the volumes of all pools, sorted by id. Each entry includes the state of
+// Inventory lists the volumes of all pools, sorted by ID. Each entry includes the state of
 // the volume's export.
 //
 // Inventory changes nothing and needs no lock, so it works while the daemon is running. It
@@ -76,7 +76,8 @@ func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[
 	})
 }
 
-// Entry returns the Entry of a volume, without its conditions.
+// Entry describes a volume, without its conditions. It takes the used space and the snapshots from
+// found.
 func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]publish.Table) report.Entry {
 	e := report.Entry{
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
@@ -104,7 +105,8 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 	return e
 }
 
-// ExportState returns the value of Entry.Export for a volume.
+// ExportState returns the value of report.Entry.Export for a volume. exists reports whether the
+// kernel has the export st.
 func (ob *Observer) ExportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, there bool) string {
 	published := len(r.Publications) > 0
 	switch {

@@ -7,7 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
-// Config holds the settings and dependencies of an Observer.
+// Config holds the dependencies of an Observer.
 type Config struct {
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter

@@ -10,7 +10,7 @@ import (
 )
 
 // List returns one page of volumes and the token for the next page. The listing covers all
-// pools and is sorted by id. A limit of zero means no limit. A token remains valid when
+// pools and is sorted by ID. A limit of zero means no limit. A token remains valid when
 // volumes are deleted. An invalid token results in fault.Aborted.
 func (ob *Observer) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
 	if err := volume.CheckPage(limit, token, ob.pools.ParseVolumeID); err != nil {

@@ -23,7 +23,7 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 		tombstones: map[string]*record.Volume{}, origins: map[string]string{}, copies: map[volume.ID]bool{},
 		incoming: map[volume.ID]bool{},
 	}
-	keys := map[string]string{} // maps a dataset name to its record.key
+	keys := map[string]string{} // maps a dataset name to its IndexKey
 	note := func(rec *record.Volume) {
 		keys[rec.Dataset.Name] = rec.IndexKey()
 		if rec.Source.Origin != "" {

@@ -19,21 +19,21 @@ type Index struct {
 	// loaded is false until the pool was read once.
 	loaded    bool
 	snapshots trackedMap[volume.SnapshotID, Location]
-	// names maps the orchestrator's snapshot names to ids. It excludes group members.
+	// names maps the orchestrator's snapshot names to IDs. It excludes group members.
 	names trackedMap[string, volume.SnapshotID]
-	// The tombstones map contains the deleted volumes, indexed by record.key. The origins map
-	// leads from the uuid of a linked clone to the uuid of its source volume. A deleted clone
-	// appears in both maps.
+	// tombstones holds the deleted volumes by their IndexKey. origins leads from the UUID of a
+	// linked clone to the UUID of its source volume. A deleted clone appears in both maps.
 	tombstones trackedMap[string, *record.Volume]
 	origins    trackedMap[string, string]
-	// copies is the set of volumes that were created from a snapshot or another volume. Create
-	// uses the set to recognize a retried request, and so avoids cloning or copying twice.
+	// copies is the set of volumes that were created from a snapshot or another volume.
+	// CreateVolume uses the set to recognize a retried request, and so avoids cloning or copying
+	// twice.
 	copies trackedMap[volume.ID, bool]
 	// incoming holds the volumes that have an unfinished copy.
 	incoming trackedMap[volume.ID, bool]
 	// copying holds the cancel functions of running copies.
 	copying map[volume.ID]func()
-	// deferred holds the uuids of hidden snapshots marked for deferred destroy.
+	// deferred holds the UUIDs of hidden snapshots marked for deferred destroy.
 	deferred map[string]bool
 }
 
@@ -41,10 +41,10 @@ type Index struct {
 type Location struct {
 	// Dataset is the name of the volume or tombstone.
 	Dataset string
-	// UUID identifies the snapshot's volume. It is the result of record.key.
+	// UUID identifies the snapshot's volume. It is that volume's IndexKey.
 	UUID string
-	// Group is the Component field of the group snapshot's id. It is empty if the snapshot is
-	// not in a group.
+	// Group is the component of the group snapshot's ID. It is empty if the snapshot is not in a
+	// group.
 	Group string
 	// Replicated is true for the snapshot of a tombstone if a restored volume has it too.
 	Replicated bool
@@ -122,12 +122,15 @@ func (x *Index) SnapshotsByDataset() map[string]int {
 	return counts
 }
 
+// ListTombstones returns all tombstones, including those in the trash, in any order. The caller may
+// change the slice, but not the records.
 func (x *Index) ListTombstones() []*record.Volume {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Values(x.tombstones.entries))
 }
 
+// SnapshotByName returns the snapshot whose ID has the given component. It ignores group members.
 func (x *Index) SnapshotByName(component string) (volume.SnapshotID, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -152,6 +155,7 @@ func (x *Index) Members(pool, group string) (map[volume.SnapshotID]Location, err
 	return found, nil
 }
 
+// AddSnapshot records a snapshot, or replaces its location.
 func (x *Index) AddSnapshot(id volume.SnapshotID, at Location) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -161,6 +165,7 @@ func (x *Index) AddSnapshot(id volume.SnapshotID, at Location) {
 	}
 }
 
+// DropSnapshot records that a snapshot no longer exists, which frees its name.
 func (x *Index) DropSnapshot(id volume.SnapshotID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -246,9 +251,8 @@ func (x *Index) IsNeededByCopy(name string) bool {
 	return !x.loaded
 }
 
-// CurrentDataset returns the current dataset name of a volume. If the volume has been
-// deleted, that is the name of its tombstone. Otherwise it is the name that the caller
-// passed in.
+// CurrentDataset returns the current dataset name of a volume. If the volume has been deleted, that
+// is the name of its tombstone. Otherwise it is the name in was.
 func (x *Index) CurrentDataset(uuid, was string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -306,7 +310,7 @@ func (x *Index) moveSnapshots(from, to, key string) {
 	}
 }
 
-// RemoveVolume removes a destroyed volume. It returns the uuid of the source if the volume
+// RemoveVolume removes a destroyed volume. It returns the UUID of the source if the volume
 // was a linked clone, and otherwise "".
 func (x *Index) RemoveVolume(r *record.Volume) string {
 	x.mu.Lock()
@@ -317,7 +321,7 @@ func (x *Index) RemoveVolume(r *record.Volume) string {
 
 // RemoveTombstone removes a destroyed tombstone from the index, and returns the same result
 // as RemoveVolume. It does not change x.copies, because a new volume may have reused the
-// volume id.
+// volume ID.
 func (x *Index) RemoveTombstone(key string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -325,7 +329,7 @@ func (x *Index) RemoveTombstone(key string) string {
 }
 
 // remove deletes the entries of the volume with the given key. If the volume was a linked
-// clone, remove returns the uuid of its source. The caller must hold x.mu.
+// clone, remove returns the UUID of its source. The caller must hold x.mu.
 func (x *Index) remove(key string) string {
 	origin := x.origins.entries[key]
 	x.tombstones.drop(key)
@@ -333,7 +337,7 @@ func (x *Index) remove(key string) string {
 	return origin
 }
 
-// UnusedTombstone returns the tombstone with the given uuid. The boolean is true only if the
+// UnusedTombstone returns the tombstone with the given UUID. The boolean is true only if the
 // tombstone exists outside the trash and the index contains no snapshot or clone of it.
 func (x *Index) UnusedTombstone(uuid string) (*record.Volume, bool) {
 	x.mu.Lock()
@@ -342,8 +346,8 @@ func (x *Index) UnusedTombstone(uuid string) (*record.Volume, bool) {
 	return r, ok && r.Trash == nil && !x.hasDependents(uuid)
 }
 
-// UnusedTombstones returns the tombstones for which UnusedTombstone returns true. The
-// result maps each tombstone's record.key to its dataset name.
+// UnusedTombstones returns the tombstones for which UnusedTombstone returns true. The result maps
+// each tombstone's IndexKey to its dataset name.
 func (x *Index) UnusedTombstones() map[string]string {
 	x.mu.Lock()
 	defer x.mu.Unlock()

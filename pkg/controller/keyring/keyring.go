@@ -13,11 +13,11 @@ import (
 // Config holds the settings and dependencies of a Keyring.
 type Config struct {
 	ZFS pool.ZFS
-	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
+	// KMS wraps the keys of encrypted volumes.
 	KMS kms.Clients
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
-	// LockDir holds one lock file per parent dataset.
+	// LockDir holds the lock file of the keys.
 	LockDir string
 	Log     logrus.FieldLogger
 }

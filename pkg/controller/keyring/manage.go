@@ -139,7 +139,7 @@ func selectByKMS(all []keyFamily, r Request, configured []string) ([]keyFamily, 
 	}), nil
 }
 
-// familyOf returns the datasets that share the key of the requested volume. An id takes precedence
+// familyOf returns the datasets that share the key of the requested volume. An ID takes precedence
 // over the other names of a volume, and a live volume over a deleted one.
 func (kr *Keyring) familyOf(ctx context.Context, r Request) (keyFamily, error) {
 	if id, err := kr.pools.ParseVolumeID(r.Volume); err == nil {
@@ -158,7 +158,7 @@ func (kr *Keyring) familyOf(ctx context.Context, r Request) (keyFamily, error) {
 	var names []string
 	for _, e := range list {
 		if names = append(names, e.Volume); e.Deleted {
-			names[len(names)-1] = e.UUID // deleted volumes can have the same id
+			names[len(names)-1] = e.UUID // deleted volumes can have the same ID
 		}
 	}
 	notFound := fault.New(fault.NotFound, "%q is not an encrypted volume; use a volume from `tarn keys status`", r.Volume)

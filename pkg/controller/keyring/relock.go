@@ -55,12 +55,12 @@ func (kr *Keyring) Relock(ctx context.Context, r *record.Volume) (bool, error) {
 	return err == nil, err
 }
 
-// RelockOrLog calls relock if the volume is unpublished and has the parameter relock. A
-// failure is only logged, because an error would keep the volume attached to its node. The
-// next reconcile tries again.
+// RelockOrLog calls Relock if the volume is unpublished and has the parameter relock. A failure is
+// only logged, because an error would keep the volume attached to its node. The next reconcile
+// tries again.
 func (kr *Keyring) RelockOrLog(ctx context.Context, r *record.Volume) {
 	if !r.Params.Relock || kr.pools.Publications().Has(r.UUID) {
-		// The check uses s.published, because r.publications can be outdated after a long copy.
+		// The check uses the cache, because r.Publications can be outdated after a long copy.
 		return
 	}
 	ctx, cancel := op.Uninterrupted(ctx, min(pool.StepTimeout, kr.cfg.Operation))
@@ -69,6 +69,7 @@ func (kr *Keyring) RelockOrLog(ctx context.Context, r *record.Volume) {
 	kr.LogRelockError(r, err)
 }
 
+// LogRelockError logs the result of Relock, unless it is nil or repeats the volume's last error.
 func (kr *Keyring) LogRelockError(r *record.Volume, err error) {
 	if kr.logOnce.IsNewError("relock "+r.UUID, err) {
 		kr.pools.Log(r.ID).WithError(err).Warn("cannot unload the volume's key, will retry")

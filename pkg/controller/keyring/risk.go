@@ -24,8 +24,8 @@ import (
 // RescueAdvice is the remedy for an unusable wrapped key while the volume is unlocked.
 const RescueAdvice = "restore the KMS key or the wrapped key, or run `tarn keys rekey` before the next reboot"
 
-// Probe asks each KMS whether it still has the keys that the volumes need. Risk then
-// reports the answers.
+// Probe checks that each KMS still has the keys that the volumes need. Risk then reports the
+// results.
 func (kr *Keyring) Probe(ctx context.Context, records []*record.Volume) {
 	byKMS := wrappedKeysByKMS(records)
 	ctx, cancel := context.WithTimeout(ctx, min(pool.StepTimeout, kr.cfg.Operation))

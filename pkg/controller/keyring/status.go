@@ -50,7 +50,7 @@ const (
 	Rekeying = "rekeying"
 	// Damaged means that the record is missing or unreadable.
 	Damaged = "damaged"
-	// Refused means that the KMS is healthy but no longer unwraps keys with this key id.
+	// Refused means that the KMS is healthy but no longer unwraps keys with this key ID.
 	Refused = "refused"
 	// Unknown means that the KMS is unhealthy or not configured.
 	Unknown = "unknown"

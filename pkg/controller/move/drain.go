@@ -57,10 +57,10 @@ type DrainResult struct {
 	HasSecrets bool `json:"hasSecrets,omitempty"`
 }
 
-// Drain prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for
-// running calls, tells the nodes to pause their I/O, and removes the exports. If a call or a
-// node takes too long, the pool stays in service. After any later failure, the pool stays
-// drained and a retry continues the work.
+// Drain prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for running
+// calls, makes the nodes pause their I/O, and removes the exports. If a call or a node takes too
+// long, the pool stays in service. After any later failure, the pool stays drained and a retry
+// continues the work.
 func (m *Mover) Drain(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
 	return m.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool.Pool) error {
 		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })

@@ -16,8 +16,7 @@ type Config struct {
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	Host      pool.Host
-	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
-	// imported is not an error. The exports of such a pool are removed after StaleAfter.
+	// Movable is nil unless pools can move between hosts. Drain fails without it.
 	Movable pool.MovableHost
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration

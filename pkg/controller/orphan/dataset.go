@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// poolOrphans lists the orphans below a pool's parent dataset. As a side effect, it fills
-// the two given sets with the uuids and the volume ids that it finds.
+// poolOrphans lists the orphans below a pool's parent dataset. As a side effect, it adds the UUIDs
+// and the volume IDs that it finds to uuids and ids.
 func (f *Finder) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[string]bool) ([]Orphan, error) {
 	if _, err := f.observer.ObserveAvailablePool(ctx, p); err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ func (f *Finder) listExports(ctx context.Context) (map[string][]export.Status, e
 }
 
 // exportOrphans returns the exports of this instance that match none of the given volume
-// uuids. If the exported dataset exists outside the configured parent datasets, the export
+// UUIDs. If the exported dataset exists outside the configured parent datasets, the export
 // is marked RemovalForeign, so that it is not removed.
 func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.Status, uuids map[string]bool) ([]Orphan, error) {
 	var all []Orphan

@@ -15,13 +15,14 @@ type Config struct {
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
-	// NodeState is only used by Orphans. It is nil unless the host is also a node.
+	// NodeState is nil unless the host is also a node.
 	NodeState NodeState
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 }
 
-// Finder finds and removes what belongs to no volume, and lists the volumes that can be recovered.
+// Finder finds and removes the resources that belong to no volume, and lists the volumes that can
+// be recovered.
 type Finder struct {
 	cfg       Config
 	pools     *pool.Set

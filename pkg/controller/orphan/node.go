@@ -14,13 +14,13 @@ import (
 
 // NodeState reads the node service's state on a storage host that is also a node.
 type NodeState interface {
-	// Sessions returns the targets of this instance for which the host has an iSCSI session or
-	// an open-iscsi node record. The result maps each target name to its volume uuid.
+	// Sessions returns the targets of this instance for which the host has a session or saved login
+	// settings. The result maps each target name to its volume UUID.
 	Sessions(ctx context.Context) (map[string]string, error)
 	// Staged returns the volumes that the node has recorded as staged. The result maps each
-	// staging path to a volume id.
+	// staging path to a volume ID.
 	Staged(ctx context.Context) (map[string]string, error)
-	// Pods returns the ids of the ephemeral volumes that the node has recorded. The boolean
+	// Pods returns the IDs of the ephemeral volumes that the node has recorded. The boolean
 	// result is false if no node service stores such records on this host.
 	Pods(ctx context.Context) (ids map[string]bool, known bool, err error)
 }
@@ -43,9 +43,8 @@ func (f *Finder) readNodeUsage(ctx context.Context) (l nodeUsage, err error) {
 	return l, errors.Join(err1, err2, err3)
 }
 
-// orphans returns the iSCSI sessions and stage records whose volume does not exist. They are
-// marked RemovalKept, because only the node service can check whether they are safe to
-// remove.
+// orphans returns the sessions and stage records whose volume does not exist. They are marked
+// RemovalKept, because only the node service can check whether they are safe to remove.
 func (l nodeUsage) orphans(pools *pool.Set, uuids, ids map[string]bool) []Orphan {
 	var all []Orphan
 	for target, uuid := range l.sessions {

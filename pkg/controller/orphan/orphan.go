@@ -13,19 +13,18 @@ import (
 // Orphan is a resource on the storage host that belongs to no volume.
 type Orphan struct {
 	Kind string `json:"kind"`
-	// Name is a dataset, a target's name, or the uuid of a volume.
+	// Name is a dataset, a target's name, or the UUID of a volume.
 	Name string `json:"name"`
 	// Bytes estimates the space that removing the orphan would free.
 	Bytes int64 `json:"bytes"`
-	// Removal says whether the orphan can be removed. Its value is a constant such as
-	// RemovalYes.
+	// Removal states whether the orphan can be removed. Its value is a constant such as RemovalYes.
 	Removal string `json:"removal"`
 	// Why describes the orphan and any manual action that it needs.
 	Why string `json:"why"`
 
 	pool *pool.Pool
-	// The fields uuid, protocol and source are set if the orphan is an export. The volume field
-	// is set if the orphan is an unfinished copy or an ephemeral volume.
+	// uuid, protocol and source are set if the orphan is an export. volume is set if the orphan is
+	// an unfinished copy or an ephemeral volume.
 	uuid, protocol, source string
 	volume                 volume.ID
 }
@@ -55,14 +54,14 @@ const (
 	RemovalForeign = "foreign"
 )
 
-// List lists the resources that do not belong to any volume in the configured pools. It
-// is safe to call while the daemon is running.
+// List returns the resources that do not belong to any volume in the configured pools. It is safe
+// to call while the daemon is running.
 //
-// If a pool cannot be read, Orphans returns an error for that pool. It then reports no
-// orphaned exports, because an export could belong to a volume in the unreadable pool.
+// If a pool cannot be read, List returns an error for that pool. It then reports no orphaned
+// exports, because an export could belong to a volume in the unreadable pool.
 func (f *Finder) List(ctx context.Context) ([]Orphan, error) {
 	// Read the exports and the node state first, and the volumes afterwards. In the opposite
-	// order, the export of a volume that is created in between would look like an orphan. Uuids
+	// order, the export of a volume that is created in between would look like an orphan. UUIDs
 	// are never reused, so an export without a volume cannot become valid again.
 	exports, err := f.listExports(ctx)
 	errs := []error{err}

@@ -12,11 +12,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
-// Skipped identifies a dataset that belongs to this driver but cannot be recovered as a
-// volume. The field Why gives the reason.
+// Skipped identifies a dataset that belongs to this driver but cannot be recovered as a volume. Why
+// gives the reason.
 type Skipped struct{ Dataset, Why string }
 
-// ListRecoverable lists the recoverable volumes of all pools, sorted by id. It also returns
+// ListRecoverable lists the recoverable volumes of all pools, sorted by ID. It also returns
 // the datasets that it skipped, such as tombstones, unfinished copies and damaged volumes.
 //
 // ListRecoverable changes nothing and runs three commands per pool. If a pool cannot be

@@ -54,7 +54,7 @@ func (f *Finder) Remove(ctx context.Context, wanted []Orphan) (removed []Orphan,
 	return removed, errors.Join(errs...)
 }
 
-// acquireAllPools locks every pool. Close releases the locks. The call fails if a running
+// acquireAllPools locks every pool. pool.Set.Close releases the locks. The call fails if a running
 // daemon manages any of the pools.
 func (f *Finder) acquireAllPools() error {
 	for _, p := range f.pools.All() {

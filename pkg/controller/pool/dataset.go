@@ -18,8 +18,8 @@ import (
 // closes it.
 const BusyTimeout = 15 * time.Second
 
-// RetryBusy calls the given function repeatedly until ZFS no longer reports that the dataset
-// is busy. It gives up with fault.Busy after BusyTimeout.
+// RetryBusy calls change repeatedly until ZFS no longer reports that the dataset is busy. It gives
+// up with fault.Busy after BusyTimeout.
 //
 // Retries are needed because the kernel refuses to resize a new zvol while it is still
 // creating the zvol's device (zvol_set_volsize in zvol.c).

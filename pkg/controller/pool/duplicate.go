@@ -9,14 +9,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// ErrDuplicateUUID means that an unpublished volume has the same uuid as a published volume.
+// ErrDuplicateUUID means that an unpublished volume has the same UUID as a published volume.
 // This happens when a volume is copied with `zfs send -p` or `zfs send -R`. Exports are
-// identified by uuid, so an operation on the unpublished volume would disconnect the nodes
+// identified by UUID, so an operation on the unpublished volume would disconnect the nodes
 // of the published volume.
 var ErrDuplicateUUID = errors.New("two volumes have the same uuid")
 
-// OtherWithUUID looks for a different volume that is published and has the same uuid as r.
-// It returns the zero id if no such volume exists. A cached match is confirmed by reading
+// OtherWithUUID looks for a different volume that is published and has the same UUID as r.
+// It returns the zero ID if no such volume exists. A cached match is confirmed by reading
 // ZFS, because the dataset may have been renamed by hand.
 func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
 	holder, published := s.published.Holder(r.UUID)
@@ -31,7 +31,7 @@ func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, e
 }
 
 // CheckUniqueUUID returns ErrDuplicateUUID if a different volume is published and has the
-// same uuid as r.
+// same UUID as r.
 func (s *Set) CheckUniqueUUID(ctx context.Context, r *record.Volume) error {
 	holder, err := s.OtherWithUUID(ctx, r)
 	if err != nil || holder == (volume.ID{}) {
@@ -41,14 +41,14 @@ func (s *Set) CheckUniqueUUID(ctx context.Context, r *record.Volume) error {
 }
 
 // duplicateUUIDError wraps ErrDuplicateUUID with advice. The message does not say which of
-// the two volumes is the copy, because the driver cannot tell. The message omits the id of
+// the two volumes is the copy, because the driver cannot tell. The message omits the ID of
 // the published volume, because that volume might belong to another tenant.
 func duplicateUUIDError(r *record.Volume) error {
 	return fault.New(fault.Precondition, "%w: %s and a published volume. One is a copy of the other, for example from `zfs send`. Find both with `zfs get tarn:uuid`. Run `tarn adopt` on the copy. If that fails, first move the copy out of the parent dataset",
 		ErrDuplicateUUID, r.ID)
 }
 
-// markDuplicateUUIDs sets err on each record that has the uuid of another, published volume. Both
+// markDuplicateUUIDs sets Err on each record that has the UUID of another, published volume. Both
 // can be published if a backup tool has set the properties of a copy locally. The export then stays
 // as it is, because a reconcile would otherwise switch it between the two datasets.
 func (s *Set) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) {

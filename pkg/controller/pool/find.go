@@ -14,8 +14,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// FindVolume returns the id of the live volume to which a command's argument refers; see RefersTo.
-// The id of an existing volume takes precedence over a claim with the same spelling.
+// FindVolume returns the ID of the live volume to which a command's argument refers; see RefersTo.
+// The ID of an existing volume takes precedence over a claim with the same spelling.
 func (s *Set) FindVolume(ctx context.Context, argument string) (string, error) {
 	pools := s.Names()
 	if id, err := s.ParseVolumeID(argument); err == nil {
@@ -45,7 +45,7 @@ func (s *Set) FindVolume(ctx context.Context, argument string) (string, error) {
 		cmp.Or(unreadable, fault.New(fault.NotFound, "volume %s does not exist; use a volume from `tarn volumes`", volume.Printable(argument))))
 }
 
-// OnlyMatch returns the only element of matches, or the error notFound if matches is empty.
+// OnlyMatch returns the only element of matches, or notFound if matches is empty.
 func OnlyMatch(argument string, matches []string, notFound error) (string, error) {
 	switch len(matches) {
 	case 0:

@@ -19,9 +19,9 @@ type Host interface {
 	// SetRoot sets the owner and mode of a mounted filesystem's root directory. It does nothing
 	// unless the directory is empty, belongs to root and has mode 0755.
 	SetRoot(ctx context.Context, dir string, r zfs.Root) error
-	// ReleaseFilesystem makes the NFS server release the filesystem that is mounted at dir. The
-	// list "alive" contains the addresses of clients whose state must not be dropped. If the
-	// filesystem is still in use afterwards, the error says what is using it.
+	// ReleaseFilesystem makes the NFS server release the filesystem that is mounted at dir. alive
+	// contains the addresses of clients whose state must not be dropped. If the filesystem is still
+	// in use afterwards, the error says what is using it.
 	ReleaseFilesystem(ctx context.Context, dir string, alive []netip.Addr) error
 	// ReleaseDevice deactivates the LVM logical volumes that the host has activated on a zvol.
 	// If the zvol is still in use afterwards, the error says what is using it.

@@ -12,9 +12,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// ReadIndex loads a pool's snapshots and tombstones into the pool's index. It returns the
-// hidden snapshots, which the driver creates for clones and copies. The caller must call
-// index.begin before it lists the children, or concurrent changes are lost.
+// ReadIndex loads a pool's snapshots and tombstones into the pool's index. It returns the hidden
+// snapshots, which the driver creates for clones and copies. The caller must call Index.Begin
+// before it lists the children, or concurrent changes are lost.
 func (p *Pool) ReadIndex(ctx context.Context, children index.Listing) ([]record.HiddenSnapshot, error) {
 	l, err := op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) (index.Listing, error) {
 		snapshots, err := p.cfg.ZFS.Snapshots(ctx, p.Parent)

@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// loadOption changes what load reads and accepts. Options are combined with |.
+// LoadOption changes what Load reads and accepts. Options are combined with |.
 type loadOption int
 
 const (
@@ -16,7 +16,7 @@ const (
 	OnlyUsable loadOption = 0
 	// AllProperties reads the dataset with ZFS.Get instead of ZFS.Lookup.
 	AllProperties loadOption = 1 << iota
-	// allowDamaged accepts invalid properties and a duplicate uuid.
+	// allowDamaged accepts invalid properties and a duplicate UUID.
 	allowDamaged
 	// AllowLocked accepts a volume whose key only an administrator can load.
 	AllowLocked
@@ -58,7 +58,7 @@ func (s *Set) Load(ctx context.Context, id volume.ID, options loadOption) (*Pool
 	return p, r, nil
 }
 
-// LoadForRemoval is like load, but accepts invalid properties and a duplicate uuid. It reads all
+// LoadForRemoval is like Load, but accepts invalid properties and a duplicate UUID. It reads all
 // properties only of such a volume.
 func (s *Set) LoadForRemoval(ctx context.Context, id volume.ID) (*Pool, *record.Volume, error) {
 	p, r, err := s.Load(ctx, id, OnlyUsable)
@@ -70,14 +70,14 @@ func (s *Set) LoadForRemoval(ctx context.Context, id volume.ID) (*Pool, *record.
 	return p, r, err
 }
 
-// CurrentName returns the current name of r's dataset. The name differs from r.dataset.Name if
-// the volume has become a tombstone since r was read.
+// CurrentName returns the current name of r's dataset. The name differs from r.Dataset.Name if the
+// volume has become a tombstone since r was read.
 func (s *Set) CurrentName(ctx context.Context, r *record.Volume) string {
 	name := s.Find(r.ID.Pool).Index.CurrentDataset(r.UUID, r.Dataset.Name)
 	if name == r.Dataset.Name {
 		return name
 	}
-	// A volume that was received from a backup has the same uuid as the tombstone of the
+	// A volume that was received from a backup has the same UUID as the tombstone of the
 	// original. Use the tombstone only if the volume is really gone.
 	d, err := s.cfg.ZFS.Lookup(ctx, r.Dataset.Name)
 	if err == nil && record.UUIDOf(d) == r.UUID {

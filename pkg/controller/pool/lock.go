@@ -32,8 +32,7 @@ func (soleProcess) CheckParents() error { return nil }
 
 func (soleProcess) Close() error { return nil }
 
-// Acquire acquires the locks that this process needs to change a pool. Close releases
-// them.
+// Acquire takes the locks that this process needs to change a pool. Set.Close releases them.
 func (p *Pool) Acquire() error {
 	if err := p.cfg.Instance.Admit(p.Parent); err != nil {
 		return err

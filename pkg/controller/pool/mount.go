@@ -19,7 +19,7 @@ func CheckSharePath(dir string) error {
 	return fault.New(fault.Precondition, "%q cannot be mounted over NFS because it contains unsupported characters: set a mountpoint of ASCII letters and digits, without spaces, colons, commas or quotes", dir)
 }
 
-// EnsureMounted mounts an NFS volume on this host if necessary, and returns the mount point.
+// EnsureMounted mounts a filesystem on this host if necessary, and returns the mount point.
 func (p *Pool) EnsureMounted(ctx context.Context, r *record.Volume) (string, error) {
 	want := p.MountpointOf(r)
 	if !strings.HasPrefix(want, "/") {
@@ -47,9 +47,9 @@ func (p *Pool) EnsureMounted(ctx context.Context, r *record.Volume) (string, err
 	return want, nil
 }
 
-// Unmount unmounts an NFS volume from this host. While the filesystem is busy, unmount drops
-// stale NFS client state and retries. Retrying helps because some kernel references, such as
-// a cached export, disappear quickly.
+// Unmount unmounts a filesystem from this host. While the filesystem is busy, Unmount drops stale
+// NFS client state and retries. Retrying helps because some kernel references, such as a cached
+// export, disappear quickly.
 func (s *Set) Unmount(ctx context.Context, r *record.Volume) error {
 	dir, ok, err := s.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 	if err != nil || !ok {
@@ -75,13 +75,13 @@ func (s *Set) Unmount(ctx context.Context, r *record.Volume) error {
 	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -vm %s`", r.ID, err, dir)
 }
 
-// MountpointOf returns the mount point of an NFS volume on this host. If the volume inherits
-// its mountpoint property, the path is computed from the parent dataset's mount point,
-// because volume listings omit inherited properties.
+// MountpointOf returns the mount point of a filesystem on this host. If the volume inherits its
+// mountpoint property, the path is computed from the parent dataset's mount point, because volume
+// listings omit inherited properties.
 func (p *Pool) MountpointOf(r *record.Volume) string { return r.Mountpoint(p.Inherited().Mountpoint) }
 
-// WantsAtime reports whether a volume records access times. The argument is the volume's own
-// value of atime, or "" if the volume inherits the property.
+// WantsAtime reports whether a volume records access times. own is the volume's own value of atime,
+// or "" if the volume inherits the property.
 func (p *Pool) WantsAtime(own string) bool { return own == "on" || own == "" && p.Inherited().Atime }
 
 // ReleaseBusy drops the stale state that keeps a volume busy on the storage host. dir

@@ -49,9 +49,9 @@ func (p *Pool) claim(ctx context.Context) error {
 	return p.mountParent(ctx, d, d.Inherited().Mountpoint)
 }
 
-// OpenFor opens the pool that contains the given volume. It is meant for one-off commands, and
-// the caller must call Close afterwards. Open returns fault.Unavailable if another process
-// has locked the pool.
+// OpenFor opens the pool that contains the given volume. It is meant for one-off commands, and the
+// caller must call Close afterwards. OpenFor returns fault.Unavailable if another process has
+// locked the pool.
 func (s *Set) OpenFor(ctx context.Context, volumeID string) error {
 	id, err := s.ParseVolumeID(volumeID)
 	if err != nil {
@@ -60,7 +60,8 @@ func (s *Set) OpenFor(ctx context.Context, volumeID string) error {
 	return s.pools[id.Pool].Open(ctx)
 }
 
-// Open calls open with the pool's operation lock and a timeout.
+// Open locks the pool for this process, and checks, marks and mounts its parent dataset. Err
+// returns the outcome afterwards. Only one Open of a pool runs at a time.
 func (p *Pool) Open(ctx context.Context) error {
 	return p.set.Operation(p.Name, op.Spec{What: "open pool", Keys: []string{groupOf(p.Name)}, Detached: true}).
 		Do(ctx, func(ctx context.Context) error { return p.claimAndRecord(ctx) })

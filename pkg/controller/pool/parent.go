@@ -35,6 +35,7 @@ func (p *Pool) cacheInherited(in zfs.Inherited) {
 	}
 }
 
+// Inherited returns the properties that volumes inherit from the parent, as last read.
 func (p *Pool) Inherited() zfs.Inherited {
 	p.mu.Lock()
 	defer p.mu.Unlock()

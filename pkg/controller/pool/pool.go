@@ -21,7 +21,7 @@ import (
 
 // Config is one pool of the configuration.
 type Config struct {
-	// Name is the pool's name in volume ids and parameters.
+	// Name is the pool's name in volume IDs and parameters.
 	Name string
 	// Parent is the dataset under which volumes are made. It must exist.
 	Parent string
@@ -29,7 +29,7 @@ type Config struct {
 	Addresses []netip.Addr
 	// Ports holds the ports that differ from the default port of their protocol.
 	Ports map[string]uint16
-	// CHAP selects how the pool's iSCSI targets authenticate nodes.
+	// CHAP selects the source of the nodes' credentials, for protocols that have them.
 	CHAP chap.Mode
 }
 
@@ -57,10 +57,10 @@ type Pool struct {
 	// usedBytes and availableBytes describe the parent dataset.
 	usedBytes, availableBytes int64
 	lock                      *os.File
-	// seen contains the ids of the volumes that the last listing of the pool found. It is nil
+	// seen contains the IDs of the volumes that the last listing of the pool found. It is nil
 	// until the pool has been listed.
 	seen []volume.ID
-	// ListTimeout is the extended timeout for listings. It is zero until a listing times out.
+	// listTimeout is the extended timeout for listings. It is zero until a listing times out.
 	listTimeout time.Duration
 	// locked lists the datasets that are published but cannot be used, because their encryption
 	// key is not loaded.
@@ -85,7 +85,7 @@ func (p *Pool) Endpoints(protocol string) []netip.AddrPort {
 	return list
 }
 
-// setKnownVolumes caches the ids of the pool's volumes. Health reports use these ids while
+// setKnownVolumes caches the IDs of the pool's volumes. Health reports use these IDs while
 // the pool is unavailable.
 func (p *Pool) setKnownVolumes(ids []volume.ID) {
 	p.mu.Lock()
@@ -139,7 +139,7 @@ func (p *Pool) Err() error {
 	return p.err
 }
 
-// Mountpoint returns the mount point that an NFS volume inherits from the parent.
+// Mountpoint returns the mount point that a filesystem inherits from the parent.
 func (p *Pool) Mountpoint(component string) (string, error) {
 	base := p.Inherited().Mountpoint
 	if !strings.HasPrefix(base, "/") {

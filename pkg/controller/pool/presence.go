@@ -28,12 +28,13 @@ type ImportState struct {
 	Attempts int
 }
 
-// presence tracks whether a movable pool is on this host. Lock presence.mu before pool.mu.
+// presence tracks whether a movable pool is on this host. Lock presence.mu before Pool.mu.
 type presence struct {
 	mu sync.Mutex
 	ImportState
 }
 
+// ImportState returns the last known state of the pool on this host. Locate updates that state.
 func (p *Pool) ImportState() ImportState {
 	p.presence.mu.Lock()
 	defer p.presence.mu.Unlock()

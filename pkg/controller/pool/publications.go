@@ -18,20 +18,20 @@ import (
 type Publications struct {
 	mu     sync.Mutex
 	byUUID map[string]publishedVolume
-	// fresh contains the uuids of the entries that were written during the current reconcile.
-	// prune must not remove these entries. fresh is nil while no reconcile is running.
+	// fresh contains the UUIDs of the entries that were written during the current reconcile. Prune
+	// must not remove these entries. fresh is nil while no reconcile is running.
 	fresh map[string]bool
 }
 
-// publishedVolume is an entry of the Publications.
+// publishedVolume is an entry of Publications.
 type publishedVolume struct {
 	volume     volume.ID
 	filesystem bool
 	addresses  []netip.Addr
 }
 
-// beginListing must be called before the pools are listed. The listing can miss a volume
-// that is published after this call, so prune does not remove such a volume.
+// beginListing must be called before the pools are listed. The listing can miss a volume that is
+// published after this call, so Prune does not remove such a volume.
 func (p *Publications) beginListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,7 +46,7 @@ func (p *Publications) endListing() {
 }
 
 // Prune removes the entries of volumes that no longer exist in their pool, and returns their
-// uuids. Delete refuses to delete a published volume, so someone must have destroyed or
+// UUIDs. Delete refuses to delete a published volume, so someone must have destroyed or
 // renamed these volumes by hand.
 func (p *Publications) Prune(listed func(volume.ID) bool) map[string]bool {
 	p.mu.Lock()
@@ -109,7 +109,7 @@ func (p *Publications) FilesystemClients() []netip.Addr {
 	return list
 }
 
-// Holder returns the id of the published volume that has the given uuid.
+// Holder returns the ID of the published volume that has the given UUID.
 func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +117,7 @@ func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 	return u.volume, found
 }
 
-// UUID returns the uuid under which a volume is published.
+// UUID returns the UUID under which a volume is published.
 func (p *Publications) UUID(id volume.ID) (string, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -106,7 +106,7 @@ func (s *Set) Usable(name string) (*Pool, error) {
 	return p, nil
 }
 
-// ParseVolumeID parses a volume id and checks that its pool is configured.
+// ParseVolumeID parses a volume ID and checks that its pool is configured.
 func (s *Set) ParseVolumeID(id string) (volume.ID, error) {
 	v, err := volume.ParseID(id)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *Set) ParseVolumeID(id string) (volume.ID, error) {
 	return v, s.checkPoolOf("volume", v, v.Pool)
 }
 
-// checkPoolOf returns an error unless the pool in an id is configured. The error is fault.NotFound
+// checkPoolOf returns an error unless the pool in an ID is configured. The error is fault.NotFound
 // only for a retired pool. Any other pool might have been dropped by mistake, and NOT_FOUND would
 // make the orchestrator forget objects that still exist.
 func (s *Set) checkPoolOf(kind string, id fmt.Stringer, pool string) error {
@@ -128,7 +128,7 @@ func (s *Set) checkPoolOf(kind string, id fmt.Stringer, pool string) error {
 	return fault.New(fault.Unavailable, "cannot find %s %s: pool %q is not configured; add it to pools, or to retiredPools if its data is gone", kind, id, pool)
 }
 
-// ParseSnapshotID parses a snapshot id and checks that its pool is configured.
+// ParseSnapshotID parses a snapshot ID and checks that its pool is configured.
 func (s *Set) ParseSnapshotID(id string) (volume.SnapshotID, error) {
 	snap, err := volume.ParseSnapshotID(id)
 	if err != nil {
@@ -137,7 +137,7 @@ func (s *Set) ParseSnapshotID(id string) (volume.SnapshotID, error) {
 	return snap, s.checkPoolOf("snapshot", snap, snap.Volume.Pool)
 }
 
-// ParseGroupID parses a group id and checks that its pool is configured.
+// ParseGroupID parses a group ID and checks that its pool is configured.
 func (s *Set) ParseGroupID(id string) (volume.GroupID, error) {
 	g, err := volume.ParseGroupID(id)
 	if err != nil {
@@ -146,6 +146,7 @@ func (s *Set) ParseGroupID(id string) (volume.GroupID, error) {
 	return g, s.checkPoolOf("group snapshot", g, g.Pool)
 }
 
+// Log returns a logger whose entries name the volume.
 func (s *Set) Log(id volume.ID) logrus.FieldLogger {
 	return s.cfg.Log.WithField("volume", id.String())
 }

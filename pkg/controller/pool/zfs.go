@@ -6,7 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// ZFS is the part of pkg/zfs that the service uses.
+// ZFS is the part of pkg/zfs that the controller uses.
 type ZFS interface {
 	Datasets
 	Snapshots

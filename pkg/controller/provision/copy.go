@@ -56,8 +56,8 @@ func (c creation) createFullCopy(ctx context.Context, p *pool.Pool, o *origin) (
 	return c.finish(ctx, p, to)
 }
 
-// transfer copies the source into IncomingDir. It is canceled if the service stops or the
-// new volume is deleted.
+// transfer copies the source into IncomingDir. It is canceled if the provisioner stops or the new
+// volume is deleted.
 func (c creation) transfer(ctx context.Context, p *pool.Pool, o *origin) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -204,7 +204,7 @@ func (c creation) hasMatchingCopy(ctx context.Context, p *pool.Pool, o *origin) 
 	r, ours := record.Read(c.id, d)
 	same := ours && r.Err == nil && c.difference(r) == "" && r.Source.GUID == o.guid
 	if same {
-		c.attempt.uuid = r.UUID // this call takes over the existing copy, including its uuid
+		c.attempt.uuid = r.UUID // this call takes over the existing copy, including its UUID
 	}
 	return same, nil
 }

@@ -104,15 +104,13 @@ type creation struct {
 
 	id      volume.ID
 	request CreateRequest
-	// variant is the protocol and parameter set in use. It is chosen from the candidates in the
-	// "allowed" field.
+	// Variant holds the protocol and the parameters in use. It is one of allowed.
 	class.Variant
 	allowed []class.Variant
 	attempt *attempt
 	owner   volume.Owner
 	caps    []string
-	// The "from" field identifies the source snapshot or volume. It is nil if there is no
-	// source.
+	// from identifies the source snapshot or volume. It is nil if there is no source.
 	from  *sourceID
 	bytes int64
 }
@@ -120,8 +118,8 @@ type creation struct {
 // isFullCopy reports whether the volume is a full copy of a source.
 func (c creation) isFullCopy() bool { return c.from != nil && c.Params.Full }
 
-// run creates the volume. It undoes its changes if it fails with an error that the
-// orchestrator treats as final (see IsFinal).
+// run creates the volume. It undoes its changes if it fails with an error that the orchestrator
+// treats as final (see fault.IsFinal).
 func (c creation) run(ctx context.Context) (volume.Volume, error) {
 	p, err := c.pools.Usable(c.id.Pool)
 	if err != nil {
@@ -215,8 +213,8 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	return spec, nil
 }
 
-// finish returns the new volume. For NFS, it first mounts the dataset and sets the owner and
-// mode of its root directory.
+// finish returns the new volume. For a filesystem, it first mounts the dataset and sets the owner
+// and mode of its root directory.
 func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (volume.Volume, error) {
 	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
 	c.provisioner.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)

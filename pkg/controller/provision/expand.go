@@ -160,8 +160,8 @@ func availableSpace(d, parent zfs.Dataset) (int64, bool) {
 	return parent.Bytes("available") - parent.Bytes("usedbyrefreservation"), true
 }
 
-// loadWithParent reads a volume and its parent dataset. Unlike load, it does not check
-// that the volume's uuid is unique.
+// loadWithParent reads a volume and its parent dataset. Unlike pool.Set.Load, it does not check
+// that the volume's UUID is unique.
 func (pr *Provisioner) loadWithParent(ctx context.Context, id volume.ID) (*record.Volume, zfs.Dataset, error) {
 	p, err := pr.pools.Usable(id.Pool)
 	if err != nil {

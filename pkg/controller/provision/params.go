@@ -63,7 +63,8 @@ func (c creation) checkParent(ctx context.Context, p *pool.Pool) error {
 	return nil
 }
 
-// warnOfIneffective logs the results of IneffectiveProperties. CSI has no way to return a warning.
+// warnOfIneffective logs the results of class.IneffectiveProperties. CSI has no way to return a
+// warning.
 func (pr *Provisioner) warnOfIneffective(id volume.ID, properties map[string]string, encrypted bool) {
 	for _, cause := range class.IneffectiveProperties(properties, encrypted) {
 		pr.pools.Log(id).WithField("cause", cause).Warn("ZFS does not apply a parameter as given")

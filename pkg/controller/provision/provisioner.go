@@ -19,10 +19,9 @@ import (
 type Config struct {
 	ZFS  pool.ZFS
 	Host pool.Host
-	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
-	// imported is not an error. The exports of such a pool are removed after StaleAfter.
+	// Movable is nil unless pools can move between hosts. A drain then waits for full copies.
 	Movable pool.MovableHost
-	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
+	// KMS wraps the keys of encrypted volumes. Requests choose among these clients.
 	KMS kms.Clients
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration

@@ -19,8 +19,8 @@ import (
 // attempt records what a CreateVolume call tried to create, so that a failed call can be
 // rolled back.
 type attempt struct {
-	// uuid is the uuid that this call generated for the new volume. A rollback compares it with
-	// the dataset's uuid, to avoid removing a volume that an earlier call created.
+	// uuid is the UUID that this call generated for the new volume. A rollback compares it with the
+	// dataset's UUID, to avoid removing a volume that an earlier call created.
 	uuid string
 	// copySource is the source volume of a full copy. It is set only while that volume has a
 	// temporary snapshot for the copy.
@@ -30,7 +30,7 @@ type attempt struct {
 	resumeEvictions func()
 }
 
-// NewUUID generates and records the uuid of the new volume.
+// newUUID generates and records the UUID of the new volume.
 func (a *attempt) newUUID() string {
 	a.uuid = volume.NewUUID()
 	return a.uuid

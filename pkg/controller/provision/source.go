@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// sourceID is a parsed Source.
+// sourceID is a parsed volume.Source.
 type sourceID struct {
 	volume volume.ID
 	// snapshot is empty if the source is a volume.
@@ -49,10 +49,10 @@ type origin struct {
 	guid, uuid        string
 	params            class.Params
 	caps              []string
-	// The bytes field is the capacity of the source. The data field is the amount of data in the
-	// source (the ZFS property "referenced").
+	// bytes is the capacity of the source. data is the amount of data in the source (the ZFS
+	// property "referenced").
 	bytes, data int64
-	// SnapshotBytes is the space that a snapshot of a source volume takes from the pool.
+	// snapshotBytes is the space that a snapshot of a source volume takes from the pool.
 	snapshotBytes int64
 	// claimed is the size that was requested for the source. It never exceeds the source's
 	// actual size.
@@ -76,8 +76,8 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 }
 
 // loadOrigin reads the snapshot or volume from which a new volume is created. It returns
-// fault.NotFound if this source does not exist. The argument locked must be true if the
-// caller has locked the source volume.
+// fault.NotFound if this source does not exist. holdsLock must be true if the caller has locked the
+// source volume.
 func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
 	if id.snapshot == "" {
 		_, rec, err := pr.pools.Load(ctx, id.volume, pool.OnlyUsable)
@@ -102,8 +102,8 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, locked bool)
 	return o, nil
 }
 
-// checkCompatible checks that the requested volume can be created from the source o. It
-// returns the size of the new volume. The caller must already have called inherit on p.
+// checkCompatible checks that the requested volume can be created from the source o. It returns the
+// size of the new volume. The caller must already have called Inherit on p.
 func (o *origin) checkCompatible(p class.Params, caps []volume.Capability, size volume.Range) (int64, error) {
 	switch was, is := o.params.ZFS["volblocksize"], p.ZFS["volblocksize"]; {
 	case p.Protocol != o.params.Protocol:

@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// exportedAs returns the uuids of a volume's exports. It is used when the volume's tarn:uuid
-// property is damaged. If the uuid is not cached, exportedAs searches the exports for the
+// exportedAs returns the UUIDs of a volume's exports. It is used when the volume's tarn:uuid
+// property is damaged. If the UUID is not cached, exportedAs searches the exports for the
 // volume's device or mount point.
 func (pb *Publisher) exportedAs(ctx context.Context, r *record.Volume) ([]string, error) {
 	if uuid, known := pb.pools.Publications().UUID(r.ID); known {
@@ -56,9 +56,9 @@ func (pb *Publisher) possibleExporters(r *record.Volume) ([]export.Exporter, err
 	return list, nil
 }
 
-// ClaimDamaged prevents the reconcile from removing the exports of published volumes whose
-// uuid property is damaged. It finds each such export and adds an entry to the "known" map,
-// from the export's uuid to the volume.
+// ClaimDamaged prevents the reconcile from removing the exports of published volumes whose UUID
+// property is damaged. It finds each such export and adds the volume to known, under the export's
+// UUID.
 func (pb *Publisher) ClaimDamaged(ctx context.Context, records []*record.Volume, known map[string]*record.Volume) error {
 	for _, r := range records {
 		if volume.ValidUUID(r.UUID) || len(r.Publications) == 0 {
@@ -76,7 +76,7 @@ func (pb *Publisher) ClaimDamaged(ctx context.Context, records []*record.Volume,
 }
 
 // DamagedAt looks up the dataset behind a device or mount point. If that dataset is a
-// published volume and its uuid is damaged, DamagedAt returns the dataset name. Otherwise it
+// published volume and its UUID is damaged, DamagedAt returns the dataset name. Otherwise it
 // returns "".
 func (pb *Publisher) DamagedAt(ctx context.Context, source string) (string, error) {
 	name, err := pb.datasetAt(ctx, source)

@@ -20,8 +20,8 @@ func (pb *Publisher) Protocols() []string {
 	return list
 }
 
-// ProtocolDisabledError returns the error for a volume whose protocol is disabled. The
-// subject argument describes the volume and starts the message.
+// ProtocolDisabledError returns the error for a volume whose protocol is disabled. subject
+// describes the volume and starts the message.
 func ProtocolDisabledError(subject, protocol string) error {
 	return fault.New(fault.Precondition, "%s needs protocol %s, which is disabled: start tarn with --protocols %s", subject, protocol, protocol)
 }
@@ -29,8 +29,8 @@ func ProtocolDisabledError(subject, protocol string) error {
 // Table holds the kernel's exports for one protocol.
 type Table struct {
 	ByUUID map[string]export.Status
-	// If the server is not ready, both fields contain the reason. If the server is ready but its
-	// exports cannot be listed, only err is set.
+	// Err and Down both hold the reason why the server is not ready. If the server is ready but its
+	// exports cannot be listed, only Err is set.
 	Err, Down error
 	// Unwanted is the number of exports that should not exist but could not be removed.
 	Unwanted int
@@ -68,7 +68,7 @@ func (pb *Publisher) enabled(protocols []string) []export.Exporter {
 	return list
 }
 
-// UsesCredentials reports whether an enabled protocol asks nodes for a password.
+// UsesCredentials reports whether an enabled protocol needs a password from each node.
 func (pb *Publisher) UsesCredentials() bool {
 	return slices.ContainsFunc(pb.Protocols(), func(name string) bool { return volume.ProtocolNamed(name).Credentials })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// MountAndExport mounts the volume if it uses NFS, and then calls EnsureExport.
+// MountAndExport mounts the volume if it is a filesystem, and then calls EnsureExport.
 func (pb *Publisher) MountAndExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
 	if r.Params.Kind() == volume.Filesystem {
 		if _, err := p.EnsureMounted(ctx, r); err != nil {
@@ -20,8 +20,8 @@ func (pb *Publisher) MountAndExport(ctx context.Context, p *pool.Pool, r *record
 	return pb.EnsureExport(ctx, p, r, e)
 }
 
-// EnsureExport updates the volume's export to match its publications. An NFS volume must
-// already be mounted.
+// EnsureExport updates the volume's export to match its publications. A filesystem must already be
+// mounted.
 func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
 	v := exportOf(p, r)
 	var err error
@@ -81,9 +81,9 @@ func (pb *Publisher) AddCredentials(p *pool.Pool, r *record.Volume, g *export.Gr
 }
 
 // SecretStore stores the CHAP credentials of published volumes if the pool uses CHAP mode
-// "secrets". The driver needs them to restore iSCSI targets after a reboot, because the
-// orchestrator does not send them again. These credentials are the only state that is stored
-// outside ZFS.
+// "secrets". The driver needs them to restore the exports after a reboot, because the orchestrator
+// does not send them again. These credentials are the only state of a volume that is stored outside
+// ZFS.
 type SecretStore interface {
 	Put(uuid, node string, c chap.Credentials) error
 	// Get returns false if no credentials are stored.

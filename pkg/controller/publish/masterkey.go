@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// managedKey is the CHAP master key of a service with Config.ManagedKey.
+// managedKey is the CHAP master key of a Publisher with Config.ManagedKey.
 type managedKey struct {
 	mu  sync.Mutex
 	key chap.Key
@@ -30,15 +30,16 @@ func (m *managedKey) get(pool string) (key chap.Key, compared bool, verdict erro
 	return m.key, compared, verdict
 }
 
-// SetMasterKey gives the key to a service with Config.ManagedKey. Call it at most once. Run
-// then starts a reconcile, which compares the key with each pool's fingerprint.
+// SetMasterKey supplies the master key that Config.ManagedKey has announced. Call it at most once.
+// A pool uses the key only after a reconcile has compared it with the pool's fingerprint. The
+// reconcile loop detects the new key and starts that reconcile.
 func (pb *Publisher) SetMasterKey(key chap.Key) {
 	pb.managed.mu.Lock()
 	defer pb.managed.mu.Unlock()
 	pb.managed.key, pb.managed.verdicts = key, map[string]error{}
 }
 
-// MasterKey returns the CHAP master key, or nil if the service has no key yet.
+// MasterKey returns the CHAP master key, or nil if no key has arrived yet.
 func (pb *Publisher) MasterKey() chap.Key {
 	if key, _, _ := pb.managed.get(""); key != nil {
 		return key
@@ -46,7 +47,8 @@ func (pb *Publisher) MasterKey() chap.Key {
 	return pb.cfg.MasterKey
 }
 
-// MasterKeyError returns the reasons why pools do not accept the key of SetMasterKey.
+// MasterKeyError returns an error for each pool that has rejected the managed master key. It
+// returns nil before the first comparison.
 func (pb *Publisher) MasterKeyError() error {
 	var errs []error
 	for _, name := range pb.pools.Names() {
@@ -82,9 +84,9 @@ func (pb *Publisher) MasterKeyOf(p *pool.Pool) (chap.Key, error) {
 	return key, verdict
 }
 
-// AdmitMasterKey compares the master key with the fingerprint of a pool that is being opened,
-// and stores the result. If the pool rejects the key, only iSCSI is affected, and the pool's
-// existing targets stay unchanged.
+// AdmitMasterKey compares the master key with the fingerprint of a pool that is being opened, and
+// stores the result. If the pool rejects the key, only protocols with credentials are affected, and
+// the pool's existing exports stay unchanged.
 func (pb *Publisher) AdmitMasterKey(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 	key, compared, verdict := pb.managed.get(p.Name)
 	if key == nil || !pb.derivesPasswords(p) || compared && verdict == nil {
@@ -97,8 +99,8 @@ func (pb *Publisher) AdmitMasterKey(ctx context.Context, p *pool.Pool, parent zf
 }
 
 // recordFingerprint stores the master key's fingerprint on the parent dataset. It replaces a
-// different fingerprint only if no iSCSI volume is published. To rotate the key, an
-// administrator therefore first unpublishes these volumes.
+// different fingerprint only if no disk is published. To rotate the key, an administrator therefore
+// first unpublishes these volumes.
 func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent zfs.Dataset, fingerprint string) error {
 	old, recorded := record.ReadFingerprint(parent)
 	if old == fingerprint {

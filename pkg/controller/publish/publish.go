@@ -47,7 +47,7 @@ func (pb *Publisher) Publish(ctx context.Context, r Request) (map[string]string,
 	})
 }
 
-// parseNode parses a node id and checks its addresses against NodeNetworks.
+// parseNode parses a node ID and checks its addresses against NodeNetworks.
 func (pb *Publisher) parseNode(id string) (volume.NodeID, error) {
 	node, err := volume.ParseNodeID(id)
 	if err != nil {
@@ -91,7 +91,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	}
 	defer done()
 	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
-	// iSCSI publication as proof that the pool has already used a master key.
+	// publication of a disk as proof that the pool has already used a master key.
 	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {
 		return nil, err
 	}

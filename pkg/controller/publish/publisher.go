@@ -13,7 +13,7 @@ import (
 
 // Config holds the settings and dependencies of a Publisher.
 type Config struct {
-	// MasterKey is required if a pool uses derived CHAP passwords.
+	// MasterKey is the key from which CHAP passwords are derived; see RequireMasterKey.
 	MasterKey chap.Key
 	// ManagedKey means that the master key arrives later, through SetMasterKey, so MasterKey may
 	// be nil. Each pool records the fingerprint of that key before using the key.

@@ -18,7 +18,7 @@ import (
 // nodeID means all nodes. Unpublish succeeds if the volume is not published to the node.
 // Nodes are matched by name only, because the addresses in nodeID might be outdated.
 //
-// Unpublish returns fault.NotFound if the volume does not exist or the node id is invalid.
+// Unpublish returns fault.NotFound if the volume does not exist or the node ID is invalid.
 func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) error {
 	id, err := pb.pools.ParseVolumeID(volumeID)
 	if err != nil {
@@ -33,7 +33,7 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 	return pb.pools.Change(op.Spec{What: "ControllerUnpublishVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, rec, err := pb.pools.Load(ctx, id, pool.AllowLocked) // ZFS does not encrypt properties
 		if errors.Is(err, pool.ErrDuplicateUUID) {
-			return nil // another volume has the same uuid and owns the export, so there is nothing to revoke
+			return nil // another volume has the same UUID and owns the export, so there is nothing to revoke
 		}
 		if fault.Kind(err) == fault.Precondition {
 			return pb.unpublishDamaged(ctx, id, node.Name, err)
@@ -56,9 +56,8 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 // unpublishDamaged unpublishes a volume whose properties are invalid. An empty node name
 // means all nodes.
 //
-// The export of such a volume can only be removed as a whole. If the volume is also
-// published to another node, unpublishDamaged therefore changes nothing and returns the
-// error that the caller passed in.
+// The export of such a volume can only be removed as a whole. If the volume is also published to
+// another node, unpublishDamaged therefore changes nothing and returns why.
 func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node string, why error) error {
 	p, r, err := pb.pools.LoadForRemoval(ctx, id)
 	if err != nil {
@@ -69,7 +68,7 @@ func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node st
 		return why
 	}
 	if _, known := pb.pools.Publications().UUID(id); !known && !volume.ValidUUID(r.UUID) && !pb.pools.WereAllRead() {
-		// The volume's uuid is unknown, so its export cannot be found here. A reconcile removes such
+		// The volume's UUID is unknown, so its export cannot be found here. A reconcile removes such
 		// an export, but only after it has read every pool. Return an error until that has happened.
 		return fault.New(fault.Unavailable, "%w; the volume's export cannot be removed until every pool can be read", why)
 	}
@@ -113,8 +112,7 @@ func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volu
 }
 
 // removePublications cleans up after access to a volume has been revoked. It removes the
-// publication property of each node in the list "gone". It removes the stored CHAP
-// credentials of each node in the list "nodes".
+// publication property of each node in gone, and the stored CHAP credentials of each node in nodes.
 func (pb *Publisher) removePublications(ctx context.Context, p *pool.Pool, r *record.Volume, gone, nodes []string) error {
 	for _, n := range gone {
 		if err := pb.cfg.ZFS.Inherit(ctx, r.Dataset.Name, record.PublicationName(n)); err != nil {
@@ -135,7 +133,7 @@ func (pb *Publisher) removePublications(ctx context.Context, p *pool.Pool, r *re
 // Unexport removes the volume's export for all nodes.
 func (pb *Publisher) Unexport(ctx context.Context, p *pool.Pool, rec *record.Volume) error {
 	if other, err := pb.pools.OtherWithUUID(ctx, rec); err != nil || other != (volume.ID{}) {
-		return err // if another volume has this uuid, it owns the export, so do not remove the export
+		return err // if another volume has this UUID, it owns the export, so do not remove the export
 	}
 	exporters, err := pb.possibleExporters(rec)
 	if err != nil {

@@ -25,9 +25,9 @@ func (rc *Reclaimer) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) boo
 	return strings.HasPrefix(name, record.ClonePrefix) && p.Index.IsClone(h.UUID())
 }
 
-// Sweep destroys the datasets of deleted volumes once nothing depends on them. It also
-// destroys internal snapshots that remain after an interrupted call. Failures are logged,
-// and the next reconcile retries.
+// Sweep destroys the datasets of deleted volumes once nothing depends on them. It also destroys
+// internal snapshots that remain after an interrupted call. Failures are logged, and the next
+// reconcile retries. hidden lists the pool's hidden snapshots.
 func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, own []record.HiddenSnapshot) {
 	listed := map[string]bool{}
 	for _, h := range own {

@@ -24,7 +24,7 @@ func (rc *Reconciler) isArriving(ctx context.Context, p *pool.Pool, st pool.Impo
 		return false
 	}
 	mounting, err := rc.cfg.Host.IsMounting(ctx)
-	// An error is ignored here, because mountParent reports it.
+	// An error is ignored here, because opening the pool reports it.
 	return err == nil && mounting
 }
 
@@ -42,8 +42,8 @@ func (rc *Reconciler) isAway(ctx context.Context, p *pool.Pool) (away, stale boo
 	return st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st), st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
 }
 
-// recordRestored records which protocols had their exports restored by a reconcile. The
-// argument before is the pool's state when that reconcile began.
+// recordRestored records which protocols had their exports restored by a reconcile. before is the
+// pool's state when that reconcile began.
 func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before pool.ImportState, records []*record.Volume, state *round) {
 	if rc.cfg.Movable == nil {
 		return

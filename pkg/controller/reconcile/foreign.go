@@ -36,8 +36,8 @@ func (f *foreignExports) update(protocol string, list []string) []string {
 	return fresh
 }
 
-// reportForeign logs the iSCSI targets and NFS exports that this instance does not manage.
-// Each of them is logged only once.
+// reportForeign logs the exports that this instance does not manage. Each of them is logged only
+// once.
 func (rc *Reconciler) reportForeign(ctx context.Context) {
 	for _, protocol := range rc.publisher.Protocols() {
 		others, err := rc.cfg.Exporters[protocol].ListForeign(ctx)

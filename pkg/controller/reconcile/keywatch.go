@@ -9,8 +9,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 )
 
-// keyInterval is how often the service checks whether a missing encryption key has been
-// loaded. Polling is necessary, because the only way to find out is to run a zfs command.
+// keyInterval is how often Run checks whether a missing encryption key has been loaded. Polling is
+// necessary, because the only way to find out is to run a zfs command.
 const keyInterval = 2 * time.Second
 
 // hasNewKey reports whether an encryption key that was missing in the last reconcile is now

@@ -181,9 +181,9 @@ func (rc *Reconciler) recordExport(state *round, r *record.Volume, err error) {
 	}
 }
 
-// reconcileVolume updates a volume's export to match the volume's ZFS properties. The
-// arguments r and mounts were read when the pool was listed. If an RPC has changed the
-// volume since then, reconcileVolume reads the current state instead.
+// reconcileVolume updates a volume's export to match the volume's ZFS properties. Both r and mounts
+// were read when the pool was listed. If an RPC has changed the volume since then, reconcileVolume
+// reads the current state instead.
 func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter) error {
 	return rc.pools.Background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {
 		p, err := rc.pools.Usable(r.ID.Pool)

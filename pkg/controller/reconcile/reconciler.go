@@ -32,7 +32,7 @@ type Config struct {
 	KMS kms.Clients
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
-	// ReconcileInterval is the pause after a successful
+	// ReconcileInterval is the pause after a successful reconcile.
 	ReconcileInterval time.Duration
 	Log               logrus.FieldLogger
 }
@@ -64,8 +64,8 @@ func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.
 	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, bin: bin, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat}
 }
 
-// NewHeartbeat returns the heartbeat that a Reconciler and its pools share. The argument is the
-// operation timeout.
+// NewHeartbeat returns the heartbeat that a Reconciler and its pools share. Its limit derives from
+// the operation timeout.
 func NewHeartbeat(operation time.Duration) *op.Heartbeat {
 	return op.NewHeartbeat("the reconcile", (pool.MaxListFactor+1)*operation+heartbeatGrace)
 }

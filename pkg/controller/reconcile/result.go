@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// maxLost limits the length of Reconcile.Lost.
+// maxLost keeps the list of lost volumes from growing for as long as the daemon runs.
 const maxLost = 100
 
 // Last returns the result of the last reconcile without blocking. The caller must not modify
@@ -30,7 +30,7 @@ func (rc *Reconciler) Last() report.Reconcile {
 // Stuck returns an error if Run has stopped making progress.
 func (rc *Reconciler) Stuck() error { return rc.heartbeat.Stuck() }
 
-// storeResult builds the Reconcile that Last returns.
+// storeResult builds the result that Last returns.
 func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) {
 	old := rc.Last()
 	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
@@ -61,9 +61,9 @@ func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) 
 	rc.last = now
 }
 
-// lostVolumes returns the new value of Reconcile.Lost. The map "gone" contains the
-// uuids of the volumes that have just disappeared. lostVolumes adds these volumes to the old
-// list, and removes any volume that has reappeared.
+// lostVolumes returns the new value of report.Reconcile.Lost. gone contains the UUIDs of the
+// volumes that have just disappeared. lostVolumes adds these volumes to the old list, and removes
+// any volume that has reappeared.
 func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry {
 	list := slices.Clone(old.Lost)
 	there := map[string]bool{}
@@ -83,8 +83,8 @@ func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry
 	return list[max(0, len(list)-maxLost):]
 }
 
-// poolResult builds the result for one pool. The last argument is the pool's result from the
-// previous reconcile.
+// poolResult builds the result for one pool. It starts from was, the result of the previous
+// reconcile.
 func (rc *Reconciler) poolResult(ctx context.Context, r *round, p *pool.Pool, was report.Pool) report.Pool {
 	now := was
 	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
@@ -117,7 +117,7 @@ func (rc *Reconciler) poolResult(ctx context.Context, r *round, p *pool.Pool, wa
 		}
 		return now
 	}
-	// IsLocked covers only wrapped keys. If a key that an administrator must load is missing, the
+	// isLocked covers only wrapped keys. If a key that an administrator must load is missing, the
 	// volume reports an export error instead.
 	v.KeyMissing = r.isLocked
 	snapshots := p.Index.SnapshotsByDataset()

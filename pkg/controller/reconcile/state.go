@@ -21,10 +21,10 @@ type round struct {
 	mu         sync.Mutex
 	records    map[string][]*record.Volume // by pool
 	errs       map[string]error            // by pool
-	exportErrs map[string]error            // by uuid
+	exportErrs map[string]error            // by UUID
 	locked     map[string]bool             // by dataset
 	repairs    map[report.Repair]uint64
-	lost       map[string]bool // uuids of published volumes that have disappeared
+	lost       map[string]bool // UUIDs of published volumes that have disappeared
 }
 
 func newRound(before map[string]publish.Table) *round {
@@ -73,7 +73,7 @@ func (r *round) setLocked(rec *record.Volume, locked bool) {
 	r.locked[rec.Dataset.Name] = locked
 }
 
-// IsLocked reports whether the dataset has a wrapped key that is not loaded.
+// isLocked reports whether the dataset has a wrapped key that is not loaded.
 func (r *round) isLocked(dataset string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,9 +14,8 @@ import (
 // removeStray removes each export of this driver instance whose volume is unpublished or no
 // longer exists. It stores the remaining exports in state.after.
 //
-// The argument complete reports whether every pool was read. If it is false, the export of
-// an unknown volume is not removed, because the volume could be in a pool that is not
-// imported.
+// Unless allRead is true, the export of an unknown volume is not removed, because the volume could
+// be in a pool that is not imported.
 func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, complete bool) {
 	state.after = map[string]publish.Table{}
 	for _, protocol := range rc.publisher.Protocols() {

@@ -48,7 +48,7 @@ func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records
 	return err
 }
 
-// readKeyStates calls States with a timeout. If the pool has no encrypted volumes,
+// readKeyStates calls Keyring.States with a timeout. If the pool has no encrypted volumes,
 // readKeyStates returns nil without running a command.
 func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
 	if !slices.ContainsFunc(slices.Concat(records, p.Index.ListTombstones()), (*record.Volume).IsEncrypted) {
@@ -109,7 +109,7 @@ func (u *unlockPass) unlockEach(ctx context.Context, list []*record.Volume) {
 	_ = group.Wait() // the goroutines always return nil
 }
 
-// unlockAndMount unlocks a volume, and mounts it if it is published over NFS. Mounting early
+// unlockAndMount unlocks a volume, and mounts it if it is a published filesystem. Mounting early
 // lets a single edit of etab export all of these volumes.
 func (u *unlockPass) unlockAndMount(ctx context.Context, r *record.Volume) (err error) {
 	if u.rc.pools.HasChanged(r.ID) {

@@ -35,8 +35,8 @@ func ReadClaims(d zfs.Dataset) Claims {
 
 func sizeKey(bytes int64) string { return strconv.FormatInt(bytes, 10) }
 
-// Of returns the requested size that is stored in c[key]. If there is no valid entry, it
-// returns the bytes argument, which is the real size.
+// Of returns the requested size that is stored in c[key]. If there is no valid entry, it returns
+// bytes, the real size.
 func (c Claims) Of(key string, bytes int64) int64 {
 	if n := c[key]; n > 0 {
 		return min(n, bytes)

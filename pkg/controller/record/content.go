@@ -64,7 +64,7 @@ func (c Content) ChangedSettings(d zfs.Dataset) ([]zfs.Setting, error) {
 	return []zfs.Setting{s}, nil
 }
 
-// Format returns whether a node may format the zvol.
+// Format returns the rule under which a node may format the zvol.
 func (c Content) Format(node string) volume.Format {
 	switch {
 	case !c.Written:

@@ -13,6 +13,7 @@ type Descendants struct {
 	Snapshots map[string][]zfs.Dataset
 }
 
+// GroupDescendants sorts a listing into datasets and their snapshots.
 func GroupDescendants(list []zfs.Dataset) Descendants {
 	b := Descendants{Datasets: map[string]zfs.Dataset{}, Snapshots: map[string][]zfs.Dataset{}}
 	for _, d := range list {

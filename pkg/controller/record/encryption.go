@@ -22,7 +22,7 @@ func (r *Volume) AdminKeyError() error {
 // WantsKey reports whether the volume's key should stay loaded.
 func (r *Volume) WantsKey() bool { return !r.Params.Relock || len(r.Publications) > 0 }
 
-// KeyLockID returns the ID to pass to Lock for this volume. The ID is empty if the key
+// KeyLockID returns the ID to pass to Keyring.Lock for this volume. The ID is empty if the key
 // record is damaged, so all such volumes share one lock.
 func (r *Volume) KeyLockID() string {
 	k, _ := ReadKey(r.Dataset)
@@ -36,6 +36,7 @@ func (r *Volume) KMSName() string {
 	return cmp.Or(k.Current.KMS, r.Params.KMS)
 }
 
+// UnlockError wraps the reason why the volume's key cannot be loaded.
 func (r *Volume) UnlockError(cause error) error {
 	return fmt.Errorf("cannot unlock volume %s: %w", r.ID, cause)
 }

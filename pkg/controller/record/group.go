@@ -14,7 +14,7 @@ import (
 type Group struct {
 	// Name is the name that the orchestrator gave.
 	Name string `json:"name"`
-	// Members describes the source volumes. The map key is the Component field of the volume id.
+	// Members describes the source volumes. The map key is the component of the volume's ID.
 	Members map[string]GroupMember `json:"members"`
 }
 
@@ -46,8 +46,8 @@ func (g Group) Settings(created time.Time, c Claims) ([]zfs.Setting, error) {
 	})
 }
 
-// GroupSnapshotID returns the id of one snapshot in group g. The vol argument is the
-// Component field of the source volume's id.
+// GroupSnapshotID returns the ID of one snapshot in group g. vol is the component of the source
+// volume's ID.
 func GroupSnapshotID(g volume.GroupID, vol string) volume.SnapshotID {
 	return volume.SnapshotID{Volume: volume.ID{Pool: g.Pool, Component: vol}, Component: g.Member()}
 }

@@ -11,7 +11,7 @@ import (
 type HiddenSnapshot struct {
 	// Name is the full name.
 	Name string
-	// Volume is the id of the snapshot's volume, which may have been deleted.
+	// Volume is the ID of the snapshot's volume, which may have been deleted.
 	Volume volume.ID
 }
 

@@ -18,7 +18,7 @@ import (
 // Key is the stored form of a volume's encryption key. Each dataset that shares the key
 // has a copy of the record.
 type Key struct {
-	// ID identifies the key's lock; see Lock. A rewrap or rekey does not change the ID.
+	// ID identifies the key's lock; see Keyring.Lock. A rewrap or rekey does not change the ID.
 	ID      string     `json:"id"`
 	Current WrappedKey `json:"current"`
 	// Pending is the new key during a rekey. Depending on how far the rekey got, ZFS accepts
@@ -147,6 +147,7 @@ func (k Key) AddTo(spec *zfs.Spec) error {
 	return err
 }
 
+// WrongKeyError returns fault.Precondition for a key that the KMS unwraps and ZFS cannot use.
 func (w WrappedKey) WrongKeyError() error {
 	return fault.New(fault.Precondition, "KMS %q (key id %q) returned a different key than the dataset has: check the plugin, and check whether someone ran `zfs change-key`", w.KMS, w.KeyID)
 }

@@ -11,12 +11,12 @@ import (
 
 // Layout derives the names of a pool's datasets, and finds the volume that a name belongs to.
 type Layout struct {
-	// Name is the pool's name in volume ids, and Parent is the dataset below which its volumes are.
+	// Name is the pool's name in volume IDs, and Parent is the dataset below which its volumes are.
 	Name, Parent string
 }
 
-// Incoming returns the dataset that receives the copy for a volume. The name is derived from
-// id, so that a retry finds an interrupted copy.
+// Incoming returns the dataset that receives the copy for a volume. The name is derived from the
+// volume's ID, so that a retry finds an interrupted copy.
 func (l Layout) Incoming(id volume.ID) string {
 	return l.Dataset(IncomingDir) + "/" + id.Component
 }
@@ -33,8 +33,8 @@ func (l Layout) ReadChild(d zfs.Dataset) (*Volume, bool) {
 	return Read(id, d)
 }
 
-// SnapshotID converts the full ZFS name of a snapshot to its CSI id. This also works for
-// snapshots of deleted volumes. It returns false if the snapshot has no id, as is the case
+// SnapshotID converts the full ZFS name of a snapshot to its CSI ID. This also works for
+// snapshots of deleted volumes. It returns false if the snapshot has no ID, as is the case
 // for the driver's internal snapshots.
 func (l Layout) SnapshotID(full string) (volume.SnapshotID, bool) {
 	dataset, name, _ := zfs.CutSnapshot(full)
@@ -45,8 +45,8 @@ func (l Layout) SnapshotID(full string) (volume.SnapshotID, bool) {
 	return volume.SnapshotID{Volume: vol, Component: name}, true
 }
 
-// VolumeOf returns the volume id that corresponds to a dataset name. For the dataset of a
-// deleted volume (a tombstone), it returns the id that the volume had. It returns false for
+// VolumeOf returns the volume ID that corresponds to a dataset name. For the dataset of a
+// deleted volume (a tombstone), it returns the ID that the volume had. It returns false for
 // all other datasets.
 func (l Layout) VolumeOf(dataset string) (volume.ID, bool) {
 	component := strings.TrimPrefix(dataset, l.Parent+"/")
@@ -78,7 +78,7 @@ func (l Layout) CommonAncestor(tombstones []string) string {
 	return l.Dataset(TombstoneDir)
 }
 
-// Tombstone returns the dataset name of a volume's tombstone. The uuid distinguishes deleted
+// Tombstone returns the dataset name of a volume's tombstone. The UUID distinguishes deleted
 // volumes that had the same name.
 func (l Layout) Tombstone(r *Volume) string {
 	name := l.Dataset(TombstoneDir) + "/" + r.ID.Component
@@ -105,7 +105,7 @@ const TombstonePrefix = ".tombstone."
 // encrypted volumes are stored below it until they are finished.
 const IncomingDir = ".incoming"
 
-// OriginalName removes the uuid suffix from the name of a tombstone. The result is the name
+// OriginalName removes the UUID suffix from the name of a tombstone. The result is the name
 // that the volume had before it was deleted.
 func OriginalName(name string) string {
 	if i := strings.LastIndexByte(name, '.'); i >= 0 && volume.ValidUUID(name[i+1:]) {
@@ -115,7 +115,7 @@ func OriginalName(name string) string {
 }
 
 // CopyName returns the name of the temporary snapshot from which the given volume is copied.
-// The name depends only on the volume id, so that a retry finds the snapshot.
+// The name depends only on the volume ID, so that a retry finds the snapshot.
 func CopyName(id volume.ID) string {
 	sum := sha256.Sum256([]byte(id.String()))
 	return CopyPrefix + hex.EncodeToString(sum[:16])

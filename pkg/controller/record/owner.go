@@ -36,7 +36,7 @@ func TruncateName(s string) string {
 // OwnerSettings returns the owner property, or nil if the owner is unknown.
 func OwnerSettings(o volume.Owner) []zfs.Setting {
 	raw, err := json.Marshal(o)
-	if err != nil || o == (volume.Owner{}) { // err is always nil, because owner contains only strings
+	if err != nil || o == (volume.Owner{}) { // err is always nil, because o contains only strings
 		return nil
 	}
 	return []zfs.Setting{{Name: volume.PropOwner, Value: string(raw)}}

@@ -28,7 +28,7 @@ func ProtocolOf(d zfs.Dataset) string {
 	return protocol
 }
 
-// driverMark is the owner of a parent dataset, as seen from that dataset or one below it.
+// DriverMark is the owner of a parent dataset, as seen from that dataset or one below it.
 type driverMark struct {
 	// Driver is empty if no ancestor has an owner.
 	Driver string

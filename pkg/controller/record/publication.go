@@ -11,7 +11,7 @@ import (
 
 // Publication is one node's access to a volume.
 type Publication struct {
-	// NodeID is the node's full id, with its addresses.
+	// NodeID is the node's full ID, with its addresses.
 	NodeID string            `json:"node"`
 	Mode   volume.AccessMode `json:"mode"`
 	Type   volume.AccessType `json:"type"`

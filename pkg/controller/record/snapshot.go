@@ -13,7 +13,7 @@ import (
 )
 
 // Hidden snapshots are internal to the driver. Their names consist of one of these prefixes
-// and a uuid. The leading dot prevents collisions with the names of CSI snapshots.
+// and a UUID. The leading dot prevents collisions with the names of CSI snapshots.
 const (
 	// DeletedPrefix marks a snapshot that was deleted through CSI but cannot be destroyed yet,
 	// because it has a clone or a `zfs hold`.
@@ -76,8 +76,8 @@ func (n *Snapshot) parse() error {
 	return nil
 }
 
-// UUID returns the uuid of the snapshot's volume. It returns "" if n was read by listing the
-// pool's snapshots, because that listing omits inherited properties such as the uuid.
+// UUID returns the UUID of the snapshot's volume. It returns "" if n was read by listing the
+// pool's snapshots, because that listing omits inherited properties such as the UUID.
 func (n *Snapshot) UUID() string {
 	v, _ := n.Dataset.Value(volume.PropUUID)
 	return v
@@ -98,11 +98,12 @@ func (n *Snapshot) ClaimedBytes() int64 {
 	return ReadClaims(n.Dataset).Of(key, n.Bytes)
 }
 
+// GroupID returns the ID of the snapshot's group. n.Group must not be nil.
 func (n *Snapshot) GroupID() volume.GroupID {
 	return volume.GroupID{Pool: n.ID.Volume.Pool, Component: volume.NameComponent(n.Group.Name)}
 }
 
-// Describe converts n to a Snapshot.
+// Describe returns the snapshot as CSI calls report it.
 func (n *Snapshot) Describe() volume.Snapshot {
 	r := volume.Snapshot{ID: n.ID.String(), VolumeID: n.ID.Volume.String(), SizeBytes: n.ClaimedBytes(), Created: n.Created}
 	if n.Group != nil {

@@ -5,13 +5,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Source is the stored form of a Source.
+// Source is the stored form of a volume.Source.
 type Source struct {
-	// Snapshot and Volume contain the source id from the CreateVolume request. Only one of them
+	// Snapshot and Volume contain the source ID from the CreateVolume request. Only one of them
 	// is set.
 	Snapshot string `json:"snapshot,omitempty"`
 	Volume   string `json:"volume,omitempty"`
-	// Origin is the uuid of the source volume. It is set only for a linked clone, which shares
+	// Origin is the UUID of the source volume. It is set only for a linked clone, which shares
 	// blocks with its source.
 	Origin string `json:"origin,omitempty"`
 	// GUID identifies the ZFS snapshot from which a full copy was made.

@@ -35,8 +35,8 @@ func ReadTrashMark(d zfs.Dataset) *TrashMark {
 }
 
 // Retention returns how long the volume must stay in the trash after its deletion. The second
-// result is false if the stored request is too damaged to show that. retention reads the request
-// itself, because r.params can be empty if another property is damaged.
+// result is false if the stored request is too damaged to show that. Retention reads the request
+// itself, because r.Params can be empty if another property is damaged.
 func (r *Volume) Retention() (time.Duration, bool) {
 	if ReadOwner(r.Dataset).Pod != "" { // only an ephemeral volume belongs to a pod
 		return 0, true

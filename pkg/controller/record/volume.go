@@ -17,7 +17,7 @@ import (
 // terminating zero byte (zfsprops(7)).
 const maxProperty = 8191
 
-// request is the stored form of the request that created a volume.
+// Request is the stored form of the request that created a volume.
 type request struct {
 	Parameters   map[string]string `json:"parameters"`
 	Capabilities []string          `json:"capabilities"`
@@ -126,7 +126,7 @@ func VolumeSettings(name, uuid string, p class.Params, caps []string, bytes int6
 	return list, nil
 }
 
-// Describe converts r to a Volume.
+// Describe returns the volume as CSI calls report it.
 func (r *Volume) Describe() volume.Volume {
 	v := volume.Volume{ID: r.ID.String(), CapacityBytes: r.SizeBytes, Context: r.Params.WithFilesystemOf(r.Request.Capabilities).VolumeContext(), Source: r.Source.Requested()}
 	for _, node := range r.Nodes() {
@@ -137,7 +137,7 @@ func (r *Volume) Describe() volume.Volume {
 	return v
 }
 
-// IndexKey returns the volume's key in the index: its uuid or, if that is invalid, its dataset
+// IndexKey returns the volume's key in the index: its UUID or, if that is invalid, its dataset
 // name.
 func (r *Volume) IndexKey() string {
 	if volume.ValidUUID(r.UUID) {
@@ -149,7 +149,7 @@ func (r *Volume) IndexKey() string {
 // Device returns the path of the zvol's device on this host.
 func (r *Volume) Device() string { return zfs.DevicePath(r.Dataset.Name) }
 
-// ErrorText returns the text of r.err, or "" for a valid volume.
+// ErrorText returns the text of r.Err, or "" for a valid volume.
 func (r *Volume) ErrorText() string {
 	if r.Err == nil {
 		return ""
@@ -157,9 +157,9 @@ func (r *Volume) ErrorText() string {
 	return r.Err.Error()
 }
 
-// ParseUsable parses a volume's dataset. It fails if this driver did not create the dataset, if
-// the properties are invalid, or if an administrator must first load the encryption key. It
-// accepts a locked volume that has a wrapped key, because Use can unlock that volume.
+// ParseUsable parses a volume's dataset. It fails if this driver did not create the dataset, if the
+// properties are invalid, or if an administrator must first load the encryption key. It accepts a
+// locked volume that has a wrapped key, because the keyring can unlock that volume.
 func ParseUsable(id volume.ID, d zfs.Dataset) (*Volume, error) {
 	r, ok := Read(id, d)
 	if !ok {
@@ -174,6 +174,7 @@ func ParseUsable(id volume.ID, d zfs.Dataset) (*Volume, error) {
 	return r, nil
 }
 
+// ForeignDatasetError returns fault.NotFound for a foreign dataset that has a volume's name.
 func ForeignDatasetError(id volume.ID, d zfs.Dataset) error {
 	return fault.New(fault.NotFound, "volume %s does not exist: dataset %s was not created by this driver", id, d.Name)
 }

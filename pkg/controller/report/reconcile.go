@@ -7,15 +7,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Reconcile describes the state that the last reconcile found. It also contains totals
-// since startup. The service caches the result, so reading it never blocks on an
-// unresponsive pool or server.
+// Reconcile describes the state that the last reconcile found. It also contains totals since
+// startup. The reconciler caches the result, so reading it never blocks on an unresponsive pool or
+// server.
 type Reconcile struct {
 	// Ended is when the reconcile finished, or zero before the first reconcile. Took is its
 	// duration.
 	Ended time.Time
 	Took  time.Duration
-	// Err lists the pools and the NFS or iSCSI servers that cannot be used.
+	// Err lists the pools and the servers that cannot be used.
 	Err error
 	// Pools are in the order of the configuration. A movable pool is omitted while it is absent.
 	Pools []Pool
@@ -26,8 +26,8 @@ type Reconcile struct {
 	Rounds, Failed uint64
 	// Repairs counts the repairs since startup, by kind.
 	Repairs map[Repair]uint64
-	// Lost lists the published volumes whose dataset was destroyed or renamed outside the
-	// driver. It is limited to the newest maxLost entries.
+	// Lost lists the published volumes whose dataset was destroyed or renamed outside the driver.
+	// Only the newest entries are kept.
 	Lost []Entry
 }
 
@@ -52,7 +52,7 @@ const (
 
 // Pool is the state of one pool after a reconcile.
 type Pool struct {
-	// Name is the pool name used in volume ids, and Parent is its parent dataset.
+	// Name is the pool name used in volume IDs, and Parent is its parent dataset.
 	Name, Parent string
 	// State is the pool state that zpool(8) reports, such as ONLINE. It is empty if the pool is
 	// not imported.
@@ -68,7 +68,7 @@ type Pool struct {
 	Condition *volume.Condition
 	// UsedBytes and AvailableBytes describe the parent dataset.
 	UsedBytes, AvailableBytes int64
-	// Volumes is sorted by id. The entries do not include the used space or the snapshots that
+	// Volumes is sorted by ID. The entries do not include the used space or the snapshots that
 	// other tools created, because a reconcile does not read this data.
 	Volumes []Volume
 	// Snapshots counts the snapshots of volumes and tombstones, by protocol.

@@ -30,7 +30,7 @@ type Entry struct {
 	// Snapshots counts this driver's snapshots, and ForeignSnapshots counts all others.
 	Snapshots        int `json:"snapshots"`
 	ForeignSnapshots int `json:"foreignSnapshots"`
-	// PublishedTo holds the node ids of the stored publications.
+	// PublishedTo holds the node IDs of the stored publications.
 	PublishedTo []string `json:"publishedTo"`
 	// Export summarizes how the kernel's export matches the publications. Clients lists the
 	// addresses (NFS) or initiator names (iSCSI) that the kernel admits.
@@ -68,7 +68,7 @@ const (
 // Volume is the state of one volume after a reconcile.
 type Volume struct {
 	Entry
-	// Sessions counts the iSCSI initiators that are logged in.
+	// Sessions counts the nodes that are logged in.
 	Sessions int
 	// Trouble is the error from exporting the volume, or "".
 	Trouble string

@@ -141,7 +141,7 @@ func (s *Store) findExistingSnapshot(ctx context.Context, p *pool.Pool, id volum
 	return snap, nil
 }
 
-// checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the name of id.
+// checkSnapshotNameFree returns fault.Exists if another volume has a snapshot with the same name.
 func (s *Store) checkSnapshotNameFree(ctx context.Context, id volume.SnapshotID) error {
 	for _, p := range s.pools.All() {
 		other, ok := p.Index.SnapshotByName(id.Component)

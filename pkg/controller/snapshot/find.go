@@ -27,9 +27,9 @@ func (s *Store) Get(ctx context.Context, snapshotID string) (volume.Snapshot, er
 	})
 }
 
-// Find reads a snapshot and checks that it is usable. It also finds snapshots of
-// deleted volumes. It returns fault.NotFound if the snapshot does not exist. The argument
-// locked must be true if the caller has locked the volume.
+// Find reads a snapshot and checks that it is usable. It also finds snapshots of deleted volumes.
+// It returns fault.NotFound if the snapshot does not exist. holdsLock must be true if the caller
+// has locked the volume.
 func (s *Store) Find(ctx context.Context, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
@@ -56,9 +56,9 @@ func (s *Store) Find(ctx context.Context, id volume.SnapshotID, locked bool) (*r
 // readIndexed looks up a snapshot's dataset in the index and reads the snapshot from ZFS. It
 // returns nil if the snapshot is not in the index or no longer exists.
 //
-// If the caller has not locked the volume, a concurrent Delete can rename the dataset during
-// the read. If that Delete is still running, readIndexed returns fault.Busy. Otherwise
-// readIndexed retries with the new dataset name.
+// If the caller has not locked the volume, a concurrent DeleteVolume can rename the dataset during
+// the read. If that call is still running, readIndexed returns fault.Busy. Otherwise readIndexed
+// retries with the new dataset name.
 func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
 	for {
 		at, ok, err := p.Index.Snapshot(p.Name, id)
@@ -83,7 +83,7 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 }
 
 // readUnindexed reads a snapshot without using the index. It derives the dataset name from
-// the volume id.
+// the volume ID.
 func (s *Store) readUnindexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID) (*record.Snapshot, error) {
 	snap, err := s.readAt(ctx, p, id, p.Dataset(id.Volume.Component))
 	if err == nil && snap == nil {

@@ -45,7 +45,7 @@ func (s *Store) CreateGroup(ctx context.Context, name string, volumeIDs []string
 	})
 }
 
-// parseGroupVolumes parses volume ids, which must be unique and in the same pool.
+// parseGroupVolumes parses volume IDs, which must be unique and in the same pool.
 func (s *Store) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 	if len(volumeIDs) == 0 {
 		return nil, fault.New(fault.Invalid, "no source volume is given")
@@ -84,7 +84,7 @@ type group struct {
 	members []volume.SnapshotID
 }
 
-// group converts g to the exported type.
+// describe returns the group as CSI calls report it.
 func (g *group) group() volume.Group {
 	r := volume.Group{ID: g.id.String(), Created: g.created}
 	for _, id := range g.members {
@@ -212,9 +212,9 @@ func (s *Store) checkSameGroup(ctx context.Context, p *pool.Pool, g *group, volu
 	return nil
 }
 
-// readIndexedGroup reads a group snapshot. It returns nil if the group is not in the index.
-// Reading one member from ZFS is enough, because each member describes the whole group. The
-// last argument lists the volumes that the caller has already locked.
+// readIndexedGroup reads a group snapshot. It returns nil if the group is not in the index. Reading
+// one member from ZFS is enough, because each member describes the whole group. locked lists the
+// volumes that the caller has already locked.
 func (s *Store) readIndexedGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, locked []volume.ID) (*group, error) {
 	members, err := p.Index.Members(p.Name, id.Component)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 // Filter restricts a listing. Empty fields match every snapshot.
 type Filter struct{ SnapshotID, VolumeID string }
 
-// List returns the snapshots that match the filter, sorted by id and paginated like
-// List. An unknown id in the filter yields an empty list.
+// List returns one page of the snapshots that match the filter, sorted by ID, and the token for the
+// next page. A limit of zero means no limit. An unknown ID in the filter yields an empty list.
 func (s *Store) List(ctx context.Context, f Filter, limit int, token string) ([]volume.Snapshot, string, error) {
 	if err := volume.CheckPage(limit, token, s.pools.ParseSnapshotID); err != nil {
 		return nil, "", err

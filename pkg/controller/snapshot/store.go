@@ -6,7 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
-// Config holds the settings and dependencies of a Store.
+// Config holds the dependencies of a Store.
 type Config struct {
 	ZFS pool.ZFS
 }

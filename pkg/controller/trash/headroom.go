@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// trashInterval is how often Run reads the free space of a pool whose trash is not empty.
+	// trashInterval is how often WatchSpace reads the free space of a pool whose trash is not
+	// empty.
 	trashInterval = 5 * time.Second
 	// maxHeadroom is the upper limit of the headroom, in bytes.
 	maxHeadroom = 100 << 30
@@ -20,8 +21,8 @@ const (
 
 // space describes the space that the volumes below a parent dataset can use.
 type space struct {
-	// The field "available" counts the bytes that are free now, and is negative if the parent
-	// exceeds its quota. The field "expected" adds the bytes that ZFS is still freeing.
+	// available counts the bytes that are free now, and is negative if the parent exceeds its
+	// quota. expected adds the bytes that ZFS is still freeing.
 	available, expected int64
 	total               int64
 }

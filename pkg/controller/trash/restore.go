@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Contents is the content of the trash.
+// Contents lists the volumes in the trash of all readable pools.
 type Contents struct {
 	// Entries is sorted by pool and then by the time of deletion.
 	Entries []report.TrashEntry `json:"entries"`
@@ -34,7 +34,7 @@ func (l Contents) Err() error {
 	return fault.New(fault.Unavailable, "%s", strings.Join(l.Unreadable, "; "))
 }
 
-// Find returns the one entry that has the given id, uuid, PersistentVolume or claim.
+// Find returns the one entry that has the given ID, UUID, PersistentVolume or claim.
 func (l Contents) Find(name string) (report.TrashEntry, error) {
 	name = strings.TrimSpace(name)
 	var found report.TrashEntry
@@ -151,7 +151,7 @@ type Restored struct {
 	Warnings []string           `json:"warnings"`
 }
 
-// Restore makes a deleted volume usable again, with its former id and its snapshots. It returns
+// Restore makes a deleted volume usable again, with its former ID and its snapshots. It returns
 // fault.Exists if another dataset has taken the name.
 func (b *Bin) Restore(ctx context.Context, e report.TrashEntry) (Restored, error) {
 	p, locked, err := b.lockTrashed("restore", e)

@@ -22,9 +22,10 @@ var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.
 // SpaceNeeds holds the bytes that a call takes from each pool.
 type SpaceNeeds map[*pool.Pool]int64
 
-// needsFunc computes the needs of a call that has failed for lack of space.
+// NeedsFunc computes the needs of a call that has failed for lack of space.
 type needsFunc func(context.Context) (SpaceNeeds, error)
 
+// NeedsBytes returns the NeedsFunc of a call that takes a fixed number of bytes from one pool.
 func NeedsBytes(p *pool.Pool, bytes int64) needsFunc {
 	return func(context.Context) (SpaceNeeds, error) { return SpaceNeeds{p: bytes}, nil }
 }

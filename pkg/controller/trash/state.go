@@ -92,4 +92,5 @@ func (b *Bin) reportEviction(p *pool.Pool, e trashed) {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
 }
 
+// HasVolumes reports whether the pool's index has a volume in the trash. It runs no command.
 func HasVolumes(p *pool.Pool) bool { return len(inTrash(p.Index.ListTombstones())) > 0 }

@@ -63,7 +63,7 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	return nil
 }
 
-// trashed is a volume in the trash, with what is needed to destroy it.
+// trashed is a volume in the trash, with the record and the snapshots that its destruction needs.
 type trashed struct {
 	report.TrashEntry
 	record    *record.Volume

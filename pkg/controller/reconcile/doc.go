@@ -1,0 +1,15 @@
+// Package reconcile makes the kernel's exports, mounts and keys match the stored publications. It
+// restores them after a crash, a reboot or an import.
+//
+// [Reconciler] is the only type besides its [Config]. [Reconciler.Run] is the background loop, and
+// [Reconciler.Reconcile] is one round. A round opens each pool, unlocks and exports its volumes,
+// reloads its index and sweeps it. The round then removes stray exports. Rounds must not overlap.
+//
+// A Reconciler owns the result of the last round and the driver's readiness, under one mutex. It
+// also remembers the KMS outages that keep volumes locked, and the errors and foreign exports that
+// it has logged. Each round collects its results under a mutex of its own.
+//
+// Listing a pool locks no volume. A round locks each volume only while it unlocks or exports that
+// volume, and first reads the volume again if a call has changed it. To load or unload a key, it
+// takes the key's lock.
+package reconcile

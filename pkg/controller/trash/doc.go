@@ -1,0 +1,17 @@
+// Package trash keeps deleted volumes until they expire or their pool needs the space. A volume in
+// the trash is a tombstone with a [record.TrashMark].
+//
+//   - [Bin] is the trash of all pools. [Bin.Put] adds a volume, and [Bin.Restore] brings it back.
+//   - [Contents] lists the trash, and [Restored] is the result of a restore.
+//   - [SpaceNeeds] are the bytes that a call takes from each pool. A [NeedsFunc] computes them.
+//
+// The trash evicts in two cases. [Bin.WithRoom] makes room for a call that has failed, and
+// [Bin.CheckHeadroom] keeps room for running workloads. Both follow the plan of evict_plan.go.
+//
+// The package writes the trash marks. For each pool, it remembers the space that each volume can
+// free and the recent evictions, under a mutex. It also remembers the uptime at which each expires.
+//
+// Each pool's trash has one lock, which covers expiry, eviction, [Bin.Discard] and [Bin.Restore].
+// These two methods also lock the volume, and the pool for this process. Restore then takes the
+// lock of an encrypted volume's key. The caller of Put must lock the volume.
+package trash
