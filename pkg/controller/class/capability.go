@@ -2,7 +2,6 @@ package class
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -94,5 +93,3 @@ func withCanonicalModes(caps []string) []string {
 	slices.Sort(list)
 	return slices.Compact(list)
 }
-
-func JoinCaps(list []string) string { return strings.Join(list, ", ") }

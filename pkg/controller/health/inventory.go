@@ -99,24 +99,24 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		}
 	}
 	e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
-	st, there := tables[e.Protocol].ByUUID[r.UUID]
+	st, exists := tables[e.Protocol].ByUUID[r.UUID]
 	e.Clients = append(e.Clients, st.Clients...)
-	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, there)
+	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, exists)
 	return e
 }
 
 // ExportState returns the value of report.Entry.Export for a volume. exists reports whether the
 // kernel has the export st.
-func (ob *Observer) ExportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, there bool) string {
+func (ob *Observer) ExportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, exists bool) string {
 	published := len(r.Publications) > 0
 	switch {
 	case r.Err != nil || published && (table.Err != nil || ob.cfg.Exporters[r.Params.Protocol] == nil):
 		return report.ExportUnknown
-	case !published && there:
+	case !published && exists:
 		return report.ExportStray
 	case !published:
 		return report.ExportNone
-	case !there:
+	case !exists:
 		return report.ExportMissing
 	}
 	word := report.ExportOpen

@@ -51,15 +51,15 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 		component := strings.TrimPrefix(whole, p.Dataset(record.IncomingDir)+"/")
 		c.incoming[volume.ID{Pool: p.Name, Component: component}] = true
 	}
-	var own []record.HiddenSnapshot
+	var hidden []record.HiddenSnapshot
 	for _, d := range l.Snapshots {
 		dataset, name, _ := zfs.CutSnapshot(d.Name)
-		volume, ok := p.VolumeOf(dataset)
+		owner, ok := p.VolumeOf(dataset)
 		if !ok {
 			continue
 		}
 		if record.IsHiddenName(name) {
-			own = append(own, record.HiddenSnapshot{Name: d.Name, Volume: volume})
+			hidden = append(hidden, record.HiddenSnapshot{Name: d.Name, Volume: owner})
 			continue
 		}
 		id, ok := p.SnapshotID(d.Name)
@@ -81,7 +81,7 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 			}
 		}
 	}
-	return c, own
+	return c, hidden
 }
 
 // LocationOf returns the snapshot's index entry.

@@ -27,7 +27,7 @@ func (kr *Keyring) Import(ctx context.Context, name string, backups []Backup) ([
 		}
 	}
 	if len(candidates) == 0 {
-		return nil, fault.New(fault.NotFound, "the export has no entry for volume %s; use another export", f[0].Volume)
+		return nil, fault.New(fault.NotFound, "the export has no entry for volume %s: use another export", f[0].Volume)
 	}
 	e := f.withRecord()
 	e.key.ID = cmp.Or(e.key.ID, e.UUID)

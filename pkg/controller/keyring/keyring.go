@@ -10,6 +10,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
+// Workers is the number of volumes per pool and KMS that are unlocked or checked concurrently.
+const Workers = 8
+
 // Config holds the settings and dependencies of a Keyring.
 type Config struct {
 	ZFS pool.ZFS

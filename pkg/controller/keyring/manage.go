@@ -75,7 +75,7 @@ func (f keyFamily) withRecord() Entry {
 // Manage applies an action to the selected keys, one after the other. If the action fails
 // for one key, Manage reports that in the outcomes and continues. If ctx ends, the work on
 // the current key still finishes.
-func (kr *Keyring) Manage(ctx context.Context, r Request, report func(admin.Progress)) ([]Outcome, error) {
+func (kr *Keyring) Manage(ctx context.Context, r Request, progress func(admin.Progress)) ([]Outcome, error) {
 	if keyResults[r.Action] == "" {
 		return nil, fault.New(fault.Invalid, "unknown key action %q: upgrade the daemon", r.Action)
 	}
@@ -88,7 +88,7 @@ func (kr *Keyring) Manage(ctx context.Context, r Request, report func(admin.Prog
 		return nil, err
 	}
 	for i, f := range families {
-		report(admin.Progress{Done: i, Total: len(families), Text: f[0].Volume})
+		progress(admin.Progress{Done: i, Total: len(families), Text: f[0].Volume})
 		outcomes = append(outcomes, kr.manageKey(ctx, r, f, plugins)...)
 		if err := ctx.Err(); err != nil {
 			return nil, fault.New(fault.Aborted, "the command was interrupted after %d of %d keys (%w); repeat the command", i, len(families), err)
@@ -161,7 +161,7 @@ func (kr *Keyring) familyOf(ctx context.Context, r Request) (keyFamily, error) {
 			names[len(names)-1] = e.UUID // deleted volumes can have the same ID
 		}
 	}
-	notFound := fault.New(fault.NotFound, "%q is not an encrypted volume; use a volume from `tarn keys status`", r.Volume)
+	notFound := fault.New(fault.NotFound, "%q is not an encrypted volume: use a volume from `tarn keys status`", r.Volume)
 	if _, err := pool.OnlyMatch(r.Volume, names, cmp.Or(unreadable, notFound)); err != nil {
 		return nil, err
 	}
@@ -195,14 +195,14 @@ func (kr *Keyring) keyFamilies(ctx context.Context, p *pool.Pool, action Action)
 	}
 	list, err := kr.poolKeys(ctx, p)
 	var families []keyFamily
-	index := map[string]int{}
+	position := map[string]int{}
 	for _, e := range list {
 		root := cmp.Or(e.EncryptionRoot, e.Dataset)
-		if _, seen := index[root]; !seen {
-			index[root] = len(families)
+		if _, seen := position[root]; !seen {
+			position[root] = len(families)
 			families = append(families, nil)
 		}
-		families[index[root]] = append(families[index[root]], e)
+		families[position[root]] = append(families[position[root]], e)
 	}
 	return families, err
 }

@@ -168,6 +168,3 @@ func (kr *Keyring) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	}
 	return true, nil
 }
-
-// Workers is the number of volumes per pool and KMS that are unlocked concurrently.
-const Workers = 8

@@ -24,7 +24,7 @@ func (kr *Keyring) verifyKey(ctx context.Context, e Entry) error {
 		return pool.WrapError(err, "read %s", e.Dataset)
 	}
 	if d.EncryptionRoot() == "" {
-		return fault.New(fault.Precondition, "dataset %s has a wrapped key but is not encrypted; copy its data into a new encrypted volume", d.Name)
+		return fault.New(fault.Precondition, "dataset %s has a wrapped key but is not encrypted: copy its data into a new encrypted volume", d.Name)
 	}
 	key, _, err := kr.acceptedKey(ctx, d.EncryptionRoot(), d)
 	clear(key)
@@ -66,7 +66,7 @@ func (kr *Keyring) acceptedKey(ctx context.Context, root string, datasets ...zfs
 		}
 	}
 	return nil, record.WrappedKey{}, cmp.Or(undecided, first, fault.New(fault.Precondition,
-		"ZFS rejects the unwrapped key of %s; check the KMS plugin, or restore the wrapped key from the newest export with `tarn keys import`", datasets[0].Name))
+		"ZFS rejects the unwrapped key of %s: check the KMS plugin, or restore the wrapped key from the newest export with `tarn keys import`", datasets[0].Name))
 }
 
 // rotateKey rewraps or replaces a key in all datasets that share the key. After every step, the
@@ -163,7 +163,7 @@ func (kr *Keyring) lockedSharers(ctx context.Context, e Entry) ([]zfs.Dataset, e
 		k, err := record.ReadKey(d)
 		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && record.UUIDOf(d) == e.UUID
 	}) {
-		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran; repeat the command", e.Volume)
+		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran: repeat the command", e.Volume)
 	}
 	return sharers, err
 }

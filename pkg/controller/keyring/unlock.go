@@ -93,7 +93,7 @@ func (kr *Keyring) LockedMessage(r *record.Volume) string {
 		return "the volume is locked: " + err.Error()
 	}
 	k, _ := record.ReadKey(r.Dataset) // Risk has reported any damage
-	return fmt.Sprintf("the volume is locked until KMS %q unwraps its key (key id %q): run `tarn keys verify` to see the cause", k.Current.KMS, k.Current.KeyID)
+	return fmt.Sprintf("the volume is locked until KMS %q unwraps its key (key ID %q): run `tarn keys verify` to see the cause", k.Current.KMS, k.Current.KeyID)
 }
 
 // UseDataset is like Use, but first reads the dataset of an encrypted volume or tombstone.
@@ -102,7 +102,7 @@ func (kr *Keyring) UseDataset(ctx context.Context, id volume.ID, dataset string)
 	if errors.Is(err, zfs.ErrNotExist) {
 		// Do not return fault.NotFound. The volume might have become a tombstone, where a retry can
 		// find its snapshots.
-		return nil, fault.New(fault.Busy, "volume %s is being deleted; retry later", id)
+		return nil, fault.New(fault.Busy, "volume %s is being deleted: retry later", id)
 	}
 	if err != nil {
 		return nil, pool.WrapError(err, "read volume %s", id)

@@ -24,7 +24,7 @@ func (m *Mover) Reports(ctx context.Context) []directory.Report {
 	var list []directory.Report
 	for _, p := range m.pools.All() {
 		st := p.Locate()
-		health, err := m.cfg.Host.PoolState(ctx, p.Parent)
+		zpoolState, err := m.cfg.Host.PoolState(ctx, p.Parent)
 		for _, protocol := range m.publisher.Protocols() {
 			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.GUID, Import: st.ImportID}
 			for _, a := range p.Endpoints(protocol) {
@@ -35,15 +35,15 @@ func (m *Mover) Reports(ctx context.Context) []directory.Report {
 				r.State = directory.Exported
 			case st.Drained:
 				r.State = directory.Draining
-			case health == zfs.Suspended:
+			case zpoolState == zfs.Suspended:
 				r.State = directory.Suspended
-			case health == "FAULTED" || health == "UNAVAIL":
+			case zpoolState == "FAULTED" || zpoolState == "UNAVAIL":
 				r.State = directory.Faulted
 			case !restored && st.Unserved:
 				r.State = directory.Restoring
-			case restored && health == "DEGRADED":
+			case restored && zpoolState == "DEGRADED":
 				r.State = directory.Degraded
-			case restored && health == "ONLINE":
+			case restored && zpoolState == "ONLINE":
 				r.State = directory.Online
 			default:
 				continue

@@ -52,7 +52,7 @@ func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.
 		}
 		if damaged != "" {
 			all[i].Removal = RemovalKept
-			all[i].Why = fmt.Sprintf("it serves a published volume whose uuid is damaged: run `zfs set %s=%s %s`", volume.PropUUID, o.uuid, damaged)
+			all[i].Why = fmt.Sprintf("it serves a published volume whose UUID is damaged: run `zfs set %s=%s %s`", volume.PropUUID, o.uuid, damaged)
 		} else if dataset, ok := holders[o.uuid]; ok {
 			all[i].Removal = RemovalForeign
 			all[i].Why = "its volume is dataset " + dataset + ", which is outside the configured pools: specify all of the daemon's pools"
@@ -65,7 +65,7 @@ func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.
 
 func (f *Finder) exportOrphan(protocol string, st export.Status) Orphan {
 	o := Orphan{Kind: exportKind(protocol), Name: f.cfg.Exporters[protocol].Name(st.UUID), Removal: RemovalYes, uuid: st.UUID, protocol: protocol, source: st.Source,
-		Why: "created by this instance, but no dataset in any pool has its uuid"}
+		Why: "created by this instance, but no dataset in any pool has its UUID"}
 	if len(st.Clients) > 0 {
 		o.Why += "; exported to " + strings.Join(st.Clients, ", ")
 	}

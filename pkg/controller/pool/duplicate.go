@@ -13,7 +13,7 @@ import (
 // This happens when a volume is copied with `zfs send -p` or `zfs send -R`. Exports are
 // identified by UUID, so an operation on the unpublished volume would disconnect the nodes
 // of the published volume.
-var ErrDuplicateUUID = errors.New("two volumes have the same uuid")
+var ErrDuplicateUUID = errors.New("two volumes have the same UUID")
 
 // OtherWithUUID looks for a different volume that is published and has the same UUID as r.
 // It returns the zero ID if no such volume exists. A cached match is confirmed by reading

@@ -42,7 +42,7 @@ func (s *Set) FindVolume(ctx context.Context, argument string) (string, error) {
 		}
 	}
 	return OnlyMatch(argument, slices.Sorted(maps.Keys(matches)),
-		cmp.Or(unreadable, fault.New(fault.NotFound, "volume %s does not exist; use a volume from `tarn volumes`", volume.Printable(argument))))
+		cmp.Or(unreadable, fault.New(fault.NotFound, "volume %s does not exist: use a volume from `tarn volumes`", volume.Printable(argument))))
 }
 
 // OnlyMatch returns the only element of matches, or notFound if matches is empty.
@@ -53,5 +53,5 @@ func OnlyMatch(argument string, matches []string, notFound error) (string, error
 	case 1:
 		return matches[0], nil
 	}
-	return "", fault.New(fault.Invalid, "%q matches several volumes; use one of %s", argument, strings.Join(matches, ", "))
+	return "", fault.New(fault.Invalid, "%q matches several volumes: use one of %s", argument, strings.Join(matches, ", "))
 }

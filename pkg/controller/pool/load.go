@@ -9,13 +9,13 @@ import (
 )
 
 // LoadOption changes what Load reads and accepts. Options are combined with |.
-type loadOption int
+type LoadOption int
 
 const (
 	// OnlyUsable accepts only a volume that calls can use.
-	OnlyUsable loadOption = 0
+	OnlyUsable LoadOption = 0
 	// AllProperties reads the dataset with ZFS.Get instead of ZFS.Lookup.
-	AllProperties loadOption = 1 << iota
+	AllProperties LoadOption = 1 << iota
 	// allowDamaged accepts invalid properties and a duplicate UUID.
 	allowDamaged
 	// AllowLocked accepts a volume whose key only an administrator can load.
@@ -28,7 +28,7 @@ const (
 // Load reads a volume. It returns fault.NotFound if this driver has no such volume, and
 // fault.Precondition if the options do not accept the volume's state. A locked volume with a
 // wrapped key counts as usable, because the keyring can unlock it.
-func (s *Set) Load(ctx context.Context, id volume.ID, options loadOption) (*Pool, *record.Volume, error) {
+func (s *Set) Load(ctx context.Context, id volume.ID, options LoadOption) (*Pool, *record.Volume, error) {
 	p, err := s.Usable(id.Pool)
 	if err != nil {
 		return nil, nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -76,7 +77,7 @@ func (c creation) difference(r *record.Volume) string {
 		}
 	}
 	if !class.SameCaps(r.Request.Capabilities, c.caps) {
-		return fmt.Sprintf("the capabilities were %s and are now %s", class.JoinCaps(r.Request.Capabilities), class.JoinCaps(c.caps))
+		return fmt.Sprintf("the capabilities were %s and are now %s", strings.Join(r.Request.Capabilities, ", "), strings.Join(c.caps, ", "))
 	}
 	if size := c.request.Size; !size.Contains(r.CreatedBytes) {
 		return fmt.Sprintf("its size was %s, but the request requires %s with a limit of %s", volume.Size(r.CreatedBytes), volume.Size(size.RequiredBytes), volume.Size(size.LimitBytes))

@@ -78,7 +78,7 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 // loadOrigin reads the snapshot or volume from which a new volume is created. It returns
 // fault.NotFound if this source does not exist. holdsLock must be true if the caller has locked the
 // source volume.
-func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, locked bool) (*origin, error) {
+func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, holdsLock bool) (*origin, error) {
 	if id.snapshot == "" {
 		_, rec, err := pr.pools.Load(ctx, id.volume, pool.OnlyUsable)
 		if err != nil {
@@ -90,7 +90,7 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, locked bool)
 			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.SnapshotBytes(rec.Dataset),
 		}, nil
 	}
-	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, locked)
+	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, holdsLock)
 	if err != nil {
 		return nil, err
 	}

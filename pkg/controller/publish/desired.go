@@ -79,7 +79,7 @@ func GrantOf(r *record.Volume, name string) (export.Grant, error) {
 	pub := r.Publications[name]
 	node, err := volume.ParseNodeID(pub.NodeID)
 	if err != nil {
-		return export.Grant{}, fault.New(fault.Precondition, "volume %s: property %s%s has the invalid node id %q: unpublish the volume from that node",
+		return export.Grant{}, fault.New(fault.Precondition, "volume %s: property %s%s has the invalid node ID %q: unpublish the volume from that node",
 			r.ID, volume.PropNode, name, volume.Printable(pub.NodeID))
 	}
 	return export.Grant{Node: name, Addresses: node.Addresses, ReadOnly: pub.IsReadOnly()}, nil

@@ -32,8 +32,6 @@ type Table struct {
 	// Err and Down both hold the reason why the server is not ready. If the server is ready but its
 	// exports cannot be listed, only Err is set.
 	Err, Down error
-	// Unwanted is the number of exports that should not exist but could not be removed.
-	Unwanted int
 }
 
 // ReadTables returns the kernel's exports by protocol.

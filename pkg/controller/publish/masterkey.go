@@ -23,10 +23,10 @@ type managedKey struct {
 	verdicts map[string]error
 }
 
-func (m *managedKey) get(pool string) (key chap.Key, compared bool, verdict error) {
+func (m *managedKey) get(poolName string) (key chap.Key, compared bool, verdict error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	verdict, compared = m.verdicts[pool]
+	verdict, compared = m.verdicts[poolName]
 	return m.key, compared, verdict
 }
 
@@ -107,7 +107,7 @@ func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent
 		return nil
 	}
 	if recorded {
-		used, err := pb.publishesISCSI(ctx, p)
+		used, err := pb.publishesDisk(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -121,9 +121,9 @@ func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent
 	return nil
 }
 
-// publishesISCSI reports whether the pool has a published zvol. A zvol with invalid properties
+// publishesDisk reports whether the pool has a published zvol. A zvol with invalid properties
 // counts as published, because its publications are unknown.
-func (pb *Publisher) publishesISCSI(ctx context.Context, p *pool.Pool) (bool, error) {
+func (pb *Publisher) publishesDisk(ctx context.Context, p *pool.Pool) (bool, error) {
 	records, err := p.ListVolumes(ctx)
 	return slices.ContainsFunc(records, func(r *record.Volume) bool {
 		return r.Dataset.Type() != zfs.Filesystem && (r.Err != nil || len(r.Publications) > 0)
@@ -144,7 +144,7 @@ func (pb *Publisher) EarlierKeyUser(ctx context.Context) (string, error) {
 			if _, recorded := record.ReadFingerprint(parent); recorded || err != nil {
 				return recorded, err
 			}
-			return pb.publishesISCSI(ctx, p) // older versions recorded no fingerprint
+			return pb.publishesDisk(ctx, p) // older versions recorded no fingerprint
 		})
 		if err != nil {
 			unreadable = err

@@ -1,5 +1,5 @@
-// Package reclaim deletes volumes, and sweeps up what deletions and interrupted calls leave behind.
-// It decides what may go. The packages destroy and trash do the work on the datasets of volumes.
+// Package reclaim deletes volumes, and sweeps up the leftovers of deletions and interrupted calls.
+// It checks that a volume may be deleted, and passes its dataset to the package destroy or trash.
 //
 // [Reclaimer] is the only type besides its [Config]. It remembers only which errors it has logged.
 //

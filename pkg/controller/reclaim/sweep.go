@@ -28,9 +28,9 @@ func (rc *Reclaimer) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) boo
 // Sweep destroys the datasets of deleted volumes once nothing depends on them. It also destroys
 // internal snapshots that remain after an interrupted call. Failures are logged, and the next
 // reconcile retries. hidden lists the pool's hidden snapshots.
-func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, own []record.HiddenSnapshot) {
+func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, hidden []record.HiddenSnapshot) {
 	listed := map[string]bool{}
-	for _, h := range own {
+	for _, h := range hidden {
 		listed[h.UUID()] = true
 		if rc.isSnapshotNeeded(p, h) || p.Index.IsDeferred(h.UUID()) {
 			continue

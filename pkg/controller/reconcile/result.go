@@ -48,8 +48,8 @@ func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) 
 		now.Pools = append(now.Pools, rc.poolResult(ctx, state, p, was))
 	}
 	now.Lost = lostVolumes(old, now, state.lost)
-	for protocol, table := range state.after {
-		now.Unwanted[protocol] = table.Unwanted
+	for protocol := range state.after {
+		now.Unwanted[protocol] = state.unwanted[protocol]
 	}
 	maps.Copy(now.Repairs, old.Repairs)
 	for kind, n := range state.repairs {

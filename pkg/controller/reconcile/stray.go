@@ -16,7 +16,7 @@ import (
 //
 // Unless allRead is true, the export of an unknown volume is not removed, because the volume could
 // be in a pool that is not imported.
-func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, complete bool) {
+func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, allRead bool) {
 	state.after = map[string]publish.Table{}
 	for _, protocol := range rc.publisher.Protocols() {
 		e := rc.cfg.Exporters[protocol]
@@ -37,12 +37,12 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[s
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
-			if rc.pools.Publications().Has(st.UUID) || rec == nil && !complete || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
+			if rc.pools.Publications().Has(st.UUID) || rec == nil && !allRead || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
 				continue
 			}
 			entry := rc.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
 			if err := rc.removeExport(ctx, e, st, known); err != nil {
-				table.Unwanted++
+				state.unwanted[protocol]++
 				if rc.logOnce.IsNewError("export "+st.UUID, err) {
 					entry.WithError(err).Error("cannot remove stray export")
 				}

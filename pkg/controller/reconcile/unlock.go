@@ -143,7 +143,7 @@ func (u *unlockPass) unlock(ctx context.Context, r *record.Volume) error {
 	}
 	k, err := record.ReadKey(r.Dataset)
 	if outage := u.outage.Load(); outage != nil {
-		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key id %q): %w", r.KMSName(), k.Current.KeyID, *outage)
+		return fault.New(fault.Unavailable, "cannot unwrap a key with KMS %q (key ID %q): %w", r.KMSName(), k.Current.KeyID, *outage)
 	}
 	if err == nil {
 		err = u.rc.keys.TryKeys(ctx, root, k, u.rc.cfg.ZFS.LoadKey)

@@ -22,12 +22,12 @@ type Former struct {
 
 // ReadFormer returns nil unless d has the readable request of a volume of its type.
 func ReadFormer(d zfs.Dataset) *Former {
-	var stored request
+	var stored Request
 	if raw, _ := d.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil || len(stored.Capabilities) == 0 {
 		return nil
 	}
 	p, err := class.FromCanonical(stored.Parameters)
-	if err != nil || DatasetTypes[volume.KindOf(p.Protocol)] != d.Type() {
+	if err != nil || DatasetType(p.Protocol) != d.Type() {
 		return nil
 	}
 	size, _ := d.Own(volume.PropSize)
@@ -41,8 +41,10 @@ func ReadFormer(d zfs.Dataset) *Former {
 	return v
 }
 
-// DatasetTypes holds the type of dataset that each protocol serves.
-var DatasetTypes = map[volume.Kind]zfs.Type{volume.Filesystem: zfs.Filesystem, volume.Disk: zfs.Volume}
+var datasetTypes = map[volume.Kind]zfs.Type{volume.Filesystem: zfs.Filesystem, volume.Disk: zfs.Volume}
+
+// DatasetType returns the type of dataset that a protocol serves, or "" for an unknown protocol.
+func DatasetType(protocol string) zfs.Type { return datasetTypes[volume.KindOf(protocol)] }
 
 // Settings returns the properties that a volume with the given name keeps from the former volume.
 func (v *Former) Settings(name string) ([]zfs.Setting, error) {

@@ -149,5 +149,5 @@ func (k Key) AddTo(spec *zfs.Spec) error {
 
 // WrongKeyError returns fault.Precondition for a key that the KMS unwraps and ZFS cannot use.
 func (w WrappedKey) WrongKeyError() error {
-	return fault.New(fault.Precondition, "KMS %q (key id %q) returned a different key than the dataset has: check the plugin, and check whether someone ran `zfs change-key`", w.KMS, w.KeyID)
+	return fault.New(fault.Precondition, "KMS %q (key ID %q) returned a different key than the dataset has: check the plugin, and check whether someone ran `zfs change-key`", w.KMS, w.KeyID)
 }

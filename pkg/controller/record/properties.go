@@ -29,7 +29,7 @@ func ProtocolOf(d zfs.Dataset) string {
 }
 
 // DriverMark is the owner of a parent dataset, as seen from that dataset or one below it.
-type driverMark struct {
+type DriverMark struct {
 	// Driver is empty if no ancestor has an owner.
 	Driver string
 	// Own is true if the dataset itself has the mark. Received is true if that mark came from
@@ -38,14 +38,14 @@ type driverMark struct {
 }
 
 // ReadDriverMark returns the owner of d or of its nearest marked ancestor.
-func ReadDriverMark(d zfs.Dataset) driverMark {
+func ReadDriverMark(d zfs.Dataset) DriverMark {
 	driver, _ := d.Value(volume.PropDriver)
 	_, own := d.Own(volume.PropDriver)
-	return driverMark{Driver: driver, Own: own, Received: d.IsReceived(volume.PropDriver)}
+	return DriverMark{Driver: driver, Own: own, Received: d.IsReceived(volume.PropDriver)}
 }
 
 // IsLocal reports whether a driver on this host has served the dataset as a parent.
-func (m driverMark) IsLocal() bool { return m.Own && !m.Received }
+func (m DriverMark) IsLocal() bool { return m.Own && !m.Received }
 
 // DriverSetting returns the property that marks a parent dataset as owned by a driver.
 func DriverSetting(driver string) zfs.Setting {

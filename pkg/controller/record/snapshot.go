@@ -148,7 +148,7 @@ func (n *Snapshot) NeedsAdminKey() bool {
 
 // Request returns the parameters and capabilities that the snapshot inherits from its volume.
 func (n *Snapshot) Request() (class.Params, []string, error) {
-	var req request
+	var req Request
 	raw, _ := n.Dataset.Value(volume.PropRequest)
 	if err := json.Unmarshal([]byte(raw), &req); err != nil {
 		return class.Params{}, nil, err

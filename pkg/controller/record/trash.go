@@ -41,7 +41,7 @@ func (r *Volume) Retention() (time.Duration, bool) {
 	if ReadOwner(r.Dataset).Pod != "" { // only an ephemeral volume belongs to a pod
 		return 0, true
 	}
-	var stored request
+	var stored Request
 	if raw, _ := r.Dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
 		return 0, false
 	}

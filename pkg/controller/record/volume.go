@@ -18,7 +18,7 @@ import (
 const maxProperty = 8191
 
 // Request is the stored form of the request that created a volume.
-type request struct {
+type Request struct {
 	Parameters   map[string]string `json:"parameters"`
 	Capabilities []string          `json:"capabilities"`
 }
@@ -29,7 +29,7 @@ type Volume struct {
 	Dataset zfs.Dataset
 	Name    string
 	UUID    string
-	Request request
+	Request Request
 	Params  class.Params
 	Source  Source
 	// CreatedBytes is the volume's original size, and SizeBytes is its current size. A repeated
@@ -76,7 +76,7 @@ func (r *Volume) parse() error {
 	}
 	r.UUID, _ = r.Dataset.Own(volume.PropUUID)
 	if !volume.ValidUUID(r.UUID) {
-		return broken(volume.PropUUID, fmt.Errorf("%q is not a uuid", r.UUID))
+		return broken(volume.PropUUID, fmt.Errorf("%q is not a UUID", r.UUID))
 	}
 	size, _ := r.Dataset.Own(volume.PropSize)
 	var err error
@@ -107,7 +107,7 @@ func EncodeName(name string) string {
 // VolumeSettings returns the ZFS user properties of a new volume. The list starts with
 // volume.PropName.
 func VolumeSettings(name, uuid string, p class.Params, caps []string, bytes int64) ([]zfs.Setting, error) {
-	raw, err := json.Marshal(request{Parameters: p.Canonical(), Capabilities: caps})
+	raw, err := json.Marshal(Request{Parameters: p.Canonical(), Capabilities: caps})
 	if err != nil {
 		return nil, err
 	}

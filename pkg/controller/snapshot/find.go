@@ -30,12 +30,12 @@ func (s *Store) Get(ctx context.Context, snapshotID string) (volume.Snapshot, er
 // Find reads a snapshot and checks that it is usable. It also finds snapshots of deleted volumes.
 // It returns fault.NotFound if the snapshot does not exist. holdsLock must be true if the caller
 // has locked the volume.
-func (s *Store) Find(ctx context.Context, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
+func (s *Store) Find(ctx context.Context, id volume.SnapshotID, holdsLock bool) (*record.Snapshot, error) {
 	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, err
 	}
-	snap, err := s.readIndexed(ctx, p, id, locked)
+	snap, err := s.readIndexed(ctx, p, id, holdsLock)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *Store) Find(ctx context.Context, id volume.SnapshotID, locked bool) (*r
 // If the caller has not locked the volume, a concurrent DeleteVolume can rename the dataset during
 // the read. If that call is still running, readIndexed returns fault.Busy. Otherwise readIndexed
 // retries with the new dataset name.
-func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID, locked bool) (*record.Snapshot, error) {
+func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.SnapshotID, holdsLock bool) (*record.Snapshot, error) {
 	for {
 		at, ok, err := p.Index.Snapshot(p.Name, id)
 		if err != nil || !ok {
@@ -69,7 +69,7 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 		if snap != nil || err != nil {
 			return snap, err
 		}
-		if locked {
+		if holdsLock {
 			p.Index.DropSnapshot(id)
 			return nil, nil
 		}

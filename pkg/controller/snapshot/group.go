@@ -41,7 +41,7 @@ func (s *Store) CreateGroup(ctx context.Context, name string, volumeIDs []string
 		if err != nil {
 			return volume.Group{}, s.pendingIfTaken(ctx, record.GroupSnapshotID(id, ids[0].Component), err) // checking one snapshot is enough, because ZFS creates them atomically
 		}
-		return g.group(), nil
+		return g.describe(), nil
 	})
 }
 
@@ -85,7 +85,7 @@ type group struct {
 }
 
 // describe returns the group as CSI calls report it.
-func (g *group) group() volume.Group {
+func (g *group) describe() volume.Group {
 	r := volume.Group{ID: g.id.String(), Created: g.created}
 	for _, id := range g.members {
 		r.Snapshots = append(r.Snapshots, volume.Snapshot{
@@ -99,8 +99,8 @@ func (g *group) group() volume.Group {
 
 // missingMember returns the first member that no longer exists, if any.
 func (g *group) missingMember() (volume.SnapshotID, bool) {
-	for _, volume := range slices.Sorted(maps.Keys(g.record.Members)) {
-		if id := record.GroupSnapshotID(g.id, volume); !slices.Contains(g.members, id) {
+	for _, component := range slices.Sorted(maps.Keys(g.record.Members)) {
+		if id := record.GroupSnapshotID(g.id, component); !slices.Contains(g.members, id) {
 			return id, true
 		}
 	}
@@ -288,7 +288,7 @@ func (s *Store) GetGroup(ctx context.Context, groupID string, snapshotIDs []stri
 		if err := g.checkMembers(snapshotIDs); err != nil {
 			return volume.Group{}, err
 		}
-		return g.group(), nil
+		return g.describe(), nil
 	})
 }
 
@@ -299,8 +299,8 @@ func (g *group) checkMembers(snapshotIDs []string) error {
 		return nil
 	}
 	var have []string
-	for volume := range g.record.Members {
-		have = append(have, record.GroupSnapshotID(g.id, volume).String())
+	for component := range g.record.Members {
+		have = append(have, record.GroupSnapshotID(g.id, component).String())
 	}
 	slices.Sort(have)
 	if want := slices.Sorted(slices.Values(snapshotIDs)); !slices.Equal(have, want) {

@@ -9,7 +9,8 @@
 // [Bin.CheckHeadroom] keeps room for running workloads. Both follow the plan of evict_plan.go.
 //
 // The package writes the trash marks. For each pool, it remembers the space that each volume can
-// free and the recent evictions, under a mutex. It also remembers the uptime at which each expires.
+// free and the recent evictions, under a mutex. It also tracks the expiry of each
+// volume by the daemon's uptime.
 //
 // Each pool's trash has one lock, which covers expiry, eviction, [Bin.Discard] and [Bin.Restore].
 // These two methods also lock the volume, and the pool for this process. Restore then takes the

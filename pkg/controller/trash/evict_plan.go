@@ -40,7 +40,7 @@ type eviction struct {
 
 // newTrashGraph builds the graph of the tombstones that are listed in found. The snapshots of
 // other tools keep their tombstone unless deleteForeign is true.
-func newTrashGraph(tombstones []*record.Volume, trash []trashed, found record.Descendants, deleteForeign bool) trashGraph {
+func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Descendants, deleteForeign bool) trashGraph {
 	g := trashGraph{nodes: map[string]*tombstoneNode{}, origins: map[string]zfs.Dataset{}, destroyed: map[string]bool{}}
 	hasChild, isTombstone := found.Parents(), map[string]bool{}
 	keeps := func(snapshot zfs.Dataset) bool {
@@ -73,7 +73,7 @@ func newTrashGraph(tombstones []*record.Volume, trash []trashed, found record.De
 	}
 	// A volume without an expiry has a damaged record, and its owner has not chosen to lose it.
 	for _, expires := range []bool{true, false} {
-		for _, e := range trash {
+		for _, e := range list {
 			if n := g.nodes[e.Dataset]; n != nil && e.Expires.IsZero() != expires {
 				n.entry, g.trash = &e, append(g.trash, e)
 			}

@@ -23,10 +23,10 @@ var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.
 type SpaceNeeds map[*pool.Pool]int64
 
 // NeedsFunc computes the needs of a call that has failed for lack of space.
-type needsFunc func(context.Context) (SpaceNeeds, error)
+type NeedsFunc func(context.Context) (SpaceNeeds, error)
 
 // NeedsBytes returns the NeedsFunc of a call that takes a fixed number of bytes from one pool.
-func NeedsBytes(p *pool.Pool, bytes int64) needsFunc {
+func NeedsBytes(p *pool.Pool, bytes int64) NeedsFunc {
 	return func(context.Context) (SpaceNeeds, error) { return SpaceNeeds{p: bytes}, nil }
 }
 
@@ -37,7 +37,7 @@ func lacksSpace(err error) bool {
 // WithRoom runs a call. If the call fails for lack of space and the trash can make it fit,
 // WithRoom evicts deleted volumes and repeats the call. Errors of the eviction are
 // fault.Unavailable, so that the orchestrator retries. The caller must not hold the lock of a trash.
-func (b *Bin) WithRoom(ctx context.Context, call func() error, needs needsFunc) error {
+func (b *Bin) WithRoom(ctx context.Context, call func() error, needs NeedsFunc) error {
 	// The call is repeated once without a new eviction, because ZFS may have been freeing blocks.
 	for idleRounds := 0; ; {
 		before := b.countEvictions()
@@ -68,14 +68,14 @@ func (b *Bin) countEvictions() (n uint64) {
 // usesTrash reports whether a pool has deleted volumes, or may still be freeing evicted ones.
 func (b *Bin) usesTrash() bool {
 	return slices.ContainsFunc(b.pools.All(), func(p *pool.Pool) bool {
-		trash := b.State(p)
-		return trash.Volumes > 0 || len(trash.Recent) > 0
+		st := b.State(p)
+		return st.Volumes > 0 || len(st.Recent) > 0
 	})
 }
 
 // makeRoom evicts deleted volumes until the needs are met, and waits until ZFS has freed their
 // blocks. It returns false and evicts nothing if the needs cannot be met.
-func (b *Bin) makeRoom(ctx context.Context, compute needsFunc) (bool, error) {
+func (b *Bin) makeRoom(ctx context.Context, compute NeedsFunc) (bool, error) {
 	needs, err := compute(ctx)
 	if err != nil {
 		return false, err

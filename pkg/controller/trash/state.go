@@ -43,22 +43,22 @@ func (b *Bin) PauseEvictions(p *pool.Pool) (resume func()) {
 }
 
 // setSizes stores the space that each of the given volumes can free.
-func (t *trashState) setSizes(trash []trashed, freeable map[string]int64) {
+func (t *trashState) setSizes(list []trashed, freeable map[string]int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.freeable = map[string]int64{}
-	for _, e := range trash {
+	for _, e := range list {
 		t.freeable[e.Dataset] = freeable[e.Dataset]
 	}
 }
 
 // size returns the space that the given volumes can free. The second result is false if one of
 // them has not been measured.
-func (t *trashState) size(trash []*record.Volume) (bytes int64, complete bool) {
+func (t *trashState) size(list []*record.Volume) (bytes int64, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	complete = true
-	for _, r := range trash {
+	for _, r := range list {
 		n, measured := t.freeable[r.Dataset.Name]
 		bytes, complete = bytes+n, complete && measured
 	}

@@ -17,6 +17,8 @@ type round struct {
 	began time.Time
 	// before and after are the kernel's exports at the start and the end of the reconcile.
 	before, after map[string]publish.Table
+	// unwanted counts the stray exports that could not be removed, by protocol.
+	unwanted map[string]int
 
 	mu         sync.Mutex
 	records    map[string][]*record.Volume // by pool
@@ -29,7 +31,7 @@ type round struct {
 
 func newRound(before map[string]publish.Table) *round {
 	return &round{
-		began: time.Now(), before: before, records: map[string][]*record.Volume{}, errs: map[string]error{},
+		began: time.Now(), before: before, unwanted: map[string]int{}, records: map[string][]*record.Volume{}, errs: map[string]error{},
 		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
 	}
 }
