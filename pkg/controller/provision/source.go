@@ -87,7 +87,7 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, holdsLock bo
 		return &origin{
 			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
 			params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
-			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.SnapshotBytes(rec.Dataset),
+			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.NeededBytes(rec.Dataset),
 		}, nil
 	}
 	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, holdsLock)

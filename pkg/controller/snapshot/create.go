@@ -93,7 +93,7 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	}
 	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, SnapshotBytes(rec.Dataset)))
+	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, NeededBytes(rec.Dataset)))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
@@ -105,9 +105,9 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	return snap, snap.Err
 }
 
-// SnapshotBytes returns the space that a new snapshot takes from the pool. A thick volume must
+// NeededBytes returns the space that a new snapshot takes from the pool. A thick volume must
 // reserve the data that it starts to share a second time (dsl_dataset_snapshot_reserve_space).
-func SnapshotBytes(d zfs.Dataset) int64 {
+func NeededBytes(d zfs.Dataset) int64 {
 	return d.Bytes("refreservation") - d.Bytes("usedbyrefreservation")
 }
 

@@ -137,7 +137,7 @@ func (s *Store) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, n
 	var names []string
 	var needed int64
 	for _, rec := range records {
-		needed += SnapshotBytes(rec.Dataset)
+		needed += NeededBytes(rec.Dataset)
 		g.record.Members[rec.ID.Component] = record.GroupMember{UUID: rec.UUID, Bytes: rec.SizeBytes}
 		g.claims.AddClaim(rec.ID.Component, rec)
 		names = append(names, rec.Dataset.Name+"@"+id.Member())
