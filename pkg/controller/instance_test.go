@@ -12,19 +12,20 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
 func TestReconcileKeepsExportsOfAnotherParent(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, e *env, protocol string) {
-		e.publish(to(e.create(request("v", protocol)), nodeA))
-		must(t, e.ZFS().Create(t.Context(), zfs.Spec{Name: "tank/second"}))
-		e.cfg.Pools[0].Parent = "tank/second"
-		e.start()
-		must(t, e.Reconcile(t.Context()))
-		e.wantOpened(open(protocol, nodeA))
-		must(t, e.ZFS().Inherit(t.Context(), parent+"/v", "tarn:node.worker-a"))
-		must(t, e.Reconcile(t.Context()))
-		e.wantOpened()
+	rig.EachProtocol(t, func(t *testing.T, e *rig.Env, protocol string) {
+		e.MustPublish(rig.To(e.MustCreate(rig.Request("v", protocol)), rig.NodeA))
+		rig.Must(t, e.ZFS().Create(t.Context(), zfs.Spec{Name: "tank/second"}))
+		e.Config.Pools[0].Parent = "tank/second"
+		e.Start()
+		rig.Must(t, e.Reconcile(t.Context()))
+		e.WantOpened(rig.Opening(protocol, rig.NodeA))
+		rig.Must(t, e.ZFS().Inherit(t.Context(), rig.Parent+"/v", "tarn:node.worker-a"))
+		rig.Must(t, e.Reconcile(t.Context()))
+		e.WantOpened()
 	})
 }
 
@@ -37,11 +38,11 @@ func (sharedInstance) Close() error        { return nil }
 
 // The volume of such an export may be on a pool of the other daemon that is not imported.
 func TestOrphansKeepExportsOfAnotherDaemon(t *testing.T) {
-	e := newEnv(t, func(c *controller.Config) { c.Instance = sharedInstance{} })
-	e.publish(to(e.create(request("v", volume.NFS)), nodeA))
-	must(t, e.StrayExport(e.ExportFiles()[0], strayUUID))
-	list, err := e.NewFinder(e.node).List(t.Context())
-	must(t, err)
+	e := rig.New(t, func(c *controller.Config) { c.Instance = sharedInstance{} })
+	e.MustPublish(rig.To(e.MustCreate(rig.Request("v", volume.NFS)), rig.NodeA))
+	rig.Must(t, e.StrayExport(e.ExportFiles()[0], rig.StrayUUID))
+	list, err := e.NewFinder(e.Node).List(t.Context())
+	rig.Must(t, err)
 	if len(list) != 1 || list[0].Removal != orphan.RemovalForeign || !strings.Contains(list[0].Why, "other pools") {
 		t.Errorf("the orphans are %+v", list)
 	}
@@ -62,10 +63,10 @@ func (h *busyHost) ReleaseFilesystem(_ context.Context, _ string, alive []netip.
 
 func TestDeleteKeepsNFSStateOfAnotherInstance(t *testing.T) {
 	h := &busyHost{}
-	e := newEnv(t, func(c *controller.Config) { h.Host, c.Host = c.Host, h })
-	v := e.create(request("v", volume.NFS))
-	must(t, e.ForeignExport("/tank/second/w", "192.0.2.21"))
-	wantKind(t, e.Delete(t.Context(), v.ID), fault.Precondition)
+	e := rig.New(t, func(c *controller.Config) { h.Host, c.Host = c.Host, h })
+	v := e.MustCreate(rig.Request("v", volume.NFS))
+	rig.Must(t, e.ForeignExport("/tank/second/w", "192.0.2.21"))
+	rig.WantKind(t, e.Delete(t.Context(), v.ID), fault.Precondition)
 	if len(h.alive) != 1 || h.alive[0].String() != "192.0.2.21" {
 		t.Errorf("the release keeps the state of %v", h.alive)
 	}
