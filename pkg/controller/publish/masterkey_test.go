@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -95,5 +96,41 @@ func TestMasterKeyWaitsForAbsentPools(t *testing.T) {
 		if _, err := e.Publisher().EarlierKeyUser(t.Context()); (err != nil) != waits {
 			t.Errorf("chap: %s: %v", mode, err)
 		}
+	}
+}
+
+func TestRequireMasterKey(t *testing.T) {
+	key := chap.Key(strings.Repeat("k", chap.KeySize))
+	both := []string{volume.NFS, volume.ISCSI}
+	for name, c := range map[string]struct {
+		mode      chap.Mode
+		protocols []string
+		key       chap.Key
+		managed   bool
+		refused   bool
+	}{
+		"no key":                   {mode: chap.Derived, protocols: both, refused: true},
+		"no key and only iSCSI":    {mode: chap.Derived, protocols: []string{volume.ISCSI}, refused: true},
+		"no key and only NFS":      {mode: chap.Derived, protocols: []string{volume.NFS}},
+		"a configured key":         {mode: chap.Derived, protocols: both, key: key},
+		"a key that arrives later": {mode: chap.Derived, protocols: both, managed: true},
+		"passwords from Secrets":   {mode: chap.Secrets, protocols: both},
+		"no CHAP":                  {mode: chap.None, protocols: both},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := rig.New(t, rig.SecondPool, func(cfg *controller.Config) {
+				cfg.Pools[0].CHAP, cfg.Pools[1].CHAP = chap.None, c.mode
+				cfg.MasterKey, cfg.ManagedKey, cfg.Exporters = c.key, c.managed, map[string]export.Exporter{}
+				for _, protocol := range c.protocols {
+					cfg.Exporters[protocol] = rig.NopExporter{}
+				}
+			})
+			err := e.Publisher().RequireMasterKey()
+			if c.refused {
+				rig.WantKind(t, err, fault.Invalid, `pool "other"`, "no master key")
+			} else {
+				rig.Must(t, err)
+			}
+		})
 	}
 }
