@@ -152,7 +152,7 @@ func (d *daemon) startController(background context.Context, k8s *cluster) error
 		d.work.Go(func() error { k8s.run(background, d.cfg, volumes.Reconciler().Last, d.mon.metrics); return nil })
 		d.work.Go(func() error { k8s.trackClaims(background, d.cfg, volumes); return nil })
 	}
-	d.atExit(func() { drainOperations(d.log, volumes.Drain, drainTimeout) })
+	d.atExit(func() { drainOperations(d.log, volumes.Shutdown, drainTimeout) })
 	return nil
 }
 

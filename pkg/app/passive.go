@@ -60,7 +60,7 @@ func inDaemonOrHere[T any](c config.Config, log logrus.FieldLogger, inDaemon fun
 		return result, err
 	}
 	result, err = here(volumes)
-	drainOperations(log, volumes.Drain, drainTimeout)
+	drainOperations(log, volumes.Shutdown, drainTimeout)
 	return result, errors.Join(err, volumes.Close())
 }
 

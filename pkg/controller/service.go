@@ -151,9 +151,9 @@ func (s *Service) newPools(heartbeat *op.Heartbeat) (*pool.Set, error) {
 // Close releases the locks of the pools.
 func (s *Service) Close() error { return s.pools.Close() }
 
-// Drain waits for running operations. It interrupts copies, which resume when the request is
+// Shutdown waits for running operations. It interrupts copies, which resume when the request is
 // retried.
-func (s *Service) Drain(ctx context.Context) error {
+func (s *Service) Shutdown(ctx context.Context) error {
 	s.provisioner.Stop()
 	return s.pools.Wait(ctx)
 }

@@ -209,7 +209,7 @@ func (d *Driver) start() {
 		<-worked
 		last, end := context.WithTimeout(context.Background(), 10*time.Second)
 		defer end()
-		if err := volumes.Drain(last); err != nil {
+		if err := volumes.Shutdown(last); err != nil {
 			d.t.Error(err)
 		}
 		if err := volumes.Close(); err != nil {

@@ -295,7 +295,7 @@ func TestShutdownInterruptsACopy(t *testing.T) {
 	z, done := copying(e, 5*time.Second)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	rig.Must(t, e.Drain(ctx))
+	rig.Must(t, e.Shutdown(ctx))
 	rig.WantKind(t, <-done, fault.Unavailable, "resume the copy")
 	close(z.gate)
 	e.Start()
