@@ -116,6 +116,10 @@ reconcileInterval: 1m
 # reboot. `tarn init` sets 30m, and `tarn check` warns about this default.
 iscsiOutage: 2m
 
+# How often a node trims each writable filesystem on an iSCSI volume, which
+# returns the space of deleted files to the pool: up to 90d. 0 disables it.
+trimInterval: 24h
+
 # The directory lets mounted volumes follow a pool to another storage host.
 directory:
   # Where this storage host serves its directory: a port such as 9806, or

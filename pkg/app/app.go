@@ -22,6 +22,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/trim"
 )
 
 // drainTimeout is how long shutdown waits for running calls.
@@ -175,6 +177,11 @@ func (d *daemon) startNode(background context.Context) error {
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
 	d.work.Go(func() error { health.run(background); return nil })
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
+	if d.cfg.TrimInterval > 0 {
+		trimmer := trim.New(n.Staged(), mount.NewFilesystems(d.runner), d.cfg.TrimInterval, d.log)
+		d.mon.sources.Trims = trimmer.Stats
+		d.work.Go(func() error { trimmer.Run(background); return nil })
+	}
 	if d.keys.fetcher != nil {
 		d.work.Go(func() error { d.keys.fetcher.Run(background); return nil })
 	}

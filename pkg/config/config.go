@@ -119,6 +119,8 @@ type Config struct {
 	// ISCSIOutage is how long a node queues I/O for an unreachable target before the I/O fails.
 	// A change affects only new sessions.
 	ISCSIOutage time.Duration `yaml:"iscsiOutage"`
+	// TrimInterval sets how often a node trims each writable filesystem on a disk. Zero disables it.
+	TrimInterval time.Duration `yaml:"trimInterval"`
 
 	LogLevel  string `yaml:"logLevel"`
 	LogFormat string `yaml:"logFormat"`
@@ -174,6 +176,7 @@ func Default() Config {
 		OperationTimeout:  2 * time.Minute,
 		ReconcileInterval: time.Minute,
 		ISCSIOutage:       2 * time.Minute,
+		TrimInterval:      24 * time.Hour,
 		LogLevel:          "info",
 		LogFormat:         "text",
 	}
@@ -231,6 +234,9 @@ func (c *Config) Complete() error {
 	}
 	if c.ReconcileInterval < time.Second || c.ReconcileInterval > 24*time.Hour {
 		return invalidSetting("reconcileInterval", c.ReconcileInterval.String(), "from 1s to 24h")
+	}
+	if c.TrimInterval < 0 || c.TrimInterval > 90*24*time.Hour {
+		return invalidSetting("trimInterval", c.TrimInterval.String(), "up to 90d, or 0 to disable trimming")
 	}
 	if err := checkOutage("iscsiOutage", c.ISCSIOutage); err != nil {
 		return err

@@ -125,6 +125,7 @@ func TestErrorsNameSettingAndAllowedValues(t *testing.T) {
 		{func(c *Config) { c.OTLPEndpoint = "http://user:pw@127.0.0.1:4317" }, []string{"otlpEndpoint"}},
 		{func(c *Config) { c.OTLPEndpoint = "http://127.0.0.1:4317/v1/traces" }, []string{"otlpEndpoint"}},
 		{func(c *Config) { c.OperationTimeout = time.Millisecond }, []string{"operationTimeout", "1ms", "1s to 1h"}},
+		{func(c *Config) { c.TrimInterval = -time.Hour }, []string{"trimInterval", "0 to disable"}},
 		{func(c *Config) { c.ReconcileInterval = 25 * time.Hour }, []string{"reconcileInterval", "25h0m0s", "1s to 24h"}},
 		{func(c *Config) { c.ISCSIOutage = 1500 * time.Millisecond }, []string{"iscsiOutage", "1.5s", "1s to 24h"}},
 		{func(c *Config) { c.ISCSIOutage = 25 * time.Hour }, []string{"iscsiOutage", "25h0m0s", "1s to 24h"}},

@@ -70,6 +70,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.DurationVar(&v.OperationTimeout, "operation-timeout", v.OperationTimeout, "timeout of a call that changes a pool or kernel state")
 	set.DurationVar(&v.ReconcileInterval, "reconcile-interval", v.ReconcileInterval, "how often the controller repairs exports and a node removes leftover sessions")
 	set.DurationVar(&v.ISCSIOutage, "iscsi-outage", v.ISCSIOutage, "how long a node waits for an unreachable iSCSI target before I/O fails")
+	set.DurationVar(&v.TrimInterval, "trim-interval", v.TrimInterval, "how often a node returns the space of deleted files on iSCSI volumes; 0 disables it")
 	set.StringVar(&v.LogLevel, "log-level", v.LogLevel, "log level: debug, info, warning or error")
 	set.StringVar(&v.LogFormat, "log-format", v.LogFormat, "log format: text or json")
 	v.bindCluster(set)
@@ -154,6 +155,7 @@ func (f *Flags) overlay(c *Config) error {
 		"operation-timeout":        func() { c.OperationTimeout = v.OperationTimeout },
 		"reconcile-interval":       func() { c.ReconcileInterval = v.ReconcileInterval },
 		"iscsi-outage":             func() { c.ISCSIOutage = v.ISCSIOutage },
+		"trim-interval":            func() { c.TrimInterval = v.TrimInterval },
 		"log-level":                func() { c.LogLevel = v.LogLevel },
 		"log-format":               func() { c.LogFormat = v.LogFormat },
 	} {

@@ -24,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -59,6 +60,7 @@ func host() Sources {
 		DirectoryServer: func() directory.Answer {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
+		Trims: func() trim.Stats { return trim.Stats{Trimmed: 5, Failed: 2, Bytes: 4096} },
 		NodeStats: func() sweep.Stats {
 			return sweep.Stats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
 		},
@@ -167,6 +169,7 @@ func TestStateMetrics(t *testing.T) {
 		"tarn_volume_conditions pool=tank reason=NotExported severity=INACCESSIBLE": 1,
 		"tarn_reconcile_rounds_total": 9, "tarn_reconcile_failures_total": 2, "tarn_reconcile_repairs_total kind=export": 3,
 		"tarn_reconcile_repairs_total kind=unwanted": 0, "tarn_reconcile_duration_seconds": 1.5, "tarn_reconcile_end_timestamp_seconds": 1_700_000_000,
+		"tarn_node_trims_total result=ok": 5, "tarn_node_trims_total result=failed": 2, "tarn_node_trimmed_bytes_total": 4096,
 		"tarn_sweep_rounds_total": 8, "tarn_sweep_failures_total": 1, "tarn_sweep_removed_total": 6, "tarn_sweep_end_timestamp_seconds": 1_700_000_001,
 		"tarn_node_volumes_staged protocol=nfs": 11, "tarn_node_sessions state=up": 2, "tarn_node_sessions state=lost": 1, "tarn_node_orphans": 2,
 		"tarn_node_volumes_direct pool=tank": 4, "tarn_node_pool_location pool=tank protocol=nfs status=conflict": 1, "tarn_node_pool_location pool=tank protocol=nfs status=located": 0,

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/node/trim"
 )
 
 // Sources supplies the data for the metrics and the HTTP pages. Its functions must not
@@ -32,6 +33,8 @@ type Sources struct {
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.
 	NodeStats func() sweep.Stats
+	// Trims returns the totals of the node's trimming.
+	Trims func() trim.Stats
 	// DirectoryServer returns the reports and the subscribers of this host's directory.
 	DirectoryServer func() directory.Answer
 	// Locations returns the node's view of where the pools are. It is nil without a directory.

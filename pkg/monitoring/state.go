@@ -69,6 +69,9 @@ var (
 	direct        = desc("tarn_node_volumes_direct", "Staged volumes that cannot follow their pool to another host.", "pool")
 	location      = desc("tarn_node_pool_location", "1 for the status of the pool's location: located, nowhere, unknown, conflict.", "pool", "protocol", "status")
 	orphans       = desc("tarn_node_orphans", "iSCSI targets without a stage record in the last sweep.")
+
+	trims        = desc("tarn_node_trims_total", "Filesystems that this node has trimmed, by result: ok, failed.", "result")
+	trimmedBytes = desc("tarn_node_trimmed_bytes_total", "Free space that trims have discarded, including space that was discarded before.")
 )
 
 // Describe implements prometheus.Collector.
@@ -87,7 +90,7 @@ func descs() []*prometheus.Desc {
 		trashVolumes, trashBytes, trashEvictions,
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,
-		direct, location,
+		direct, location, trims, trimmedBytes,
 	}
 }
 
@@ -122,6 +125,12 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	if s.NodeStats != nil {
 		out.nodeStats(s.NodeStats())
+	}
+	if s.Trims != nil {
+		t := s.Trims()
+		out.counter(trims, t.Trimmed, "ok")
+		out.counter(trims, t.Failed, "failed")
+		out.counter(trimmedBytes, t.Bytes)
 	}
 	if s.Locations != nil {
 		out.locations(s.Locations())

@@ -232,12 +232,14 @@ func (s *Service) protocols() []string { return slices.Sorted(maps.Keys(s.attach
 func (s *Service) locked(what, volumeID, path, server string, others ...string) op.Runner {
 	return s.operations.Runner(op.Spec{
 		What:    what,
-		Keys:    append([]string{volumeID, "path " + path}, others...),
+		Keys:    append([]string{volumeID, pathKey(path)}, others...),
 		Group:   server,
 		Timeout: operationTimeout,
 		Wait:    sweep.LockWait,
 	})
 }
+
+func pathKey(path string) string { return "path " + path }
 
 // volumeServer returns the NFS server or iSCSI portal of a staged volume, or "" if it is
 // unknown.

@@ -12,7 +12,7 @@ var kinds = map[string][]string{
 	"iscsiadm":    {"iface", "node", "session"},
 	"multipathd":  {"resize", "show"},
 	"dmsetup":     {"create", "remove"},
-	"tarn-diskio": {"grow", "read"},
+	"tarn-diskio": {"grow", "read", "trim"},
 
 	"blkid": nil, "blockdev": nil, "e2fsck": nil, "exportfs": nil, "mkfs.ext3": nil, "mkfs.ext4": nil, "mkfs.xfs": nil,
 	"modprobe": nil, "mount": nil, "multipath": nil, "resize2fs": nil, "stat": nil, "tee": nil, "umount": nil, "xfs_growfs": nil,

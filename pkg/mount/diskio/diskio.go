@@ -40,6 +40,8 @@ func serve(args []string, stdout io.Writer) error {
 		return read(args[1], Mode(args[2]), args[3:], args[0] == "peek", stdout)
 	case len(args) == 3 && args[0] == "grow":
 		return grow(args[1], args[2])
+	case len(args) == 3 && args[0] == "trim":
+		return trim(args[1], args[2], stdout)
 	}
-	return errors.New("usage: " + Tool + " read|peek DEVICE direct|cached OFFSET+LENGTH... | grow DIRECTORY BLOCKS")
+	return errors.New("usage: " + Tool + " read|peek DEVICE direct|cached OFFSET+LENGTH... | grow DIRECTORY BLOCKS | trim DIRECTORY 'MAJOR:MINOR OFFSET+LENGTH'")
 }

@@ -139,6 +139,7 @@ var settings = map[string]forms{
 	"operationTimeout: %s":       {`30|"30"|1.5|2 Minutes|1m30s|1h|1500ms`, `0|3601|1h1s|999ms|soon|-5s|1 month`},
 	"reconcileInterval: %s":      {`1d|2 hrs 5 mins|0.125w`, `25h|1w`},
 	"iscsiOutage: %s":            {`1.5m`, `1.5`},
+	"trimInterval: %s":           {`0|"0"|1w|90d`, `91d|-1h|weekly`},
 	"logLevel: %s":               {`DEBUG|warn`, `fatal`},
 	"logFormat: %s":              {`JSON`, `xml`},
 	"log%s: info":                {`Level`, `_level`},

@@ -1,0 +1,171 @@
+package trim
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+const (
+	// stepBytes is the part of a filesystem that one step trims. It is small, because an unstage
+	// waits for the running step.
+	stepBytes   = 1 << 30
+	stepTimeout = 2 * time.Minute
+	// minPause lets a waiting call take the lock between two steps.
+	minPause = 50 * time.Millisecond
+)
+
+// Filesystems trims mounted filesystems. It is implemented by *mount.Filesystems.
+type Filesystems interface {
+	// Trim discards the free blocks in a region, and returns their size.
+	Trim(ctx context.Context, mounted mount.Info, offset, length int64) (int64, error)
+	// SizeBytes returns the size of a device without accessing the disk.
+	SizeBytes(device string) (int64, error)
+}
+
+// Node is the part of the node service that a Trimmer uses.
+type Node interface {
+	// Stages returns the stage records of all volumes.
+	Stages() ([]*record.Stage, error)
+	// LockStagingPath returns a Runner for background work that excludes the staging and unstaging
+	// at a path.
+	LockStagingPath(what string, stage *record.Stage) op.Runner
+	// StagedMount returns the mount of a volume's disk at its staging path. It returns
+	// fault.NotFound if the path has no such mount, and fault.Unavailable if the server is unreachable.
+	StagedMount(ctx context.Context, stage *record.Stage) (mount.Info, error)
+}
+
+// Stats holds the totals since startup.
+type Stats struct {
+	// Trimmed and Failed count filesystems.
+	Trimmed, Failed uint64
+	// Bytes is the sum that the kernel has reported. It includes blocks that were discarded before.
+	Bytes uint64
+}
+
+// Trimmer trims the filesystems of one node.
+type Trimmer struct {
+	node        Node
+	filesystems Filesystems
+	log         logrus.FieldLogger
+	schedule    schedule
+
+	mu    sync.Mutex
+	stats Stats
+}
+
+// New returns a Trimmer that trims each filesystem once per interval, which must be positive.
+func New(node Node, filesystems Filesystems, interval time.Duration, log logrus.FieldLogger) *Trimmer {
+	return &Trimmer{node: node, filesystems: filesystems, log: log, schedule: schedule{interval: interval}}
+}
+
+// Stats returns the current totals.
+func (t *Trimmer) Stats() Stats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stats
+}
+
+// Run trims the filesystems as they become due, until ctx ends. A filesystem that fails is tried
+// again in its next slot.
+func (t *Trimmer) Run(ctx context.Context) {
+	var logOnce op.LogOnce
+	op.Every(ctx, t.schedule.pollInterval(), func() bool {
+		stages, err := t.node.Stages()
+		if logOnce.IsNewError("records", err) {
+			t.log.WithError(err).Warn("cannot list the volumes to trim")
+		}
+		if err == nil {
+			t.trimDue(ctx, stages)
+		}
+		return true
+	})
+}
+
+func (t *Trimmer) trimDue(ctx context.Context, stages []*record.Stage) {
+	writable := map[string]*record.Stage{} // by serial, because a disk can have several staging paths
+	for _, s := range stages {
+		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly && s.State != record.StateFormatting {
+			writable[s.Target.Serial] = s
+		}
+	}
+	for _, serial := range t.schedule.takeDue(slices.Sorted(maps.Keys(writable)), time.Now()) {
+		bytes, err := t.trim(ctx, writable[serial])
+		if ctx.Err() != nil {
+			return
+		}
+		t.report(writable[serial].VolumeID, bytes, err)
+	}
+}
+
+// trim trims one filesystem. After each step it pauses for as long as the step took, which leaves
+// half of the time to the workloads.
+func (t *Trimmer) trim(ctx context.Context, stage *record.Stage) (bytes int64, err error) {
+	for offset := int64(0); ; offset += stepBytes {
+		began := time.Now()
+		done, err := t.step(ctx, stage, offset)
+		if err != nil {
+			return bytes, err
+		}
+		if bytes += done.bytes; done.isLast {
+			return bytes, nil
+		}
+		if !retry.Sleep(ctx, max(time.Since(began), minPause)) {
+			return bytes, ctx.Err()
+		}
+	}
+}
+
+type stepResult struct {
+	bytes  int64
+	isLast bool
+}
+
+func (t *Trimmer) step(ctx context.Context, stage *record.Stage, offset int64) (stepResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return op.Get(ctx, t.node.LockStagingPath("trim", stage), func(ctx context.Context) (stepResult, error) {
+		mounted, err := t.node.StagedMount(ctx, stage)
+		if err != nil {
+			return stepResult{}, err
+		}
+		if mounted.ReadOnly() { // ext4 remounts itself read-only after an error
+			return stepResult{}, errors.New("the filesystem has become read-only")
+		}
+		size, err := t.filesystems.SizeBytes(mounted.Source)
+		if err != nil {
+			return stepResult{}, err
+		}
+		bytes, err := t.filesystems.Trim(ctx, mounted, offset, stepBytes)
+		return stepResult{bytes, offset+stepBytes >= size}, err
+	})
+}
+
+func (t *Trimmer) report(volumeID string, bytes int64, err error) {
+	log := t.log.WithField("volume", volumeID).WithField("bytes", bytes)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stats.Bytes += uint64(bytes)
+	switch {
+	case err == nil:
+		t.stats.Trimmed++
+		log.Info("trimmed filesystem")
+	case errors.Is(err, fault.NotFound) || errors.Is(err, fault.Busy):
+		log.WithError(err).Debug("skipped trim of a volume that is not fully staged")
+	default:
+		t.stats.Failed++
+		log.WithError(err).Warn("cannot trim filesystem")
+	}
+}

@@ -1,0 +1,140 @@
+package trim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// host is a node whose disks have 2.5 GiB. A step takes a second and frees 100 bytes.
+type host struct {
+	table  *op.Table
+	stages []*record.Stage
+
+	mu sync.Mutex
+	// mountErrs and trimErrs are keyed by staging path.
+	mountErrs, trimErrs map[string]error
+	steps               []string
+}
+
+func newHost(stages ...*record.Stage) *host {
+	return &host{table: op.NewTable(), stages: stages, mountErrs: map[string]error{}, trimErrs: map[string]error{}}
+}
+
+func disk(name string) *record.Stage {
+	return &record.Stage{VolumeID: "tank/" + name, StagingPath: name, Protocol: volume.ISCSI, Type: volume.Mount.String(), Target: attach.Target{Serial: name}}
+}
+
+func (h *host) Stages() ([]*record.Stage, error) { return h.stages, nil }
+func (h *host) SizeBytes(string) (int64, error)  { return 5 << 29, nil }
+
+func (h *host) LockStagingPath(what string, s *record.Stage) op.Runner {
+	return h.table.Runner(op.Spec{What: what, Keys: []string{s.StagingPath}, Background: true, Wait: 5 * time.Second})
+}
+
+func (h *host) StagedMount(_ context.Context, s *record.Stage) (mount.Info, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return mount.Info{Target: s.StagingPath, SuperOptions: strings.Split(s.StagingPath, ",")}, h.mountErrs[s.StagingPath]
+}
+
+func (h *host) Trim(ctx context.Context, m mount.Info, offset, length int64) (int64, error) {
+	retry.Sleep(ctx, time.Second)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.steps = append(h.steps, fmt.Sprintf("%s %d+%d", m.Target, offset>>30, length>>30))
+	return 100, h.trimErrs[m.Target]
+}
+
+// trimNow makes all disks due, and trims them.
+func (h *host) trimNow(ctx context.Context) Stats {
+	t := New(h, h, day, quiet.Logger())
+	t.schedule.due = map[string]time.Time{}
+	for _, s := range h.stages {
+		t.schedule.due[s.Target.Serial] = time.Now()
+	}
+	t.trimDue(ctx, h.stages)
+	return t.Stats()
+}
+
+func (h *host) wantSteps(t *testing.T, want ...string) {
+	t.Helper()
+	if !slices.Equal(h.steps, want) {
+		t.Errorf("the steps are %q, want %q", h.steps, want)
+	}
+}
+
+func TestOnlyWritableFilesystemsOnDisksAreTrimmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		raw, reader, unfinished, shared := disk("raw"), disk("reader"), disk("unfinished"), disk("shared")
+		raw.Type, reader.ReadOnly, unfinished.State, shared.Protocol = volume.Block.String(), true, record.StateFormatting, volume.NFS
+		h := newHost(disk("b"), raw, reader, unfinished, shared, disk("a"), disk("a"))
+		began := time.Now()
+		if got, want := h.trimNow(t.Context()), (Stats{Trimmed: 2, Bytes: 600}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		h.wantSteps(t, "a 0+1", "a 1+1", "a 2+1", "b 0+1", "b 1+1", "b 2+1")
+		if took := time.Since(began); took != 10*time.Second {
+			t.Errorf("six steps and four pauses took %v", took)
+		}
+	})
+}
+
+func TestFailureOfOneFilesystemDoesNotStopTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(disk("broken"), disk("gone"), disk("lost"), disk("remounted,ro"), disk("well"))
+		h.trimErrs["broken"] = errors.New("input/output error")
+		h.mountErrs["gone"], h.mountErrs["lost"] = fault.New(fault.NotFound, "unmounted"), fault.New(fault.Unavailable, "no session")
+		if got, want := h.trimNow(t.Context()), (Stats{Trimmed: 1, Failed: 3, Bytes: 300}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		h.wantSteps(t, "broken 0+1", "well 0+1", "well 1+1", "well 2+1")
+	})
+}
+
+func TestUnstageWaitsForOneStepOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(disk("a"))
+		result := make(chan Stats)
+		go func() { result <- h.trimNow(t.Context()) }()
+		synctest.Wait()
+		err := h.table.Do(t.Context(), op.Spec{What: "unstage", Keys: []string{"a"}, Wait: 5 * time.Second}, func(context.Context) error {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			h.mountErrs["a"] = fault.New(fault.NotFound, "unmounted")
+			return nil
+		})
+		if got := <-result; err != nil || got != (Stats{Bytes: 100}) {
+			t.Errorf("got %+v, %v", got, err)
+		}
+		h.wantSteps(t, "a 0+1")
+	})
+}
+
+func TestRunTrimsOncePerInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(disk("a"))
+		trimmer := New(h, h, day, quiet.Logger())
+		ctx, cancel := context.WithTimeout(t.Context(), 3*day+time.Hour)
+		defer cancel()
+		trimmer.Run(ctx)
+		if got := trimmer.Stats().Trimmed; got != 3 {
+			t.Errorf("%d trims in three days", got)
+		}
+	})
+}

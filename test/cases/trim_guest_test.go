@@ -1,0 +1,52 @@
+//go:build guest
+
+package cases
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+// A trim returns the space of deleted files and keeps the other files. Afterwards, the storage host
+// still forbids formatting the disk.
+func TestTrimReturnsSpace(t *testing.T) {
+	const pages, deleted = "127.0.0.1:19871", 8 * mib
+	d := ownDaemon(t, "trim", "--trim-interval", "2s", "--http-address", pages)
+	for _, fsType := range []string{"ext4", "xfs"} {
+		// The filesystem needs two steps.
+		v := newVol(t, inV1(daemonConn{d}), creation("trim-"+fsType, "iscsi", 1200*mib, asFilesystem(fsType)))
+		zvol := host.Pool.Name + "/trim/" + v.word
+		stored := func() int64 {
+			machine.Sh(t, "zpool", "sync", host.Pool.Name)
+			return bytesOf(t, "logicalreferenced", zvol)
+		}
+		v.up()
+		large := filepath.Join(v.target(), "large")
+		write(t, large, strings.Repeat("x", deleted))
+		write(t, v.data(), "kept")
+		full := stored()
+		step(t, os.Remove(large))
+		machine.Sh(t, "sync", "--file-system", v.target())
+		eventually(t, "the space is back", 2*time.Minute, func() bool { return stored() < full-deleted*3/4 })
+		eventually(t, "the trim is counted", time.Minute, func() bool { return metric(t, pages, `tarn_node_trims_total{result="ok"}`) > 0 })
+
+		v.nodeUnpublish()
+		v.unstage()
+		v.unpublish()
+		v.up()
+		wantText(t, v.data(), "kept")
+		if v.info[volume.KeyFormat] == "" {
+			t.Errorf("the publish context %v allows formatting", v.info)
+		}
+		v.down()
+	}
+	if failed := metric(t, pages, `tarn_node_trims_total{result="failed"}`); failed > 0 {
+		t.Errorf("%v trims failed", failed)
+	}
+}
