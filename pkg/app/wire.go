@@ -104,6 +104,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		Exporters:         exporters,
 		KMS:               clients,
 		ZFS:               client,
+		Events:            client,
 		Host:              host,
 		Movable:           movable,
 		StaleAfter:        staleAfter,

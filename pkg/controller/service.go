@@ -49,8 +49,10 @@ type Config struct {
 	// the first of volume.Protocols.
 	DefaultProtocol string
 
-	ZFS     pool.ZFS
-	Host    pool.Host
+	ZFS  pool.ZFS
+	Host pool.Host
+	// Events lets an idle reconcile skip its listings. It can be nil.
+	Events  reconcile.EventSource
 	Secrets publish.SecretStore
 	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
@@ -122,7 +124,7 @@ func New(cfg Config) (*Service, error) {
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,
-		KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
+		Events: cfg.Events, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
 	}, s.pools, s.keys, s.publisher, s.bin, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{
 		Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log,

@@ -44,7 +44,7 @@ var layers = [][]string{
 	{"pkg/controller/destroy", "pkg/controller/publish"},
 	{"pkg/controller/keyring"},
 	{"pkg/controller/pool"},
-	{"pkg/controller/index", "pkg/controller/report"},
+	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
 	{"pkg/controller/record"},
 	{"pkg/controller/class"},
 

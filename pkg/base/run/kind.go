@@ -9,6 +9,7 @@ const Other = "other"
 // without verbs map to nil.
 var kinds = map[string][]string{
 	"zfs":         {"clone", "create", "destroy", "get", "inherit", "list", "receive", "rename", "send", "set", "snapshot"},
+	"zpool":       {"events", "get"},
 	"iscsiadm":    {"iface", "node", "session"},
 	"multipathd":  {"resize", "show"},
 	"dmsetup":     {"create", "remove"},

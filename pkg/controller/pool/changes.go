@@ -65,3 +65,6 @@ func (s *Set) TrackChanges() (stop func()) {
 
 // HasChanged reports whether a call has changed a volume since TrackChanges was called.
 func (s *Set) HasChanged(id volume.ID) bool { return s.modified.has(id) }
+
+// CountChanges returns the number of calls that may have changed the pool since startup.
+func (p *Pool) CountChanges() uint64 { return p.changes.Load() }

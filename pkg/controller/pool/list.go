@@ -3,10 +3,12 @@ package pool
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -14,19 +16,19 @@ import (
 
 // ReadIndex loads a pool's snapshots and tombstones into the pool's index. It returns the hidden
 // snapshots, which the driver creates for clones and copies. The caller must call Index.Begin
-// before it lists the children, or concurrent changes are lost.
-func (p *Pool) ReadIndex(ctx context.Context, children index.Listing) ([]record.HiddenSnapshot, error) {
+// before it lists the children or updates the cache, or concurrent changes are lost.
+func (p *Pool) ReadIndex(ctx context.Context, from listing.ZFS, children index.Listing) ([]record.HiddenSnapshot, error) {
 	l, err := op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) (index.Listing, error) {
-		snapshots, err := p.cfg.ZFS.Snapshots(ctx, p.Parent)
+		snapshots, err := from.Snapshots(ctx, p.Parent)
 		if err != nil {
 			return index.Listing{}, WrapParentError(err, "list the snapshots of pool %q", p.Name)
 		}
-		tombstones, err := p.ListHidden(ctx, record.TombstoneDir)
+		tombstones, err := p.listHidden(ctx, from.Children, record.TombstoneDir)
 		if err != nil {
 			return index.Listing{}, err
 		}
-		incoming, err := p.ListHidden(ctx, record.IncomingDir)
-		return index.Listing{Volumes: children.Volumes, Snapshots: snapshots, Tombstones: append(tombstones, children.Tombstones...), Incoming: incoming}, err
+		incoming, err := p.listHidden(ctx, from.Children, record.IncomingDir)
+		return index.Listing{Volumes: children.Volumes, Snapshots: snapshots, Tombstones: slices.Concat(tombstones, children.Tombstones), Incoming: incoming}, err
 	})
 	if err != nil {
 		return nil, err
@@ -37,7 +39,11 @@ func (p *Pool) ReadIndex(ctx context.Context, children index.Listing) ([]record.
 // ListHidden lists the children of dir, which is TombstoneDir or IncomingDir. It returns
 // an empty list if that dataset does not exist.
 func (p *Pool) ListHidden(ctx context.Context, dir string) ([]zfs.Dataset, error) {
-	list, err := p.cfg.ZFS.Children(ctx, p.Dataset(dir))
+	return p.listHidden(ctx, p.cfg.ZFS.Children, dir)
+}
+
+func (p *Pool) listHidden(ctx context.Context, read ChildrenReader, dir string) ([]zfs.Dataset, error) {
+	list, err := read(ctx, p.Dataset(dir))
 	if errors.Is(err, zfs.ErrNoParent) {
 		return nil, nil
 	}

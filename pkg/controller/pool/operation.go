@@ -35,6 +35,9 @@ func (s *Set) Change(spec op.Spec, ids ...volume.ID) op.Runner {
 			defer func() {
 				for _, id := range ids {
 					s.modified.add(id)
+					if p := s.pools[id.Pool]; p != nil {
+						p.changes.Add(1)
+					}
 				}
 			}()
 			return fn(ctx)

@@ -48,6 +48,7 @@ type Pool struct {
 	presence presence
 	// outgoingCopies counts the running full copies from this pool to other pools.
 	outgoingCopies atomic.Int32
+	changes        atomic.Uint64
 
 	mu sync.Mutex
 	// err is the reason why the pool is unusable, or nil if it is open.

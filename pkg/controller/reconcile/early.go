@@ -40,7 +40,7 @@ func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets 
 // ScanChildren only for the first listing after the daemon starts or the pool moves.
 func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
 	if e.p.KnownVolumes() != nil {
-		return e.rc.cfg.ZFS.Children
+		return e.rc.listings[e.p].Children
 	}
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
 		exporters, open := map[string]export.Exporter{}, openZvols{}

@@ -38,6 +38,7 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error {
 	rc.servers = none
 	rc.mu.Unlock()
 	defer rc.pools.TrackChanges()()
+	rc.updateListings(ctx)
 	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
 	complete := true
 	var mu sync.Mutex
@@ -99,7 +100,6 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 	rc.heartbeat.Beat()
 	listCtx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
-	p.Index.Begin()
 	early := rc.newEarlyTargets(p, state)
 	read := early.reader(ctx)
 	children, err := op.Get(listCtx, rc.pools.Read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return p.ListChildren(ctx, read) })
@@ -117,7 +117,7 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 	rc.recordRestored(ctx, p, before, records, state)
 	listCtx, cancel = context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
-	hidden, err := p.ReadIndex(listCtx, children)
+	hidden, err := p.ReadIndex(listCtx, rc.listings[p], children)
 	if err != nil {
 		return records, p.HandleListTimeout(ctx, err)
 	}

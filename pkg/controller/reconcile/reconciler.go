@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
@@ -24,6 +25,8 @@ type Config struct {
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
 	Host      pool.Host
+	// Events lets an idle reconcile skip its listings. It can be nil.
+	Events EventSource
 	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
 	Movable    pool.MovableHost
@@ -48,8 +51,10 @@ type Reconciler struct {
 	observer  *health.Observer
 	heartbeat *op.Heartbeat
 
-	logOnce op.LogOnce
-	foreign foreignExports
+	// listings has an entry for each pool. The map never changes.
+	listings map[*pool.Pool]*listing.Cache
+	logOnce  op.LogOnce
+	foreign  foreignExports
 	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
 	awaitedKMS sync.Map
 
@@ -61,7 +66,8 @@ type Reconciler struct {
 
 // New returns a Reconciler.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.Publisher, bin *trash.Bin, reclaimer *reclaim.Reclaimer, observer *health.Observer, heartbeat *op.Heartbeat) *Reconciler {
-	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, bin: bin, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat}
+	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, bin: bin, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat,
+		listings: newListings(cfg.ZFS, pools)}
 }
 
 // NewHeartbeat returns the heartbeat that a Reconciler and its pools share. Its limit derives from

@@ -1,0 +1,123 @@
+package listing
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// maxAge limits how long a change can go unnoticed if ZFS posts no event for it.
+const maxAge = time.Hour
+
+// ZFS lists datasets and snapshots. Package zfs documents the methods.
+type ZFS interface {
+	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error)
+}
+
+// Cache implements ZFS for one parent dataset and the datasets below it. Callers must not change
+// the slices that it returns.
+type Cache struct {
+	zfs    ZFS
+	parent string
+
+	mu sync.Mutex
+	// lastEvent and calls are the arguments of the previous Update.
+	lastEvent string
+	calls     uint64
+	emptied   time.Time
+	// The maps are keyed by the listed dataset. They are replaced, never cleared, so that a listing
+	// that was running meanwhile ends up in the discarded map.
+	children, snapshots map[string][]zfs.Dataset
+}
+
+// New returns an empty cache.
+func New(z ZFS, parent string) *Cache {
+	c := &Cache{zfs: z, parent: parent}
+	c.Empty()
+	return c
+}
+
+// Empty discards all listings.
+func (c *Cache) Empty() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.discard(everything)
+}
+
+// ForgetDatasets discards the listings of Children.
+func (c *Cache) ForgetDatasets() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.discard(datasets)
+}
+
+// Update discards the listings that may be outdated. queue holds all events that the ZFS module
+// still has, and is nil if they are unknown. calls counts the calls that have changed the pool. The
+// caller must read both before it lists anything.
+func (c *Cache) Update(queue []zfs.Event, calls uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seen := slices.IndexFunc(queue, func(e zfs.Event) bool { return e.ID == c.lastEvent })
+	events, called := queue[seen+1:], calls != c.calls
+	// A call without any event raises the doubt that this host posts events at all.
+	if seen < 0 || called && len(events) == 0 || time.Since(c.emptied) >= maxAge {
+		c.discard(everything)
+	}
+	if called {
+		c.discard(datasets)
+	}
+	for _, e := range events {
+		c.discard(outdatedBy(e, c.parent, c.isOwnSnapshot))
+	}
+	if c.calls = calls; len(queue) > 0 {
+		c.lastEvent = queue[len(queue)-1].ID
+	}
+}
+
+func (c *Cache) discard(what scope) {
+	if what >= datasets {
+		c.children = map[string][]zfs.Dataset{}
+	}
+	if what == everything {
+		c.snapshots, c.emptied = map[string][]zfs.Dataset{}, time.Now()
+	}
+}
+
+func (c *Cache) isOwnSnapshot(name string) bool {
+	return slices.ContainsFunc(c.snapshots[c.parent], func(d zfs.Dataset) bool { return d.Name == name })
+}
+
+// Children implements ZFS.
+func (c *Cache) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
+	return c.read(&c.children, parent, func() ([]zfs.Dataset, error) { return c.zfs.Children(ctx, parent) })
+}
+
+// Snapshots implements ZFS, but omits the snapshots of other tools.
+func (c *Cache) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
+	return c.read(&c.snapshots, parent, func() ([]zfs.Dataset, error) {
+		list, err := c.zfs.Snapshots(ctx, parent)
+		return slices.Clone(slices.DeleteFunc(list, isUnrelated)), err // the clone releases the unused memory
+	})
+}
+
+func (c *Cache) read(field *map[string][]zfs.Dataset, parent string, list func() ([]zfs.Dataset, error)) ([]zfs.Dataset, error) {
+	c.mu.Lock()
+	listings := *field
+	found, cached := listings[parent]
+	c.mu.Unlock()
+	if cached {
+		return found, nil
+	}
+	found, err := list()
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	listings[parent] = found
+	return found, nil
+}

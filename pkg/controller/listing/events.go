@@ -1,0 +1,58 @@
+package listing
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// scope is the part of a cache that is outdated. Each value includes the previous ones.
+type scope int
+
+const (
+	nothing scope = iota
+	datasets
+	everything
+)
+
+// These classes of events mean that the pool may have changed on another host. A read-only import
+// posts no history event.
+var importClasses = []string{"sysevent.fs.zfs.pool_import", "sysevent.fs.zfs.pool_create", "sysevent.fs.zfs.pool_destroy"}
+
+// outdatedBy returns the listings of parent that an event may have outdated. An unknown operation
+// outdates everything. isOwn reports whether the cache has a snapshot.
+func outdatedBy(e zfs.Event, parent string, isOwn func(snapshot string) bool) scope {
+	dataset, snapshot, isSnapshot := zfs.CutSnapshot(e.Dataset)
+	switch {
+	case e.Pool != zfs.PoolOf(parent):
+		return nothing
+	case e.Class != zfs.HistoryEvent:
+		if slices.Contains(importClasses, e.Class) {
+			return everything
+		}
+		return nothing
+	case slices.Contains([]string{"hold", "release", "bookmark", "remove bookmark"}, e.Operation):
+		return nothing
+	case e.Dataset == "" || !isSnapshot && (e.Operation == "rename" || e.Operation == "promote"):
+		return everything // the event names only one of the datasets that it changes
+	case !strings.HasPrefix(dataset+"/", parent+"/"):
+		return nothing
+	case isSnapshot:
+		if isOwn(e.Dataset) || record.IsHiddenName(snapshot) || strings.HasPrefix(e.Detail, volume.PropPrefix) ||
+			!slices.Contains([]string{"snapshot", "destroy", "defer_destroy", "set", "inherit"}, e.Operation) {
+			return everything
+		}
+		return nothing
+	case slices.Contains([]string{"create", "clone", "destroy", "set", "inherit"}, e.Operation):
+		return datasets
+	}
+	return everything
+}
+
+// isUnrelated reports whether a snapshot has neither a name nor a property that belongs to Tarn.
+func isUnrelated(d zfs.Dataset) bool {
+	return record.IsForeignSnapshot(d) && len(d.OwnPropertyNames(volume.PropPrefix)) == 0
+}

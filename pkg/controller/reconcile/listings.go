@@ -1,0 +1,58 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/listing"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// EventSource returns the event queue of the ZFS module. It is implemented by *zfs.Client.
+type EventSource interface {
+	Events(ctx context.Context) ([]zfs.Event, error)
+}
+
+func newListings(z listing.ZFS, pools *pool.Set) map[*pool.Pool]*listing.Cache {
+	all := map[*pool.Pool]*listing.Cache{}
+	for _, p := range pools.All() {
+		all[p] = listing.New(z, p.Parent)
+	}
+	return all
+}
+
+// updateListings discards the cached listings that may be outdated. The round must already track
+// the changes of calls.
+func (rc *Reconciler) updateListings(ctx context.Context) {
+	// A cached listing is as old as the events, so the indexes must keep every change from now on.
+	for p := range rc.listings {
+		p.Index.Begin()
+	}
+	hadErrors, queue := rc.Last().HasExportErrors(), rc.readEvents(ctx)
+	for p, cache := range rc.listings {
+		cache.Update(queue, p.CountChanges())
+		if p.Err() != nil {
+			cache.Empty()
+		}
+		// The cause may be a change that posts no event, such as a new volsize.
+		if hadErrors {
+			cache.ForgetDatasets()
+		}
+	}
+}
+
+// readEvents returns nil if the events are unknown.
+func (rc *Reconciler) readEvents(ctx context.Context) []zfs.Event {
+	if rc.cfg.Events == nil {
+		return nil
+	}
+	defer rc.heartbeat.Beat()
+	limited, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
+	defer cancel()
+	queue, err := op.Get(limited, rc.pools.Exclusive("read events", "events"), rc.cfg.Events.Events)
+	if ctx.Err() == nil && rc.logOnce.IsNewError("events", err) {
+		rc.cfg.Log.WithError(err).Warn("cannot read the ZFS events, so each reconcile lists the pools")
+	}
+	return queue
+}
