@@ -13,7 +13,8 @@
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.
 //   - keyring loads, unloads and rotates the keys of encrypted volumes.
 //   - pool opens, reads and mounts the pools, and holds the locks of their volumes.
-//   - index caches snapshots, tombstones and clones, and report holds plain results.
+//   - index caches snapshots and clones, listing caches the reconcile's listings, and report
+//     holds plain results.
 //   - record defines the stored format: properties and dataset names.
 //   - class parses parameters, capabilities and sizes.
 //

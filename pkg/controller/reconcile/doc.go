@@ -7,7 +7,7 @@
 //
 // A Reconciler owns the result of the last round and the driver's readiness, under one mutex. It
 // also remembers the KMS outages that keep volumes locked, and the errors and foreign exports that
-// it has logged. Each round collects its results under a mutex of its own.
+// it has logged. It has a [listing.Cache] for each pool. Each round has a mutex of its own.
 //
 // Listing a pool locks no volume. A round locks each volume only while it unlocks or exports that
 // volume, and first reads the volume again if a call has changed it. To load or unload a key, it
