@@ -19,7 +19,7 @@ func TestTrimReturnsSpace(t *testing.T) {
 	const pages, deleted = "127.0.0.1:19871", 8 * mib
 	d := ownDaemon(t, "trim", "--trim-interval", "2s", "--http-address", pages)
 	for _, fsType := range []string{"ext4", "xfs"} {
-		// The filesystem needs two steps.
+		// The filesystem needs several steps.
 		v := newVol(t, inV1(daemonConn{d}), creation("trim-"+fsType, "iscsi", 1200*mib, asFilesystem(fsType)))
 		zvol := host.Pool.Name + "/trim/" + v.word
 		stored := func() int64 {

@@ -19,10 +19,8 @@ import (
 )
 
 const (
-	// stepBytes is the part of a filesystem that one step trims. It is small, because an unstage
-	// waits for the running step.
-	stepBytes   = 1 << 30
-	stepTimeout = 2 * time.Minute
+	// stepTimeout allows for an allocation group of XFS, which can have a tebibyte.
+	stepTimeout = 15 * time.Minute
 	// minPause lets a waiting call take the lock between two steps.
 	minPause = 50 * time.Millisecond
 )
@@ -31,8 +29,8 @@ const (
 type Filesystems interface {
 	// Trim discards the free blocks in a region, and returns their size.
 	Trim(ctx context.Context, mounted mount.Info, offset, length int64) (int64, error)
-	// SizeBytes returns the size of a device without accessing the disk.
-	SizeBytes(device string) (int64, error)
+	// PlanTrim returns the regions in which to trim a filesystem.
+	PlanTrim(ctx context.Context, mounted mount.Info) (mount.TrimPlan, error)
 }
 
 // Node is the part of the node service that a Trimmer uses.
@@ -95,61 +93,69 @@ func (t *Trimmer) Run(ctx context.Context) {
 }
 
 func (t *Trimmer) trimDue(ctx context.Context, stages []*record.Stage) {
-	writable := map[string]*record.Stage{} // by serial, because a disk can have several staging paths
+	writable := map[string][]*record.Stage{} // by serial, because a disk can have several staging paths
 	for _, s := range stages {
 		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly && s.State != record.StateFormatting {
-			writable[s.Target.Serial] = s
+			writable[s.Target.Serial] = append(writable[s.Target.Serial], s)
 		}
 	}
 	for _, serial := range t.schedule.takeDue(slices.Sorted(maps.Keys(writable)), time.Now()) {
-		bytes, err := t.trim(ctx, writable[serial])
+		bytes, err := t.trimAtAnyPath(ctx, writable[serial])
 		if ctx.Err() != nil {
 			return
 		}
-		t.report(writable[serial].VolumeID, bytes, err)
+		t.report(writable[serial][0].VolumeID, bytes, err)
 	}
+}
+
+// trimAtAnyPath skips the records whose mount is gone, as after a reboot.
+func (t *Trimmer) trimAtAnyPath(ctx context.Context, stages []*record.Stage) (bytes int64, err error) {
+	for _, stage := range stages {
+		if bytes, err = t.trim(ctx, stage); !errors.Is(err, fault.NotFound) {
+			break
+		}
+	}
+	return bytes, err
 }
 
 // trim trims one filesystem. After each step it pauses for as long as the step took, which leaves
 // half of the time to the workloads.
-func (t *Trimmer) trim(ctx context.Context, stage *record.Stage) (bytes int64, err error) {
-	for offset := int64(0); ; offset += stepBytes {
-		began := time.Now()
-		done, err := t.step(ctx, stage, offset)
-		if err != nil {
-			return bytes, err
-		}
-		if bytes += done.bytes; done.isLast {
-			return bytes, nil
-		}
-		if !retry.Sleep(ctx, max(time.Since(began), minPause)) {
-			return bytes, ctx.Err()
-		}
+func (t *Trimmer) trim(ctx context.Context, stage *record.Stage) (int64, error) {
+	plan, err := withMount(ctx, t.node, stage, t.filesystems.PlanTrim)
+	if err != nil {
+		return 0, err
 	}
+	var total int64
+	pause := minPause
+	for offset := int64(0); offset < plan.TotalBytes; offset += plan.StepBytes {
+		if !retry.Sleep(ctx, pause) {
+			return total, ctx.Err()
+		}
+		began := time.Now()
+		bytes, err := withMount(ctx, t.node, stage, func(ctx context.Context, mounted mount.Info) (int64, error) {
+			return t.filesystems.Trim(ctx, mounted, offset, plan.StepBytes)
+		})
+		if err != nil {
+			return total, err
+		}
+		total, pause = total+bytes, max(time.Since(began), minPause)
+	}
+	return total, nil
 }
 
-type stepResult struct {
-	bytes  int64
-	isLast bool
-}
-
-func (t *Trimmer) step(ctx context.Context, stage *record.Stage, offset int64) (stepResult, error) {
+// withMount locks a staging path, and calls step with its writable mount.
+func withMount[T any](ctx context.Context, node Node, stage *record.Stage, step func(context.Context, mount.Info) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	return op.Get(ctx, t.node.LockStagingPath("trim", stage), func(ctx context.Context) (stepResult, error) {
-		mounted, err := t.node.StagedMount(ctx, stage)
+	return op.Get(ctx, node.LockStagingPath("trim", stage), func(ctx context.Context) (result T, err error) {
+		mounted, err := node.StagedMount(ctx, stage)
 		if err != nil {
-			return stepResult{}, err
+			return result, err
 		}
 		if mounted.ReadOnly() { // ext4 remounts itself read-only after an error
-			return stepResult{}, errors.New("the filesystem has become read-only")
+			return result, errors.New("the filesystem has become read-only")
 		}
-		size, err := t.filesystems.SizeBytes(mounted.Source)
-		if err != nil {
-			return stepResult{}, err
-		}
-		bytes, err := t.filesystems.Trim(ctx, mounted, offset, stepBytes)
-		return stepResult{bytes, offset+stepBytes >= size}, err
+		return step(ctx, mounted)
 	})
 }
 

@@ -41,7 +41,10 @@ func disk(name string) *record.Stage {
 }
 
 func (h *host) Stages() ([]*record.Stage, error) { return h.stages, nil }
-func (h *host) SizeBytes(string) (int64, error)  { return 5 << 29, nil }
+
+func (h *host) PlanTrim(context.Context, mount.Info) (mount.TrimPlan, error) {
+	return mount.TrimPlan{StepBytes: 1 << 30, TotalBytes: 5 << 29}, nil
+}
 
 func (h *host) LockStagingPath(what string, s *record.Stage) op.Runner {
 	return h.table.Runner(op.Spec{What: what, Keys: []string{s.StagingPath}, Background: true, Wait: 5 * time.Second})
@@ -89,8 +92,8 @@ func TestOnlyWritableFilesystemsOnDisksAreTrimmed(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		h.wantSteps(t, "a 0+1", "a 1+1", "a 2+1", "b 0+1", "b 1+1", "b 2+1")
-		if took := time.Since(began); took != 10*time.Second {
-			t.Errorf("six steps and four pauses took %v", took)
+		if took := time.Since(began); took != 10*time.Second+2*minPause {
+			t.Errorf("six steps and their pauses took %v", took)
 		}
 	})
 }
@@ -107,12 +110,23 @@ func TestFailureOfOneFilesystemDoesNotStopTheOthers(t *testing.T) {
 	})
 }
 
+func TestDeadRecordDoesNotHideTheMountedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		before, live, after := disk("a"), disk("a"), disk("a")
+		before.StagingPath, after.StagingPath = "old", "old"
+		h := newHost(before, live, after)
+		h.mountErrs["old"] = fault.New(fault.NotFound, "unmounted")
+		h.trimNow(t.Context())
+		h.wantSteps(t, "a 0+1", "a 1+1", "a 2+1")
+	})
+}
+
 func TestUnstageWaitsForOneStepOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(disk("a"))
 		result := make(chan Stats)
 		go func() { result <- h.trimNow(t.Context()) }()
-		synctest.Wait()
+		time.Sleep(500 * time.Millisecond) // of the fake clock: the first step is running
 		err := h.table.Do(t.Context(), op.Spec{What: "unstage", Keys: []string{"a"}, Wait: 5 * time.Second}, func(context.Context) error {
 			h.mu.Lock()
 			defer h.mu.Unlock()
