@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -142,13 +143,33 @@ func (h *Host) moveDisk(from, to string) {
 	}
 }
 
-// claimed reports whether a backstore has the zvol open, which prevents destroying it.
+// claimed reports whether a backstore has the zvol open, which prevents destroying it. It reads
+// as little as possible, because a storm calls it for thousands of deletions.
 func (h *Host) claimed(name string) bool {
-	for _, line := range h.Targets() {
-		path, value, ok := strings.Cut(line, " = ")
-		if ok && strings.HasSuffix(path, "/info") && strings.Contains(value, "Status: ACTIVATED") && strings.Contains(value, "UDEV PATH: "+zvolDir+name+"  ") {
-			return true
+	if !h.disk(name) {
+		return false
+	}
+	for _, hba := range h.subdirectories("target/core") {
+		for _, backstore := range h.subdirectories(hba) {
+			info, err := h.Configfs.Read(backstore + "/info")
+			if err == nil && strings.Contains(info, "Status: ACTIVATED") && strings.Contains(info, "UDEV PATH: "+zvolDir+name+"  ") {
+				return true
+			}
 		}
 	}
 	return false
+}
+
+// subdirectories returns the paths of the directories in a directory of configfs, if it exists.
+func (h *Host) subdirectories(dir string) (paths []string) {
+	entries, err := h.Configfs.List(dir)
+	if err != nil {
+		return nil
+	}
+	for _, e := range entries {
+		if e.Kind == configfs.Directory {
+			paths = append(paths, dir+"/"+e.Name)
+		}
+	}
+	return paths
 }
