@@ -27,7 +27,7 @@ func exported(t *testing.T, list ...export.Grant) (*host, *instance, export.Volu
 
 func exportedOn(t *testing.T, h *host, list ...export.Grant) (*host, *instance, export.Volume) {
 	t.Helper()
-	i := h.instance(t, "login")
+	i := h.instance(t, "a")
 	v := grants(h.volume(t, 1), list...)
 	i.ensure(t, v)
 	t.Cleanup(func() { i.remove(t, v) })
@@ -276,7 +276,7 @@ func TestGuestZvolRenamedUnderASession(t *testing.T) {
 
 func TestGuestMountedDeviceIsRefused(t *testing.T) {
 	h := guestHost(t)
-	i := h.instance(t, "login")
+	i := h.instance(t, "a")
 	v := grants(h.volume(t, 1), chapA)
 	i.waitDevice(t, v.Source)
 	sh(t, "mkfs.ext4", "-q", v.Source)
