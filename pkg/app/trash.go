@@ -52,15 +52,15 @@ func (d daemonTrash) Discard(ctx context.Context, e report.TrashEntry) error {
 // WithTrash calls fn with a Trash and the list of deleted volumes. The Trash calls the running
 // daemon. If no daemon is running, the Trash works on the pools directly.
 func WithTrash(ctx context.Context, c config.Config, log logrus.FieldLogger, fn func(Trash, trash.Contents) error) error {
-	// The error of fn is kept apart, so that fn does not run again if the daemon stops meanwhile.
-	failure, err := inDaemonOrHere(c, log, func(socket string) (failure, err error) {
+	// Return fn's error as the result. As an error, it would repeat fn if the daemon stops during fn.
+	fnErr, err := inDaemonOrHere(c, log, func(socket string) (fnErr, err error) {
 		list, err := listTrash.Call(ctx, socket, admin.None{}, nil)
 		if err != nil {
 			return nil, err
 		}
 		return fn(daemonTrash{socket}, list), nil
-	}, func(p *Passive) (failure, err error) {
+	}, func(p *Passive) (fnErr, err error) {
 		return fn(p.Trash(), p.Trash().List(ctx)), nil
 	})
-	return errors.Join(failure, err)
+	return errors.Join(fnErr, err)
 }

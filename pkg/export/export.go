@@ -121,7 +121,7 @@ type EarlyRestorer interface {
 	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
 }
 
-// SessionLister is an Exporter that knows which nodes are connected.
+// SessionLister is an Exporter that can list the connected nodes.
 type SessionLister interface {
 	// Sessions returns the clients that are logged in to a volume.
 	Sessions(ctx context.Context, uuid string) ([]string, error)

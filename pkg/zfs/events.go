@@ -23,7 +23,7 @@ type Event struct {
 }
 
 // Events returns the queued events of all pools, oldest first. The queue keeps only the latest
-// events: 512, unless the module parameter zfs_zevent_len_max says otherwise. Events reads no pool,
+// events: 512 by default (module parameter zfs_zevent_len_max). Events reads no pool,
 // so a suspended pool cannot block it.
 func (c *Client) Events(ctx context.Context) ([]Event, error) {
 	out, err := c.run.Run(ctx, run.Cmd{Tool: "zpool", Args: []string{"events", "-H", "-v"}})

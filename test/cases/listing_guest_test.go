@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
@@ -34,7 +35,7 @@ func (c *countedListings) Snapshots(ctx context.Context, parent string) ([]zfs.D
 }
 
 // After each command of an administrator or a backup tool, the cached listings equal fresh ones. The
-// cache repeats only the listings that the command may have outdated.
+// cache repeats only the listings that the command may have made stale.
 func TestCachedListingsFollowTheEvents(t *testing.T) {
 	client, err := zfs.New(run.New(quiet.Logger()), time.Minute)
 	step(t, err)
@@ -86,5 +87,29 @@ func TestCachedListingsFollowTheEvents(t *testing.T) {
 			t.Errorf("after zfs %s, the cache listed datasets %d times and snapshots %d times; the last events are %+v",
 				c.command, counted.children, counted.snapshots, queue[max(0, len(queue)-3):])
 		}
+	}
+}
+
+// The built daemon reads the events, and starts no listing while it is idle. It does not trim if
+// trimming is disabled.
+func TestIdleDaemonListsNothing(t *testing.T) {
+	const pages = "127.0.0.1:19872"
+	d := ownDaemon(t, "idle", "--reconcile-interval", "1s", "--trim-interval", "0", "--http-address", pages)
+	awaitRounds := func(n float64) {
+		goal := metric(t, pages, "tarn_reconcile_rounds_total") + n
+		eventually(t, "the daemon reconciles", 2*time.Minute, func() bool { return metric(t, pages, "tarn_reconcile_rounds_total") >= goal })
+	}
+	awaitRounds(3) // the first rounds fill the cache
+	watch := must[*harness.Children](t, "watch the daemon")(harness.WatchChildren(d.PID()))
+	defer watch.Close()
+	awaitRounds(2)
+	direct, _, err := watch.Take(soon(t))
+	step(t, err)
+	started := strings.Join(direct, "\n")
+	if !strings.Contains(started, "zpool events") || strings.Contains(started, " -d 1 ") || strings.Contains(started, " -t snapshot ") {
+		t.Errorf("the idle daemon started:\n%s", started)
+	}
+	if strings.Contains(metrics(t, pages), "tarn_node_trims_total") {
+		t.Error("the daemon trims with --trim-interval 0")
 	}
 }

@@ -162,8 +162,8 @@ func mountTools(t *testing.T) (n int) {
 	return n
 }
 
-// metric returns the value of a metric without labels.
-func metric(t *testing.T, address, name string) float64 {
+// metrics returns a daemon's page of metrics.
+func metrics(t *testing.T, address string) string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(soon(t), http.MethodGet, "http://"+address+"/metrics", nil)
 	step(t, err)
@@ -171,7 +171,13 @@ func metric(t *testing.T, address, name string) float64 {
 	step(t, err)
 	text, err := io.ReadAll(answer.Body)
 	step(t, errors.Join(err, answer.Body.Close()))
-	for line := range strings.Lines(string(text)) {
+	return string(text)
+}
+
+// metric returns the value of a metric. The name includes any labels.
+func metric(t *testing.T, address, name string) float64 {
+	t.Helper()
+	for line := range strings.Lines(metrics(t, address)) {
 		if value, found := strings.CutPrefix(line, name+" "); found {
 			n, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
 			step(t, err)

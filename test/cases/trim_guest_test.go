@@ -26,6 +26,8 @@ func TestTrimReturnsSpace(t *testing.T) {
 			machine.Sh(t, "zpool", "sync", host.Pool.Name)
 			return bytesOf(t, "logicalreferenced", zvol)
 		}
+		trims := func() float64 { return metric(t, pages, `tarn_node_trims_total{result="ok"}`) }
+		before := trims()
 		v.up()
 		large := filepath.Join(v.target(), "large")
 		write(t, large, strings.Repeat("x", deleted))
@@ -34,7 +36,7 @@ func TestTrimReturnsSpace(t *testing.T) {
 		step(t, os.Remove(large))
 		machine.Sh(t, "sync", "--file-system", v.target())
 		eventually(t, "the space is back", 2*time.Minute, func() bool { return stored() < full-deleted*3/4 })
-		eventually(t, "the trim is counted", time.Minute, func() bool { return metric(t, pages, `tarn_node_trims_total{result="ok"}`) > 0 })
+		eventually(t, "the trim is counted", time.Minute, func() bool { return trims() > before })
 
 		v.nodeUnpublish()
 		v.unstage()

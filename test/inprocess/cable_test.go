@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
-// The services know nothing of this third disk protocol. The tables of this package run it beside
+// The services have no code for this third disk protocol. The tables of this package run it beside
 // NFS and iSCSI.
 func init() { volume.AddProtocol(fakenode.CableProtocol) }
 
@@ -157,7 +157,7 @@ func TestReconcileRestoresAndRemovesCableExports(t *testing.T) {
 	o.must(o.stage())
 }
 
-// The type of a damaged volume's dataset says only that it is a disk.
+// A damaged zvol could belong to any disk protocol.
 func TestUnpublishFindsTheExporterOfADamagedDisk(t *testing.T) {
 	for property, value := range map[string]string{volume.PropProtocol: "lost", volume.PropRequest: "{", volume.PropUUID: "lost"} {
 		t.Run(property, func(t *testing.T) {

@@ -55,7 +55,7 @@ func (c *Cache) ForgetDatasets() {
 	c.discard(datasets)
 }
 
-// Update discards the listings that may be outdated. queue holds all events that the ZFS module
+// Update discards the listings that may be stale. queue holds all events that the ZFS module
 // still has, and is nil if they are unknown. calls counts the calls that have changed the pool. The
 // caller must read both before it lists anything.
 func (c *Cache) Update(queue []zfs.Event, calls uint64) {
@@ -63,7 +63,7 @@ func (c *Cache) Update(queue []zfs.Event, calls uint64) {
 	defer c.mu.Unlock()
 	seen := slices.IndexFunc(queue, func(e zfs.Event) bool { return e.ID == c.lastEvent })
 	events, called := queue[seen+1:], calls != c.calls
-	// A call without any event raises the doubt that this host posts events at all.
+	// If a call ran but no event was posted, events may not work on this host.
 	if seen < 0 || called && len(events) == 0 || time.Since(c.emptied) >= maxAge {
 		c.discard(everything)
 	}
@@ -71,7 +71,7 @@ func (c *Cache) Update(queue []zfs.Event, calls uint64) {
 		c.discard(datasets)
 	}
 	for _, e := range events {
-		c.discard(outdatedBy(e, c.parent, c.isOwnSnapshot))
+		c.discard(staleAfter(e, c.parent, c.isOwnSnapshot))
 	}
 	if c.calls = calls; len(queue) > 0 {
 		c.lastEvent = queue[len(queue)-1].ID

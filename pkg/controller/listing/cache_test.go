@@ -72,7 +72,7 @@ func history(operation, dataset, detail string) zfs.Event {
 	return zfs.Event{ID: "next", Class: zfs.HistoryEvent, Pool: "tank", Operation: operation, Dataset: dataset, Detail: detail}
 }
 
-func TestEventsOutdateListings(t *testing.T) {
+func TestEventsInvalidateListings(t *testing.T) {
 	const v = parent + "/v"
 	for e, want := range map[zfs.Event]scope{
 		history("snapshot", v+"@daily", ""):                          nothing,
@@ -108,7 +108,7 @@ func TestEventsOutdateListings(t *testing.T) {
 	}
 }
 
-func TestLostEventsOutdateEverything(t *testing.T) {
+func TestLostEventsInvalidateEverything(t *testing.T) {
 	r := newRig(t)
 	r.queue = []zfs.Event{history("snapshot", parent+"/v@daily", "")}
 	r.want("after an overflow", 0, everything)
@@ -118,7 +118,7 @@ func TestLostEventsOutdateEverything(t *testing.T) {
 	r.want("again without events", 0, everything)
 }
 
-func TestCallsOutdateListingsWithoutTheirEvents(t *testing.T) {
+func TestCallsInvalidateListingsWithoutTheirEvents(t *testing.T) {
 	r := newRig(t)
 	r.want("after a call without any event", 1, everything)
 	r.queue = append(r.queue, history("snapshot", "tank/other@a", ""))

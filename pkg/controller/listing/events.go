@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// scope is the part of a cache that is outdated. Each value includes the previous ones.
+// scope is the part of a cache that is stale. Each value includes the previous ones.
 type scope int
 
 const (
@@ -22,9 +22,9 @@ const (
 // posts no history event.
 var importClasses = []string{"sysevent.fs.zfs.pool_import", "sysevent.fs.zfs.pool_create", "sysevent.fs.zfs.pool_destroy"}
 
-// outdatedBy returns the listings of parent that an event may have outdated. An unknown operation
-// outdates everything. isOwn reports whether the cache has a snapshot.
-func outdatedBy(e zfs.Event, parent string, isOwn func(snapshot string) bool) scope {
+// staleAfter returns the listings of parent that may be stale after an event. After an unknown
+// operation, that is all of them. isOwn reports whether the cache has a snapshot.
+func staleAfter(e zfs.Event, parent string, isOwn func(snapshot string) bool) scope {
 	dataset, snapshot, isSnapshot := zfs.CutSnapshot(e.Dataset)
 	switch {
 	case e.Pool != zfs.PoolOf(parent):

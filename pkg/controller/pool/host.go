@@ -21,10 +21,10 @@ type Host interface {
 	SetRoot(ctx context.Context, dir string, r zfs.Root) error
 	// ReleaseFilesystem makes the NFS server release the filesystem that is mounted at dir. alive
 	// contains the addresses of clients whose state must not be dropped. If the filesystem is still
-	// in use afterwards, the error says what is using it.
+	// in use afterwards, the error names its users.
 	ReleaseFilesystem(ctx context.Context, dir string, alive []netip.Addr) error
 	// ReleaseDevice deactivates the LVM logical volumes that the host has activated on a zvol.
-	// If the zvol is still in use afterwards, the error says what is using it.
+	// If the zvol is still in use afterwards, the error names its users.
 	ReleaseDevice(ctx context.Context, device string) error
 	// LooksEmpty reports whether a dataset holds no data.
 	LooksEmpty(ctx context.Context, d zfs.Dataset) (bool, error)

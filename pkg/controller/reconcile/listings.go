@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
@@ -22,7 +23,7 @@ func newListings(z listing.ZFS, pools *pool.Set) map[*pool.Pool]*listing.Cache {
 	return all
 }
 
-// updateListings discards the cached listings that may be outdated. The round must already track
+// updateListings discards the cached listings that may be stale. The round must already track
 // the changes of calls.
 func (rc *Reconciler) updateListings(ctx context.Context) {
 	// A cached listing is as old as the events, so the indexes must keep every change from now on.
@@ -42,9 +43,11 @@ func (rc *Reconciler) updateListings(ctx context.Context) {
 	}
 }
 
-// readEvents returns nil if the events are unknown.
+// readEvents returns nil if the events are unknown. It starts no process while no pool is open,
+// because nothing is cached then, and nodes may be waiting for their exports.
 func (rc *Reconciler) readEvents(ctx context.Context) []zfs.Event {
-	if rc.cfg.Events == nil {
+	isOpen := func(p *pool.Pool) bool { return p.Err() == nil }
+	if rc.cfg.Events == nil || !slices.ContainsFunc(rc.pools.All(), isOpen) {
 		return nil
 	}
 	defer rc.heartbeat.Beat()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -64,10 +65,10 @@ type idleHost struct {
 	volume volume.Volume
 }
 
-func newIdleHost(t *testing.T) idleHost {
+func newIdleHost(t *testing.T, change ...func(*controller.Config)) idleHost {
 	h := idleHost{t: t, queue: &queue{}, listed: &listings{}}
 	h.queue.post("create", storage.Parent)
-	h.Env = rig.New(t, func(c *controller.Config) { h.listed.ZFS, c.ZFS, c.Events = c.ZFS, h.listed, h.queue })
+	h.Env = rig.New(t, append(change, func(c *controller.Config) { h.listed.ZFS, c.ZFS, c.Events = c.ZFS, h.listed, h.queue })...)
 	h.volume = h.MustCreate(rig.Request("v", volume.ISCSI))
 	h.MustPublish(rig.To(h.volume, rig.NodeA))
 	h.wantListing("after a call", true)
@@ -130,4 +131,41 @@ func TestUnreadableEventsMakeEachReconcileList(t *testing.T) {
 	h.queue.err = errors.New("zpool: command not found")
 	h.wantListing("in the first round", true)
 	h.wantListing("in the second round", true)
+}
+
+func TestFirstReconcileReadsNoEvents(t *testing.T) {
+	h := newIdleHost(t)
+	h.queue.afterRead = func() { t.Error("reading the events delays the first exports") }
+	h.Start()
+}
+
+// failingExporter fails to export while broken is set.
+type failingExporter struct {
+	export.Exporter
+	broken atomic.Bool
+}
+
+func (f *failingExporter) Ensure(ctx context.Context, v export.Volume) error {
+	if f.broken.Load() {
+		return errors.New("the device has another size")
+	}
+	return f.Exporter.Ensure(ctx, v)
+}
+
+func TestExportErrorMakesTheNextReconcileList(t *testing.T) {
+	exporter := &failingExporter{Exporter: rig.NopExporter{}}
+	h := newIdleHost(t, func(c *controller.Config) { c.Exporters = map[string]export.Exporter{volume.ISCSI: exporter} })
+	exporter.broken.Store(true)
+	h.wantListing("in the round that fails", false)
+	h.wantListing("in the next round", true)
+}
+
+func TestPoolIsListedAfterItWasUnusable(t *testing.T) {
+	h := newIdleHost(t)
+	h.Pool.SetState(zfs.Suspended)
+	if err := h.Reconcile(t.Context()); err == nil {
+		t.Fatal("the suspended pool is usable")
+	}
+	h.Pool.SetState("ONLINE")
+	h.wantListing("after the pool has resumed", true)
 }
