@@ -18,3 +18,15 @@ func TestXFSIsTrimmedByAllocationGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestTrimStepDependsOnTheFilesystem(t *testing.T) {
+	const deviceBytes = 512 * mib
+	for fsType, stepBytes := range map[string]int64{"ext4": 1 << 30, "xfs": 128 * mib} {
+		w := newFakeTools(t)
+		f, device := w.mounted(t, mountedLine)
+		put(t, w.volume(t, deviceBytes), string(xfsHeader(deviceBytes / 4096)[:]), 0)
+		if got, err := f.PlanTrim(ctx, Info{Source: device, FSType: fsType}); got != (TrimPlan{stepBytes, deviceBytes}) || err != nil {
+			t.Errorf("%s: got %+v, %v", fsType, got, err)
+		}
+	}
+}

@@ -160,12 +160,21 @@ func TestExportErrorMakesTheNextReconcileList(t *testing.T) {
 	h.wantListing("in the next round", true)
 }
 
+// The second pool stays open, so the reconcile keeps reading the events.
 func TestPoolIsListedAfterItWasUnusable(t *testing.T) {
 	h := newIdleHost(t)
-	h.Pool.SetState(zfs.Suspended)
-	if err := h.Reconcile(t.Context()); err == nil {
-		t.Fatal("the suspended pool is usable")
+	rig.Must(t, h.Pool.Make("tank/other"))
+	rig.SecondPool(&h.Config)
+	h.Start()
+	h.wantListing("in the second round", true)
+	h.wantListing("while both pools are idle", false)
+	setDriver := func(name string) {
+		rig.Must(t, h.Pool.Set(t.Context(), storage.Parent, zfs.Setting{Name: volume.PropDriver, Value: name}))
 	}
-	h.Pool.SetState("ONLINE")
-	h.wantListing("after the pool has resumed", true)
+	setDriver("another")
+	if err := h.Reconcile(t.Context()); err == nil {
+		t.Fatal("the pool of another driver is usable")
+	}
+	setDriver(rig.Driver)
+	h.wantListing("after the pool is usable again", true)
 }
