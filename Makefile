@@ -100,6 +100,11 @@ bench: build-bench ## Benchmark RPCs against bare commands in a VM; writes build
 compare: build-bench ## Benchmark Tarn against the democratic-csi in the directory DEMOCRATIC_CSI; writes build/compare.json
 	hack/compare/run '$(DEMOCRATIC_CSI)' $(BENCH_FLAGS)
 
+.PHONY: bench-io
+bench-io: build ## Benchmark the I/O of volumes with fio between two VMs; writes build/bench-io.json (TARN_IMAGE=trixie selects Debian 13)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/benchio
+	bin/benchio $(BENCH_FLAGS)
+
 .PHONY: bench-xds
 bench-xds: ## Benchmark the directory with 5,000 resources and 500 subscribers
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench Change -benchtime 20x ./pkg/directory/server
