@@ -46,6 +46,7 @@ func (t tree) change(spec targetSpec, s state) error {
 		t.removeLUNs,
 		t.ensureBackstore,
 		t.ensureGroup,
+		t.setBursts,
 		t.ensureLUN,
 		t.addPortals,
 		t.setAuthentication,
@@ -164,6 +165,27 @@ func (t tree) ensureGroup(spec targetSpec, s state) error {
 			continue
 		}
 		if err := t.write(path.Join(spec.tpg, "attrib", a.name), a.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bursts lets a write of 256 KiB take one round trip, and a write of 1 MiB two. With LIO's defaults
+// they take two and five (RFC 7143, sections 13.13 and 13.14). A login agrees on the lower value of
+// both sides, so a lower value in the node's iscsid.conf wins.
+var bursts = []struct{ name, value string }{
+	{"MaxBurstLength", "1048576"},
+	{"FirstBurstLength", "262144"},
+}
+
+// setBursts skips an enabled target, whose sessions cannot change their parameters.
+func (t tree) setBursts(spec targetSpec, s state) error {
+	if s.enabled {
+		return nil
+	}
+	for _, p := range bursts {
+		if err := t.write(path.Join(spec.tpg, "param", p.name), p.value); err != nil {
 			return err
 		}
 	}

@@ -98,8 +98,13 @@ func (f *FS) newPortalGroup(target *node, name string) *node {
 		g.attrib[name] = &value
 		attrib.number(name, &value, zeroOrOne)
 	}
-	for _, name := range []string{"auth", "param"} {
-		n.group(name)
+	n.group("auth")
+	param := n.group("param")
+	for name, value := range map[string]string{"FirstBurstLength": "65536\n", "MaxBurstLength": "262144\n"} {
+		param.number(name, &value, func(s string) (string, error) {
+			s = strings.TrimSpace(s)
+			return s + "\n", unsigned(s, 24)
+		})
 	}
 	luns := n.group("lun")
 	luns.mkdir = func(name string) (*node, error) { return f.newLUN(g, luns, name) }
