@@ -13,7 +13,7 @@ import (
 
 func initCommand() *cobra.Command {
 	var o setup.Options
-	var fixGroups bool
+	var fixGroups, raiseThreads bool
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "Set up this host and start Tarn",
@@ -32,6 +32,9 @@ refuses a parent dataset that holds other data.`,
 			if c.Flags().Changed("fix-manage-gids") {
 				o.FixGroups = &fixGroups
 			}
+			if c.Flags().Changed("raise-nfs-threads") {
+				o.RaiseThreads = &raiseThreads
+			}
 			o.Terminal = isTerminal(os.Stdin)
 			return setup.Run(c.Context(), o, run.New(quiet.Logger()), c.InOrStdin(), c.OutOrStdout())
 		},
@@ -44,6 +47,7 @@ refuses a parent dataset that holds other data.`,
 	f.StringSliceVar(&o.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")
 	f.BoolVarP(&o.Yes, "yes", "y", false, "use the host's only pool and only address without asking")
 	f.BoolVar(&fixGroups, "fix-manage-gids", false, "disable manage-gids, so that pods keep their additional groups; stops the NFS server for 35s")
+	f.BoolVar(&raiseThreads, "raise-nfs-threads", false, "give the NFS server 32 threads, if \"tarn check\" advises it")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print the steps and change nothing")
 	return c
 }

@@ -26,6 +26,10 @@ func (c *Checker) nfsSettings(_ context.Context, add func(...Finding)) {
 	if groups, managed := s.ManagedGroups(); managed {
 		list = append(list, warn("nfs groups", groups.Advice, nfsd.ManagedGroupsEffect))
 	}
+	if s.NeedsMoreThreads() {
+		list = append(list, warn("nfs threads", "run `tarn init --raise-nfs-threads`, or choose a number with threads= in the section [nfsd] of /etc/nfs.conf",
+			"the server has its default number of threads, which limits parallel writes"))
+	}
 	if s.Netlink {
 		list = append(list, warn("nfs upcalls", "set no-netlink=y in the sections [mountd] and [exportd] of /etc/nfs.conf and restart nfs-server",
 			"mountd uses netlink, so clients can get ESTALE instead of waiting while a volume is locked or not mounted"))

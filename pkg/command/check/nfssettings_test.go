@@ -7,7 +7,13 @@ import (
 
 func TestNFSSettings(t *testing.T) {
 	conf := func(text string) files { return storageFiles.with(files{"etc/nfs.conf.d/a.conf": text}) }
+	const cpu = "sys/devices/system/cpu/cpu"
+	fourCPUs := storageFiles.with(files{cpu + "0/": "", cpu + "1/": "", cpu + "2/": "", cpu + "3/": ""})
 	checkRows(t, []row{
+		{"default threads", fourCPUs, nil, Warn, []string{"--raise-nfs-threads"}},
+		{"threads of a small host", fourCPUs.without(cpu + "3/"), nil, OK, nil},
+		{"configured threads", fourCPUs.with(files{"etc/nfs.conf": "[nfsd]\nthreads=8\n"}), nil, OK, nil},
+		{"threads changed by hand", fourCPUs.with(files{"proc/fs/nfsd/threads": "12\n"}), nil, OK, nil},
 		{"defaults", storageFiles, nil, OK, []string{"/var/lib/nfs/etab"}},
 		{"state directory", conf("[mountd]\nstate-directory-path=/srv\n"), nil, OK, []string{"/srv/etab"}},
 		{"two tables", conf("[exportd]\nstate-directory-path=/srv\n"), nil, Warn, []string{"exportfs writes", "state-directory-path"}},

@@ -48,7 +48,7 @@ func TestGuestMountedClientGetsItsGroupsAfterTheFix(t *testing.T) {
 	s := &setup{Options: Options{FixGroups: new(true)}, nfs: nfsd.Server(nfsd.HostPaths), execute: func(_ context.Context, c run.Cmd) ([]byte, error) {
 		return nil, machine.Run(services, c.Args[0], "nfs") // the guest has no systemd
 	}}
-	steps, err := s.groupSteps(t.Context(), config.Default())
+	steps, err := s.nfsServerSteps(t.Context(), config.Default())
 	for _, step := range steps {
 		err = errors.Join(err, step.do(t.Context()))
 	}

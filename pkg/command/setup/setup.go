@@ -40,9 +40,9 @@ type Options struct {
 	// Yes accepts the pool and the address that were found, if there is only one of each.
 	Yes    bool
 	DryRun bool
-	// FixGroups answers the question whether to disable manage-gids. If it is nil, the command may
-	// ask.
-	FixGroups *bool
+	// FixGroups and RaiseThreads answer the questions whether to disable manage-gids, and whether
+	// to give the NFS server more threads. If one is nil, the command may ask.
+	FixGroups, RaiseThreads *bool
 	// Terminal is true if the answers come from a terminal.
 	Terminal bool
 }
@@ -169,11 +169,11 @@ func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups, err := s.groupSteps(ctx, cfg)
+	nfs, err := s.nfsServerSteps(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	steps = slices.Concat(groups, steps, key)
+	steps = slices.Concat(nfs, steps, key)
 	if file.added != "" {
 		lines := strings.ReplaceAll("\n"+strings.TrimSpace(file.added), "\n", "\n     ")
 		steps = append(steps, step{"Add to " + s.file + ":" + lines, func(context.Context) error {

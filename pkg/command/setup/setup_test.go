@@ -288,6 +288,43 @@ func TestManageGIDsIsDisabledOnlyWithConsent(t *testing.T) {
 	}
 }
 
+func TestThreadsAreRaisedOnlyWithConsent(t *testing.T) {
+	agreed := Options{Yes: true, RaiseThreads: new(true)}
+	for name, c := range map[string]struct {
+		options              Options
+		typed, conf          string
+		running, wantThreads string
+		wantConf             string
+	}{
+		"yes":              {typed: "\n\ny\n", running: "8", wantThreads: "32", wantConf: "32"},
+		"Enter":            {typed: "\n\n\n", running: "8", wantThreads: "8"},
+		"--yes":            {options: Options{Yes: true}, running: "8", wantThreads: "8"},
+		"flag":             {options: agreed, running: "16", wantThreads: "32", wantConf: "32"},
+		"stopped server":   {options: agreed, running: "0", wantThreads: "0", wantConf: "32"},
+		"the user's value": {options: agreed, conf: "[nfsd]\nthreads=8\n", running: "8", wantThreads: "8", wantConf: "8"},
+	} {
+		h := newFakeHost(t)
+		root := filepath.Dir(h.file)
+		files := map[string]string{"etc/nfs.conf": c.conf, "proc/fs/nfsd/threads": c.running + "\n"}
+		for _, cpu := range []string{"cpu0", "cpu1", "cpu2", "cpu3"} {
+			files["sys/devices/system/cpu/"+cpu+"/online"] = "1\n"
+		}
+		for name, text := range files {
+			file := filepath.Join(root, name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		out := h.init(t, c.options, c.typed)
+		server := nfsd.Server(nfsd.PathsBelow(root))
+		threads, threadsErr := server.Threads()
+		s, err := server.Settings()
+		if conf := s.Conf.Get("nfsd", "threads").Text; errors.Join(err, threadsErr) != nil || threads != c.wantThreads || conf != c.wantConf {
+			t.Errorf("%s: %s threads run and %q are configured (%v, %v):\n%s", name, threads, conf, err, threadsErr, out)
+		}
+	}
+}
+
 func TestRunningNFSServerPausesWhenManageGIDsIsDisabled(t *testing.T) {
 	h := newFakeHost(t)
 	for name, text := range map[string]string{"etc/nfs.conf": "[mountd]\nmanage-gids=y\n", "proc/9/stat": "9 (rpc.mountd) S 1\n"} {
