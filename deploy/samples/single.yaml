@@ -120,6 +120,10 @@ iscsiOutage: 2m
 # returns the space of deleted files to the pool: up to 90d. 0 disables it.
 trimInterval: 24h
 
+# Raise the request size and the readahead of a node's volumes where the kernel's
+# defaults are slow. Values that you have set yourself stay.
+tuneVolumes: true
+
 # The directory lets mounted volumes follow a pool to another storage host.
 directory:
   # Where this storage host serves its directory: a port such as 9806, or

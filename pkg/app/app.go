@@ -24,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
+	"github.com/tarn-csi/tarn/pkg/node/tune"
 )
 
 // drainTimeout is how long shutdown waits for running calls.
@@ -161,7 +162,11 @@ func (d *daemon) startController(background context.Context, k8s *cluster) error
 // startNode builds the node service and starts its loops. It must run after startController,
 // because ephemeral volumes use the controller of the same process.
 func (d *daemon) startNode(background context.Context) error {
-	n, pools, err := newNode(d.cfg, d.keys, d.runner, d.log)
+	var tuner *tune.Tuner
+	if d.cfg.TuneVolumes {
+		tuner = tune.New("/sys", d.log)
+	}
+	n, pools, err := newNode(d.cfg, d.keys, d.runner, tuner, d.log)
 	if err != nil {
 		return err
 	}
@@ -177,6 +182,9 @@ func (d *daemon) startNode(background context.Context) error {
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
 	d.work.Go(func() error { health.run(background); return nil })
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
+	if tuner != nil {
+		d.work.Go(func() error { tuner.Run(background, n.Staged(), d.cfg.ReconcileInterval); return nil })
+	}
 	if d.cfg.TrimInterval > 0 {
 		trimmer := trim.New(n.Staged(), mount.NewFilesystems(d.runner), d.cfg.TrimInterval, d.log)
 		d.mon.sources.Trims = trimmer.Stats

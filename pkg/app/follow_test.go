@@ -51,7 +51,7 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 		if status == directory.Located {
 			work.Go(func() error { return host.Serve(ctx, l, hostFiles.Server()) })
 		}
-		n, pools, err := newNode(c, keys{}, run.New(log), log)
+		n, pools, err := newNode(c, keys{}, run.New(log), nil, log)
 		check(err)
 		mon := newMonitor(c, log)
 		pools.start(ctx, &work, n, nodeFiles, mon)

@@ -29,6 +29,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -123,7 +124,8 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	return volumes, volumes.Publisher().RequireMasterKey()
 }
 
-func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger) (*node.Service, *following, error) {
+// newNode builds the node service. tuner may be nil.
+func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log logrus.FieldLogger) (*node.Service, *following, error) {
 	id, err := nodeID(c)
 	if err != nil {
 		return nil, nil, err
@@ -144,6 +146,9 @@ func newNode(c config.Config, k keys, runner *run.Runner, log logrus.FieldLogger
 		NFSOptions:    func(flags []string) []string { return nfs.HostOptions(os.DirFS("/"), flags) },
 		SweepInterval: c.ReconcileInterval,
 		Log:           log,
+	}
+	if tuner != nil {
+		cfg.Tune = tuner.Tune
 	}
 	pools := newFollowing(c, &cfg)
 	service, err := node.New(cfg)

@@ -121,6 +121,8 @@ type Config struct {
 	ISCSIOutage time.Duration `yaml:"iscsiOutage"`
 	// TrimInterval sets how often a node trims each writable filesystem on a disk. Zero disables it.
 	TrimInterval time.Duration `yaml:"trimInterval"`
+	// TuneVolumes lets a node raise the request size and the readahead of its volumes.
+	TuneVolumes bool `yaml:"tuneVolumes"`
 
 	LogLevel  string `yaml:"logLevel"`
 	LogFormat string `yaml:"logFormat"`
@@ -177,6 +179,7 @@ func Default() Config {
 		ReconcileInterval: time.Minute,
 		ISCSIOutage:       2 * time.Minute,
 		TrimInterval:      24 * time.Hour,
+		TuneVolumes:       true,
 		LogLevel:          "info",
 		LogFormat:         "text",
 	}

@@ -71,6 +71,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.DurationVar(&v.ReconcileInterval, "reconcile-interval", v.ReconcileInterval, "how often the controller repairs exports and a node removes leftover sessions")
 	set.DurationVar(&v.ISCSIOutage, "iscsi-outage", v.ISCSIOutage, "how long a node waits for an unreachable iSCSI target before I/O fails")
 	set.DurationVar(&v.TrimInterval, "trim-interval", v.TrimInterval, "how often a node returns the space of deleted files on iSCSI volumes; 0 disables it")
+	set.BoolVar(&v.TuneVolumes, "tune-volumes", v.TuneVolumes, "raise the request size and the readahead of staged volumes, unless you have set them")
 	set.StringVar(&v.LogLevel, "log-level", v.LogLevel, "log level: debug, info, warning or error")
 	set.StringVar(&v.LogFormat, "log-format", v.LogFormat, "log format: text or json")
 	v.bindCluster(set)
@@ -156,6 +157,7 @@ func (f *Flags) overlay(c *Config) error {
 		"reconcile-interval":       func() { c.ReconcileInterval = v.ReconcileInterval },
 		"iscsi-outage":             func() { c.ISCSIOutage = v.ISCSIOutage },
 		"trim-interval":            func() { c.TrimInterval = v.TrimInterval },
+		"tune-volumes":             func() { c.TuneVolumes = v.TuneVolumes },
 		"log-level":                func() { c.LogLevel = v.LogLevel },
 		"log-format":               func() { c.LogFormat = v.LogFormat },
 	} {

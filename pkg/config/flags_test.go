@@ -29,6 +29,7 @@ var given = map[string]struct{ args, field string }{
 	"state-dir": {"/s", "StateDir"}, "run-dir": {"/r", "RunDir"}, "operation-timeout": {"3m0s", "OperationTimeout"},
 	"reconcile-interval":       {"5m0s", "ReconcileInterval"},
 	"trim-interval":            {"168h0m0s", "TrimInterval"},
+	"tune-volumes":             {"true", "TuneVolumes"},
 	"iscsi-outage":             {"10m0s", "ISCSIOutage"},
 	"directory-address":        {":9806", "Directory.Address"},
 	"directory-server":         {"192.0.2.10:9806", "Directory.Servers"},
@@ -74,6 +75,7 @@ operationTimeout: 9m
 reconcileInterval: 8m
 iscsiOutage: 7m
 trimInterval: 0
+tuneVolumes: false
 directory: {address: 1, servers: a, certDir: /file/c, redirectPort: 2, nfsNetwork: 10.0.0.0/8, nfsNetwork6: "fd00::/64", iscsiOutage: 3h}
 logLevel: error
 logFormat: text

@@ -42,7 +42,7 @@ func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool
 	}
 	// The source can be a symbolic link to a device, so resolve it. Skip this step if the source
 	// is a mount point, because stat hangs on an unresponsive mount.
-	if len(mountsAt(before, source)) == 0 {
+	if len(MountsAt(before, source)) == 0 {
 		if real, err := filepath.EvalSymlinks(source); err == nil {
 			source = real
 		}
@@ -56,7 +56,7 @@ func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool
 		options = append(options, "ro")
 	}
 	_, bindOptions, remountOptions := mountutils.MakeBindOpts(options)
-	covered := len(mountsAt(before, target))
+	covered := len(MountsAt(before, target))
 
 	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: mountutils.MakeMountArgs(source, target, "", bindOptions)}); err != nil {
 		return errors.Join(mountError(err, source, target), m.rollBackBind(ctx, target, covered))

@@ -30,7 +30,7 @@ func (f *Filesystems) Grow(ctx context.Context, device, mountPath string, probed
 		return false, err
 	}
 	var top Info
-	if mounts := mountsAt(table, mountPath); len(mounts) > 0 {
+	if mounts := MountsAt(table, mountPath); len(mounts) > 0 {
 		top = mounts[len(mounts)-1]
 	}
 	if major, minor, ok := f.number(device); !ok || top.Target == "" || top.Major != major || top.Minor != minor {

@@ -54,7 +54,7 @@ func TestGuestLifeOfAFilesystem(t *testing.T) {
 				t.Error(err)
 			}
 			dir := mountpoint(t, m)
-			if err := m.Mount(ctx, device, dir, fsType, nil, nil); err != nil {
+			if _, err := m.Mount(ctx, device, dir, fsType, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 			write(t, dir+"/keep.txt", "kept")
@@ -119,7 +119,7 @@ func TestGuestMinimumSizes(t *testing.T) {
 			t.Errorf("%s has no journal at %d bytes", fsType, least)
 		}
 		dir := mountpoint(t, m)
-		if err := m.Mount(ctx, device, dir, fsType, nil, nil); err != nil {
+		if _, err := m.Mount(ctx, device, dir, fsType, nil, nil); err != nil {
 			t.Error(err)
 		}
 	}
@@ -190,7 +190,7 @@ func TestGuestC31UnreadableDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := mountpoint(t, m)
-	if err := m.Mount(ctx, d.device, dir, "ext4", nil, nil); err != nil {
+	if _, err := m.Mount(ctx, d.device, dir, "ext4", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	write(t, dir+"/keep.txt", "kept")
@@ -229,7 +229,7 @@ func TestGuestC31UnreadableDisk(t *testing.T) {
 	if c, err := f.Probe(ctx, d.device); err != nil || c.FSType != "ext4" {
 		t.Errorf("readable again: %+v, %v", c, err)
 	}
-	if err := m.Mount(ctx, d.device, dir, "ext4", nil, nil); err != nil {
+	if _, err := m.Mount(ctx, d.device, dir, "ext4", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	if got := read(t, dir+"/keep.txt"); got != "kept" {
@@ -249,7 +249,7 @@ func TestGuestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := mountpoint(t, m)
-		if err := m.Mount(ctx, device, dir, "ext4", nil, nil); err != nil {
+		if _, err := m.Mount(ctx, device, dir, "ext4", nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		write(t, dir+"/keep.txt", "kept")
@@ -287,7 +287,7 @@ func TestGuestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := mountpoint(t, m)
-		if err := m.Mount(ctx, device, dir, "ext4", nil, nil); err != nil {
+		if _, err := m.Mount(ctx, device, dir, "ext4", nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		if err := f.Check(ctx, device, "ext4"); err == nil {

@@ -87,7 +87,7 @@ func TestGuestGrowWhereResize2fsCannotOpenTheDevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := mountpoint(t, m)
-	if err := m.Mount(ctx, disk.device, dir, "ext4", nil, nil); err != nil {
+	if _, err := m.Mount(ctx, disk.device, dir, "ext4", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	grow := func(want bool, resize2fsError string) {

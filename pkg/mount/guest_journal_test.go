@@ -28,11 +28,16 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	mountExt4 := func(device, dir string) {
+		t.Helper()
+		_, err := m.Mount(ctx, device, dir, "ext4", nil, nil)
+		must(err)
+	}
 	// fill formats the disk and commits one transaction for each file.
 	fill := func(prefix string, files int) {
 		t.Helper()
 		must(f.Format(ctx, device, "ext4", Content{Blank: true}, false))
-		must(m.Mount(ctx, device, dir, "ext4", nil, nil))
+		mountExt4(device, dir)
 		for i := range files {
 			must(unix.Mknod(fmt.Sprint(dir, "/", prefix, i), unix.S_IFREG|0o600, 0))
 			machine.Sh(t, "sync", dir)
@@ -53,7 +58,7 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 	_, crashed := zvol(t, sizeBytes)
 	machine.Sh(t, "dd", "if="+device, "of="+crashed, "iflag=direct", "bs=1M", "conv=sparse,fsync")
 	recovered := mountpoint(t, m)
-	must(m.Mount(ctx, crashed, recovered, "ext4", nil, nil))
+	mountExt4(crashed, recovered)
 	entries, err := os.ReadDir(recovered)
 	must(err)
 	var got []string

@@ -41,7 +41,7 @@ func TestGuestMountTableWithOddNames(t *testing.T) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.Mount(ctx, "tmpfs", dir, "tmpfs", []string{"size=1m"}, nil); err != nil {
+		if _, err := m.Mount(ctx, "tmpfs", dir, "tmpfs", []string{"size=1m"}, nil); err != nil {
 			t.Errorf("%q: %v", name, err)
 		}
 		if err := m.Unmount(ctx, dir); err != nil {
@@ -57,7 +57,7 @@ func TestGuestMountTableWithOddNames(t *testing.T) {
 func tmpfs(t *testing.T, m *Mounter, options ...string) string {
 	t.Helper()
 	dir := mountpoint(t, m)
-	if err := m.Mount(guestContext(t), "tmpfs", dir, "tmpfs", append(options, "size=4m"), nil); err != nil {
+	if _, err := m.Mount(guestContext(t), "tmpfs", dir, "tmpfs", append(options, "size=4m"), nil); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -202,7 +202,7 @@ func TestGuestMountFollowsLinksAboveTheTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := dir + "/link/target"
-	if err := m.Mount(ctx, "tmpfs", target, "tmpfs", nil, nil); err != nil {
+	if _, err := m.Mount(ctx, "tmpfs", target, "tmpfs", nil, nil); err != nil {
 		t.Error(err)
 	}
 	if err := m.Unmount(ctx, target); err != nil {

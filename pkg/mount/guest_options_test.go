@@ -20,7 +20,7 @@ func TestGuestRejectedOptionIsNamed(t *testing.T) {
 		{"127.0.0.1:/v", "nfs", "hard vers=4.2 lookupcache=sentinel", `the mount option "lookupcache" has an invalid value: correct`},
 		{device, "ext4", "nodev sync x-a=b discard dicsard errors=sentinel", `ext4 has no mount option "dicsard", and the mount option "errors" has an invalid value: correct`},
 	} {
-		err := m.Mount(guestContext(t), c.source, mountpoint(t, m), c.fsType, nil, strings.Fields(c.options))
+		_, err := m.Mount(guestContext(t), c.source, mountpoint(t, m), c.fsType, nil, strings.Fields(c.options))
 		if !errors.Is(err, fault.Precondition) || !strings.HasPrefix(err.Error(), c.want) || strings.Contains(err.Error(), "sentinel") {
 			t.Errorf("%s: got %v, want %s", c.options, err, c.want)
 		}

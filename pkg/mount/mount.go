@@ -32,40 +32,37 @@ type Mounter struct {
 // New returns a Mounter that starts its tools with r.
 func New(r *run.Runner) *Mounter { return &Mounter{run: r, table: tablePath} }
 
-// Mount mounts a filesystem on the target directory and verifies the result in the mount
-// table. The values of the sensitiveOptions are masked in logs and errors.
+// Mount mounts a filesystem on the target directory, which must not be a mount point yet. It
+// returns the new entry of the mount table. The values of the sensitiveOptions are masked in logs
+// and errors.
 //
 // Mount returns fault.Invalid for an argument that mount(8) would parse as a flag, and
 // fault.Precondition if the kernel rejects the mount. If ctx ends, Mount returns the
 // context's error.
-func (m *Mounter) Mount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) error {
+func (m *Mounter) Mount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) (Info, error) {
 	if err := checkArguments(source, target, fsType); err != nil {
-		return err
-	}
-	before, err := m.At(ctx, target)
-	if err != nil {
-		return err
+		return Info{}, err
 	}
 	args, _ := mountutils.MakeMountArgsSensitive(source, target, fsType, options, sensitiveOptions)
 	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: args, SecretOptions: sensitiveOptions}); err != nil {
-		return explainOptions(mountError(err, source, target), fsType, slices.Concat(options, sensitiveOptions))
+		return Info{}, explainOptions(mountError(err, source, target), fsType, slices.Concat(options, sensitiveOptions))
 	}
-	after, err := m.At(ctx, target)
+	mounts, err := m.At(ctx, target)
 	if err != nil {
-		return err
+		return Info{}, err
 	}
-	if len(after) <= len(before) {
-		return fault.New(fault.Unavailable, "mount of %s at %s returned success, but nothing is mounted there", source, target)
+	if len(mounts) == 0 {
+		return Info{}, fault.New(fault.Unavailable, "mount of %s at %s returned success, but nothing is mounted there", source, target)
 	}
-	top := after[len(after)-1]
+	top := mounts[len(mounts)-1]
 	if !isSameType(top.FSType, fsType) {
-		return fault.New(fault.Precondition, "the new mount at %s has filesystem type %s, but source %s should have type %s", target, top.FSType, source, fsType)
+		return Info{}, fault.New(fault.Precondition, "the new mount at %s has filesystem type %s, but source %s should have type %s", target, top.FSType, source, fsType)
 	}
 	if major, minor, ok := sourceNumber(source); ok && (top.Major != major || top.Minor != minor) {
-		return fault.New(fault.Precondition, "the new mount at %s uses device %d:%d instead of the requested device %s (%d:%d)",
+		return Info{}, fault.New(fault.Precondition, "the new mount at %s uses device %d:%d instead of the requested device %s (%d:%d)",
 			target, top.Major, top.Minor, source, major, minor)
 	}
-	return nil
+	return top, nil
 }
 
 // isSameType reports whether the type in the mount table matches the requested type. The

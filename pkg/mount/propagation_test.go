@@ -22,7 +22,7 @@ func TestPropagatedMounts(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	if here := mountsAt(table, "/var/lib/kubelet/v"); len(here) != 2 || here[0].ID != staged.ID || here[1].ID != again.ID {
+	if here := MountsAt(table, "/var/lib/kubelet/v"); len(here) != 2 || here[0].ID != staged.ID || here[1].ID != again.ID {
 		t.Errorf("at the staging path are %+v", here)
 	}
 	// The same directory is bind-mounted repeatedly at one target.
@@ -30,7 +30,7 @@ func TestPropagatedMounts(t *testing.T) {
 	for n := range 4 {
 		layers = append(layers, Info{Target: "/t", Root: "/", Minor: 40, ID: n + 2, ParentID: n + 1})
 	}
-	if here := mountsAt(layers, "/t"); len(here) != 4 {
+	if here := MountsAt(layers, "/t"); len(here) != 4 {
 		t.Errorf("got %+v, want four stacked mounts", here)
 	}
 }

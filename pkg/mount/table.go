@@ -114,10 +114,11 @@ func (m *Mounter) At(ctx context.Context, target string) ([]Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mountsAt(table, target), nil
+	return MountsAt(table, target), nil
 }
 
-func mountsAt(table []Info, target string) []Info {
+// MountsAt is like At, for a caller that has read the table.
+func MountsAt(table []Info, target string) []Info {
 	target = filepath.Clean(target)
 	found := filterByTarget(table, target)
 	if len(found) == 0 {

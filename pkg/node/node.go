@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -35,9 +36,9 @@ type Mounter interface {
 	Mounts(ctx context.Context) ([]mount.Info, error)
 	// At returns the mounts whose mount point is target, oldest first.
 	At(ctx context.Context, target string) ([]mount.Info, error)
-	// Mount mounts source at the directory target. It keeps the values of sensitiveOptions out of
-	// logs and errors.
-	Mount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) error
+	// Mount mounts source at the directory target, which must not be a mount point yet, and returns
+	// the new mount. It keeps the values of sensitiveOptions out of logs and errors.
+	Mount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) (mount.Info, error)
 	// Bind bind-mounts source at target. Both must exist.
 	Bind(ctx context.Context, source, target string, readOnly bool) error
 	// Unmount removes all mounts at target, if any, and verifies the result. It deletes no
@@ -99,6 +100,8 @@ type Config struct {
 	// NFSForwarder is needed only if Directory is set. If NFSForwarder is nil, NFS volumes are
 	// mounted directly from the storage host.
 	NFSForwarder NFSForwarder
+	// Tune is called with each new disk and each new NFS mount. It may be nil.
+	Tune func(tune.Device)
 	// SweepInterval is the pause between two sweeps for orphaned sessions. The default is one
 	// minute.
 	SweepInterval time.Duration
@@ -120,6 +123,7 @@ type Service struct {
 	host        Host
 	disk        disk
 	nfsOptions  func(userFlags []string) []string
+	tune        func(tune.Device)
 	// directory and forwarder are nil unless volumes follow their pools.
 	directory Directory
 	forwarder NFSForwarder
@@ -157,6 +161,9 @@ func New(cfg Config) (*Service, error) {
 	if cfg.NFSOptions == nil {
 		cfg.NFSOptions = slices.Clone[[]string]
 	}
+	if cfg.Tune == nil {
+		cfg.Tune = func(tune.Device) {}
+	}
 	if cfg.Operations == nil {
 		cfg.Operations = op.NewTable()
 	}
@@ -178,7 +185,7 @@ func New(cfg Config) (*Service, error) {
 	s := &Service{
 		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource,
 		attachers: cfg.Attachers, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
-		nfsOptions: cfg.NFSOptions, directory: cfg.Directory, forwarder: cfg.NFSForwarder,
+		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, forwarder: cfg.NFSForwarder,
 		records: rs, operations: cfg.Operations, log: cfg.Log,
 		boot: boot, stopping: stopping, stop: stop,
 		aliveTimeout: aliveTimeout, resizeTimeout: resizeTimeout,

@@ -53,13 +53,15 @@ type pathMount struct {
 
 // observePath returns the state of the staging path. It reads the mount table, the other
 // records at that path and the volume's device once each. found is the existing stage record,
-// or nil. observePath copies the state in found and the current device into stage. It starts no
-// process and changes nothing on the node.
+// or nil. observePath copies the state in found, the table and the current device into stage. It
+// starts no process and changes nothing on the node.
 func (s *Service) observePath(ctx context.Context, stage *stageOp, found *record.Stage) (*pathState, error) {
-	mounts, err := s.mounter.At(ctx, stage.StagingPath)
+	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return nil, err
 	}
+	stage.table = table
+	mounts := mount.MountsAt(table, stage.StagingPath)
 	state := &pathState{record: found}
 	if found != nil && found.ConflictingField(&stage.Stage) != "" {
 		if state.conflictIsActive, err = s.isStageActiveIn(ctx, found, mounts); err != nil {
@@ -146,19 +148,21 @@ type diskState struct {
 	hadFilesystem bool
 }
 
-// observeDisk returns the state of an attached disk. It reads the mount table once, and probes
-// the disk once unless the disk is mounted.
-//
-// It cannot reuse the mount table that observePath read before the iSCSI login. Another volume
-// can be unstaged during the login, and this disk can get that volume's device number. The old
-// table would then show this disk as mounted.
+// observeDisk returns the state of an attached disk. It probes the disk once unless the disk is
+// mounted.
 func (s *Service) observeDisk(ctx context.Context, stage *stageOp, d attach.Device) (state diskState, err error) {
-	table, err := s.mounter.Mounts(ctx)
-	if err != nil {
-		return state, err
-	}
-	if at := slices.IndexFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }); at >= 0 {
-		return diskState{mounted: &table[at]}, nil
+	// The table from before the login is enough to show that the disk is not mounted, because this
+	// call holds the volume's lock. It cannot prove the opposite. Another volume can be unstaged
+	// during the login, and this disk can get that volume's device number.
+	usesDisk := func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }
+	if slices.ContainsFunc(stage.table, usesDisk) {
+		table, err := s.mounter.Mounts(ctx)
+		if err != nil {
+			return state, err
+		}
+		if at := slices.IndexFunc(table, usesDisk); at >= 0 {
+			return diskState{mounted: &table[at]}, nil
+		}
 	}
 	if state.content, err = s.filesystems.Probe(ctx, d.Path); err != nil || state.content.FSType != "" {
 		return state, err

@@ -6,12 +6,17 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // mountSource mounts an export, a disk or an overlay at the staging path.
 func (s *Service) mountSource(ctx context.Context, stage *stageOp, source string) error {
 	options, sensitive := s.mountOptions(stage)
-	return s.mounter.Mount(ctx, source, stage.StagingPath, stage.FSType, options, sensitive)
+	mounted, err := s.mounter.Mount(ctx, source, stage.StagingPath, stage.FSType, options, sensitive)
+	if err == nil && stage.Kind() == volume.Filesystem {
+		s.tune(deviceOf(&stage.Stage, mounted.Major, mounted.Minor))
+	}
+	return err
 }
 
 // mountReader mounts a disk that this node must not write to.

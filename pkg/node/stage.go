@@ -109,6 +109,7 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	s.setDevice(&stage.Stage, d)
+	s.tune(deviceOf(&stage.Stage, stage.Major, stage.Minor))
 	return s.records.SaveStage(&stage.Stage)
 }
 
@@ -159,6 +160,7 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 	if stage.Kind() == volume.Filesystem {
 		return s.mountNFS(ctx, stage, d.Path)
 	}
+	s.tune(deviceOf(&stage.Stage, stage.Major, stage.Minor)) // before an overlay inherits the limits
 	return s.mountDisk(ctx, stage, d)
 }
 

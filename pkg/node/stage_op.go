@@ -21,6 +21,8 @@ type stageOp struct {
 	// These two lists contain the user's mount options, except for "ro" and "rw". The values in
 	// the sensitive list must not be logged.
 	options, sensitive []string
+	// table is the mount table from before the volume was attached.
+	table []mount.Info
 	// noWrites forbids all writes to the device, including mkfs, fsck and journal replay.
 	noWrites bool
 	// located is set once Directory.Locate has succeeded.

@@ -2,14 +2,18 @@ package node
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/node/tune"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Staged gives background work access to the staged volumes. It implements trim.Node.
+// Staged gives background work access to the staged volumes. It implements trim.Node and tune.Node.
 type Staged struct{ s *Service }
 
 // Staged returns the view of the staged volumes.
@@ -37,4 +41,35 @@ func (v Staged) StagedMount(ctx context.Context, stage *record.Stage) (mount.Inf
 		return mount.Info{}, err
 	}
 	return found.mount, a.Reachable(ctx, found.record.Target)
+}
+
+// Devices returns the disks and NFS mounts of the staged volumes. It omits a recorded disk that no
+// longer belongs to its volume.
+func (v Staged) Devices(ctx context.Context) ([]tune.Device, error) {
+	stages, err := v.Stages()
+	if err != nil {
+		return nil, err
+	}
+	var devices []tune.Device
+	mounts := sync.OnceValues(func() ([]mount.Info, error) { return v.s.mounter.Mounts(ctx) })
+	for _, stage := range stages {
+		if stage.Kind() == volume.Disk {
+			if _, t, ok := v.s.targetOf(deviceNumber{stage.Major, stage.Minor}); ok && t.Key() == stage.Target.Key() {
+				devices = append(devices, deviceOf(stage, stage.Major, stage.Minor))
+			}
+			continue
+		}
+		table, err := mounts()
+		if err != nil {
+			return nil, err
+		}
+		if at := slices.IndexFunc(table, func(i mount.Info) bool { return v.s.isVolumeMount(i, stage) }); at >= 0 {
+			devices = append(devices, deviceOf(stage, table[at].Major, table[at].Minor))
+		}
+	}
+	return devices, nil
+}
+
+func deviceOf(stage *record.Stage, major, minor int) tune.Device {
+	return tune.Device{VolumeID: stage.VolumeID, Kind: stage.Kind(), Major: major, Minor: minor}
 }

@@ -3,9 +3,12 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/node/tune"
 )
 
 func TestBackgroundWorkExcludesUnstageButNotPods(t *testing.T) {
@@ -36,4 +39,23 @@ func TestBackgroundWorkExcludesUnstageButNotPods(t *testing.T) {
 	must(t, e.unstage(v, stage.StagingPath))
 	_, err = staged.StagedMount(t.Context(), stage)
 	wantKind(t, err, fault.NotFound)
+}
+
+func TestDevicesAreTunedAtTheirStageAndListedWhileTheyExist(t *testing.T) {
+	e := newEnv(t)
+	var tuned []tune.Device
+	e.s.tune = func(d tune.Device) { tuned = append(tuned, d) }
+	volumes := []*vol{e.disk("a", ext4()), e.disk("b", block()), e.nfs("c")}
+	for _, v := range volumes {
+		must(t, e.stage(v.stageRequest()))
+	}
+	listed, err := e.s.Staged().Devices(t.Context())
+	slices.SortFunc(listed, func(a, b tune.Device) int { return strings.Compare(a.VolumeID, b.VolumeID) })
+	if err != nil || len(listed) != len(volumes) || !slices.Equal(listed, tuned) {
+		t.Fatalf("tuned %v, listed %v: %v", tuned, listed, err)
+	}
+	e.Reboot()
+	if listed, err := e.s.Staged().Devices(t.Context()); err != nil || len(listed) > 0 {
+		t.Errorf("after a reboot, listed %v: %v", listed, err)
+	}
 }

@@ -61,7 +61,8 @@ func TestADiskOfAnotherDriverIsNotLoggedOut(t *testing.T) {
 		IQN: iqn, LUN: 1, Serial: v.lun.Serial, Portals: []string{"192.0.2.10"}, Initiator: "x"}, nil)
 	must(t, err)
 	must(t, e.s.disk.mkdir(v.staging))
-	must(t, e.Mount(context.Background(), d.Path, v.staging, "ext4", nil, nil))
+	_, err = e.Mount(context.Background(), d.Path, v.staging, "ext4", nil, nil)
+	must(t, err)
 	wantKind(t, e.unstage(v, v.staging), fault.Precondition, "unmount it by hand")
 	e.wantLines(v.staging, 1)
 }

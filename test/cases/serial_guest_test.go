@@ -11,13 +11,19 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 )
 
-// Each volume has a unique, stable serial number, so multipathd never merges the disks of
-// two storage hosts.
-func TestC23SerialsAreTheVolumesOwn(t *testing.T) {
+// claimAllDisks runs multipathd until the end of the test, so that it builds a map for each iSCSI disk.
+func claimAllDisks(t *testing.T) {
+	t.Helper()
 	conf := "defaults {\n find_multipaths no\n user_friendly_names yes\n}\nblacklist {\n devnode \"^(vd|sr|zd|loop|dm-)\"\n}\n"
 	step(t, os.WriteFile("/etc/multipath.conf", []byte(conf), 0o644))
 	services(t, "start", "multipath")
-	defer services(t, "stop", "multipath")
+	t.Cleanup(func() { services(t, "stop", "multipath") })
+}
+
+// Each volume has a unique, stable serial number, so multipathd never merges the disks of
+// two storage hosts.
+func TestC23SerialsAreTheVolumesOwn(t *testing.T) {
+	claimAllDisks(t)
 	d := ownDaemon(t, "c23") // another host: nothing is shared with the first one
 	a, b := newBlock(t, oldAPI(), "first"), newBlock(t, inV1(daemonConn{d}), "first")
 	b.dir += "-other"

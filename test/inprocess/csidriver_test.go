@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
 )
 
@@ -44,7 +45,7 @@ type options struct {
 	given [][]string
 }
 
-func (o *options) Mount(ctx context.Context, source, target, fsType string, opts, sensitive []string) error {
+func (o *options) Mount(ctx context.Context, source, target, fsType string, opts, sensitive []string) (mount.Info, error) {
 	o.given = append(o.given, append(slices.Clone(opts), sensitive...))
 	return o.Mounter.Mount(ctx, source, target, fsType, opts, sensitive)
 }

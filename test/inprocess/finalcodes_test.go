@@ -55,8 +55,9 @@ func (m *failingMounter) Mounts(ctx context.Context) ([]mount.Info, error) {
 	return list, m.result(err)
 }
 
-func (m *failingMounter) Mount(ctx context.Context, source, target, fsType string, options, sensitive []string) error {
-	return m.result(m.Mounter.Mount(ctx, source, target, fsType, options, sensitive))
+func (m *failingMounter) Mount(ctx context.Context, source, target, fsType string, options, sensitive []string) (mount.Info, error) {
+	mounted, err := m.Mounter.Mount(ctx, source, target, fsType, options, sensitive)
+	return mounted, m.result(err)
 }
 
 func (m *failingMounter) Bind(ctx context.Context, source, target string, readOnly bool) error {

@@ -118,8 +118,10 @@ type overdrawn struct{ pool.Host }
 
 func (overdrawn) Available(context.Context, string) (int64, error) { return -1, nil }
 
-// blind finds no mounts at any given path.
+// blind finds no mounts.
 type blind struct{ node.Mounter }
+
+func (blind) Mounts(context.Context) ([]mount.Info, error) { return nil, nil }
 
 func (blind) At(context.Context, string) ([]mount.Info, error) { return nil, nil }
 

@@ -33,7 +33,7 @@ var layers = [][]string{
 	// Services, which hold the policy.
 	{"pkg/ephemeral"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
-	{"pkg/node/sweep", "pkg/node/trim"},
+	{"pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
 	{"pkg/node/record"},
 
 	// The parts of the controller.

@@ -134,6 +134,7 @@ config: &config
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}
     iscsiOutage: {form: duration, min: 1, max: 86400, whole: true, want: whole seconds from 1s to 24h}
     trimInterval: {form: duration, min: 0, max: 7776000, want: 'a duration of up to 90d, or 0'}
+    tuneVolumes: *bool
     logLevel: {form: word, words: [trace, debug, info, warn, warning, error], want: 'debug, info, warning or error'}
     logFormat: {form: word, words: [text, json], want: text or json}
 

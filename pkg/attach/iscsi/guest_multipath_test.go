@@ -74,7 +74,7 @@ func TestGuestMultipath(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := m.Mount(ctx, d.Path, dir, "ext4", nil, nil); err != nil {
+	if _, err := m.Mount(ctx, d.Path, dir, "ext4", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(dir+"/keep.txt", []byte("kept"), 0o600); err != nil {

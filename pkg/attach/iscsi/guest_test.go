@@ -221,7 +221,7 @@ func TestGuestDetachRefusesADiskInUse(t *testing.T) {
 			var undo func()
 			switch use {
 			case "mounted", "other namespace":
-				if err := m.Mount(ctx, d.Path, dir, "ext4", nil, nil); err != nil {
+				if _, err := m.Mount(ctx, d.Path, dir, "ext4", nil, nil); err != nil {
 					t.Fatal(err)
 				}
 				undo = func() { _ = m.Unmount(ctx, dir) }

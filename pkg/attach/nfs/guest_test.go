@@ -75,7 +75,8 @@ func (c client) mount(ctx context.Context, server string, options ...string) (st
 			c.t.Error(err)
 		}
 	})
-	return dir, c.m.Mount(ctx, d.Path, dir, "nfs", Options(options), nil)
+	_, err = c.m.Mount(ctx, d.Path, dir, "nfs", Options(options), nil)
+	return dir, err
 }
 
 func within(t *testing.T, d time.Duration) context.Context {
@@ -137,7 +138,7 @@ func TestGuestRefusals(t *testing.T) {
 		"192.0.2.77:" + share:      fault.Unavailable,  // unreachable
 	} {
 		begin := time.Now()
-		err := c.m.Mount(ctx, source, dir, "nfs", Options(nil), nil)
+		_, err := c.m.Mount(ctx, source, dir, "nfs", Options(nil), nil)
 		t.Logf("%s: %s: %v", source, time.Since(begin).Round(time.Millisecond), err)
 		if kind != nil && !errors.Is(err, kind) && !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%s: %v", source, err)

@@ -63,14 +63,24 @@ func (n *Node) Mounted(path string) (int, error) {
 }
 
 // Mount implements node.Mounter.
-func (n *Node) Mount(ctx context.Context, source, target, fsType string, options, sensitive []string) error {
+func (n *Node) Mount(ctx context.Context, source, target, fsType string, options, sensitive []string) (mount.Info, error) {
 	ended, err := failpoint.Begin(ctx, failpoint.Child, "mount")
 	if err != nil {
-		return err
+		return mount.Info{}, err
 	}
 	defer ended()
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
+	if len(mount.MountsAt(n.MountTable, target)) > 0 {
+		n.Violation("%s is a mount point already", target)
+	}
+	if err := n.mountFilesystem(ctx, source, target, fsType, options, sensitive); err != nil {
+		return mount.Info{}, err
+	}
+	return n.MountTable[len(n.MountTable)-1], nil
+}
+
+func (n *Node) mountFilesystem(ctx context.Context, source, target, fsType string, options, sensitive []string) error {
 	return n.Effect("mount "+fsType, func() error {
 		if err := ctx.Err(); err != nil {
 			return err

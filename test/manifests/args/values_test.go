@@ -140,6 +140,7 @@ var settings = map[string]forms{
 	"reconcileInterval: %s":      {`1d|2 hrs 5 mins|0.125w`, `25h|1w`},
 	"iscsiOutage: %s":            {`1.5m`, `1.5`},
 	"trimInterval: %s":           {`0|"0"|1w|90d`, `91d|-1h|weekly`},
+	"tuneVolumes: %s":            booleans,
 	"logLevel: %s":               {`DEBUG|warn`, `fatal`},
 	"logFormat: %s":              {`JSON`, `xml`},
 	"log%s: info":                {`Level`, `_level`},

@@ -105,7 +105,8 @@ func mountShare(t *testing.T, table *Table, options []string) mount.Info {
 	defer cancel()
 	dir, mounter := t.TempDir(), mount.New(run.New(table.cfg.Log))
 	must(t, table.Mount(ctx, attach.Target{Pool: "tank", Server: "203.0.113.1", Share: share}, options, func(source string) error {
-		return mounter.Mount(ctx, source, dir, "nfs", options, nil)
+		_, err := mounter.Mount(ctx, source, dir, "nfs", options, nil)
+		return err
 	}))
 	finish(t, "a write", write(dir))
 	mounts, err := mounter.At(ctx, dir)

@@ -74,7 +74,10 @@ func TestGuestForward(t *testing.T) {
 	dirs := map[string]string{}
 	for _, pool := range [][2]string{{"direct", ""}, {"stays", "203.0.113.1"}, {"four", "203.0.113.1"}, {"six", "2001:db8::1"}} {
 		dir, options := t.TempDir(), nfs.Options(nil)
-		do := func(source string) error { return mounter.Mount(t.Context(), source, dir, "nfs", options, nil) }
+		do := func(source string) error {
+			_, err := mounter.Mount(t.Context(), source, dir, "nfs", options, nil)
+			return err
+		}
 		if pool[1] == "" {
 			must(t, do("203.0.113.1:"+share))
 		} else {

@@ -1,0 +1,130 @@
+//go:build guest
+
+package cases
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+func sysfsText(t *testing.T, names ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(names...))
+	step(t, err)
+	return strings.TrimSpace(string(text))
+}
+
+// scsiDisk returns the sysfs directory of a raw block volume's disk, below any multipath map.
+func (v *vol) scsiDisk() string {
+	dir := "/sys/dev/block/" + strings.TrimSpace(machine.Sh(v.t, "stat", "--format=%Hr:%Lr", v.target()))
+	paths, err := filepath.Glob(dir + "/slaves/*")
+	if step(v.t, err); len(paths) > 0 {
+		return paths[0]
+	}
+	return dir
+}
+
+// commandsForOneMiB writes to a raw block volume, and returns the number of SCSI commands.
+func (v *vol) commandsForOneMiB() int {
+	stat := filepath.Join(v.scsiDisk(), "stat")
+	writes := func() int {
+		n, err := strconv.Atoi(strings.Fields(sysfsText(v.t, stat))[4]) // see Documentation/block/stat.rst
+		step(v.t, err)
+		return n
+	}
+	before := writes()
+	machine.Sh(v.t, "dd", "if=/dev/zero", "of="+v.target(), "bs=1M", "count=1", "oflag=direct", "conv=notrunc")
+	return writes() - before
+}
+
+func (v *vol) wantOneCommand(when string) {
+	v.t.Helper()
+	if n := v.commandsForOneMiB(); n != 1 {
+		v.t.Errorf("%s: a write of 1 MiB took %d commands", when, n)
+	}
+}
+
+func (v *vol) expandEverywhere(d *harness.Daemon, bytes int64) {
+	api, size := inV1(daemonConn{d}), &csi.CapacityRange{RequiredBytes: bytes}
+	_, err := api.ControllerExpandVolume(soon(v.t), &csi.ControllerExpandVolumeRequest{VolumeId: v.id, CapacityRange: size})
+	step(v.t, err)
+	_, err = api.NodeExpandVolume(soon(v.t), &csi.NodeExpandVolumeRequest{VolumeId: v.id, VolumePath: v.target(), CapacityRange: size})
+	step(v.t, err)
+}
+
+func (v *vol) readaheadFile() string {
+	m := mounts(v.t, v.staging())[0]
+	return fmt.Sprintf("/sys/class/bdi/%d:%d/read_ahead_kb", m.Major, m.Minor)
+}
+
+func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
+	d := ownDaemon(t, "tune", "--tune-volumes=false")
+	api := inV1(daemonConn{d})
+	disk, share, own := newBlock(t, api, "disk"), newNFS(t, api, "share"), newNFS(t, api, "own")
+	for _, v := range []*vol{disk, own, share} {
+		v.up()
+	}
+	step(t, os.WriteFile(own.readaheadFile(), []byte("256"), 0))
+	readahead := share.readaheadFile()
+	isRaised := func() bool { return sysfsText(t, readahead) == "512" }
+	if isRaised() {
+		t.Error("the readahead was raised although tuning is off")
+	}
+	t.Logf("without tuning, a write of 1 MiB takes %d commands", disk.commandsForOneMiB())
+
+	d.Args = append(d.Args, "--tune-volumes=true")
+	killAndRestart(t, d)
+	eventually(t, "the staged volumes are tuned", time.Minute, func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
+
+	disk.expandEverywhere(d, 128*mib)
+	disk.wantOneCommand("after an expansion")
+	machine.Sh(t, "ss", "--kill", "dport", "=", ":3260")
+	disk.wantOneCommand("after a reconnect")
+	scsi, err := filepath.EvalSymlinks(disk.scsiDisk() + "/device") // .../sessionN/targetH:C:T/H:C:T:L
+	step(t, err)
+	session, err := filepath.Glob(filepath.Join(scsi, "../../iscsi_session/session*"))
+	if err != nil || len(session) != 1 {
+		t.Fatalf("found the sessions %q: %v", session, err)
+	}
+	if first, most := sysfsText(t, session[0], "first_burst_len"), sysfsText(t, session[0], "max_burst_len"); first != "262144" || most != "1048576" {
+		t.Errorf("the session has bursts of %s and %s bytes", first, most)
+	}
+
+	share.nodeUnpublish()
+	share.unstage()
+	share.stage()
+	if readahead = share.readaheadFile(); !isRaised() {
+		t.Error("the stage did not raise the readahead")
+	}
+	step(t, os.WriteFile(readahead, []byte("128"), 0)) // as nfsrahead does
+	eventually(t, "the reset is repaired", time.Minute, isRaised)
+	if got := sysfsText(t, own.readaheadFile()); got != "256" {
+		t.Errorf("the user's readahead became %s", got)
+	}
+	for _, v := range []*vol{disk, own, share} {
+		v.down()
+	}
+}
+
+func TestMultipathMapKeepsItsRequestSize(t *testing.T) {
+	claimAllDisks(t)
+	v := newBlock(t, newAPI(), "tuned-map")
+	v.up()
+	if !strings.Contains(v.scsiDisk(), "/slaves/") {
+		t.Fatal("multipathd did not claim the disk")
+	}
+	v.wantOneCommand("after the stage")
+	v.expandEverywhere(host.Daemon, 128*mib) // multipathd reloads the map
+	v.wantOneCommand("after an expansion")
+	v.down()
+}
