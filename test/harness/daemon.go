@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -72,6 +73,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	d.cmd = exec.Command(binary, append([]string{"serve", "--log-level", "debug"}, d.flags()...)...)
 	d.cmd.Env = append(os.Environ(), d.Env...)
+	logged := len(d.Log())
 	d.cmd.Stdout, d.cmd.Stderr = &d.log, &d.log
 	if err := d.cmd.Start(); err != nil {
 		return fmt.Errorf("start the daemon (build it with `make build`): %w", err)
@@ -81,7 +83,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if d.conn, err = grpc.NewClient(d.Endpoint(), grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
 		return err
 	}
-	return d.waitReady(ctx)
+	return d.waitReady(ctx, logged)
 }
 
 // flags returns the flags shared by the daemon and the other tarn commands.
@@ -108,12 +110,12 @@ func (d *Daemon) Command(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// waitReady waits until the daemon is ready or exits.
-func (d *Daemon) waitReady(ctx context.Context) error {
+// waitReady waits until the daemon is ready or exits. Its log starts at the offset logged.
+func (d *Daemon) waitReady(ctx context.Context, logged int) error {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.ReadyTimeout, readyTimeout))
 	defer cancel()
 	ready := make(chan error, 1)
-	go func() { ready <- waitReady(ctx, d.conn) }()
+	go func() { ready <- waitReady(ctx, d.conn, func() string { return d.Log()[logged:] }) }()
 	select {
 	case err := <-ready:
 		return err
@@ -125,11 +127,17 @@ func (d *Daemon) waitReady(ctx context.Context) error {
 
 // waitReady calls Probe until it succeeds. It backs off to avoid slowing down the daemon on
 // an emulated processor.
-func waitReady(ctx context.Context, conn *grpc.ClientConn) error {
+//
+// A controller is ready before its first reconcile has swept the pools and updated the metrics. If
+// the debug log shows that reconcile, waitReady also waits for its end.
+func waitReady(ctx context.Context, conn *grpc.ClientConn, log func() string) error {
 	for began := time.Now(); ; {
 		_, err := csiv0.NewIdentityClient(conn).Probe(ctx, &csiv0.ProbeRequest{}, grpc.WaitForReady(true))
 		if err == nil {
-			return nil
+			if text := log(); !strings.Contains(text, "reconcile began") || strings.Contains(text, "reconcile ended") {
+				return nil
+			}
+			err = errors.New("the first reconcile has not ended")
 		}
 		timer := time.NewTimer(min(max(20*time.Millisecond, time.Since(began)/8), time.Second))
 		select {

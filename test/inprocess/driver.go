@@ -99,14 +99,14 @@ func Start(t testing.TB, change ...func(*Parts)) *Driver {
 	return d
 }
 
-// startTimeout limits the wait for readiness. An injected fault may keep the driver from
+// startTimeout limits the wait for the first reconcile. An injected fault may keep the driver from
 // ever becoming ready.
 const startTimeout = 5 * time.Second
 
 func (d *Driver) waitStarted() {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	for pause := time.Millisecond; d.Volumes.Ready() != nil; pause = min(2*pause, 100*time.Millisecond) {
+	for pause := time.Millisecond; d.Volumes.Ready() != nil || d.Volumes.Reconciler().Last().Rounds == 0; pause = min(2*pause, 100*time.Millisecond) {
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
