@@ -16,8 +16,10 @@ import (
 // from ZFS.
 type Index struct {
 	mu sync.Mutex
-	// loaded is false until the pool was read once.
+	// loaded is false until the pool's snapshots were read once. expected is not nil while a
+	// reconcile is reading them for the first time.
 	loaded    bool
+	expected  chan struct{}
 	snapshots trackedMap[volume.SnapshotID, Location]
 	// names maps the orchestrator's snapshot names to IDs. It excludes group members.
 	names trackedMap[string, volume.SnapshotID]
@@ -86,6 +88,21 @@ func (x *Index) Load(layout record.Layout, l Listing) []record.HiddenSnapshot {
 	x.incoming.replace(c.incoming)
 	x.loaded = true
 	return hidden
+}
+
+// Preload is like Load for a listing that lacks the snapshots, so that calls can use the tombstones
+// and clones early. It does nothing if the index is loaded.
+func (x *Index) Preload(layout record.Layout, l Listing) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.loaded {
+		return
+	}
+	c, _ := l.classify(layout)
+	x.tombstones.merge(c.tombstones)
+	x.origins.merge(c.origins)
+	x.copies.merge(c.copies)
+	x.incoming.merge(c.incoming)
 }
 
 // Reset makes lookups fail until the next load.

@@ -30,6 +30,12 @@ func (m *trackedMap[K, V]) markChanged(key K) {
 }
 
 func (m *trackedMap[K, V]) replace(listed map[K]V) {
+	m.merge(listed)
+	m.changed = nil
+}
+
+// merge is like replace, but keeps tracking.
+func (m *trackedMap[K, V]) merge(listed map[K]V) {
 	for key := range m.changed {
 		if value, ok := m.entries[key]; ok {
 			listed[key] = value
@@ -37,5 +43,5 @@ func (m *trackedMap[K, V]) replace(listed map[K]V) {
 			delete(listed, key)
 		}
 	}
-	m.entries, m.changed = listed, nil
+	m.entries = listed
 }

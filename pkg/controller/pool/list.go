@@ -14,26 +14,40 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// ReadIndex loads a pool's snapshots and tombstones into the pool's index. It returns the hidden
-// snapshots, which the driver creates for clones and copies. The caller must call Index.Begin
-// before it lists the children or updates the cache, or concurrent changes are lost.
-func (p *Pool) ReadIndex(ctx context.Context, from listing.ZFS, children index.Listing) ([]record.HiddenSnapshot, error) {
-	l, err := op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) (index.Listing, error) {
-		snapshots, err := from.Snapshots(ctx, p.Parent)
-		if err != nil {
-			return index.Listing{}, WrapParentError(err, "list the snapshots of pool %q", p.Name)
-		}
+// AddHidden returns the listing of the pool's children, with the tombstones and unfinished copies added.
+func (p *Pool) AddHidden(ctx context.Context, from listing.ZFS, l index.Listing) (index.Listing, error) {
+	return op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) (index.Listing, error) {
 		tombstones, err := p.listHidden(ctx, from.Children, record.TombstoneDir)
 		if err != nil {
 			return index.Listing{}, err
 		}
 		incoming, err := p.listHidden(ctx, from.Children, record.IncomingDir)
-		return index.Listing{Volumes: children.Volumes, Snapshots: snapshots, Tombstones: slices.Concat(tombstones, children.Tombstones), Incoming: incoming}, err
+		return index.Listing{Volumes: l.Volumes, Tombstones: slices.Concat(tombstones, l.Tombstones), Incoming: incoming}, err
+	})
+}
+
+// ReadIndex loads the result of AddHidden and the pool's snapshots into the pool's index. It returns
+// the hidden snapshots, which the driver creates for clones and copies. The caller must call
+// Index.Begin before it lists the children or updates the cache, or concurrent changes are lost.
+func (p *Pool) ReadIndex(ctx context.Context, from listing.ZFS, l index.Listing) (_ []record.HiddenSnapshot, err error) {
+	l.Snapshots, err = op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
+		list, err := from.Snapshots(ctx, p.Parent)
+		return list, WrapParentError(err, "list the snapshots of pool %q", p.Name)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return p.Index.Load(p.Layout, l), nil
+}
+
+// AwaitSnapshots calls Index.Await for the named pools, which must be configured.
+func (s *Set) AwaitSnapshots(ctx context.Context, pools ...string) error {
+	for _, name := range pools {
+		if err := s.pools[name].Index.Await(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ListHidden lists the children of dir, which is TombstoneDir or IncomingDir. It returns

@@ -72,6 +72,11 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 	if err := c.checkMountOptions(ctx); err != nil {
 		return volume.Volume{}, err
 	}
+	if from != nil && from.snapshot != "" {
+		if err := pr.pools.AwaitSnapshots(ctx, from.volume.Pool); err != nil {
+			return volume.Volume{}, err
+		}
+	}
 	spec := op.Spec{What: "CreateVolume"}
 	switch {
 	case c.isFullCopy():

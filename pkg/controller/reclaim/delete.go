@@ -27,6 +27,9 @@ func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
 	}
 	// Cancel a copy that is still running for this volume.
 	rc.pools.Find(id.Pool).Index.CancelCopy(id)
+	if err := rc.pools.AwaitSnapshots(ctx, id.Pool); err != nil {
+		return err
+	}
 	return rc.pools.Change(op.Spec{What: "DeleteVolume"}, id).Do(ctx, func(ctx context.Context) error {
 		p, r, err := rc.pools.LoadForRemoval(ctx, id)
 		if fault.Kind(err) == fault.NotFound {

@@ -3,7 +3,8 @@
 //
 // [Reconciler] is the only type besides its [Config]. [Reconciler.Run] is the background loop, and
 // [Reconciler.Reconcile] is one round. A round opens each pool, unlocks and exports its volumes,
-// reloads its index and sweeps it. The round then removes stray exports. Rounds must not overlap.
+// reloads its index and sweeps it. Once all pools are exported, the round removes stray exports, and
+// the driver is ready. Rounds must not overlap.
 //
 // A Reconciler owns the result of the last round and the driver's readiness, under one mutex. It
 // also remembers the KMS outages that keep volumes locked, and the errors and foreign exports that

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
@@ -24,15 +25,25 @@ func newListings(z listing.ZFS, pools *pool.Set) map[*pool.Pool]*listing.Cache {
 }
 
 // updateListings discards the cached listings that may be stale. The round must already track
-// the changes of calls.
-func (rc *Reconciler) updateListings(ctx context.Context) {
+// the changes of calls, and must call the result before it lists the snapshots of a pool.
+func (rc *Reconciler) updateListings(ctx context.Context) (beforeSnapshots func(*pool.Pool)) {
 	// A cached listing is as old as the events, so the indexes must keep every change from now on.
 	for p := range rc.listings {
 		p.Index.Begin()
 	}
-	hadErrors, queue := rc.Last().HasExportErrors(), rc.readEvents(ctx)
+	events := sync.OnceValue(func() []zfs.Event { return rc.readEvents(ctx) })
+	update := func(p *pool.Pool) { rc.listings[p].Update(events(), p.CountChanges()) }
+	if !slices.ContainsFunc(rc.pools.All(), func(p *pool.Pool) bool { return p.Err() == nil }) {
+		// Nodes may be waiting for their exports, so read the events after those. The next round can
+		// then keep the listing of snapshots.
+		for _, cache := range rc.listings {
+			cache.Empty()
+		}
+		return update
+	}
+	hadErrors := rc.Last().HasExportErrors()
 	for p, cache := range rc.listings {
-		cache.Update(queue, p.CountChanges())
+		update(p)
 		if p.Err() != nil {
 			cache.Empty()
 		}
@@ -41,13 +52,12 @@ func (rc *Reconciler) updateListings(ctx context.Context) {
 			cache.ForgetDatasets()
 		}
 	}
+	return func(*pool.Pool) {}
 }
 
-// readEvents returns nil if the events are unknown. It starts no process while no pool is open,
-// because nothing is cached then, and nodes may be waiting for their exports.
+// readEvents returns nil if the events are unknown.
 func (rc *Reconciler) readEvents(ctx context.Context) []zfs.Event {
-	isOpen := func(p *pool.Pool) bool { return p.Err() == nil }
-	if rc.cfg.Events == nil || !slices.ContainsFunc(rc.pools.All(), isOpen) {
+	if rc.cfg.Events == nil {
 		return nil
 	}
 	defer rc.heartbeat.Beat()

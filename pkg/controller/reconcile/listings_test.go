@@ -43,7 +43,7 @@ func (q *queue) post(operation, dataset string) {
 // listings counts the listings of datasets and snapshots.
 type listings struct {
 	pool.ZFS
-	count atomic.Int32
+	count, snapshots atomic.Int32
 }
 
 func (l *listings) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
@@ -53,6 +53,7 @@ func (l *listings) Children(ctx context.Context, parent string) ([]zfs.Dataset, 
 
 func (l *listings) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	l.count.Add(1)
+	l.snapshots.Add(1)
 	return l.ZFS.Snapshots(ctx, parent)
 }
 
@@ -133,10 +134,15 @@ func TestUnreadableEventsMakeEachReconcileList(t *testing.T) {
 	h.wantListing("in the second round", true)
 }
 
-func TestFirstReconcileReadsNoEvents(t *testing.T) {
+func TestFirstReconcileReadsEventsAfterTheExports(t *testing.T) {
 	h := newIdleHost(t)
-	h.queue.afterRead = func() { t.Error("reading the events delays the first exports") }
-	h.Start()
+	h.queue.afterRead = func() { h.WantOpened("worker-a") }
+	h.PowerCycle()
+	h.listed.snapshots.Store(0)
+	rig.Must(t, h.Reconcile(t.Context()))
+	if h.listed.snapshots.Load() > 0 {
+		t.Error("the second round lists the snapshots again")
+	}
 }
 
 // failingExporter fails to export while broken is set.

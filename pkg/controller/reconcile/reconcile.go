@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +22,11 @@ import (
 // Reconcile runs one pass that updates the kernel's exports to match the stored
 // publications. The returned error lists every unusable pool and server. A failure that
 // affects only one volume is logged and not returned.
-func (rc *Reconciler) Reconcile(ctx context.Context) error {
+func (rc *Reconciler) Reconcile(ctx context.Context) error { return rc.reconcile(ctx, func() {}) }
+
+// reconcile calls restored once the exports are correct. The listings of snapshots, which can take
+// minutes, may still be running then.
+func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 	state := newRound(rc.publisher.ReadTables(ctx))
 	rc.heartbeat.Beat()
 	var errs []error
@@ -38,46 +43,19 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error {
 	rc.servers = none
 	rc.mu.Unlock()
 	defer rc.pools.TrackChanges()()
-	rc.updateListings(ctx)
-	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
-	complete := true
-	var mu sync.Mutex
-	var group sync.WaitGroup
+	state.beforeSnapshots = rc.updateListings(ctx)
+	// Each pool lists its snapshots as soon as it is restored, whatever the other pools do.
+	var restoring, indexing sync.WaitGroup
+	restoring.Add(len(rc.pools.All()))
 	for _, p := range rc.pools.All() {
-		group.Go(func() {
-			if away, stale := rc.isAway(ctx, p); away {
-				mu.Lock()
-				defer mu.Unlock()
-				complete = complete && stale
-				return
-			}
-			records, err := rc.reconcilePool(ctx, p, state)
-			state.recordPool(p.Name, records, err)
-			state.recordMissingKeys(p, records)
-			mu.Lock()
-			defer mu.Unlock()
-			if err := errors.Join(err, rc.publisher.ClaimDamaged(ctx, records, known)); err != nil {
-				errs = append(errs, err)
-				complete = false
-			}
-			for _, rec := range records {
-				known[rec.UUID], listed[rec.ID] = rec, true
-			}
-		})
+		indexing.Go(func() { rc.reconcilePool(ctx, p, state, sync.OnceFunc(restoring.Done)) })
 	}
-	group.Wait()
-	if complete {
-		state.lost = rc.pools.Publications().Prune(func(id volume.ID) bool { return listed[id] })
-	}
-	rc.removeStray(ctx, state, known, complete)
-	rc.reportForeign(ctx)
-	rc.heartbeat.Beat()
-	var holders []*record.Volume
-	for _, p := range rc.pools.All() {
-		holders = slices.Concat(holders, state.records[p.Name], p.Index.ListTombstones())
-	}
-	rc.keys.Probe(ctx, holders)
-	rc.heartbeat.Beat()
+	restoring.Wait()
+	rc.finishRestore(ctx, state)
+	restored()
+	indexing.Wait()
+	errs = slices.AppendSeq(append(errs, state.unclaimed...), maps.Values(state.errs))
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
 	err := errors.Join(errs...)
 	rc.storeResult(ctx, state, err)
@@ -85,19 +63,75 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error {
 	return err
 }
 
-// reconcilePool opens the pool and exports its published volumes. Once the volumes have been
-// listed, reconcilePool returns all of them, even if a later step fails.
+// finishRestore runs the steps that need the volumes of all pools.
+func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
+	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
+	complete := !state.unread.Load()
+	var holders []*record.Volume
+	for _, p := range rc.pools.All() {
+		records := state.records[p.Name]
+		if err := rc.publisher.ClaimDamaged(ctx, records, known); err != nil {
+			state.unclaimed, complete = append(state.unclaimed, err), false
+		}
+		for _, rec := range records {
+			known[rec.UUID], listed[rec.ID] = rec, true
+		}
+		holders = slices.Concat(holders, records, p.Index.ListTombstones())
+	}
+	if complete {
+		state.lost = rc.pools.Publications().Prune(func(id volume.ID) bool { return listed[id] })
+	}
+	rc.removeStray(ctx, state, known, complete)
+	rc.reportForeign(ctx)
+	rc.heartbeat.Beat()
+	rc.keys.Probe(ctx, holders)
+	rc.heartbeat.Beat()
+}
+
+// reconcilePool opens the pool and exports its published volumes. It then calls restored, lists the
+// snapshots and sweeps the pool. It also calls restored if it skips the pool or fails.
 //
 // The operation timeout applies to opening the pool. The listing timeout, which can be
 // longer, applies to each listing.
-func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *round) ([]*record.Volume, error) {
+func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *round, restored func()) {
+	defer restored()
+	if away, stale := rc.isAway(ctx, p); away {
+		if !stale {
+			state.unread.Store(true)
+		}
+		return
+	}
 	before := p.ImportState()
 	one, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
 	if err := p.Open(one); err != nil {
-		return nil, p.HandlePoolTimeout(err)
+		state.recordPool(p, nil, p.HandlePoolTimeout(err))
+		return
 	}
 	rc.heartbeat.Beat()
+	datasets, err := rc.restorePool(ctx, p, before, state)
+	if state.recordPool(p, datasets.Volumes, err); err != nil {
+		return
+	}
+	p.Index.Preload(p.Layout, datasets)
+	indexed := p.Index.Expect()
+	restored()
+	state.beforeSnapshots(p)
+	listCtx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
+	defer cancel()
+	hidden, err := p.ReadIndex(listCtx, rc.listings[p], datasets)
+	indexed()
+	if err != nil {
+		state.recordPoolError(p, p.HandleListTimeout(ctx, err))
+		return
+	}
+	rc.heartbeat.Beat()
+	rc.reclaimer.Sweep(ctx, p, hidden)
+}
+
+// restorePool exports the published volumes of an open pool, and returns its datasets. Once the
+// volumes have been listed, the result has all of them, even if a later step fails.
+func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool.ImportState, state *round) (index.Listing, error) {
 	listCtx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
 	early := rc.newEarlyTargets(p, state)
@@ -105,25 +139,23 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 	children, err := op.Get(listCtx, rc.pools.Read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return p.ListChildren(ctx, read) })
 	if err != nil {
 		early.finish(ctx)
-		return nil, p.HandleListTimeout(ctx, err)
+		return index.Listing{}, p.HandleListTimeout(ctx, err)
 	}
 	rc.heartbeat.Beat()
-	records := children.Volumes
-	err = rc.unlockAndExport(ctx, p, early.others(records), state)
+	err = rc.unlockAndExport(ctx, p, early.others(children.Volumes), state)
 	early.finish(ctx)
 	if err != nil {
-		return records, err
+		return children, err
 	}
-	rc.recordRestored(ctx, p, before, records, state)
+	rc.recordRestored(ctx, p, before, children.Volumes, state)
 	listCtx, cancel = context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
-	hidden, err := p.ReadIndex(listCtx, rc.listings[p], children)
+	all, err := p.AddHidden(listCtx, rc.listings[p], children)
 	if err != nil {
-		return records, p.HandleListTimeout(ctx, err)
+		return children, p.HandleListTimeout(ctx, err)
 	}
 	rc.heartbeat.Beat()
-	rc.reclaimer.Sweep(ctx, p, hidden)
-	return records, nil
+	return all, nil
 }
 
 // reconcileVolumes exports the published volumes of a pool. It logs and skips damaged

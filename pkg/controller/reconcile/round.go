@@ -3,6 +3,7 @@ package reconcile
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -19,6 +20,12 @@ type round struct {
 	before, after map[string]publish.Table
 	// unwanted counts the stray exports that could not be removed, by protocol.
 	unwanted map[string]int
+	// unread is true if the volumes of a pool may be missing from records.
+	unread atomic.Bool
+	// unclaimed holds the errors of ClaimDamaged.
+	unclaimed []error
+	// beforeSnapshots is the result of updateListings.
+	beforeSnapshots func(*pool.Pool)
 
 	mu         sync.Mutex
 	records    map[string][]*record.Volume // by pool
@@ -50,11 +57,22 @@ func (r *round) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
 	p.SetLocked(locked)
 }
 
-// recordPool stores the result of reconcilePool.
-func (r *round) recordPool(name string, records []*record.Volume, err error) {
+// recordPool stores the volumes of a pool, and the reason why they could not be restored.
+func (r *round) recordPool(p *pool.Pool, records []*record.Volume, err error) {
+	if err != nil {
+		r.unread.Store(true)
+	}
+	r.recordMissingKeys(p, records)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.records[name], r.errs[name] = records, err
+	r.records[p.Name], r.errs[p.Name] = records, err
+}
+
+// recordPoolError stores an error that occurred after the pool's volumes were restored.
+func (r *round) recordPoolError(p *pool.Pool, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.errs[p.Name] = err
 }
 
 func (r *round) recordExportError(uuid string, err error) {

@@ -54,10 +54,9 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	retry := startInterval
 	for {
 		seen := rc.poolStates(ctx)
-		err := rc.Reconcile(ctx)
-		rc.mu.Lock()
-		rc.started = true
-		rc.mu.Unlock()
+		rc.cfg.Log.Debug("reconcile began")
+		err := rc.reconcile(ctx, rc.markStarted)
+		rc.cfg.Log.WithField("took", rc.Last().Took.String()).Debug("reconcile ended")
 		pause := rc.cfg.ReconcileInterval
 		if rc.logOnce.IsNewError("reconcile", err) {
 			rc.cfg.Log.WithError(err).Warn("reconcile failed")
@@ -80,6 +79,12 @@ func (rc *Reconciler) Run(ctx context.Context) {
 			retry = startInterval
 		}
 	}
+}
+
+func (rc *Reconciler) markStarted() {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	rc.started = true
 }
 
 // waitForChange sleeps for the given duration. It returns early if a pool's state changes, if a
@@ -130,7 +135,8 @@ func (rc *Reconciler) poolStates(ctx context.Context) string {
 
 // Ready returns nil if at least one pool and one protocol are working. It tolerates partial
 // failures, because an orchestrator stops calling an unready driver and might restart it.
-// Ready uses the result of the last reconcile, so it never blocks.
+// Ready never blocks. It first returns nil when the exports are restored, which is before the
+// snapshots are listed.
 func (rc *Reconciler) Ready() error {
 	rc.mu.Lock()
 	started, err := rc.started, rc.servers

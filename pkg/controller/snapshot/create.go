@@ -36,6 +36,10 @@ func (s *Store) Create(ctx context.Context, name, volumeID string, parameters ma
 		return volume.Snapshot{}, err
 	}
 	id := volume.SnapshotID{Volume: vid, Component: volume.NameComponent(name)}
+	// The name must be free in all pools.
+	if err := s.pools.AwaitSnapshots(ctx, s.pools.Names()...); err != nil {
+		return volume.Snapshot{}, err
+	}
 	return op.Get(ctx, s.lockSnapshot("CreateSnapshot", id), func(ctx context.Context) (volume.Snapshot, error) {
 		snap, err := s.takeSnapshot(ctx, id, name)
 		if err != nil {

@@ -22,6 +22,9 @@ func (s *Store) Delete(ctx context.Context, snapshotID string) error {
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
+	if err := s.pools.AwaitSnapshots(ctx, id.Volume.Pool); err != nil {
+		return err
+	}
 	return s.lockSnapshot("DeleteSnapshot", id).Do(ctx, func(ctx context.Context) error {
 		p, snap, err := s.findSnapshotToDelete(ctx, id)
 		if snap == nil || err != nil {

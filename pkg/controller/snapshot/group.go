@@ -36,6 +36,10 @@ func (s *Store) CreateGroup(ctx context.Context, name string, volumeIDs []string
 		return volume.Group{}, err
 	}
 	id := volume.GroupID{Pool: ids[0].Pool, Component: volume.NameComponent(name)}
+	// The name must be free in all pools.
+	if err := s.pools.AwaitSnapshots(ctx, s.pools.Names()...); err != nil {
+		return volume.Group{}, err
+	}
 	return op.Get(ctx, s.lockGroup("CreateVolumeGroupSnapshot", id, ids), func(ctx context.Context) (volume.Group, error) {
 		g, err := s.takeGroup(ctx, id, name, ids)
 		if err != nil {
@@ -271,6 +275,9 @@ func (s *Store) indexExistingGroup(ctx context.Context, p *pool.Pool, id volume.
 func (s *Store) GetGroup(ctx context.Context, groupID string, snapshotIDs []string) (volume.Group, error) {
 	id, err := s.pools.ParseGroupID(groupID)
 	if err != nil {
+		return volume.Group{}, err
+	}
+	if err := s.pools.AwaitSnapshots(ctx, id.Pool); err != nil {
 		return volume.Group{}, err
 	}
 	return op.Get(ctx, s.pools.Read("GetVolumeGroupSnapshot", id.Pool), func(ctx context.Context) (volume.Group, error) {

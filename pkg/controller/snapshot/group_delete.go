@@ -22,6 +22,9 @@ func (s *Store) DeleteGroup(ctx context.Context, groupID string, snapshotIDs []s
 	if err != nil {
 		return fault.IgnoreNotFound(err)
 	}
+	if err := s.pools.AwaitSnapshots(ctx, id.Pool); err != nil {
+		return err
+	}
 	volumes, err := s.groupVolumes(id, snapshotIDs)
 	if err != nil || len(volumes) == 0 {
 		return err

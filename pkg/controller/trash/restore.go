@@ -79,6 +79,9 @@ func (b *Bin) Restore(ctx context.Context, e report.TrashEntry) (Restored, error
 	if err != nil {
 		return Restored{}, err
 	}
+	if err := b.pools.AwaitSnapshots(ctx, p.Name); err != nil {
+		return Restored{}, err
+	}
 	return op.Get(ctx, locked, func(ctx context.Context) (Restored, error) {
 		r, err := b.readTrashed(ctx, p, e)
 		if r == nil {
