@@ -43,6 +43,7 @@ type subject interface {
 	Mounts(ctx context.Context) (map[string]string, error)
 	KeysMissing(ctx context.Context, parent string) (map[string]bool, error)
 	KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyState, error)
+	KeyStatesOf(ctx context.Context, names []string) (map[string]zfs.KeyState, error)
 	LoadKey(ctx context.Context, root string, key []byte) error
 	CheckKey(ctx context.Context, root string, key []byte) error
 	UnloadKey(ctx context.Context, root string) error

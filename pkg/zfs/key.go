@@ -52,13 +52,29 @@ func (c *Client) KeyStates(ctx context.Context, parent string) (map[string]KeySt
 	if err != nil {
 		return nil, err
 	}
+	states := keyStates(list)
+	delete(states, parent)
+	return states, nil
+}
+
+// KeyStatesOf is like KeyStates, but reads only the named datasets. It fails if one of them does
+// not exist.
+func (c *Client) KeyStatesOf(ctx context.Context, names []string) (map[string]KeyState, error) {
+	if len(names) == 0 {
+		return map[string]KeyState{}, nil // zfs would read all pools
+	}
+	list, err := c.get(ctx, query{names: names, properties: "encryptionroot,keystatus"})
+	return keyStates(list), err
+}
+
+func keyStates(list []Dataset) map[string]KeyState {
 	states := map[string]KeyState{}
 	for _, d := range list {
-		if root := d.EncryptionRoot(); root != "" && d.Name != parent {
+		if root := d.EncryptionRoot(); root != "" {
 			states[d.Name] = KeyState{Root: root, Loaded: !d.KeyMissing()}
 		}
 	}
-	return states, nil
+	return states
 }
 
 // LoadKey loads the key of an encryption root, or returns ErrWrongKey. If a key is already

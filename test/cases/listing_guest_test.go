@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -86,6 +87,38 @@ func TestCachedListingsFollowTheEvents(t *testing.T) {
 		if counted.children != c.children || counted.snapshots != c.snapshots {
 			t.Errorf("after zfs %s, the cache listed datasets %d times and snapshots %d times; the last events are %+v",
 				c.command, counted.children, counted.snapshots, queue[max(0, len(queue)-3):])
+		}
+	}
+}
+
+// The cache reports each command that can free a tombstone, and ignores the snapshots of live volumes.
+func TestTombstoneChangesFollowTheEvents(t *testing.T) {
+	client, err := zfs.New(run.New(quiet.Logger()), time.Minute)
+	step(t, err)
+	top := host.Pool.Name + "/swept"
+	parent := top + "/csi"
+	tombstone := parent + "/" + record.TombstoneDir + "/v"
+	machine.Sh(t, "zfs", "create", "-p", "-u", tombstone)
+	t.Cleanup(func() { machine.Sh(t, "zfs", "destroy", "-R", top) })
+	cache := listing.New(client, parent)
+	for _, c := range []struct {
+		command string // P is the parent, T is the dataset above it, and V is the tombstone
+		changed bool
+	}{
+		{"snapshot V@hourly", true},
+		{"snapshot P@hourly", false},
+		{"hold backup V@hourly", true},
+		{"release backup V@hourly", true},
+		{"clone -o canmount=off V@hourly T/clone", true},
+		{"destroy T/clone", true},
+		{"destroy P@hourly", false},
+		{"destroy V@hourly", true},
+	} {
+		machine.Sh(t, "zfs", strings.Fields(strings.NewReplacer(" P", " "+parent, " T", " "+top, " V", " "+tombstone).Replace(c.command))...)
+		queue, err := client.Events(soon(t))
+		step(t, err)
+		if cache.Update(queue, 0); cache.TakeTombstoneChanges() != c.changed {
+			t.Errorf("after zfs %s, want a change: %t; the last events are %+v", c.command, c.changed, queue[max(0, len(queue)-3):])
 		}
 	}
 }

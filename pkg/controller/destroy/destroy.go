@@ -33,12 +33,19 @@ type Destroyer struct {
 	pools *pool.Set
 	keys  *keyring.Keyring
 
+	// held has, for each pool, the keys of the tombstones that CleanTombstones found to have snapshots
+	// that must be kept. Only the reconcile of that pool uses the inner map.
+	held    map[*pool.Pool]map[string]bool
 	logOnce op.LogOnce
 }
 
 // New returns a Destroyer.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Destroyer {
-	return &Destroyer{cfg: cfg, pools: pools, keys: keys}
+	ds := &Destroyer{cfg: cfg, pools: pools, keys: keys, held: map[*pool.Pool]map[string]bool{}}
+	for _, p := range pools.All() {
+		ds.held[p] = map[string]bool{}
+	}
+	return ds
 }
 
 // DeleteCopy removes the volume's unfinished copy, if any.

@@ -14,9 +14,14 @@ import (
 
 // CleanTombstones destroys the datasets of deleted volumes (tombstones) that the driver no
 // longer needs. Other tools might have created snapshots of these datasets, so it first
-// lists the snapshots of all tombstones.
-func (ds *Destroyer) CleanTombstones(ctx context.Context, p *pool.Pool) error {
-	free := p.Index.UnusedTombstones()
+// lists the snapshots of all tombstones. Unless changed is true, it skips the tombstones that
+// such snapshots kept in the previous call.
+func (ds *Destroyer) CleanTombstones(ctx context.Context, p *pool.Pool, changed bool) error {
+	free, held := p.Index.UnusedTombstones(), ds.held[p]
+	if changed {
+		clear(held)
+	}
+	maps.DeleteFunc(free, func(key, _ string) bool { return held[key] })
 	if len(free) == 0 {
 		return nil
 	}
@@ -37,7 +42,7 @@ func (ds *Destroyer) CleanTombstones(ctx context.Context, p *pool.Pool) error {
 			ds.DestroyUnusedTombstones(ctx, p, key)
 			return nil
 		})
-		if !errors.Is(err, errHeld) && ds.logOnce.IsNewError(dataset, err) {
+		if held[key] = errors.Is(err, errHeld); !held[key] && ds.logOnce.IsNewError(dataset, err) {
 			ds.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
 		}
 	}

@@ -19,7 +19,7 @@ type ZFS interface {
 }
 
 // Cache implements ZFS for one parent dataset and the datasets below it. Callers must not change
-// the slices that it returns.
+// the slices and maps that it returns.
 type Cache struct {
 	zfs    ZFS
 	parent string
@@ -32,6 +32,9 @@ type Cache struct {
 	// The maps are keyed by the listed dataset. They are replaced, never cleared, so that a listing
 	// that was running meanwhile ends up in the discarded map.
 	children, snapshots map[string][]zfs.Dataset
+	keys                map[string]map[string]zfs.KeyState
+	// unswept is the next result of TakeTombstoneChanges.
+	unswept bool
 }
 
 // New returns an empty cache.
@@ -72,15 +75,26 @@ func (c *Cache) Update(queue []zfs.Event, calls uint64) {
 	}
 	for _, e := range events {
 		c.discard(staleAfter(e, c.parent, c.isOwnSnapshot))
+		c.unswept = c.unswept || affectsTombstones(e, c.parent)
 	}
 	if c.calls = calls; len(queue) > 0 {
 		c.lastEvent = queue[len(queue)-1].ID
 	}
 }
 
+// TakeTombstoneChanges reports whether a tombstone or one of its dependents may have changed since
+// the previous call.
+func (c *Cache) TakeTombstoneChanges() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	changed := c.unswept
+	c.unswept = false
+	return changed
+}
+
 func (c *Cache) discard(what scope) {
 	if what >= datasets {
-		c.children = map[string][]zfs.Dataset{}
+		c.children, c.keys, c.unswept = map[string][]zfs.Dataset{}, map[string]map[string]zfs.KeyState{}, true
 	}
 	if what == everything {
 		c.snapshots, c.emptied = map[string][]zfs.Dataset{}, time.Now()
@@ -93,18 +107,29 @@ func (c *Cache) isOwnSnapshot(name string) bool {
 
 // Children implements ZFS.
 func (c *Cache) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
-	return c.read(&c.children, parent, func() ([]zfs.Dataset, error) { return c.zfs.Children(ctx, parent) })
+	return read(c, &c.children, parent, func() ([]zfs.Dataset, error) { return c.zfs.Children(ctx, parent) })
 }
 
 // Snapshots implements ZFS, but omits the snapshots of other tools.
 func (c *Cache) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
-	return c.read(&c.snapshots, parent, func() ([]zfs.Dataset, error) {
+	return read(c, &c.snapshots, parent, func() ([]zfs.Dataset, error) {
 		list, err := c.zfs.Snapshots(ctx, parent)
 		return slices.Clone(slices.DeleteFunc(list, isUnrelated)), err // the clone releases the unused memory
 	})
 }
 
-func (c *Cache) read(field *map[string][]zfs.Dataset, parent string, list func() ([]zfs.Dataset, error)) ([]zfs.Dataset, error) {
+// KeyStates keeps the result of list for as long as that of Children. Loading or unloading a key
+// posts no event, so only the encryption roots are current if cached is true.
+func (c *Cache) KeyStates(list func() (map[string]zfs.KeyState, error)) (states map[string]zfs.KeyState, cached bool, err error) {
+	cached = true
+	states, err = read(c, &c.keys, c.parent, func() (map[string]zfs.KeyState, error) {
+		cached = false
+		return list()
+	})
+	return states, cached, err
+}
+
+func read[T any](c *Cache, field *map[string]T, parent string, list func() (T, error)) (T, error) {
 	c.mu.Lock()
 	listings := *field
 	found, cached := listings[parent]
@@ -114,7 +139,7 @@ func (c *Cache) read(field *map[string][]zfs.Dataset, parent string, list func()
 	}
 	found, err := list()
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -108,6 +108,32 @@ func TestEventsInvalidateListings(t *testing.T) {
 	}
 }
 
+func TestEventsThatChangeTombstones(t *testing.T) {
+	const moved, hidden = parent + "/" + record.TombstoneDir + "/v", parent + "/" + record.TombstonePrefix + "v"
+	for e, want := range map[zfs.Event]bool{
+		history("snapshot", parent+"/v@daily", ""):   false,
+		history("destroy", parent+"/v@hourly", ""):   false,
+		history("set", "tank/elsewhere", "atime=on"): false,
+
+		{ID: "next", Class: zfs.HistoryEvent, Pool: "other", Operation: "destroy", Dataset: "other/a"}: false,
+
+		history("destroy", moved+"@hourly", ""):  true,
+		history("release", hidden+"@hourly", ""): true,
+		history("destroy", "tank/clone", ""):     true,
+		history("clone", "tank/clone", ""):       true,
+		history("create", parent+"/w", ""):       true,
+	} {
+		r := newRig(t)
+		r.TakeTombstoneChanges()
+		r.queue = append(r.queue, e)
+		r.Update(r.queue, 0)
+		r.Update(r.queue, 0) // the first round has failed before its sweep
+		if got := r.TakeTombstoneChanges(); got != want || r.TakeTombstoneChanges() {
+			t.Errorf("%+v: got %t, or the change is reported twice", e, got)
+		}
+	}
+}
+
 func TestLostEventsInvalidateEverything(t *testing.T) {
 	r := newRig(t)
 	r.queue = []zfs.Event{history("snapshot", parent+"/v@daily", "")}

@@ -7,6 +7,8 @@
 // The listing of snapshots is the slow one, because it includes those of other tools. It stays valid
 // when a volume's properties change, and when other tools create or destroy their own snapshots.
 //
+// The cache also records whether the tombstones have changed, so that a sweep can skip its listings.
+//
 // Only the reconcile reads through the cache. A private mutex guards it, because a listing that has
 // timed out can end during a later reconcile.
 package listing

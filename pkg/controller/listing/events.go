@@ -52,6 +52,18 @@ func staleAfter(e zfs.Event, parent string, isOwn func(snapshot string) bool) sc
 	return everything
 }
 
+// affectsTombstones reports whether an event may change what depends on the tombstones below parent.
+// A clone of a tombstone's snapshot can be anywhere in the zpool.
+func affectsTombstones(e zfs.Event, parent string) bool {
+	if e.Class != zfs.HistoryEvent || e.Pool != zfs.PoolOf(parent) {
+		return false
+	}
+	if _, _, isSnapshot := zfs.CutSnapshot(e.Dataset); !isSnapshot && (e.Operation == "clone" || e.Operation == "destroy") {
+		return true
+	}
+	return strings.HasPrefix(e.Dataset, parent+"/"+record.TombstoneDir+"/") || strings.HasPrefix(e.Dataset, parent+"/"+record.TombstonePrefix)
+}
+
 // isUnrelated reports whether a snapshot has neither a name nor a property that belongs to Tarn.
 func isUnrelated(d zfs.Dataset) bool {
 	return record.IsForeignSnapshot(d) && len(d.OwnPropertyNames(volume.PropPrefix)) == 0

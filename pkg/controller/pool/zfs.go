@@ -69,6 +69,7 @@ type Snapshots interface {
 // ZFSKeys loads, unloads and replaces the keys of encryption roots.
 type ZFSKeys interface {
 	KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyState, error)
+	KeyStatesOf(ctx context.Context, names []string) (map[string]zfs.KeyState, error)
 	LoadKey(ctx context.Context, root string, key []byte) error
 	CheckKey(ctx context.Context, root string, key []byte) error
 	UnloadKey(ctx context.Context, root string) error

@@ -27,8 +27,9 @@ func (rc *Reclaimer) isSnapshotNeeded(p *pool.Pool, h record.HiddenSnapshot) boo
 
 // Sweep destroys the datasets of deleted volumes once nothing depends on them. It also destroys
 // internal snapshots that remain after an interrupted call. Failures are logged, and the next
-// reconcile retries. hidden lists the pool's hidden snapshots.
-func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, hidden []record.HiddenSnapshot) {
+// reconcile retries. hidden lists the pool's hidden snapshots. changed is false if no tombstone
+// has gained or lost a dependent since the previous sweep.
+func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, hidden []record.HiddenSnapshot, changed bool) {
 	listed := map[string]bool{}
 	for _, h := range hidden {
 		listed[h.UUID()] = true
@@ -41,8 +42,8 @@ func (rc *Reclaimer) Sweep(ctx context.Context, p *pool.Pool, hidden []record.Hi
 		}
 	}
 	p.Index.PruneDeferred(listed)
-	rc.bin.Clean(ctx, p)
-	if err := rc.destroyer.CleanTombstones(ctx, p); rc.logOnce.IsNewError("tombstones "+p.Name, err) {
+	rc.bin.Clean(ctx, p, changed)
+	if err := rc.destroyer.CleanTombstones(ctx, p, changed); rc.logOnce.IsNewError("tombstones "+p.Name, err) {
 		rc.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list snapshots of tombstones")
 	}
 }

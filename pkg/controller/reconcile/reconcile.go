@@ -126,7 +126,7 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 		return
 	}
 	rc.heartbeat.Beat()
-	rc.reclaimer.Sweep(ctx, p, hidden)
+	rc.reclaimer.Sweep(ctx, p, hidden, rc.listings[p].TakeTombstoneChanges())
 }
 
 // restorePool exports the published volumes of an open pool, and returns its datasets. Once the

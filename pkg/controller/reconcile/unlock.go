@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -21,7 +20,7 @@ import (
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
 func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *round) error {
-	keys, err := rc.readKeyStates(ctx, p, records)
+	keys, err := rc.readKeyStates(ctx, p, records, state)
 	var ready []*record.Volume
 	byKMS := map[string][]*record.Volume{}
 	for _, r := range records {
@@ -46,20 +45,6 @@ func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records
 	}
 	rc.relockIdle(ctx, p, records, keys, state)
 	return err
-}
-
-// readKeyStates calls Keyring.States with a timeout. If the pool has no encrypted volumes,
-// readKeyStates returns nil without running a command.
-func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume) (map[string]zfs.KeyState, error) {
-	if !slices.ContainsFunc(slices.Concat(records, p.Index.ListTombstones()), (*record.Volume).IsEncrypted) {
-		return nil, nil
-	}
-	defer rc.heartbeat.Beat()
-	ctx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
-	defer cancel()
-	return op.Get(ctx, rc.pools.Read("read key status", p.Name), func(ctx context.Context) (map[string]zfs.KeyState, error) {
-		return rc.keys.States(ctx, p)
-	})
 }
 
 // unlockPass unlocks the volumes of one pool and KMS during one reconcile.

@@ -93,17 +93,26 @@ func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
 	return err
 }
 
-// Clean removes the expired volumes from the trash, and then restores the headroom.
-func (b *Bin) Clean(ctx context.Context, p *pool.Pool) {
+// Clean removes the expired volumes from the trash, and then restores the headroom. changed is
+// false if no tombstone has changed since the previous call.
+func (b *Bin) Clean(ctx context.Context, p *pool.Pool, changed bool) {
+	t := b.trashes[p]
+	if changed {
+		t.changed.Store(true)
+	}
 	if !HasVolumes(p) {
 		return
 	}
 	b.logTrashError(p, b.pools.Background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
+		if !t.needsListing(p) {
+			return b.restoreHeadroom(ctx, p)
+		}
 		_, list, failures := b.measureTrash(ctx, p)
-		if failures != nil {
+		if t.changed.Store(failures != nil); failures != nil {
 			return failures
 		}
-		expired, postponed := b.trashes[p].expiry.check(list, currentInstant())
+		t.cleaned = list
+		expired, postponed := t.expiry.check(list, currentInstant())
 		for _, e := range postponed {
 			b.pools.Log(e.record.ID).WithField("expired", e.Expires.Format(time.RFC3339)).
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")
@@ -117,6 +126,18 @@ func (b *Bin) Clean(ctx context.Context, p *pool.Pool) {
 		}
 		return errors.Join(failures, b.restoreHeadroom(ctx, p))
 	}))
+}
+
+// needsListing reports whether Clean must read the trash from ZFS. The caller must hold the lock of
+// the trash.
+func (t *trashState) needsListing(p *pool.Pool) bool {
+	if expired, _ := t.expiry.check(t.cleaned, currentInstant()); len(expired) > 0 || t.changed.Load() {
+		return true
+	}
+	// Writes to a live volume post no event, but add to the space that its deleted clones can free.
+	used, available := p.Usage()
+	room := space{available, available, used + available}
+	return room.headroomShortfall(room.total) > 0 && hasLiveOrigin(p.Index.ListTombstones())
 }
 
 // WatchSpace calls CheckHeadroom between reconciles. It runs until ctx ends.

@@ -28,6 +28,10 @@ type trashState struct {
 	pauses atomic.Int32
 	// expiry is protected by the lock of the trash.
 	expiry expiryClock
+	// changed is true if cleaned may be outdated.
+	changed atomic.Bool
+	// cleaned is the last list that Clean has read. It is protected by the lock of the trash.
+	cleaned []trashed
 
 	mu       sync.Mutex
 	freeable map[string]int64 // by dataset

@@ -114,7 +114,7 @@ var commands = map[string]bool{
 	"get": true, "children": true, "available": true, "looksempty": true,
 	"snapshot": true, "snapshots": true, "snapshotuses": true, "clone": true, "copy": true, "dropcopy": true, "keysmissing": true,
 	"create": true, "destroy": true, "set": true, "inherit": true, "promote": true, "rename": true,
-	"keystates": true, "loadkey": true, "checkkey": true, "unloadkey": true, "changekey": true,
+	"keystates": true, "keystatesof": true, "loadkey": true, "checkkey": true, "unloadkey": true, "changekey": true,
 }
 
 // begin enters the failpoint that the real implementation has for verb.

@@ -39,6 +39,26 @@ func (f *ZFS) KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyS
 	})
 }
 
+// KeyStatesOf implements controller.ZFS.
+func (f *ZFS) KeyStatesOf(ctx context.Context, names []string) (map[string]zfs.KeyState, error) {
+	states := map[string]zfs.KeyState{}
+	if len(names) == 0 {
+		return states, nil
+	}
+	return do(ctx, f, "keystatesof", strings.Join(names, " "), func() (map[string]zfs.KeyState, error) {
+		for _, name := range names {
+			n, err := f.find(name)
+			if err != nil {
+				return nil, err
+			}
+			if root := f.encryptionRoot(n); root != nil {
+				states[name] = zfs.KeyState{Root: root.name, Loaded: !root.locked}
+			}
+		}
+		return states, nil
+	})
+}
+
 // onRoot runs a command that only an encryption root accepts.
 func (f *ZFS) onRoot(ctx context.Context, verb, name string, call func(*node) error) error {
 	return do0(ctx, f, verb, name, func() error {
