@@ -53,6 +53,7 @@ type config struct {
 	restarts               int
 	bareReads              bool
 	reconcile              time.Duration
+	idle                   idleConfig
 	// other is the directory of democratic-csi, or empty for a run against bare commands.
 	other string
 	lives int
@@ -78,8 +79,8 @@ func main() {
 
 func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	var c config
-	known := append(callRows(), "restore", "unlock", "reboot")
-	rows := set.String("rows", strings.Join(known, ","), "which rows are measured; calls selects all but restore, unlock and reboot")
+	known := append(callRows(), "restore", "unlock", "reboot", "foreign", "idle-minute")
+	rows := set.String("rows", strings.Join(known, ","), "which rows are measured; calls selects those of single calls, and idle selects foreign and idle-minute")
 	volumes := set.String("volumes", "10,2000", "how many volumes the pool holds, ascending")
 	callers := set.String("callers", "1,16", "how many callers there are at once")
 	protocols := set.String("protocols", "nfs,iscsi", "which protocols are measured")
@@ -94,6 +95,14 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.IntVar(&c.restarts, "restarts", 3, "how often the driver and the baseline each bring these volumes back")
 	set.IntVar(&c.rebootVolumes, "reboot", 64, "how many iSCSI volumes start at once on a rebooted node; 0: not measured")
 	set.IntVar(&c.reboots, "reboots", 2, "how often the driver and the baseline each start these volumes")
+	set.IntVar(&c.idle.volumes, "foreign-volumes", 40, "how many volumes have the snapshots of another tool")
+	set.IntVar(&c.idle.snapshots, "foreign-snapshots", 4000, "how many snapshots that tool keeps in all")
+	set.IntVar(&c.idle.rounds, "foreign-rounds", 10, "how many reconciles are timed with and without these snapshots")
+	set.IntVar(&c.idle.poolVolumes, "idle-volumes", 2000, "how many volumes the idle controller has")
+	set.IntVar(&c.idle.published, "idle-published", 100, "how many of these volumes are published")
+	set.IntVar(&c.idle.minutes, "idle-minutes", 3, "how many idle minutes are timed")
+	set.DurationVar(&c.idle.minute, "idle-interval", time.Minute, "the length of an idle minute, which has one reconcile")
+	set.StringVar(&c.idle.parent, "idle-parent", "", "an existing dataset that keeps the volumes of the rows in idle for the next run (default: a temporary one)")
 	set.StringVar(&c.other, "compare", "", "directory of an installed democratic-csi, which replaces the bare commands")
 	set.IntVar(&c.lives, "lives", 10, "with -compare: lives of a volume for each driver and protocol, after one warm-up")
 	set.StringVar(&c.out, "out", "", "where the result goes (default build/bench.json, or build/compare.json with -compare)")
@@ -106,16 +115,19 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 			c.out = "build/compare.json"
 		}
 	}
-	if min(c.calls, c.restarts, c.reboots, c.lives) < 1 {
-		return c, errors.New("-calls, -restarts, -reboots and -lives must be above zero")
+	if min(c.calls, c.restarts, c.reboots, c.lives, c.idle.volumes, c.idle.rounds, c.idle.minutes) < 1 {
+		return c, errors.New("-calls, -restarts, -reboots, -lives, -foreign-volumes, -foreign-rounds and -idle-minutes must be above zero")
 	}
 	var errs [4]error
 	c.volumes, errs[0] = numbers(*volumes)
 	c.callers, errs[1] = numbers(*callers)
 	c.protocols, errs[2] = words(*protocols, []string{"nfs", "iscsi"})
-	c.rows, errs[3] = words(*rows, append(known, "calls"))
+	c.rows, errs[3] = words(*rows, append(known, "calls", "idle"))
 	if slices.Contains(c.rows, "calls") {
 		c.rows = append(c.rows, callRows()...)
+	}
+	if slices.Contains(c.rows, "idle") {
+		c.rows = append(c.rows, "foreign", "idle-minute")
 	}
 	return c, errors.Join(errs[:]...)
 }
@@ -162,6 +174,11 @@ func run(ctx context.Context, c config) error {
 		}
 		rows[len(rows)-1].print()
 	}
+	idle, err := idleRows(ctx, c)
+	if err != nil {
+		return err
+	}
+	rows = append(rows, idle...)
 	if slices.ContainsFunc(callRows(), func(op string) bool { return slices.Contains(c.rows, op) }) {
 		if err := inPool(ctx, c, func(b *bench, _ *harness.Daemon) error {
 			cells, err := b.all(ctx)

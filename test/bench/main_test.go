@@ -20,7 +20,10 @@ func TestFlags(t *testing.T) {
 	if c, err := parse("-rows calls"); err != nil || !slices.Contains(c.rows, "expand") || slices.Contains(c.rows, "reboot") {
 		t.Errorf("calls selects %v: %v", c.rows, err)
 	}
-	for _, line := range []string{"-rows stag", "-rows create,", "-protocols smb", "-callers 0", "-volumes x", "-calls 0", "-lives 0", "-reboots 0", "-restarts 0"} {
+	if c, err := parse("-rows idle"); err != nil || !slices.Contains(c.rows, "foreign") || !slices.Contains(c.rows, "idle-minute") {
+		t.Errorf("idle selects %v: %v", c.rows, err)
+	}
+	for _, line := range []string{"-rows stag", "-rows create,", "-protocols smb", "-callers 0", "-volumes x", "-calls 0", "-lives 0", "-reboots 0", "-restarts 0", "-idle-minutes 0"} {
 		if _, err := parse(line); err == nil {
 			t.Errorf("%q is accepted", line)
 		}

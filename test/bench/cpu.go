@@ -1,0 +1,145 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/harness"
+)
+
+// cpuTimer runs one turn and returns its CPU time.
+type cpuTimer func(context.Context) (time.Duration, error)
+
+// compareCPU lets two sides take turns. The row holds their means, because a median would hide the
+// garbage collections.
+func compareCPU(ctx context.Context, op string, volumes, turns int, ours, theirs cpuTimer) (row, error) {
+	timers, total := []cpuTimer{ours, theirs}, make([]time.Duration, 2)
+	for turn := range turns {
+		for _, i := range inTurn(turn, 0, 1) {
+			took, err := timers[i](ctx)
+			if err != nil {
+				return row{}, fmt.Errorf("%s: %w", op, err)
+			}
+			total[i] += took
+		}
+	}
+	n := time.Duration(turns)
+	r := startupRow(op, "both", 1, volumes, []time.Duration{total[0] / n}, []time.Duration{total[1] / n})
+	r.Calls = turns
+	return r, nil
+}
+
+// clockTick is the unit of the times in /proc/PID/stat: USER_HZ is 100 (proc(5)).
+const clockTick = 10 * time.Millisecond
+
+// parseCPUTime returns the user and system time of a process and of its finished children.
+func parseCPUTime(stat string) (total time.Duration, err error) {
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the name can contain spaces
+	if len(fields) < 15 {
+		return 0, fmt.Errorf("cannot find the CPU time in %q", stat)
+	}
+	for _, field := range fields[11:15] { // utime, stime, cutime and cstime
+		ticks, err := strconv.Atoi(field)
+		if err != nil {
+			return 0, err
+		}
+		total += time.Duration(ticks) * clockTick
+	}
+	return total, nil
+}
+
+// controller is a daemon without the node service, whose reconciles are timed.
+type controller struct {
+	*harness.Daemon
+	parent string
+	// timedRounds and timedCPU are the daemon's totals when awaitRound last returned.
+	timedRounds int
+	timedCPU    time.Duration
+}
+
+func (b *bench) newController(instance string, interval time.Duration) *controller {
+	parent := cmp.Or(b.idle.parent, path.Dir(b.parent)) + "/csi-" + instance
+	return &controller{parent: parent, Daemon: &harness.Daemon{
+		Dir: filepath.Join(b.dir, instance), Pool: "p=" + parent, ReadyTimeout: restoreTimeout,
+		Args: []string{"--mode", "controller", "--instance", instance, "--reconcile-interval", interval.String(),
+			"--state-dir", filepath.Join(b.dir, "state")}, // has the master key
+	}}
+}
+
+// startSide times the start of a daemon, until it is ready.
+func startSide(d *harness.Daemon) *side {
+	return &side{
+		name: d.Pool,
+		do:   func(ctx context.Context, _ int) error { return d.Start(ctx) },
+		undo: func(ctx context.Context, _ int) error { return d.Stop(ctx) },
+	}
+}
+
+// quiet returns a daemon with the same pool that reconciles only once and logs only warnings. Its
+// Start returns as soon as it is ready.
+func (c *controller) quiet() *harness.Daemon {
+	return &harness.Daemon{Dir: c.Dir, Pool: c.Pool, ReadyTimeout: c.ReadyTimeout,
+		Args: slices.Concat(c.Args, []string{"--log-level", "warn", "--reconcile-interval", "12h"})}
+}
+
+// warmUp starts the daemon, and waits for the reconciles that list the pool.
+func (c *controller) warmUp(ctx context.Context) error {
+	before := c.rounds()
+	if err := c.Start(ctx); err != nil {
+		return err
+	}
+	return inOrder(ctx,
+		func(ctx context.Context) error { return c.awaitRound(ctx, before+1) },
+		func(ctx context.Context) error { return c.awaitRound(ctx, before+2) })
+}
+
+// rounds counts the finished reconciles in the log. Reading the metrics would cost the daemon CPU time.
+func (c *controller) rounds() int { return strings.Count(c.Log(), "reconcile ended") }
+
+// awaitRound waits until n reconciles have ended, and then records the daemon's CPU time.
+func (c *controller) awaitRound(ctx context.Context, n int) error {
+	err := poll(ctx, "a reconcile", func() (bool, error) {
+		c.timedRounds = c.rounds()
+		return c.timedRounds >= n, nil
+	})
+	if err != nil {
+		return err
+	}
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.PID()))
+	if err != nil {
+		return err
+	}
+	c.timedCPU, err = parseCPUTime(string(stat))
+	return err
+}
+
+// timeInterval returns the CPU time since the previous call or warmUp, until the next reconcile has
+// ended. That covers one pause and one reconcile.
+func (c *controller) timeInterval(ctx context.Context) (time.Duration, error) {
+	before, rounds := c.timedCPU, c.timedRounds
+	if err := c.awaitRound(ctx, rounds+1); err != nil {
+		return 0, err
+	}
+	return (c.timedCPU - before) / time.Duration(c.timedRounds-rounds), nil
+}
+
+func (c *controller) freeze(context.Context) error { return syscall.Kill(c.PID(), syscall.SIGSTOP) }
+
+// timeRound lets a frozen daemon run for one reconcile.
+func (c *controller) timeRound(ctx context.Context) (time.Duration, error) {
+	if err := syscall.Kill(c.PID(), syscall.SIGCONT); err != nil {
+		return 0, err
+	}
+	took, err := c.timeInterval(ctx)
+	return took, errors.Join(err, c.freeze(ctx))
+}

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+// idleConfig holds the sizes of the rows that measure an idle controller.
+type idleConfig struct {
+	// volumes, snapshots and rounds belong to foreignSnapshots.
+	volumes, snapshots, rounds int
+	// These four fields belong to idleMinute.
+	poolVolumes, published, minutes int
+	minute                          time.Duration
+	// parent is a dataset in which the volumes outlast the run, or "".
+	parent string
+}
+
+// idleRows measures and prints the selected rows of this file.
+func idleRows(ctx context.Context, c config) (all []row, err error) {
+	for _, group := range []struct {
+		name    string
+		measure func(*bench, context.Context) ([]row, error)
+	}{{"foreign", (*bench).foreignSnapshots}, {"idle-minute", (*bench).idleMinute}} {
+		if !slices.Contains(c.rows, group.name) {
+			continue
+		}
+		if err := inPool(ctx, c, func(b *bench, daemon *harness.Daemon) error {
+			daemon.Kill() // these rows start their own controllers
+			rows, err := group.measure(b, ctx)
+			for _, r := range rows {
+				r.print()
+			}
+			all = append(all, rows...)
+			return err
+		}); err != nil {
+			return nil, fmt.Errorf("%s: %w", group.name, err)
+		}
+	}
+	return all, nil
+}
+
+// foreignSnapshots compares two controllers whose parents differ only in the snapshots of another
+// tool. It measures their start, an idle reconcile, and a reconcile after the tool has run.
+func (b *bench) foreignSnapshots(ctx context.Context) ([]row, error) {
+	with, without := b.newController("with", time.Second), b.newController("without", time.Second)
+	defer with.Kill()
+	defer without.Kill()
+	for _, c := range []*controller{with, without} {
+		if err := b.populate(ctx, c, b.idle.volumes, 0, protocolOf); err != nil {
+			return nil, err
+		}
+	}
+	tool := &snapshotTool{parent: with.parent, volumes: b.idle.volumes}
+	if err := tool.fill(ctx, b.idle.snapshots); err != nil {
+		return nil, err
+	}
+	first, second := with.quiet(), without.quiet()
+	defer first.Kill()
+	defer second.Kill()
+	ours, theirs := startSide(first), startSide(second)
+	if err := alternate(ctx, b.restarts, 1, settle, ours, theirs); err != nil {
+		return nil, err
+	}
+	rows := []row{startupRow("ready", "both", 1, b.idle.volumes, ours.took, theirs.took)}
+	if err := inOrder(ctx, with.warmUp, with.freeze, without.warmUp, without.freeze); err != nil {
+		return nil, err
+	}
+	quiet, err := compareCPU(ctx, "idle-reconcile", b.idle.volumes, b.idle.rounds, with.timeRound, without.timeRound)
+	if err != nil {
+		return nil, err
+	}
+	busy, err := compareCPU(ctx, "idle-rotation", b.idle.volumes, b.idle.rounds, func(ctx context.Context) (time.Duration, error) {
+		if err := inOrder(ctx, tool.take, tool.destroyOldest); err != nil {
+			return 0, err
+		}
+		return with.timeRound(ctx)
+	}, without.timeRound)
+	return append(rows, quiet, busy), err
+}
+
+// idleMinute compares the minute of an idle controller with one `zfs list` of its volumes.
+func (b *bench) idleMinute(ctx context.Context) (rows []row, err error) {
+	c := b.newController("large", b.idle.minute)
+	defer func() {
+		c.Kill()
+		err = errors.Join(err, loseExports(ctx), removeExportFiles())
+	}()
+	protocol := func(i int) string {
+		if i < b.idle.published {
+			return protocolOf(i)
+		}
+		return "nfs" // mounted filesystems cost the controller most, and `zfs list` least
+	}
+	if err := b.populate(ctx, c, b.idle.poolVolumes, b.idle.published, protocol); err != nil {
+		return nil, err
+	}
+	if err := c.warmUp(ctx); err != nil {
+		return nil, err
+	}
+	r, err := compareCPU(ctx, "idle-minute", b.idle.poolVolumes, b.idle.minutes, c.timeInterval, func(ctx context.Context) (time.Duration, error) {
+		list := exec.CommandContext(ctx, "zfs", "list", "-r", c.parent)
+		if err := list.Run(); err != nil {
+			return 0, fmt.Errorf("cannot list %s: %w", c.parent, err)
+		}
+		return list.ProcessState.UserTime() + list.ProcessState.SystemTime(), nil
+	})
+	return []row{r}, err
+}
+
+func idleVolume(i int) string { return fmt.Sprintf("v-%d", i) }
+
+// populate creates the parent of c and the volumes that it lacks, and publishes the first of them.
+// The controller runs only meanwhile.
+func (b *bench) populate(ctx context.Context, c *controller, volumes, published int, protocol func(int) string) error {
+	if err := zfs(ctx, "create", "-p", c.parent); err != nil {
+		return err
+	}
+	out, err := machine.Output("zfs", "list", "-H", "-o", "name", "-d", "1", c.parent)
+	if err != nil {
+		return err
+	}
+	existing := strings.Fields(out)
+	d := c.quiet()
+	defer d.Kill()
+	if err := d.Start(ctx); err != nil {
+		return fmt.Errorf("%w: %s", err, d.Log())
+	}
+	tarn := newDriver(d.Conn())
+	_, err = inParallel(ctx, volumes, 16, func(ctx context.Context, i int) error {
+		claim := tarn.claim(b.dir, protocol(i), idleVolume(i))
+		switch {
+		case slices.Contains(existing, filepath.Join(c.parent, idleVolume(i))):
+			return nil
+		case i < published:
+			return inOrder(ctx, claim.create, claim.publish)
+		}
+		return claim.create(ctx)
+	})
+	return errors.Join(err, settle(ctx))
+}
