@@ -67,8 +67,9 @@ type controller struct {
 	timedCPU    time.Duration
 }
 
+// newController returns a controller whose instance is also the last component of its parent.
 func (b *bench) newController(instance string, interval time.Duration) *controller {
-	parent := cmp.Or(b.idle.parent, path.Dir(b.parent)) + "/csi-" + instance
+	parent := cmp.Or(b.idle.parent, path.Dir(b.parent)) + "/" + instance
 	return &controller{parent: parent, Daemon: &harness.Daemon{
 		Dir: filepath.Join(b.dir, instance), Pool: "p=" + parent, ReadyTimeout: restoreTimeout,
 		Args: []string{"--mode", "controller", "--instance", instance, "--reconcile-interval", interval.String(),

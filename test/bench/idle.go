@@ -52,7 +52,7 @@ func idleRows(ctx context.Context, c config) (all []row, err error) {
 // foreignSnapshots compares two controllers whose parents differ only in the snapshots of another
 // tool. It measures their start, an idle reconcile, and a reconcile after the tool has run.
 func (b *bench) foreignSnapshots(ctx context.Context) ([]row, error) {
-	with, without := b.newController("with", time.Second), b.newController("without", time.Second)
+	with, without := b.newController("csi-with", time.Second), b.newController("csi-without", time.Second)
 	defer with.Kill()
 	defer without.Kill()
 	for _, c := range []*controller{with, without} {
@@ -90,7 +90,7 @@ func (b *bench) foreignSnapshots(ctx context.Context) ([]row, error) {
 
 // idleMinute compares the minute of an idle controller with one `zfs list` of its volumes.
 func (b *bench) idleMinute(ctx context.Context) (rows []row, err error) {
-	c := b.newController("large", b.idle.minute)
+	c := b.newController("csi", b.idle.minute)
 	defer func() {
 		c.Kill()
 		err = errors.Join(err, loseExports(ctx), removeExportFiles())
