@@ -1,6 +1,7 @@
 package reconcile_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -9,9 +10,11 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
 // wantReads runs a reconcile, and checks its reads of snapshots and keys.
@@ -37,6 +40,31 @@ func (h idleHost) wantReads(when string, want ...string) {
 func (h idleHost) settle() {
 	h.t.Helper()
 	h.wantListing("after the calls", true)
+}
+
+// countedExporter counts the readings of all exports.
+type countedExporter struct {
+	export.Exporter
+	lists int
+}
+
+func (c *countedExporter) List(ctx context.Context) ([]export.Status, error) {
+	c.lists++
+	return c.Exporter.List(ctx)
+}
+
+func TestRoutineRoundReadsCorrectExportsOnce(t *testing.T) {
+	h := newIdleHost(t)
+	counted := &countedExporter{Exporter: h.Exporters(storage.Quiet())[volume.ISCSI]}
+	h.Config.Exporters = map[string]export.Exporter{volume.ISCSI: counted}
+	h.Start()
+	if counted.lists != 1 {
+		t.Errorf("the exports were read %d times", counted.lists)
+	}
+	h.MustPublish(rig.To(h.MustCreate(rig.Request("stray", volume.ISCSI)), rig.NodeB))
+	rig.Must(t, h.Pool.Inherit(t.Context(), rig.Parent+"/stray", volume.PropNode+"worker-b"))
+	h.settle()
+	h.WantOpened("worker-a")
 }
 
 func TestRoutineRoundSkipsTheSnapshotsOfTombstones(t *testing.T) {

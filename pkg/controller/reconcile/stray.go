@@ -19,6 +19,10 @@ import (
 func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, allRead bool) {
 	state.after = map[string]publish.Table{}
 	for _, protocol := range rc.publisher.Protocols() {
+		if rc.wasCorrect(state, protocol) {
+			state.after[protocol] = state.before[protocol]
+			continue
+		}
 		e := rc.cfg.Exporters[protocol]
 		list, err := e.List(ctx)
 		table := publish.Table{ByUUID: map[string]export.Status{}, Err: state.before[protocol].Down}
@@ -54,6 +58,25 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[s
 		}
 		state.after[protocol] = table
 	}
+}
+
+// wasCorrect reports whether a round began with an open export for each published volume of a
+// protocol, and with no other export. The round then skips its second reading of the exports.
+func (rc *Reconciler) wasCorrect(state *round, protocol string) bool {
+	table, published := state.before[protocol], 0
+	for _, p := range rc.pools.All() {
+		for _, rec := range state.records[p.Name] {
+			if len(rec.Publications) == 0 || rec.Params.Protocol != protocol {
+				continue
+			}
+			st, exists := table.ByUUID[rec.UUID]
+			if len(st.Clients) != len(rec.Publications) || rc.observer.ExportState(p, rec, table, st, exists) != report.ExportOpen {
+				return false
+			}
+			published++
+		}
+	}
+	return published > 0 && published == len(table.ByUUID)
 }
 
 // removeExport removes a stray export. If the exported volume still exists, the volume is
