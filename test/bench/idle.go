@@ -21,6 +21,8 @@ type idleConfig struct {
 	// These four fields belong to idleMinute.
 	poolVolumes, published, minutes int
 	minute                          time.Duration
+	// filesystems makes idleMinute use no zvols for its unpublished volumes.
+	filesystems bool
 	// parent is a dataset in which the volumes outlast the run, or "".
 	parent string
 }
@@ -96,7 +98,7 @@ func (b *bench) idleMinute(ctx context.Context) (rows []row, err error) {
 		err = errors.Join(err, loseExports(ctx), removeExportFiles())
 	}()
 	protocol := func(i int) string {
-		if i < b.idle.published {
+		if i < b.idle.published || !b.idle.filesystems {
 			return protocolOf(i)
 		}
 		return "nfs" // mounted filesystems cost the controller most, and `zfs list` least

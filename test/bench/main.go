@@ -102,6 +102,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.IntVar(&c.idle.published, "idle-published", 100, "how many of these volumes are published")
 	set.IntVar(&c.idle.minutes, "idle-minutes", 3, "how many idle minutes are timed")
 	set.DurationVar(&c.idle.minute, "idle-interval", time.Minute, "the length of an idle minute, which has one reconcile")
+	set.BoolVar(&c.idle.filesystems, "idle-filesystems", false, "make all unpublished volumes of the idle controller filesystems, instead of half of them")
 	set.StringVar(&c.idle.parent, "idle-parent", "", "an existing dataset that keeps the volumes of the rows in idle for the next run (default: a temporary one)")
 	set.StringVar(&c.other, "compare", "", "directory of an installed democratic-csi, which replaces the bare commands")
 	set.IntVar(&c.lives, "lives", 10, "with -compare: lives of a volume for each driver and protocol, after one warm-up")
