@@ -71,6 +71,19 @@ func TestTrashYieldsSpaceBeforeTheSnapshotsAreListed(t *testing.T) {
 	e.WantDatasets("new")
 }
 
+// The index does not yet show that the deleted volume has a snapshot.
+func TestSnapshotSurvivesItsVolumesEvictionBeforeTheSnapshotsAreListed(t *testing.T) {
+	e := rig.New(t)
+	v := e.MustCreate(rig.With(rig.Request("old", volume.NFS), "keepDeleted", "1h"))
+	s := e.MustSnapshot("s", v.ID)
+	rig.Must(t, e.Delete(t.Context(), v.ID))
+	trashed := e.Trashed("old")
+	finish := startSlowly(t, e, nil)
+	rig.Must(t, e.Trash().Discard(t.Context(), trashed))
+	finish()
+	rig.Must(t, second(e.GetSnapshot(t.Context(), s.ID)))
+}
+
 func TestCallsWaitForTheFirstListingOfSnapshots(t *testing.T) {
 	e := rig.New(t, rig.SecondPool)
 	rig.Must(t, errors.Join(e.Pool.Make("tank/other"), e.Reconcile(t.Context())))
