@@ -39,7 +39,7 @@ func write(path, text string) error {
 }
 
 // targetUp creates a backstore, target, LUN, portal and ACL with CHAP, using the same writes
-// as the driver.
+// as the driver. It omits the two burst lengths, so these count against the driver.
 func (b *bare) targetUp(ctx context.Context, i int) error {
 	device := "/dev/zvol/" + b.dataset(i)
 	// The device of a new zvol appears late, and udev sometimes fails to create its link.

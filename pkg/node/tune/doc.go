@@ -5,6 +5,7 @@
 // setting affects durability, so a failure is logged and never fails a call.
 //
 // The node calls [Tuner.Tune] for each new device. [Tuner.Run] covers the volumes that were staged
-// before the daemon started, and the values that udev or a rescan reset. The package stores
-// nothing and takes no lock of a volume. At worst, it tunes a device that has just replaced a volume's.
+// before the daemon started, and the values that udev or a rescan reset. The package keeps no
+// state on disk and does not lock volumes. If a volume is unstaged during a check, another device can
+// get its number and be tuned instead, which is harmless.
 package tune
