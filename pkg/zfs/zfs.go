@@ -49,7 +49,7 @@ func New(r Runner, timeout time.Duration) (*Client, error) {
 		return nil, err
 	}
 	gozfs.SetRunner(&gozfs.Runner{Timeout: timeout, Grace: killGrace})
-	return &Client{run: r}, nil
+	return &Client{run: maskingRunner{r}}, nil
 }
 
 // zfs runs zfs(8) with args and returns the output. The remaining arguments are the names of
