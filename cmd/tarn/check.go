@@ -38,18 +38,12 @@ status is 1 if any result is FAIL.`,
 		if err != nil {
 			return err
 		}
-		log := quiet.Logger()
-		checker := check.New(cfg, run.New(log))
-		findings := checker.Keys() // must run before the chroot, because key files are mounted in the container
-		findings = append(findings, check.Configuration(app.CompareWithDaemon(c.Context(), cfg)))
-		findings = append(findings, checker.Directories(app.QueryDirectories(c.Context(), cfg, log))...)
-		if err := app.EnterHostRoot(cfg.HostRoot); err != nil {
+		runChecks, err := prepareChecks(c.Context(), cfg)
+		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(c.Context(), checkTimeout)
-		defer cancel()
-		findings = append(findings, checker.Run(ctx)...)
-		if err := printAs(out, append([]check.Finding{}, findings...), check.Print); err != nil {
+		findings := runChecks(c.Context())
+		if err := printAs(out, findings, check.Print); err != nil {
 			return err
 		}
 		if check.Worst(findings) == check.Fail {
@@ -58,4 +52,18 @@ status is 1 if any result is FAIL.`,
 		return nil
 	}
 	return c
+}
+
+// prepareChecks runs the checks that need the container's files, such as keys, and enters the host's
+// root directory. The returned function runs the other checks, and returns all findings.
+func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context) []check.Finding, error) {
+	log := quiet.Logger()
+	checker := check.New(cfg, run.New(log))
+	findings := append(checker.Keys(), check.Configuration(app.CompareWithDaemon(ctx, cfg)))
+	findings = append(findings, checker.Directories(app.QueryDirectories(ctx, cfg, log))...)
+	return func(ctx context.Context) []check.Finding {
+		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
+		return append(findings, checker.Run(ctx)...)
+	}, app.EnterHostRoot(cfg.HostRoot)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
+	"github.com/tarn-csi/tarn/pkg/base/logtail"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
@@ -52,6 +53,7 @@ func NewLog(c config.Config, to io.Writer) (*logrus.Logger, error) {
 type daemon struct {
 	cfg      config.Config
 	log      *logrus.Logger
+	logTail  *logtail.Tail
 	keys     keys
 	tlsFiles *certs.Source
 	mon      *monitor
@@ -71,6 +73,8 @@ type daemon struct {
 
 // Run serves CSI requests until ctx is canceled, then waits for running operations.
 func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
+	logTail := logtail.New(logTailBytes)
+	log.AddHook(logTail)
 	keys, err := readKeys(c)
 	if err != nil {
 		return err
@@ -111,7 +115,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	d := &daemon{
-		cfg: c, log: log, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
+		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
 		identity: &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
@@ -224,7 +228,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		handleDrains(&commands, volumes, hosted)
 		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
-	d.work.Go(func() error { serveSummary(background, c, log); return nil })
+	d.work.Go(func() error { d.serveSummary(background); return nil })
 	if httpListener != nil {
 		http := mon.server(readyOrStandby(volumes, d.identity.Ready))
 		d.work.Go(func() error {

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sirupsen/logrus"
-
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
@@ -27,12 +25,14 @@ func summarySocket(c config.Config) string {
 	return filepath.Join(c.RunDir, fmt.Sprintf("config-%x.sock", sum[:4]))
 }
 
-// serveSummary lets commands compare their configuration with the daemon's, until ctx ends.
-func serveSummary(ctx context.Context, c config.Config, log logrus.FieldLogger) {
+// serveSummary lets commands read the daemon's state and compare their configuration with the
+// daemon's, until ctx ends.
+func (d *daemon) serveSummary(ctx context.Context) {
 	var commands admin.Server
-	summary := c.Summary()
+	summary := d.cfg.Summary()
 	getSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
-	serveCommands(ctx, summarySocket(c), &commands, log)
+	d.handleState(&commands)
+	serveCommands(ctx, summarySocket(d.cfg), &commands, d.log)
 }
 
 // CompareWithDaemon returns the keys whose values differ in the running daemon. The error is

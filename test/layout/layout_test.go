@@ -23,7 +23,7 @@ const (
 var layers = [][]string{
 	{"cmd/tarn"},
 	{"pkg/command/demo", "pkg/command/setup"},
-	{"pkg/app", "pkg/command/check"},
+	{"pkg/app", "pkg/command/bugreport", "pkg/command/check"},
 
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/monitoring"},
@@ -60,7 +60,7 @@ var layers = [][]string{
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
-	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/quiet", "pkg/base/retry"},
+	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.
