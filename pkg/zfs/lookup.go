@@ -146,9 +146,10 @@ const (
 	objsetZvol       uint64 = 3
 )
 
-// isConverted reports whether convertProperties or convertInherited needs a property.
+// isConverted reports whether convertProperties, convertInherited or convertUsage needs a property.
 func isConverted(name []byte) bool {
 	_, native := lookupProperties[string(name)]
+	native = native || slices.Contains(usageNumbers, string(name))
 	return native || bytes.IndexByte(name, ':') >= 0 || string(name) == "type" || string(name) == "readonly" || string(name) == "zoned"
 }
 
