@@ -43,7 +43,7 @@ var layers = [][]string{
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},
 	{"pkg/controller/keyring"},
-	{"pkg/controller/pool"},
+	{"pkg/controller/meter", "pkg/controller/pool"},
 	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
 	{"pkg/controller/record"},
 	{"pkg/controller/class"},
@@ -53,7 +53,7 @@ var layers = [][]string{
 	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/export/lio", "pkg/export/nfsd"},
 	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
 	{"pkg/mount"},
-	{"pkg/mount/diskio"},
+	{"pkg/kstat", "pkg/mount/diskio"},
 
 	// Shared types and helpers.
 	{"pkg/auth/certs"},

@@ -7,6 +7,7 @@
 //     must stay compatible.
 //   - [Health] lists the conditions of a volume. Constants such as [PoolDegraded] are their
 //     reasons.
+//   - [Usage] has the space and the I/O of each volume, as a [VolumeUsage].
 //   - [Binding] is the claim to which the orchestrator has bound a volume.
 //
 // The package does no I/O, has no state and takes no lock.
