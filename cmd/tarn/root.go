@@ -32,7 +32,7 @@ for administration. Run them as root, with the daemon's configuration.`,
 	key, keys := keyCommand(), keysCommand()
 	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), key, certCommand())
 	addGroup(root, "Run", serveCommand(), kmsCommand(), poolCommand(), keys, adoptCommand())
-	addGroup(root, "Inspect", checkCommand(), volumesCommand(), directoryCommand(), reportCommand(), versionCommand())
+	addGroup(root, "Inspect", checkCommand(), volumesCommand(), topCommand(), directoryCommand(), reportCommand(), versionCommand())
 	addGroup(root, "Repair", trashCommand(), orphansCommand(), unpublishCommand())
 	root.AddCommand(manCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
