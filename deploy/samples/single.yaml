@@ -93,6 +93,10 @@ runDir: /run/tarn
 # Empty disables the server.
 httpAddress: ""
 
+# The largest number of volumes that have their own metrics of I/O and space.
+# Each volume adds six series. 0 disables these metrics.
+volumeMetricsLimit: 0
+
 # The OpenTelemetry collector (OTLP over gRPC) for traces of calls and commands,
 # such as http://127.0.0.1:4317. Empty disables tracing.
 otlpEndpoint: ""

@@ -100,6 +100,9 @@ type Config struct {
 	// HTTPAddress is the IP address and port for metrics, health checks and the status page.
 	// There is no authentication. An empty value disables the server.
 	HTTPAddress string `yaml:"httpAddress"`
+	// VolumeMetricsLimit is the largest number of volumes that have metrics of their own. Zero
+	// disables these metrics.
+	VolumeMetricsLimit int64 `yaml:"volumeMetricsLimit"`
 	// OTLPEndpoint is the OpenTelemetry collector for traces (OTLP over gRPC), as
 	// http://HOST:PORT or https://HOST:PORT. An empty value disables tracing.
 	OTLPEndpoint string `yaml:"otlpEndpoint"`
@@ -271,6 +274,9 @@ func (c *Config) Complete() error {
 	}
 	if c.MaxVolumesPerNode < 0 {
 		return invalidSetting("maxVolumesPerNode", strconv.FormatInt(c.MaxVolumesPerNode, 10), "a number of volumes, or 0 for no limit")
+	}
+	if c.VolumeMetricsLimit < 0 {
+		return invalidSetting("volumeMetricsLimit", strconv.FormatInt(c.VolumeMetricsLimit, 10), "a number of volumes, or 0 to disable their metrics")
 	}
 	if err := checkTopology(c.Topology); err != nil {
 		return err

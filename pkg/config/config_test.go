@@ -141,6 +141,7 @@ func TestErrorsNameSettingAndAllowedValues(t *testing.T) {
 		{func(c *Config) { c.Instance = strings.Repeat("i", 200) }, []string{"instance", "231 bytes", "the limit is 154"}},
 		{func(c *Config) { c.NodeNetworks = []string{"192.0.2.1"} }, []string{"nodeNetworks", `"192.0.2.1"`, "192.0.2.0/24"}},
 		{func(c *Config) { c.NodeNetworks = []string{"192.0.2.1/24"} }, []string{"nodeNetworks", `"192.0.2.1/24"`, "192.0.2.0/24"}},
+		{func(c *Config) { c.VolumeMetricsLimit = -1 }, []string{"volumeMetricsLimit", `"-1"`, "0 to disable"}},
 		{func(c *Config) { c.MaxVolumesPerNode = -1 }, []string{"maxVolumesPerNode", `"-1"`, "0 for no limit"}},
 		{func(c *Config) { c.Topology = map[string]string{"zone/": "z1"} }, []string{"topology", `"zone/"`, "example.com/zone"}},
 		{func(c *Config) { c.Topology = map[string]string{"zone": ""} }, []string{"topology", `zone`, `""`, "63"}},

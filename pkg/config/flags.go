@@ -64,6 +64,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringVar(&v.StateDir, "state-dir", v.StateDir, "directory for keys, CHAP credentials and records of staged volumes")
 	set.StringVar(&v.RunDir, "run-dir", v.RunDir, "directory for lock files")
 	set.StringVar(&v.HTTPAddress, "http-address", v.HTTPAddress, "PORT (on loopback) or ADDRESS:PORT for metrics, health checks and the status page (default: disabled)")
+	set.Int64Var(&v.VolumeMetricsLimit, "volume-metrics-limit", 0, "maximum number of volumes with their own metrics of I/O and space; 0 disables these metrics")
 	set.StringVar(&v.OTLPEndpoint, "otlp-endpoint", v.OTLPEndpoint, "OpenTelemetry collector for traces, as http://HOST:PORT (default: disabled)")
 	set.BoolVar(&v.Events, "events", v.Events, "report problems as Kubernetes events, if the controller runs in a pod with that permission")
 	set.BoolVar(&v.DeleteForeignSnapshots, "delete-foreign-snapshots", false, "destroy other tools' snapshots of deleted volumes, unless they have clones or holds")
@@ -149,6 +150,7 @@ func (f *Flags) overlay(c *Config) error {
 		"host-root":                func() { c.HostRoot = v.HostRoot },
 		"state-dir":                func() { c.StateDir = v.StateDir },
 		"run-dir":                  func() { c.RunDir = v.RunDir },
+		"volume-metrics-limit":     func() { c.VolumeMetricsLimit = v.VolumeMetricsLimit },
 		"http-address":             func() { c.HTTPAddress = v.HTTPAddress },
 		"otlp-endpoint":            func() { c.OTLPEndpoint = v.OTLPEndpoint },
 		"events":                   func() { c.Events = v.Events },

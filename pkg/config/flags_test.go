@@ -34,6 +34,7 @@ var given = map[string]struct{ args, field string }{
 	"directory-address":        {":9806", "Directory.Address"},
 	"directory-server":         {"192.0.2.10:9806", "Directory.Servers"},
 	"directory-cert-dir":       {"/c", "Directory.CertDir"},
+	"volume-metrics-limit":     {"500", "VolumeMetricsLimit"},
 	"http-address":             {"127.0.0.1:9805", "HTTPAddress"},
 	"otlp-endpoint":            {"http://192.0.2.1:4317", "OTLPEndpoint"},
 	"delete-foreign-snapshots": {"false", "DeleteForeignSnapshots"},
@@ -68,6 +69,7 @@ keyService: {port: 9, configMap: file, nodeAccount: file, dir: /file}
 stateDir: /file/s
 runDir: /file/r
 httpAddress: 192.0.2.10:9805
+volumeMetricsLimit: 8
 otlpEndpoint: https://collector.example:4317
 deleteForeignSnapshots: true
 events: false
@@ -142,7 +144,7 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 	want := Config{
 		Endpoint: "/run/file.sock", Mode: Node, DriverName: "com.example.csi", Protocols: []string{"nfs"}, NodeName: "file",
 		NodeAddresses: []string{"192.0.2.99"}, NodeNetworks: []string{"198.51.100.0/24"}, PortalHints: []string{"192.0.2.98"},
-		MaxVolumesPerNode: 7, Topology: map[string]string{"example.com/zone": "file"},
+		MaxVolumesPerNode: 7, VolumeMetricsLimit: 8, Topology: map[string]string{"example.com/zone": "file"},
 		IQNPrefix: "iqn.1999-01.com.example", Instance: "file", MasterKeyFile: "/file/m", NodeKeyFile: "/file/n", HostRoot: "/file",
 		StateDir: "/file/s", RunDir: "/file/r", DeleteForeignSnapshots: true, OperationTimeout: 9 * time.Minute, ReconcileInterval: 8 * time.Minute, ISCSIOutage: 7 * time.Minute,
 		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"},

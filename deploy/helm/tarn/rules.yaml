@@ -127,6 +127,7 @@ config: &config
     stateDir: *path
     runDir: *path
     httpAddress: {form: listener, optional: true, want: 'a port from 1 to 65535, such as 9805, or ADDRESS:PORT with a literal address'}
+    volumeMetricsLimit: {form: int, min: 0, want: 'a number of volumes, or 0 to disable their metrics'}
     otlpEndpoint: {form: text, optional: true, match: '(?i)https?://[^\s/@?#]*:\d+/*', want: 'http://HOST:PORT or https://HOST:PORT'}
     events: *bool
     deleteForeignSnapshots: *bool

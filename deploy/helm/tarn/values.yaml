@@ -130,6 +130,7 @@ ports:
 
 metrics:
   # Serve metrics and the status page on all addresses, without authentication. The port is named "metrics".
+  # For the I/O and space of each volume, also set controllerConfig.volumeMetricsLimit (docs/monitoring.md).
   enabled: false
   # These two objects need the Prometheus Operator. Set the labels that your Prometheus selects.
   podMonitor: {enabled: false, interval: "", labels: {}}

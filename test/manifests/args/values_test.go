@@ -135,6 +135,7 @@ var settings = map[string]forms{
 	"iqnPrefix: %s":              {`IQN.2020-01.com.example:a`, `example.com`},
 	"instance: %s":               {`Two|2|` + strings.Repeat("a", 123), `a_b|` + strings.Repeat("a", 124)},
 	"httpAddress: %s":            {`9805|0|""|":9805"|localhost:9805|"[::1]:9805"|0.0.0.0:9805`, `99999|nas:9805|192.0.2.1|"::1:80"|true`},
+	"volumeMetricsLimit: %s":     {`0|500|"500"`, `-1|all|true`},
 	"otlpEndpoint: %s":           {`http://collector:4317/|""`, `collector:4317|http://collector|http://a:1/v1|http://u@a:1`},
 	"operationTimeout: %s":       {`30|"30"|1.5|2 Minutes|1m30s|1h|1500ms`, `0|3601|1h1s|999ms|soon|-5s|1 month`},
 	"reconcileInterval: %s":      {`1d|2 hrs 5 mins|0.125w`, `25h|1w`},

@@ -20,6 +20,7 @@ controller: {nodeName: s, affinity: `+terms+`, podLabels: {tier: 1, app.kubernet
 node: {affinity: `+terms+`, podAnnotations: {scrape: true, text: "a\n"}, updateStrategy: {type: OnDelete}}
 storageClasses: [{name: a, default: true, parameters: {protocol: nfs}, labels: {tier: 1}, annotations: {resize: true}}]
 snapshotClasses: [{name: a, labels: {velero: true}}]
+controllerConfig: {volumeMetricsLimit: 500}
 metrics: {enabled: true, podMonitor: {enabled: true, interval: 30s, labels: {release: p}}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
 `), Newest)
 	if err != nil {
@@ -42,7 +43,7 @@ metrics: {enabled: true, podMonitor: {enabled: true, interval: 30s, labels: {rel
 		"StorageClass":        {`"tier":"1"`, `"resize":"true"`, `is-default-class":"true"`},
 		"VolumeSnapshotClass": {`"velero":"true"`},
 		"NetworkPolicy":       {"19804", "19805", "19806"},
-		"PodMonitor":          {`"release":"p"`, `"interval":"30s","port":"metrics"`},
+		"PodMonitor":          {`"release":"p"`, `"honorLabels":true,"interval":"30s","port":"metrics"`},
 		"PrometheusRule":      {`"spec":{"groups":`, "{{ $labels.instance }}"},
 		"ConfigMap":           {`"grafana_dashboard":"1"`, `\"panels\"`},
 	} {

@@ -14,6 +14,10 @@ spec:
     matchLabels: {{- include "tarn.selector" . | nindent 6 }}
   podMetricsEndpoints:
   - port: metrics
+    {{- if get .Values.controllerConfig "volumeMetricsLimit" }}
+    # Otherwise Tarn's own namespace replaces that of each claim.
+    honorLabels: true
+    {{- end }}
     {{- with get $metrics.podMonitor "interval" }}
     interval: {{ . }}
     {{- end }}
