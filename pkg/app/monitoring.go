@@ -9,6 +9,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
@@ -35,11 +36,17 @@ func newMonitor(c config.Config, log logrus.FieldLogger) *monitor {
 	return o
 }
 
-func (o *monitor) addController(s *controller.Service) {
+func (o *monitor) addController(ctx context.Context, c config.Config, s *controller.Service, runner *run.Runner) error {
+	meter, err := daemonMeter(ctx, c, s.Pools(), runner)
+	if err != nil {
+		return err
+	}
+	o.sources.Totals, o.sources.Rates, o.sources.VolumeMetricsLimit = meter.Totals, meter.Rates, int(c.VolumeMetricsLimit)
 	o.sources.LastReconcile = s.Reconciler().Last
 	o.sources.KMS = s.Keys().KMSStatus
 	o.sources.Operations["storage"] = s.Pools().Operations
 	o.loops = append(o.loops, s.Reconciler().Stuck)
+	return nil
 }
 
 func (o *monitor) addNode(s *node.Service, h *health) {

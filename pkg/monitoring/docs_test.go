@@ -129,7 +129,7 @@ func TestUnknownMetricsAreFound(t *testing.T) {
 		`rate(tarn_rpc_duration_seconds_bucket{le="1"}[5m])`:     "",
 		`tarn_volume_count > 0`:                                  "tarn_volume_count",
 		`tarn_volumes_bucket`:                                    "tarn_volumes_bucket",
-		`sum by (volume) (tarn_volumes{pool="a", claim=~"b.*"})`: "label volume label claim",
+		`sum by (dataset) (tarn_volumes{pool="a", node=~"b.*"})`: "label dataset label node",
 		`sum(tarn_volumes`:                                       "brackets that do not close",
 		`up == 0`:                                                "no metric at all",
 	} {

@@ -46,7 +46,7 @@ func Handler(s Sources) http.Handler {
 	mux.Handle("GET /metrics", s.Metrics)
 	mux.HandleFunc("GET /healthz", probeHandler(s.Stuck))
 	mux.HandleFunc("GET /readyz", probeHandler(s.Ready))
-	mux.HandleFunc("GET /{$}", s.serveStatusPage)
+	mux.HandleFunc("GET /{$}", (&statusPage{Sources: s}).serve)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Cache-Control", "no-store")

@@ -142,9 +142,8 @@ func TestThePageShowsTheHost(t *testing.T) {
 		return []op.Running{{What: "CreateVolume", Keys: []string{"tank/new"}, Since: time.Now(), Overdue: true}}
 	}
 	d := open(t, s, "/")
-	mustSay(t, d.text("ready"), "ready")
 	mustSay(t, d.text("pools"), "tank ONLINE", "tank/csi", "used 3Ti 75 %", "free 1Ti", "volumes 2 of 10Gi")
-	mustSay(t, d.text("exports"), "nfs 2 2 1 0 0", "Last reconcile 20s ago, in 0.3 s; 7 reconciles")
+	mustSay(t, d.text("exports"), "nfs 2 2 1 0 0", "protocol volumes published exported left over iSCSI sessions", "ended 20s ago and took 0.3 s. Since startup: 7 checks")
 	mustSay(t, d.text("conditions"), "NotExported tank/broken to node worker-1")
 	mustSay(t, d.text("volumes"), "tank/good", "5Gi", "worker-1@192.0.2.21", "open OK", "missing INACCESSIBLE", "1 to 2 of 2")
 	mustSay(t, d.text("node"), "staged, nfs 2")
@@ -237,7 +236,7 @@ func TestManyVolumesArePaged(t *testing.T) {
 		t.Errorf("%d conditions, the first is %s", len(conditions), words(conditions[0]))
 	}
 	mustSay(t, d.text("conditions"), "and 76 more volumes")
-	mustSay(t, open(t, s, "/?q=nothing").text("volumes"), "None of 250 volumes matches.")
+	mustSay(t, open(t, s, "/?q=nothing").text("volumes"), "No volume matches.")
 }
 
 func TestPageBeforeFirstReconcileAndOnNode(t *testing.T) {
@@ -246,8 +245,8 @@ func TestPageBeforeFirstReconcileAndOnNode(t *testing.T) {
 	s.Ready = func() error { return errors.New("the driver is starting") }
 	d := open(t, s, "/")
 	mustSay(t, d.text("pools"), "not finished yet")
-	mustSay(t, d.text("ready"), "not ready")
-	mustSay(t, words(d.Node), "the driver is starting", "Last reconcile never,")
+	mustSay(t, d.text("state"), "not ready")
+	mustSay(t, words(d.Node), "the driver is starting")
 	s.LastReconcile = nil
 	if d := open(t, s, "/"); d.text("pools") != "" || d.text("node") == "" {
 		t.Error("a node shows pools, or not itself")

@@ -1,9 +1,9 @@
 // Package monitoring serves Prometheus metrics, health probes and a status page over HTTP.
 //
-// Requests read only in-memory state from [Sources]: the running operations and the last
-// results of the background loops. They never start a child process or access a pool. The
-// number of series depends on pools, protocols, tools and methods, but not on the number of
-// volumes.
+// Requests read in-memory state from [Sources]: the running operations and the last results of
+// the background loops. Only the status page and the optional metrics of single volumes also read
+// the usage of the volumes. Without those metrics, the number of series does not depend on the
+// number of volumes.
 package monitoring
 
 import (

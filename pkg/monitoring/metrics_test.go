@@ -39,7 +39,7 @@ func host() Sources {
 		{Entry: report.Entry{ID: "tank/d", Protocol: "what somebody has set", Export: report.ExportUnknown}},
 	}
 	return Sources{
-		KMS: twoPlugins,
+		KMS: twoPlugins, Totals: func(context.Context) report.Usage { return usageOf(volumes...) }, VolumeMetricsLimit: 3,
 		Children: func() []run.Child {
 			return []run.Child{{Tool: "zfs", Verb: "get", Since: long}, {Tool: "zfs", Verb: "get", Since: time.Now()}, {Tool: "mount", Verb: "nfs", Since: time.Now()}}
 		},

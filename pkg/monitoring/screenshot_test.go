@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -29,8 +30,8 @@ const pictures = "../../build/screenshots"
 func busy() Sources {
 	var list []report.Volume
 	for i := range 240 {
-		v := pageSeen(fmt.Sprintf("pvc-%08x-4c1e-4f0a-9c1b-7d5c2a10b3%02x", i*2654435761, i))
-		v.Owner.Claim, v.Owner.Namespace, v.Snapshots = fmt.Sprintf("data-postgres-%d", i), "shop", i%4
+		v := pageSeen(fmt.Sprintf("pvc-%08x-4c1e-4f0a-9c1b-7d5c2a10b3%02x", uint32(i)*2654435761, i))
+		v.Owner.Claim, v.Owner.Namespace, v.Snapshots = fmt.Sprintf("data-postgres-%03d", i), "shop", i%4
 		if i%3 == 0 {
 			v.Protocol, v.Sessions = volume.ISCSI, 1
 		}
@@ -49,6 +50,16 @@ func busy() Sources {
 		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
 		report.Pool{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
 	s.LastReconcile = func() report.Reconcile { return round }
+	usage := usageOf(list...)
+	for i := range usage.Volumes {
+		usage.Volumes[i].UsedBytes = int64(i%7+1) * 600 << 20
+		if n := float64(i % 4); list[i].Exported() {
+			usage.Volumes[i].Rates = report.Rates{Reads: 41.5 * n, ReadBytes: 5.3e6 * n, Writes: 212 * n * n, WrittenBytes: 1.7e6 * n * n}
+		} else {
+			usage.Volumes[i].Rates = report.Rates{}
+		}
+	}
+	s.Rates = func(context.Context, time.Duration) (report.Usage, error) { return usage, nil }
 	s.NodeStats = func() sweep.Stats {
 		return sweep.Stats{Ended: time.Now(), Sweeps: 1440, Staged: map[string]int{volume.NFS: 12, volume.ISCSI: 5}, Sessions: 5, Lost: 1}
 	}
@@ -63,7 +74,7 @@ func busy() Sources {
 }
 
 // A browser renders the page in light mode, in dark mode and at phone width. The test checks
-// only that it renders. Review the appearance by hand.
+// that it renders, and the colour of the header's state. Review the appearance by hand.
 func TestScreenshots(t *testing.T) {
 	browser, err := exec.LookPath("chromium")
 	if err != nil {
@@ -76,15 +87,25 @@ func TestScreenshots(t *testing.T) {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(Handler(busy()))
-	defer server.Close()
+	healthy, degraded := sources(pageSeen("data")), sources(pageSeen("data"))
+	healthy.LastReconcile().Pools[0].UsedBytes = 1 << 38
+	degraded.LastReconcile().Pools[0].State = "DEGRADED"
+	unavailable := sources()
+	unavailable.LastReconcile().Pools[0].State, unavailable.LastReconcile().Pools[0].Err = "", errors.New("pool tank is not imported: import it")
 	for _, c := range []struct {
 		name          string
 		width, height int
 		scheme        string // Blink's enum value
 		bright        bool
-	}{{"light", 1280, 1500, "1", true}, {"dark", 1280, 1500, "0", false}, {"narrow", 500, 1500, "1", true}} {
+		sources       Sources
+		state         string
+	}{
+		{"light", 1280, 1500, "1", true, busy(), bad}, {"dark", 1280, 1500, "0", false, busy(), bad}, {"narrow", 500, 1500, "1", true, busy(), bad},
+		{"healthy", 1280, 900, "1", true, healthy, "good"}, {"degraded", 1280, 900, "1", true, degraded, fair}, {"unavailable", 1280, 900, "1", true, unavailable, bad},
+	} {
 		t.Run(c.name, func(t *testing.T) {
+			server := httptest.NewServer(Handler(c.sources))
+			defer server.Close()
 			path := filepath.Join(out, "status-"+c.name+".png")
 			_ = os.Remove(path)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -95,14 +116,18 @@ func TestScreenshots(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v: %s", err, said)
 			}
-			judge(t, path, c.bright)
+			picture := readPicture(t, path)
+			if got := headerStates(picture, c.bright); !slices.Equal(got, []string{c.state}) {
+				t.Errorf("the header has badges of the levels %q, want %s", got, c.state)
+			}
+			if len(c.sources.LastReconcile().Pools) > 1 {
+				judge(t, picture, c.bright)
+			}
 		})
 	}
 }
 
-// judge checks a screenshot for the expected background brightness, antialiased text and the
-// three bar colours.
-func judge(t *testing.T, path string, bright bool) {
+func readPicture(t *testing.T, path string) image.Image {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -113,6 +138,32 @@ func judge(t *testing.T, path string, bright bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return picture
+}
+
+// headerStates returns the levels of the badges in the header, by their background colours.
+func headerStates(picture image.Image, bright bool) []string {
+	levels := map[[3]uint8]string{{0xe3, 0xf3, 0xe9}: "good", {0xfb, 0xf0, 0xd9}: fair, {0xfb, 0xe6, 0xe4}: bad}
+	if !bright {
+		levels = map[[3]uint8]string{{0x17, 0x35, 0x26}: "good", {0x3a, 0x2e, 0x14}: fair, {0x43, 0x21, 0x1f}: bad}
+	}
+	height := 64
+	if picture.Bounds().Dx() < 800 {
+		height = 130 // the header wraps
+	}
+	points := map[string]int{}
+	for y := range height {
+		for x := range picture.Bounds().Dx() {
+			points[levels[rgb(picture, x, y)]]++
+		}
+	}
+	return slices.DeleteFunc([]string{"good", fair, bad}, func(level string) bool { return points[level] < 500 })
+}
+
+// judge checks a screenshot for the expected background brightness, antialiased text and the
+// three bar colours.
+func judge(t *testing.T, picture image.Image, bright bool) {
+	t.Helper()
 	counts := map[[3]uint8]int{}
 	box := picture.Bounds()
 	for y := box.Min.Y; y < box.Max.Y; y++ {

@@ -1,7 +1,9 @@
 package monitoring
 
 import (
+	"context"
 	"net/http"
+	"time"
 
 	"github.com/sirupsen/logrus"
 
@@ -16,8 +18,8 @@ import (
 )
 
 // Sources supplies the data for the metrics and the HTTP pages. Its functions must not
-// block. A function is nil if it does not apply to the daemon's mode. For example,
-// LastReconcile is nil in node mode.
+// block, except that Totals and Rates may wait for a few seconds. A function is nil if it does not
+// apply to the daemon's mode. For example, LastReconcile is nil in node mode.
 type Sources struct {
 	// Driver, Version, Mode and Node identify the daemon. Node is empty in
 	// controller mode.
@@ -29,6 +31,12 @@ type Sources struct {
 	Ready, Stuck func() error
 	// LastReconcile returns the result of the controller's last reconcile.
 	LastReconcile func() report.Reconcile
+	// Totals and Rates return the space and the I/O of each volume. meter.Meter documents them.
+	Totals func(context.Context) report.Usage
+	Rates  func(ctx context.Context, period time.Duration) (report.Usage, error)
+	// VolumeMetricsLimit is the largest number of volumes with metrics of their own. If it is 0,
+	// Totals is never called.
+	VolumeMetricsLimit int
 	// KMS returns the last known status of each KMS plugin.
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.

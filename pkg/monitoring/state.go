@@ -88,6 +88,7 @@ func descs() []*prometheus.Desc {
 		directoryServed, directorySubscribers,
 		poolUsable, poolListed, poolUsed, poolAvailable, tombstones, volumes, volumeBytes, snapshots, conditions, exportsWanted, exportsSeen, exportsUnwanted, sessions,
 		trashVolumes, trashBytes, trashEvictions,
+		volumeReads, volumeWrites, volumeReadBytes, volumeWrittenBytes, volumeUsedBytes, volumeSnapshotBytes, volumesOmitted, volumesCurrent,
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,
 		direct, location, trims, trimmedBytes,
@@ -116,6 +117,9 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	if s.LastReconcile != nil {
 		out.reconcile(s.LastReconcile())
+	}
+	if s.LastReconcile != nil && s.VolumeMetricsLimit > 0 {
+		out.volumeUsage(s.Sources)
 	}
 	if s.DirectoryServer != nil {
 		out.directoryServer(s.DirectoryServer())

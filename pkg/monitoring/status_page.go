@@ -3,6 +3,7 @@ package monitoring
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
@@ -16,6 +17,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"golang.org/x/sync/singleflight"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -35,6 +38,8 @@ const (
 	maxNodes = 6
 	// maxText limits the length in bytes of a displayed command or error.
 	maxText = 600
+	// minPeriod is the shortest time over which the page measures the I/O.
+	minPeriod = time.Second
 )
 
 //go:embed page.html
@@ -44,7 +49,8 @@ var pageHTML string
 var pageCSS string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "css": func() template.CSS { return template.CSS(pageCSS) },
+	"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "count": count, "rate": formatRate,
+	"css": func() template.CSS { return template.CSS(pageCSS) },
 }).Parse(pageHTML))
 
 // contentSecurityPolicy allows only the inline style sheet. It blocks scripts, images,
@@ -59,7 +65,8 @@ var contentSecurityPolicy = func() string {
 type pageView struct {
 	Driver, Version, Mode, Node string
 	Now                         time.Time
-	NotReady, Stuck             error
+	// Problems is sorted by severity. The header shows the first one.
+	Problems []problem
 
 	Storage *storageView
 	Sweeps  *sweep.Stats
@@ -68,6 +75,8 @@ type pageView struct {
 	Operations                   []operation
 	Children                     []run.Child
 	MoreOperations, MoreChildren int
+	// Overdue counts all overdue operations.
+	Overdue int
 }
 
 // storageView is the controller's part of the page.
@@ -77,6 +86,7 @@ type storageView struct {
 	Exports  []exportCounts
 	KMS      []kmsRow
 	Repaired uint64
+	Usage    report.Usage
 	// Troubles lists the unhealthy volumes, most severe first.
 	Troubles     []report.Volume
 	MoreTroubles int
@@ -99,9 +109,9 @@ type poolView struct {
 
 // exportCounts compares the desired and actual exports of one protocol.
 type exportCounts struct {
-	Protocol                        string
-	Volumes, Wanted, Seen, LoggedIn int
-	Unwanted                        int
+	Protocol                               string
+	Volumes, Published, Exported, Sessions int
+	Leftover                               int
 }
 
 type volumeRow struct {
@@ -109,6 +119,8 @@ type volumeRow struct {
 	Nodes     []string
 	MoreNodes int
 	Severity  string
+	// Usage is nil if the volume is newer than the listing of its space.
+	Usage *report.VolumeUsage
 }
 
 type operation struct {
@@ -116,9 +128,27 @@ type operation struct {
 	Service string
 }
 
-func (s Sources) serveStatusPage(w http.ResponseWriter, r *http.Request) {
+// statusPage serves the status page.
+type statusPage struct {
+	Sources
+	// measuring lets concurrent requests share one measurement.
+	measuring singleflight.Group
+}
+
+// measure returns the usage of the volumes. The caller must not modify it.
+func (s *statusPage) measure(ctx context.Context) report.Usage {
+	if s.Rates == nil {
+		return report.Usage{}
+	}
+	shared, err, _ := s.measuring.Do("", func() (any, error) { return s.Rates(context.WithoutCancel(ctx), minPeriod) })
+	u, _ := shared.(report.Usage)
+	u.Err = cmp.Or(u.Err, err)
+	return u
+}
+
+func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
 	var out bytes.Buffer
-	if err := pageTemplate.Execute(&out, s.view(r.URL.Query())); err != nil {
+	if err := pageTemplate.Execute(&out, s.view(r.URL.Query(), s.measure(r.Context()))); err != nil {
 		s.Log.WithError(err).Error("cannot render the status page")
 		http.Error(w, "cannot render the status page: see the log", http.StatusInternalServerError)
 		return
@@ -127,10 +157,11 @@ func (s Sources) serveStatusPage(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(out.Bytes()) // fails only if the client has disconnected
 }
 
-func (s Sources) view(query url.Values) pageView {
-	v := pageView{Driver: s.Driver, Version: s.Version, Mode: s.Mode, Node: s.Node, Now: time.Now(), NotReady: s.Ready(), Stuck: s.Stuck()}
+func (s Sources) view(query url.Values, usage report.Usage) pageView {
+	v := pageView{Driver: s.Driver, Version: s.Version, Mode: s.Mode, Node: s.Node, Now: time.Now()}
 	if s.LastReconcile != nil {
 		v.Storage = newStorage(s.LastReconcile(), query)
+		v.Storage.addUsage(usage)
 		if s.KMS != nil {
 			v.Storage.KMS = newKMSRows(s.KMS(), v.Storage.Pools)
 		}
@@ -142,11 +173,15 @@ func (s Sources) view(query url.Values) pageView {
 	for _, service := range slices.Sorted(maps.Keys(s.Operations)) {
 		for _, running := range s.Operations[service]() {
 			v.Operations = append(v.Operations, operation{running, service})
+			if running.Overdue {
+				v.Overdue++
+			}
 		}
 	}
 	slices.SortStableFunc(v.Operations, func(a, b operation) int { return a.Since.Compare(b.Since) })
 	v.Operations, v.MoreOperations = atMost(v.Operations, maxRunning)
 	v.Children, v.MoreChildren = atMost(s.Children(), maxRunning)
+	v.Problems = s.problems(v)
 	return v
 }
 
@@ -157,7 +192,7 @@ func newStorage(r report.Reconcile, query url.Values) *storageView {
 	}
 	byProtocol := map[string]*exportCounts{volume.NFS: {Protocol: volume.NFS}, volume.ISCSI: {Protocol: volume.ISCSI}}
 	for protocol, n := range r.Unwanted {
-		byProtocol[protocol] = &exportCounts{Protocol: protocol, Unwanted: n}
+		byProtocol[protocol] = &exportCounts{Protocol: protocol, Leftover: n}
 	}
 	var matching []report.Volume
 	for _, p := range r.Pools {
@@ -180,8 +215,19 @@ func newStorage(r report.Reconcile, query url.Values) *storageView {
 	}
 	slices.SortStableFunc(s.Troubles, func(a, b report.Volume) int { return cmp.Compare(worstSeverity(b), worstSeverity(a)) })
 	s.Troubles, s.MoreTroubles = atMost(s.Troubles, maxTroubles)
+	slices.SortStableFunc(matching, func(a, b report.Volume) int { return cmp.Compare(a.Owner.String(), b.Owner.String()) })
 	s.selectPage(matching, query.Get("page"))
 	return s
+}
+
+// addUsage adds the space and the I/O to the rows of the current page.
+func (s *storageView) addUsage(u report.Usage) {
+	s.Usage = u
+	for i, row := range s.Volumes {
+		if at := slices.IndexFunc(u.Volumes, func(v report.VolumeUsage) bool { return v.ID == row.ID && v.UUID == row.UUID }); at >= 0 {
+			s.Volumes[i].Usage = &u.Volumes[at]
+		}
+	}
 }
 
 // selectPage fills in one page of volumes. It clamps the page number to the valid range.
@@ -218,12 +264,12 @@ func (s *storageView) pageURL(number int) string {
 func (e *exportCounts) count(v report.Volume) {
 	e.Volumes++
 	if v.Published() {
-		e.Wanted++
+		e.Published++
 	}
 	if v.Exported() {
-		e.Seen++
+		e.Exported++
 	}
-	e.LoggedIn += v.Sessions
+	e.Sessions += v.Sessions
 }
 
 func newPool(p report.Pool) poolView {
@@ -320,6 +366,17 @@ func age(now, t time.Time) string {
 	}
 	return strings.TrimSuffix(d.Truncate(time.Minute).String(), "0s")
 }
+
+// count formats a number of things, as in "1 volume" and "2 volumes". n is any integer.
+func count(n any, noun string) string {
+	if fmt.Sprint(n) == "1" {
+		return "1 " + noun
+	}
+	return fmt.Sprint(n, " ", noun, "s")
+}
+
+// formatRate formats bytes per second.
+func formatRate(bytes float64) string { return formatBytes(int64(bytes)) + "/s" }
 
 // formatBytes formats a size with a binary unit.
 func formatBytes(n int64) string { return volume.Size(n).Rounded() }
