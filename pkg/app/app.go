@@ -152,7 +152,9 @@ func (d *daemon) startController(background context.Context, k8s *cluster) error
 	}
 	d.volumes = volumes
 	d.identity.Ready = volumes.Ready
-	d.mon.addController(volumes)
+	if err := d.mon.addController(background, d.cfg, volumes, d.runner); err != nil {
+		return err
+	}
 	d.work.Go(func() error { volumes.Run(background); return nil })
 	if k8s != nil {
 		d.mon.sources.CSIDriver = k8s.watcher.Fields
