@@ -46,6 +46,22 @@ groups:
         annotations:
           summary: Pool {{ $labels.pool }} on {{ $labels.instance }} is more than 90 % full
           description: Writes to thin volumes fail when the pool is full. `tarn orphans` shows the space held by deleted volumes and foreign snapshots.
+      - alert: TarnPoolFillingUp
+        # The first two conditions compare the lowest free space of three days, so a single large volume or a daily cycle
+        # does not count. The last one catches fast growth. A pool that was never usable reports 0 bytes.
+        expr: |
+          (
+            tarn_pool_available_bytes < 4 * (min_over_time((tarn_pool_available_bytes > 0)[1d:5m] offset 1d) - min_over_time((tarn_pool_available_bytes > 0)[1d:5m]))
+            and
+            tarn_pool_available_bytes < 4 * (min_over_time((tarn_pool_available_bytes > 0)[1d:5m] offset 2d) - min_over_time((tarn_pool_available_bytes > 0)[1d:5m] offset 1d))
+            or
+            tarn_pool_available_bytes and predict_linear(tarn_pool_available_bytes[1h], 86400) < 0
+          ) > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} will be full within four days
+          description: '{{ $value | humanize1024 }}B are free. `tarn top --sort written` shows who writes, and `tarn volumes --sort used` shows the largest volumes.'
       - alert: TarnTrashEvicted
         expr: increase(tarn_trash_evictions_total[1h]) > 0
         labels: {severity: warning}

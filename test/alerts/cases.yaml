@@ -36,3 +36,17 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="TarnKeysAtRisk"}', value: 1}]
+  - name: fast growth needs no history
+    interval: 1m
+    input_series:
+      - {series: 'tarn_pool_available_bytes{instance="a", pool="fast"}', values: 1258291200-1048576x200}
+      - {series: 'tarn_pool_available_bytes{instance="a", pool="burst"}', values: 1000-10x45 550x150}
+    alert_rule_test:
+      - {alertname: TarnPoolFillingUp, eval_time: 110m}
+      - alertname: TarnPoolFillingUp
+        eval_time: 130m
+        exp_alerts:
+          - exp_labels: {instance: a, pool: fast, severity: warning}
+            exp_annotations:
+              summary: Pool fast on a will be full within four days
+              description: 1.045GiB are free. `tarn top --sort written` shows who writes, and `tarn volumes --sort used` shows the largest volumes.
