@@ -129,7 +129,7 @@ manifests: ## Validate the overlays, Helm chart and systemd units (the first run
 .PHONY: alerts
 alerts: ## Test the Prometheus rules (needs promtool)
 	promtool check rules deploy/monitoring/alerts.yaml
-	promtool test rules test/alerts/cases.yaml
+	promtool test rules test/alerts/*.yaml
 
 .PHONY: test-release
 test-release: ## Check a release's licenses and manual, and run lintian on its package
