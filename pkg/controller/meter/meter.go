@@ -38,7 +38,7 @@ type Meter struct {
 	previous reading
 }
 
-// reading has an element for each pool.
+// reading has an element for each pool, and the time of the latest one.
 type reading struct {
 	time  time.Time
 	pools []poolReading
@@ -86,7 +86,11 @@ func (m *Meter) read(ctx context.Context) reading {
 		all.Go(func() { r.pools[i] = p.read(ctx) })
 	}
 	all.Wait()
-	r.time = time.Now()
+	for _, p := range r.pools {
+		if p.time.After(r.time) {
+			r.time = p.time
+		}
+	}
 	return r
 }
 

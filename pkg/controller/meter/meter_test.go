@@ -290,6 +290,16 @@ func TestAHungListingDelaysOnlyOneCall(t *testing.T) {
 	})
 }
 
+func TestListingsResumeAfterALongHang(t *testing.T) {
+	simulate(t, func(k *kernel) {
+		k.whileListing = sync.OnceFunc(func() { time.Sleep(time.Hour) })
+		k.want("")
+		time.Sleep(time.Hour + maxPause)
+		k.mount(2, "tank/csi/a")
+		k.want("p/a=0")
+	})
+}
+
 func TestAFailedListingKeepsTheVolumes(t *testing.T) {
 	simulate(t, func(k *kernel) {
 		k.mount(2, "tank/csi/a")

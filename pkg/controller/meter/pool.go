@@ -18,7 +18,8 @@ import (
 const (
 	// maxAge is the age at which a listing is repeated, for the space and the claims.
 	maxAge = time.Minute
-	// After a listing, the next one waits for minPause, or for pauseFactor times its duration.
+	// After a listing, the next one waits for pauseFactor times its duration, within these limits.
+	maxPause    = 5 * time.Minute
 	minPause    = 5 * time.Second
 	pauseFactor = 9
 	// laterWait is how long a call waits for a listing that replaces an earlier one.
@@ -156,7 +157,7 @@ func (p *poolMeter) list(before kstat.Pool) {
 	} else {
 		p.err = fmt.Errorf("cannot list the volumes of pool %q: %w", p.layout.Name, err)
 	}
-	p.notBefore = time.Now().Add(max(minPause, pauseFactor*time.Since(l.listed)))
+	p.notBefore = time.Now().Add(min(max(minPause, pauseFactor*time.Since(l.listed)), maxPause))
 	close(p.running)
 	p.running = nil
 }
