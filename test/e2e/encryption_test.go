@@ -16,8 +16,8 @@ import (
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
-// startPlugins restarts the daemon with the KMS plugins "a" and "b" for one test.
-func startPlugins(t *testing.T) (a, b *fakekms.Plugin) {
+// startPlugins restarts the daemon with the KMS plugins "a" and "b", and more flags, for one test.
+func startPlugins(t *testing.T, more ...string) (a, b *fakekms.Plugin) {
 	t.Helper()
 	a, b = fakekms.Start(t), fakekms.Start(t)
 	restart := func(args []string) {
@@ -30,7 +30,7 @@ func startPlugins(t *testing.T) (a, b *fakekms.Plugin) {
 	}
 	args := host.Daemon.Args
 	t.Cleanup(func() { restart(args) })
-	restart(append(slices.Clone(args), "--kms", "a="+a.Endpoint(), "--kms", "b="+b.Endpoint()))
+	restart(append(slices.Concat(args, more), "--kms", "a="+a.Endpoint(), "--kms", "b="+b.Endpoint()))
 	return a, b
 }
 
