@@ -57,7 +57,7 @@ func checkMonitoring(t *testing.T, nfs, block *testVolume) {
 				`tarn_node_sessions{state="up"} 1` + "\n", `tarn_node_volumes_staged{protocol="nfs"} 1` + "\n",
 				`tarn_node_volumes_staged{protocol="iscsi"} 1` + "\n", `tarn_children_total{`,
 			},
-			"/": {nfs.id, block.id, nfs.node, host.Pool.Parent()},
+			"/": {nfs.id, block.id, nfs.node, host.Pool.Parent(), "The I/O is the average"},
 		} {
 			code, text, err := get(path)
 			if err != nil || code != http.StatusOK {
