@@ -50,7 +50,7 @@ func checkUsageOverHTTP(t *testing.T, both []*testVolume) {
 	var metrics string
 	eventually(t, "the daemon lists the pool", rpcTimeout, func() bool {
 		_, metrics, _ = get("/metrics")
-		return strings.Contains(metrics, "tarn_volume_metrics_current 1")
+		return strings.Contains(metrics, "\ntarn_volume_metrics_current 1\n")
 	})
 	for _, l := range both {
 		space := strings.Fields(machine.Sh(t, "zfs", "list", "-Hpo", "used,usedbysnapshots", l.datasetName()))
