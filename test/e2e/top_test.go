@@ -95,7 +95,11 @@ func (r *runningTop) follow(out io.Reader) error {
 
 func (r *runningTop) await(what string, ok func() bool) {
 	r.t.Helper()
-	eventually(r.t, what, rpcTimeout, func() bool {
+	limit := rpcTimeout
+	if !testing.Short() {
+		limit = 15 * time.Minute // a slow listing of thousands of volumes delays the next one by five minutes
+	}
+	eventually(r.t, what, limit, func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return ok()
