@@ -41,6 +41,8 @@ const (
 	PropKey = "tarn:key"
 	// PropDeleted stores, as JSON, when a volume in the trash was deleted and when it expires.
 	PropDeleted = "tarn:deleted"
+	// PropRollback stores, as JSON, the size and reservation that a zvol must get back after a rollback.
+	PropRollback = "tarn:rollback"
 )
 
 // These properties exist only on snapshots. They are set when the snapshot is created,
@@ -49,4 +51,6 @@ const (
 const (
 	PropCreated = "tarn:created"
 	PropGroup   = "tarn:group"
+	// PropSnapshot is optional. It names the orchestrator's object for the snapshot, as JSON.
+	PropSnapshot = "tarn:snapshot"
 )
