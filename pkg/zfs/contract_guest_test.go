@@ -167,6 +167,11 @@ func (guestAdmin) Put(name, property, value string) error {
 
 func (guestAdmin) TakeSnapshot(name string) error { return command("zfs", "snapshot", name) }
 
+func (guestAdmin) Bookmark(snapshot, name string) error {
+	dataset, _, _ := zfs.CutSnapshot(snapshot)
+	return command("zfs", "bookmark", snapshot, dataset+"#"+name)
+}
+
 func (guestAdmin) MakeClone(snapshot, name string) error {
 	return command("zfs", "clone", "-o", "canmount=noauto", snapshot, name)
 }

@@ -24,6 +24,7 @@ type rule struct {
 var rules = [][]rule{
 	createRules, destroyRules, propertyRules, readRules, renameRules, spaceRules, mountRules, emptyRules, keyRules,
 	snapshotRules, useRules, deferRules, cloneRules, setAllRules, copyRules, watchRules, rawKeyRules, lookupRules, inheritedRules,
+	rollbackRules,
 }
 
 // subject is the implementation under test: a Client on real ZFS, or the fake.
@@ -67,6 +68,12 @@ type subject interface {
 	Remount(ctx context.Context, dir string, atime bool) error
 	Unmount(ctx context.Context, dir string) error
 	SetRoot(ctx context.Context, dir string, r zfs.Root) error
+	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
+	WrittenSince(ctx context.Context, snapshot string) (int64, error)
+	DestroySnapshots(ctx context.Context, dataset string, names []string) error
+	DestroyBookmark(ctx context.Context, dataset, name string) error
+	Rollback(ctx context.Context, snapshot string) error
+	BlankBytes(ctx context.Context, zvol zfs.Dataset) (int64, error)
 	LooksEmpty(ctx context.Context, d zfs.Dataset) (bool, error)
 }
 
@@ -77,6 +84,7 @@ type admin interface {
 	Put(name, property, value string) error
 	Receive(name string) error
 	TakeSnapshot(name string) error
+	Bookmark(snapshot, name string) error
 	MakeClone(snapshot, name string) error
 	// MakePartial creates the partial dataset of an interrupted Copy.
 	MakePartial(snapshot string, s zfs.Spec) error
@@ -122,7 +130,7 @@ func (w *world) must(errs ...error) {
 // causes lists the sentinel errors of package zfs.
 var causes = []error{
 	zfs.ErrNotExist, zfs.ErrExists, zfs.ErrNoParent, zfs.ErrBusy, zfs.ErrDependents,
-	zfs.ErrNoSpace, zfs.ErrSuspended, zfs.ErrNoKey, zfs.ErrWrongKey, zfs.ErrBadValue,
+	zfs.ErrNoSpace, zfs.ErrSuspended, zfs.ErrNoKey, zfs.ErrWrongKey, zfs.ErrBadValue, zfs.ErrNotNewest,
 }
 
 // fails expects an error with exactly this cause. A nil cause expects an unclassified error.

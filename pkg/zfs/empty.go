@@ -18,7 +18,8 @@ import (
 // commands, so use it only when a power loss might have interrupted the creation of d.
 func (c *Client) LooksEmpty(ctx context.Context, d Dataset) (bool, error) {
 	if d.Type() == Volume {
-		return c.isEmptyZvol(ctx, d)
+		blank, err := c.BlankBytes(ctx, d)
+		return err == nil && d.Bytes("logicalreferenced") <= blank, err
 	}
 	return c.isEmptyFilesystem(ctx, d)
 }
@@ -44,22 +45,22 @@ func isEmptyRoot(dir string) (bool, error) {
 	return err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == ".zfs"), err
 }
 
-// probePrefix is the name prefix of the temporary zvol that isEmptyZvol creates for
+// probePrefix is the name prefix of the temporary zvol that BlankBytes creates for
 // comparison. Volume names never start with a dot, so this zvol cannot have the name of a
 // volume.
 const probePrefix = ".untouched."
 
-// IsProbeName reports whether a dataset is a temporary zvol that LooksEmpty created. The
+// IsProbeName reports whether a dataset is a temporary zvol that BlankBytes created. The
 // argument is the last component of the dataset's name.
 func IsProbeName(component string) bool { return strings.HasPrefix(component, probePrefix) }
 
-// isEmptyZvol reports whether the zvol d was never written to. It creates a temporary zvol
-// with the size and block size of d, and compares the space that the two zvols use. If d was
-// written to, it uses at least one more block.
+// BlankBytes returns the value of logicalreferenced that the zvol d had before its first write. It
+// measures a temporary zvol with the size and block size of d. A zvol that was written to uses at
+// least one more block.
 //
 // A fixed threshold would not work, because an empty zvol uses 6 KiB on a pool with 512-byte
 // sectors and 28 KiB on a pool with 4 KiB sectors.
-func (c *Client) isEmptyZvol(ctx context.Context, d Dataset) (empty bool, err error) {
+func (c *Client) BlankBytes(ctx context.Context, d Dataset) (bytes int64, err error) {
 	i := strings.LastIndexByte(d.Name, '/') + 1
 	probe := d.Name[:i] + probePrefix + d.Name[i:]
 	spec := Spec{Name: probe, Thin: true, VolumeBytes: d.Bytes("volsize"), Properties: []Setting{
@@ -72,14 +73,11 @@ func (c *Client) isEmptyZvol(ctx context.Context, d Dataset) (empty bool, err er
 		spec.Key = NewKey() // an encrypted zvol has more metadata
 	}
 	if err := c.Create(ctx, spec); err != nil && !errors.Is(err, ErrExists) {
-		return false, err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, c.destroyIdle(ctx, probe)) }()
 	untouched, err := c.Get(ctx, probe)
-	if err != nil {
-		return false, err
-	}
-	return d.Bytes("logicalreferenced") <= untouched.Bytes("logicalreferenced"), nil
+	return untouched.Bytes("logicalreferenced"), err
 }
 
 // BusyBackoff sets the delays between retries of a command that fails with ErrBusy.

@@ -13,7 +13,8 @@ import (
 // on the results, because it depends on volsize, which is not in this list. Callers must
 // read the "type" property instead.
 var InventoryProperties = []string{
-	"type", "used", "usedbysnapshots", "keystatus", "creation", "clones", "userrefs", "defer_destroy", volume.PropName, volume.PropUUID, volume.PropDeleted,
+	"type", "used", "usedbydataset", "usedbysnapshots", "usedbyrefreservation", "keystatus", "creation", "clones", "userrefs", "defer_destroy",
+	volume.PropName, volume.PropUUID, volume.PropDeleted,
 }
 
 // Inventory recursively lists all datasets and snapshots below parent, even if Tarn did not

@@ -29,6 +29,8 @@ type ZFS struct {
 	nodes map[string]*node // by full name, snapshots too
 	txg   uint64
 	guids uint64
+	// rollbacks counts the rollbacks that took effect.
+	rollbacks int
 	// fresh is how long udev keeps a new zvol busy.
 	fresh time.Duration
 }
@@ -86,6 +88,7 @@ type node struct {
 	holds     []*Hold
 	userRefs  int // number of holds on a snapshot, see zfs-hold(8)
 	deferred  bool
+	bookmarks map[string]*node // by the name after the "#"
 }
 
 func (f *ZFS) newNode(name string, t zfs.Type) *node {

@@ -1,0 +1,34 @@
+package zfs
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// HistoryProperties lists the properties that History reads. Dataset.Type does not work on the
+// results, because each of them has an entry for volsize.
+var HistoryProperties = []string{
+	"createtxg", "guid", "creation", "used", "referenced", "logicalreferenced", "volsize", "clones", "userrefs",
+	volume.PropName, volume.PropOwner, volume.PropGroup, volume.PropSnapshot,
+}
+
+// History lists a dataset and its descendants with all their snapshots and bookmarks, in the order
+// of their creation. A bookmark has the age of its snapshot. History runs one command, and returns
+// ErrNotExist if the dataset does not exist.
+func (c *Client) History(ctx context.Context, dataset string) ([]Dataset, error) {
+	list, err := c.get(ctx, query{names: []string{dataset}, scope: []string{"-r", "-t", "all"}, properties: strings.Join(HistoryProperties, ",")})
+	SortByCreation(list)
+	return list, err
+}
+
+// SortByCreation sorts by transaction group. The creation time has only whole seconds, and follows
+// the clock when that is set back.
+func SortByCreation(list []Dataset) {
+	slices.SortFunc(list, func(a, b Dataset) int {
+		return cmp.Or(cmp.Compare(a.Bytes("createtxg"), b.Bytes("createtxg")), cmp.Compare(a.Name, b.Name))
+	})
+}
