@@ -56,6 +56,19 @@ func (z ZFS) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
 	return err
 }
 
+// Rollback implements controller.ZFS. A disk gets the contents and the size of the snapshot, even if
+// an injected error hides the success.
+func (z ZFS) Rollback(ctx context.Context, snapshot string) error {
+	dataset, _, _ := zfs.CutSnapshot(snapshot)
+	before := z.Rollbacks()
+	err := z.ZFS.Rollback(ctx, snapshot)
+	if z.Rollbacks() > before {
+		z.host.loadImage(snapshot, dataset)
+		z.host.resizeDisk(dataset, z.VolumeBytes(dataset))
+	}
+	return err
+}
+
 // DropCopy implements controller.ZFS.
 func (z ZFS) DropCopy(ctx context.Context, dataset string) error {
 	err := z.ZFS.DropCopy(ctx, dataset)
