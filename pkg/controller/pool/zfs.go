@@ -10,6 +10,7 @@ import (
 type ZFS interface {
 	Datasets
 	Snapshots
+	Rollbacks
 	ZFSKeys
 	// Inventory lists all datasets and snapshots below the parent dataset, including those that
 	// other tools created. It runs one command, which reads zfs.InventoryProperties.
@@ -64,6 +65,18 @@ type Snapshots interface {
 	Copy(ctx context.Context, snapshot string, s zfs.Spec) error
 	// DropCopy destroys a partial copy.
 	DropCopy(ctx context.Context, dataset string) error
+}
+
+// Rollbacks reads the past of datasets and returns them to it.
+type Rollbacks interface {
+	// History lists a dataset and its descendants with their snapshots and bookmarks, oldest first.
+	// It runs one command, which reads zfs.HistoryProperties.
+	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
+	WrittenSince(ctx context.Context, snapshot string) (int64, error)
+	DestroySnapshots(ctx context.Context, dataset string, names []string) error
+	DestroyBookmark(ctx context.Context, dataset, name string) error
+	// Rollback accepts only the newest snapshot. It does not check whether the dataset is in use.
+	Rollback(ctx context.Context, snapshot string) error
 }
 
 // ZFSKeys loads, unloads and replaces the keys of encryption roots.

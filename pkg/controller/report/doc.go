@@ -3,8 +3,8 @@
 //
 //   - [Reconcile] is the result of the last reconcile. It has a [Pool] for each pool, which has a
 //     [Volume] for each volume, and the [Trash] with each recent [Eviction].
-//   - [Entry] and [TrashEntry] are rows of `tarn volumes` and `tarn trash list`. Their JSON fields
-//     must stay compatible.
+//   - [Entry], [SnapshotEntry] and [TrashEntry] are rows of `tarn volumes`, `tarn snapshots` and
+//     `tarn trash list`. Their JSON fields must stay compatible.
 //   - [Health] lists the conditions of a volume. Constants such as [PoolDegraded] are their
 //     reasons.
 //   - [Usage] has the space and the I/O of each volume, as a [VolumeUsage].

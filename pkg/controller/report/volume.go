@@ -27,6 +27,10 @@ type Entry struct {
 	SizeBytes     int64 `json:"sizeBytes"`
 	UsedBytes     int64 `json:"usedBytes"`
 	SnapshotBytes int64 `json:"snapshotBytes"`
+	// DataBytes is the live data, without the blocks that a linked clone shares with its origin.
+	// ReservedBytes is the part of the reservation that holds no data.
+	DataBytes     int64 `json:"dataBytes"`
+	ReservedBytes int64 `json:"reservedBytes"`
 	// Snapshots counts this driver's snapshots, and ForeignSnapshots counts all others.
 	Snapshots        int `json:"snapshots"`
 	ForeignSnapshots int `json:"foreignSnapshots"`

@@ -41,7 +41,7 @@ func (s *Store) Create(ctx context.Context, name, volumeID string, parameters ma
 		return volume.Snapshot{}, err
 	}
 	return op.Get(ctx, s.lockSnapshot("CreateSnapshot", id), func(ctx context.Context) (volume.Snapshot, error) {
-		snap, err := s.takeSnapshot(ctx, id, name)
+		snap, err := s.takeSnapshot(ctx, id, name, record.SnapshotObjectOf(parameters))
 		if err != nil {
 			return volume.Snapshot{}, s.pendingIfTaken(ctx, id, err)
 		}
@@ -78,7 +78,7 @@ func (s *Store) lockSnapshot(what string, id volume.SnapshotID) op.Runner {
 	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume)
 }
 
-func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string) (*record.Snapshot, error) {
+func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string, object record.SnapshotObject) (*record.Snapshot, error) {
 	p, err := s.pools.Usable(id.Volume.Pool)
 	if err != nil {
 		return nil, err
@@ -93,6 +93,9 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	}
 	marks, err := record.SnapshotSettings(name, rec, time.Now())
 	if err != nil {
+		return nil, err
+	}
+	if marks, err = object.AppendTo(marks); err != nil {
 		return nil, err
 	}
 	full := rec.Dataset.Name + "@" + id.Component

@@ -1,0 +1,50 @@
+package record
+
+import (
+	"encoding/json"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// SnapshotObject names the VolumeSnapshot for which a snapshot was taken.
+type SnapshotObject struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+}
+
+// SnapshotObjectOf extracts the object from the parameters of a request. external-snapshotter adds
+// them when it runs with --extra-create-metadata.
+func SnapshotObjectOf(parameters map[string]string) SnapshotObject {
+	return SnapshotObject{
+		Namespace: TruncateName(parameters["csi.storage.k8s.io/volumesnapshot/namespace"]),
+		Name:      TruncateName(parameters["csi.storage.k8s.io/volumesnapshot/name"]),
+	}
+}
+
+// ReadSnapshotObject returns the zero value if a snapshot's property is missing or invalid.
+func ReadSnapshotObject(d zfs.Dataset) SnapshotObject {
+	var o SnapshotObject
+	if raw, _ := d.Own(volume.PropSnapshot); json.Unmarshal([]byte(raw), &o) != nil {
+		return SnapshotObject{}
+	}
+	return o
+}
+
+// AppendTo appends the property that stores o, unless o has no name.
+func (o SnapshotObject) AppendTo(list []zfs.Setting) ([]zfs.Setting, error) {
+	if o.Name == "" {
+		return list, nil
+	}
+	s, err := jsonSetting(volume.PropSnapshot, o)
+	return append(list, s), err
+}
+
+// GroupNameOf returns the name of the group to which a snapshot belongs, or "".
+func GroupNameOf(d zfs.Dataset) string {
+	var g Group
+	if raw, _ := d.Own(volume.PropGroup); json.Unmarshal([]byte(raw), &g) != nil {
+		return ""
+	}
+	return g.Name
+}
