@@ -89,6 +89,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 	}
 	d := found.Datasets[r.Dataset.Name]
 	e.UsedBytes, e.SnapshotBytes = d.Bytes("used"), d.Bytes("usedbysnapshots")
+	e.DataBytes, e.ReservedBytes = d.Bytes("usedbydataset"), d.Bytes("usedbyrefreservation")
 	for _, snapshot := range found.Snapshots[r.Dataset.Name] {
 		_, name, _ := zfs.CutSnapshot(snapshot.Name)
 		switch {
