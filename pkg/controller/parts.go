@@ -10,6 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
@@ -29,6 +31,12 @@ func (s *Service) Trash() *trash.Bin { return s.bin }
 
 // Provisioner returns the part that creates and changes volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
+
+// Snapshots returns the part that manages snapshots and groups.
+func (s *Service) Snapshots() *snapshot.Store { return s.snapshots }
+
+// Reverter returns the part that rolls volumes back.
+func (s *Service) Reverter() *rollback.Reverter { return s.reverter }
 
 // Observer returns the part that reports volumes and their conditions.
 func (s *Service) Observer() *health.Observer { return s.observer }

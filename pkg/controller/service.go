@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -88,6 +89,7 @@ type Service struct {
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
 	provisioner *provision.Provisioner
+	reverter    *rollback.Reverter
 	observer    *health.Observer
 	reconciler  *reconcile.Reconciler
 	mover       *move.Mover
@@ -121,6 +123,7 @@ func New(cfg Config) (*Service, error) {
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
+	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,

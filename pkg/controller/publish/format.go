@@ -63,6 +63,6 @@ func (pb *Publisher) readContent(ctx context.Context, r *record.Volume, node str
 	if c.BlankBytes == 0 {
 		c.BlankBytes = max(bytes, 1)
 	}
-	c.Written = bytes-c.BlankBytes >= max(r.Params.BlockBytes(), record.MinWrittenBytes)
+	c.Written = record.HasGrown(r.Params, bytes, c.BlankBytes)
 	return c, nil
 }

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -90,6 +91,11 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		return nil, err
 	}
 	defer done()
+	if err := pb.pools.RestoreSize(ctx, rec); errors.Is(err, pool.ErrNotReserved) {
+		pb.pools.Log(rec.ID).WithError(err).Warn("publishing volume without its full reservation")
+	} else if err != nil {
+		return nil, err
+	}
 	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
 	// publication of a disk as proof that the pool has already used a master key.
 	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {

@@ -55,6 +55,12 @@ func StoredContent(d zfs.Dataset) (c Content, ok bool) {
 	return c, ok
 }
 
+// HasGrown reports whether a zvol with the given logicalreferenced has been written to. blankBytes is
+// its value before the first write.
+func HasGrown(p class.Params, bytes, blankBytes int64) bool {
+	return bytes-blankBytes >= max(p.BlockBytes(), MinWrittenBytes)
+}
+
 // ChangedSettings returns the property that stores c, or nil if d already has that value.
 func (c Content) ChangedSettings(d zfs.Dataset) ([]zfs.Setting, error) {
 	s, err := jsonSetting(volume.PropContent, c)

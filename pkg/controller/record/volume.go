@@ -38,6 +38,8 @@ type Volume struct {
 	Publications            map[string]Publication
 	// Trash is nil unless the dataset has a trash mark.
 	Trash *TrashMark
+	// Rollback is nil unless a rollback has yet to restore the size. SizeBytes includes that size.
+	Rollback *RollbackMark
 	// Err is set if the properties are invalid. Such a volume can only be listed, unpublished
 	// and deleted.
 	Err error
@@ -52,6 +54,9 @@ func Read(id volume.ID, d zfs.Dataset) (*Volume, bool) {
 		return nil, false
 	}
 	r.Trash, r.Err = ReadTrashMark(d), r.parse()
+	if r.Rollback = ReadRollbackMark(d); r.Rollback != nil {
+		r.SizeBytes = max(r.SizeBytes, r.Rollback.SizeBytes)
+	}
 	return r, true
 }
 
