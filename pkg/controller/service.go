@@ -128,6 +128,7 @@ func New(cfg Config) (*Service, error) {
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,
 		Events: cfg.Events, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
+		FinishRollbacks: s.reverter.Finish,
 	}, s.pools, s.keys, s.publisher, s.bin, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{
 		Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log,

@@ -126,6 +126,7 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 		return
 	}
 	rc.heartbeat.Beat()
+	rc.cfg.FinishRollbacks(ctx, datasets.Volumes)
 	rc.reclaimer.Sweep(ctx, p, hidden, rc.listings[p].TakeTombstoneChanges())
 }
 

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -33,6 +35,8 @@ type Config struct {
 	StaleAfter time.Duration
 	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
 	KMS kms.Clients
+	// FinishRollbacks restores the size of those volumes whose rollback was interrupted.
+	FinishRollbacks func(context.Context, []*record.Volume)
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 	// ReconcileInterval is the pause after a successful reconcile.
