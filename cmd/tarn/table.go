@@ -11,9 +11,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
+// columnGap is the number of spaces between two columns.
+const columnGap = 2
+
 // printRows writes aligned columns. An empty row starts a new table.
 func printRows(w io.Writer, rows [][]string) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := tabwriter.NewWriter(w, 0, 0, columnGap, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
 			row[i] = cmp.Or(volume.EscapeLine(cell), "-")

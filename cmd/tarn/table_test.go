@@ -27,15 +27,21 @@ func wantRows(t *testing.T, table *strings.Builder, err error, want ...string) {
 func TestTheTableOfVolumes(t *testing.T) {
 	var out strings.Builder
 	list := []report.Entry{
-		{ID: "tank/v", Owner: volume.Owner{Namespace: "shop", Claim: "claim"}, Protocol: "nfs", SizeBytes: 1 << 30, UsedBytes: 5 << 20, Snapshots: 1, ForeignSnapshots: 2, Export: "none"},
-		{ID: "tank/w", Owner: volume.Owner{Namespace: "shop", Pod: "web-0"}, Ephemeral: true, Protocol: "iscsi", SizeBytes: 1 << 30, UsedBytes: 28 << 10, PublishedTo: []string{"a@192.0.2.21"}, Export: "open"},
+		{ID: "tank/v", Owner: volume.Owner{Namespace: "shop", Claim: "claim"}, Protocol: "nfs", SizeBytes: 1 << 30, UsedBytes: 6 << 20,
+			DataBytes: 1 << 20, SnapshotBytes: 2 << 20, ReservedBytes: 3 << 20, Snapshots: 1, ForeignSnapshots: 2, Export: "none",
+			Conditions: []volume.Condition{{Severity: volume.Degraded, Reason: "PoolDegraded", Message: "see zpool"}}},
+		{ID: "tank/w", Owner: volume.Owner{Namespace: "shop", Pod: "web-0"}, Ephemeral: true, Protocol: "iscsi", SizeBytes: 1 << 30, DataBytes: 28 << 10, PublishedTo: []string{"a@192.0.2.21"}, Export: "open"},
 	}
-	wantRows(t, &out, printVolumes(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT CONDITION",
-		"tank/v shop/claim nfs 1Gi 5Mi 1, 2 foreign - none OK", "tank/w pod shop/web-0 (ephemeral) iscsi 1Gi 28Ki 0 a open OK")
+	const header = "CLAIM VOLUME PROTOCOL SIZE DATA SNAPSHOTS RESERVED PUBLISHED TO EXPORT"
+	wantRows(t, &out, printVolumes(&out, list), header,
+		"shop/claim tank/v nfs 1Gi 1Mi 2Mi (3) 3Mi - none", "pod shop/web-0 (ephemeral) tank/w iscsi 1Gi 28Ki 0 0 a open",
+		"", "shop/claim (tank/v): DEGRADED PoolDegraded: see zpool")
+	wantRows(t, &out, printWideVolumes(&out, list[:1]), header+" USED SNAPSHOT COUNT DATASET UUID CLIENTS CONDITION",
+		"shop/claim tank/v nfs 1Gi 1Mi 2Mi (3) 3Mi - none 6Mi 1, 2 foreign - - - DEGRADED PoolDegraded: see zpool")
 
 	list = []report.Entry{{ID: "tank/a", KMS: "vault", Locked: true}, {ID: "tank/b", KMS: "vault"}, {ID: "tank/c"}}
-	wantRows(t, &out, printVolumes(&out, list), "VOLUME OWNER PROTOCOL SIZE USED SNAPSHOTS PUBLISHED TO EXPORT KMS CONDITION",
-		"tank/a - - 0 0 0 - - vault (locked) OK", "tank/b - - 0 0 0 - - vault OK", "tank/c - - 0 0 0 - - - OK")
+	wantRows(t, &out, printVolumes(&out, list), header+" KMS",
+		"- tank/a - 0 0 0 0 - - vault (locked)", "- tank/b - 0 0 0 0 - - vault", "- tank/c - 0 0 0 0 - - -")
 }
 
 func TestTheTableOfKeys(t *testing.T) {
@@ -53,7 +59,7 @@ func TestTablesContainNoControlCharacters(t *testing.T) {
 	var out strings.Builder
 	err := errors.Join(printOrphans(&out, []orphan.Orphan{{Name: text, Why: text}}),
 		printVolumes(&out, []report.Entry{{Protocol: text, PublishedTo: []string{text}, Conditions: []volume.Condition{{Message: text}}}}))
-	if got := out.String(); err != nil || strings.ContainsAny(got, "\x1b\r\t\f\u009b\u202e") || strings.Count(got, "\n") != 4 {
+	if got := out.String(); err != nil || strings.ContainsAny(got, "\x1b\r\t\f\u009b\u202e") || strings.Count(got, "\n") != 6 {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

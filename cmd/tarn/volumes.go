@@ -16,8 +16,10 @@ func volumesCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "volumes",
 		Short: "List the volumes on this storage host and their export state",
-		Long: `List the volumes on this storage host and the actual state of their exports. The
-command changes nothing and needs no daemon. If a pool cannot be read, it lists the
+		Long: `List the volumes on this storage host and the actual state of their exports. DATA,
+SNAPSHOTS and RESERVED add up to the space that a volume takes from its pool.
+
+The command changes nothing and needs no daemon. If a pool cannot be read, it lists the
 other pools and exits with status 1.
 
 With --pv-yaml, print Kubernetes PersistentVolume objects to recover a lost cluster.
@@ -34,7 +36,7 @@ are reported on stderr and set the exit status to 1.`,
 	c.Flags().StringVar(&selection.Node, "node", "", "list only the volumes that are published to this node")
 	c.Flags().StringVarP(&selection.Namespace, "namespace", "n", "", "list only the volumes of claims and pods in this namespace")
 	c.Flags().BoolVar(&selection.Problems, "problems", false, "list only the volumes that have a health problem, or whose export is missing, incomplete, left over or in an unknown state")
-	c.Flags().StringVar(&selection.Sort, "sort", "volume", "sort by volume, owner, protocol or node, or by size, used or snapshots (largest first)")
+	c.Flags().StringVar(&selection.Sort, "sort", "volume", "sort by volume, owner, protocol or node, or by size, used, data, reserved, snapshot-space or snapshots (largest first)")
 	asPV := c.Flags().Bool("pv-yaml", false, "print PersistentVolume objects as YAML")
 	classNames := c.Flags().StringSlice("storage-class", nil, "with --pv-yaml: storage class of volumes that have a claim, as NAME or KIND=NAME, such as nfs=NAME or iscsi/xfs=NAME; repeatable")
 	for _, name := range []string{"json", "output", "node", "namespace", "problems", "sort"} {
@@ -69,7 +71,11 @@ are reported on stderr and set the exit status to 1.`,
 		if out.format == formatWide {
 			table = printWideVolumes
 		}
-		return errors.Join(printAs(out, selected(list), table), err)
+		message := "no volumes"
+		if len(list) > 0 {
+			message = "no volume matches"
+		}
+		return errors.Join(printList(out, selected(list), err, message, table), err)
 	}
 	return c
 }

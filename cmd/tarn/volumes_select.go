@@ -22,12 +22,15 @@ type volumeSelection struct {
 // entryOrders maps each value of --sort to its comparison. Names sort in ascending order, and
 // sizes and counts in descending order.
 var entryOrders = map[string]func(a, b report.Entry) int{
-	"volume":   func(a, b report.Entry) int { return cmp.Compare(a.ID, b.ID) },
-	"owner":    func(a, b report.Entry) int { return cmp.Compare(a.Owner.String(), b.Owner.String()) },
-	"protocol": func(a, b report.Entry) int { return cmp.Compare(a.Protocol, b.Protocol) },
-	"node":     func(a, b report.Entry) int { return slices.Compare(a.Nodes(), b.Nodes()) },
-	"size":     func(a, b report.Entry) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) },
-	"used":     func(a, b report.Entry) int { return cmp.Compare(b.UsedBytes, a.UsedBytes) },
+	"volume":         func(a, b report.Entry) int { return cmp.Compare(a.ID, b.ID) },
+	"owner":          func(a, b report.Entry) int { return cmp.Compare(a.Owner.String(), b.Owner.String()) },
+	"protocol":       func(a, b report.Entry) int { return cmp.Compare(a.Protocol, b.Protocol) },
+	"node":           func(a, b report.Entry) int { return slices.Compare(a.Nodes(), b.Nodes()) },
+	"size":           func(a, b report.Entry) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) },
+	"used":           func(a, b report.Entry) int { return cmp.Compare(b.UsedBytes, a.UsedBytes) },
+	"data":           func(a, b report.Entry) int { return cmp.Compare(b.DataBytes, a.DataBytes) },
+	"reserved":       func(a, b report.Entry) int { return cmp.Compare(b.ReservedBytes, a.ReservedBytes) },
+	"snapshot-space": func(a, b report.Entry) int { return cmp.Compare(b.SnapshotBytes, a.SnapshotBytes) },
 	"snapshots": func(a, b report.Entry) int {
 		return cmp.Compare(b.Snapshots+b.ForeignSnapshots, a.Snapshots+a.ForeignSnapshots)
 	},

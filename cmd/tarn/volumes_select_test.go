@@ -11,6 +11,7 @@ func TestSelection(t *testing.T) {
 	for s, want := range map[volumeSelection]string{
 		{}: "abc", {Node: "Worker-1"}: "a", {Node: "worker"}: "", {Namespace: "shop"}: "ab", {Problems: true}: "bc",
 		{Namespace: "shop", Problems: true}: "b", {Sort: "Size"}: "bca", {Sort: "used"}: "cab", {Sort: "owner"}: "cba",
+		{Sort: "data"}: "bac", {Sort: "reserved"}: "cab", {Sort: "snapshot-space"}: "cba",
 	} {
 		selected, err := s.compile()
 		if err != nil {
@@ -19,8 +20,8 @@ func TestSelection(t *testing.T) {
 		got := ""
 		for _, e := range selected([]report.Entry{
 			{ID: "a", Owner: volume.Owner{Namespace: "shop", Claim: "y"}, PublishedTo: []string{"worker-1@192.0.2.21"}, Export: report.ExportOpen},
-			{ID: "b", Owner: volume.Owner{Namespace: "shop", Claim: "x"}, SizeBytes: 10, Export: report.ExportStray},
-			{ID: "c", SizeBytes: 9, UsedBytes: 1, Export: report.ExportNone, Conditions: make([]volume.Condition, 1)},
+			{ID: "b", Owner: volume.Owner{Namespace: "shop", Claim: "x"}, SizeBytes: 10, DataBytes: 1, SnapshotBytes: 1, Export: report.ExportStray},
+			{ID: "c", SizeBytes: 9, UsedBytes: 1, ReservedBytes: 1, SnapshotBytes: 2, Export: report.ExportNone, Conditions: make([]volume.Condition, 1)},
 		}) {
 			got += e.ID
 		}

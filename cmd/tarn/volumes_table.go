@@ -1,7 +1,7 @@
 package main
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,27 +11,45 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// printVolumes writes the table of `tarn volumes`. The column KMS appears only if a volume
-// has a wrapped key.
-func printVolumes(w io.Writer, list []report.Entry) error { return printRows(w, volumeRows(list)) }
+// printVolumes writes the table of `tarn volumes`. The conditions follow below it, because their
+// messages are too long for a column.
+func printVolumes(w io.Writer, list []report.Entry) error {
+	err := printNarrowed(w, volumeRows(list),
+		narrowing{"VOLUME", 20, false}, narrowing{"PUBLISHED TO", 16, true}, narrowing{"CLAIM", 24, true},
+		narrowing{"VOLUME", 14, false}, narrowing{"PUBLISHED TO", 0, true}, narrowing{"KMS", 14, true},
+		narrowing{"CLAIM", 16, true}, narrowing{"VOLUME", 10, false}, narrowing{"CLAIM", 10, true})
+	separator := "\n"
+	for _, e := range list {
+		if err == nil && len(e.Conditions) > 0 {
+			_, err = io.WriteString(w, separator)
+			err, separator = errors.Join(err, printParagraph(w, nameOfVolume(e.Owner, e.ID)+": "+formatConditions(e))), ""
+		}
+	}
+	return err
+}
 
-// printWideVolumes is like printVolumes, but adds columns before the condition.
+// printWideVolumes writes a table with more columns and complete names.
 func printWideVolumes(w io.Writer, list []report.Entry) error {
 	rows := volumeRows(list)
-	at := len(rows[0]) - 1
-	rows[0] = slices.Insert(rows[0], at, "USED BY SNAPSHOTS", "DATASET", "UUID", "CLIENTS")
+	rows[0] = append(rows[0], "USED", "SNAPSHOT COUNT", "DATASET", "UUID", "CLIENTS", "CONDITION")
 	for i, e := range list {
-		rows[i+1] = slices.Insert(rows[i+1], at, volume.Size(e.SnapshotBytes).Rounded(), e.Dataset, orDash(e.UUID),
-			cmp.Or(volume.EscapeLine(strings.Join(e.Clients, ",")), "-"))
+		rows[i+1] = append(rows[i+1], volume.Size(e.UsedBytes).Rounded(), formatSnapshots(e), e.Dataset, orDash(e.UUID),
+			strings.Join(e.Clients, ","), formatConditions(e))
 	}
 	return printRows(w, rows)
 }
 
+// volumeRows returns the columns that both tables have. The column KMS appears only if a volume has
+// a wrapped key.
 func volumeRows(list []report.Entry) [][]string {
-	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "SNAPSHOTS", "PUBLISHED TO", "EXPORT", "KMS", "CONDITION"}}
+	rows := [][]string{{"CLAIM", "VOLUME", "PROTOCOL", "SIZE", "DATA", "SNAPSHOTS", "RESERVED", "PUBLISHED TO", "EXPORT", "KMS"}}
 	for _, e := range list {
-		rows = append(rows, []string{e.ID, formatOwner(e), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), volume.Size(e.UsedBytes).Rounded(),
-			formatSnapshots(e), orDash(strings.Join(e.Nodes(), ",")), e.Export, formatKMS(e), formatConditions(e)})
+		snapshots := volume.Size(e.SnapshotBytes).Rounded()
+		if n := e.Snapshots + e.ForeignSnapshots; n > 0 {
+			snapshots += fmt.Sprintf(" (%d)", n)
+		}
+		rows = append(rows, []string{formatOwner(e), e.ID, orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), volume.Size(e.DataBytes).Rounded(),
+			snapshots, volume.Size(e.ReservedBytes).Rounded(), orDash(strings.Join(e.Nodes(), ",")), e.Export, formatKMS(e)})
 	}
 	if !slices.ContainsFunc(list, func(e report.Entry) bool { return e.KMS != "" }) {
 		column := slices.Index(rows[0], "KMS")

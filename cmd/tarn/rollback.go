@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func rollbackCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "rollback VOLUME SNAPSHOT",
+		Short: "Return an unpublished volume to one of its snapshots",
+		Long: `Return an unpublished volume to one of its snapshots. The volume keeps its claim, its
+size and its reservation, but every change since the snapshot is lost. The command
+shows the loss and asks for confirmation.
+
+VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.
+SNAPSHOT is a name from "tarn snapshots VOLUME", or a snapshot's ID.
+
+ZFS can return only to its newest snapshot. If a newer VolumeSnapshot, clone or hold
+exists, the command refuses, and prints a claim that restores into a new volume.
+
+The command works with or without a running daemon.`,
+		Example: `  tarn rollback shop/data before-upgrade --dry-run
+  tarn rollback shop/data before-upgrade --destroy-newer`,
+		Args: cobra.ExactArgs(2),
+	}
+	flags := config.Bind(c.Flags())
+	d := rollbackDialog{out: bindOutput(c), ask: askOnTerminal}
+	c.Flags().BoolVar(&d.yes, "yes", false, "skip the confirmation")
+	c.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be lost, and change nothing")
+	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy the newer snapshots and bookmarks of other tools")
+	classNames := c.Flags().StringSlice("storage-class", nil, "storage class of the claim that is printed if the rollback is impossible")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		if d.classes, err = kube.ParseClasses(*classNames); err != nil {
+			return err
+		}
+		d.driver = cfg.DriverName
+		target := rollback.Target{VolumeID: strings.TrimSpace(args[0]), Snapshot: strings.TrimSpace(args[1])}
+		return app.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply app.ApplyRollback) error {
+			return d.run(c.Context(), p, apply)
+		})
+	}
+	return c
+}
+
+// rollbackDialog leads from a proposal to a rollback. It explains on stderr, so that stdout holds only
+// the claim or the JSON.
+type rollbackDialog struct {
+	out                       *printer
+	yes, dryRun, destroyNewer bool
+	driver                    string
+	classes                   kube.Classes
+	ask                       func(context.Context) error
+}
+
+// rollbackOutcome is the JSON output of `tarn rollback`.
+type rollbackOutcome struct {
+	rollback.Plan
+	RolledBack bool `json:"rolledBack"`
+	// RestoreClaim is the YAML of the objects that restore the snapshot into a new volume.
+	RestoreClaim string `json:"restoreClaim,omitempty"`
+}
+
+func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply app.ApplyRollback) error {
+	outcome, err := d.decide(ctx, p, apply)
+	return errors.Join(err, printAs(d.out, outcome, func(w io.Writer, o rollbackOutcome) error {
+		if o.RolledBack {
+			return printParagraph(w, fmt.Sprintf("rolled back %s to %s", nameOfVolume(o.Owner, o.Volume), o.Snapshot.Label()))
+		}
+		_, err := io.WriteString(w, o.RestoreClaim)
+		return err
+	}))
+}
+
+func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply app.ApplyRollback) (outcome rollbackOutcome, err error) {
+	outcome.Plan = p.Plan
+	stderr := d.out.command.ErrOrStderr()
+	if err := explainRollback(stderr, p.Plan, time.Now()); err != nil {
+		return outcome, err
+	}
+	if refusal := p.Plan.Check(d.destroyNewer); refusal != nil {
+		if p.Plan.IsObstructed() {
+			outcome.RestoreClaim, err = d.restoreClaim(p)
+		}
+		if err := errors.Join(err, printParagraph(stderr, "tarn: "+refusal.Error())); err != nil {
+			return outcome, err
+		}
+		return outcome, exitCode(1)
+	}
+	if d.dryRun {
+		return outcome, printParagraph(stderr, "The rollback is possible. Nothing was changed.")
+	}
+	request := p.Plan.Request(d.destroyNewer)
+	if d.yes {
+		request.WrittenBytes = nil // nobody has read the amount
+	} else if err := d.ask(ctx); err != nil {
+		return outcome, err
+	}
+	applied, err := apply(ctx, request)
+	if err != nil {
+		return outcome, err
+	}
+	printWarnings(d.out.command, applied.Warnings[min(len(p.Plan.Warnings), len(applied.Warnings)):]...)
+	return rollbackOutcome{Plan: applied, RolledBack: true}, nil
+}
+
+// restoreClaim returns the objects that restore the snapshot into a new volume, or "" if no claim can.
+func (d rollbackDialog) restoreClaim(p rollback.Proposal) (string, error) {
+	c := d.out.command
+	if p.Source == nil || p.Plan.Snapshot.Kind != report.KindTarn {
+		return "", printParagraph(c.ErrOrStderr(), "No claim can restore this snapshot. To get a new volume, copy "+p.Plan.Snapshot.Dataset+
+			" with `zfs send --raw --props` and `zfs receive -u`, and run `tarn adopt --name` on the copy.")
+	}
+	var claim strings.Builder
+	warnings, err := kube.WriteRestoreClaim(&claim, d.driver, *p.Source, p.Plan.Snapshot, d.classes)
+	c.PrintErrln("The printed claim restores the snapshot into a new volume, and loses nothing.")
+	printWarnings(c, warnings...)
+	return claim.String(), err
+}
+
+// explainRollback writes what a rollback would destroy, or else the snapshots that prevent it.
+func explainRollback(w io.Writer, p rollback.Plan, now time.Time) error {
+	paragraphs := []string{fmt.Sprintf("A rollback of %s to %s discards every change since %s (%s ago), including %s of new data.",
+		nameOfVolume(p.Owner, p.Volume), p.Snapshot.Label(), printTime(p.Snapshot.Created), formatSnapshotAge(now.Sub(p.Snapshot.Created)),
+		volume.Size(p.WrittenBytes).Rounded())}
+	for _, warning := range p.Warnings {
+		paragraphs = append(paragraphs, "Warning: "+warning+".")
+	}
+	if p.IsObstructed() {
+		paragraphs = append(paragraphs, "These newer snapshots prevent it:")
+	} else if len(p.Newer) > 0 {
+		paragraphs = append(paragraphs, "It also destroys these newer snapshots and bookmarks. A backup that builds on them must resume from an older one, or start again:")
+	}
+	for _, n := range p.Newer {
+		if n.Obstacle != "" || !p.IsObstructed() {
+			paragraphs = append(paragraphs, fmt.Sprintf("- %s (%s, %s old) %s", n.Label(), n.Kind, formatSnapshotAge(now.Sub(n.Created)), n.Obstacle))
+		}
+	}
+	for _, text := range paragraphs {
+		if err := printParagraph(w, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// askOnTerminal fails unless the user confirms the rollback.
+func askOnTerminal(ctx context.Context) error {
+	if !isTerminal(os.Stdin) {
+		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation, or `kubectl exec -it`")
+	}
+	fmt.Fprint(os.Stderr, "This cannot be undone. Roll back? Type yes: ")
+	if !readsYes(ctx, os.Stdin) {
+		return errors.New("nothing changed: the rollback was not confirmed")
+	}
+	return nil
+}
