@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -75,17 +73,8 @@ func confirm(ctx context.Context, count int) error {
 		return errors.New("nothing removed: stdin is not a terminal: use --yes to skip confirmation")
 	}
 	fmt.Fprintf(os.Stderr, "Remove %d of these? Type yes: ", count)
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(os.Stdin).ReadString('\n') // treat EOF without an answer as "no"
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case line := <-answer:
-		if line == "yes" {
-			return nil
-		}
-	case <-ctx.Done():
+	if readsYes(ctx, os.Stdin) {
+		return nil
 	}
 	return errors.New("nothing removed: the removal was not confirmed")
 }

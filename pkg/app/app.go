@@ -227,6 +227,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		handleKeys(&commands, volumes)
 		handleFind(&commands, volumes)
 		handleTrash(&commands, volumes)
+		handleRollback(&commands, volumes)
 		handleDrains(&commands, volumes, hosted)
 		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
