@@ -148,7 +148,7 @@ spec:
       {{- /* Tarn expands volumes online, so the resizer need not watch pods. */}}
       {{- include "tarn.sidecar" (list .Values "csi-resizer" "resizer" (append $often "--handle-volume-inuse-error=false")) | nindent 6 }}
       {{- if .Values.snapshots }}
-      {{- include "tarn.sidecar" (list .Values "csi-snapshotter" "snapshotter" $often) | nindent 6 }}
+      {{- include "tarn.sidecar" (list .Values "csi-snapshotter" "snapshotter" (append $often "--extra-create-metadata")) | nindent 6 }}
       {{- end }}
       {{- include "tarn.sidecar" (list .Values "liveness-probe" "livenessProbe" (list (printf "--http-endpoint=127.0.0.1:%v" .Values.ports.controller) "--probe-timeout=4s")) | nindent 6 }}
       {{- include "tarn.kms.container" . | nindent 6 }}

@@ -13,6 +13,7 @@ spec:
         - --csi-address=/csi/csi.sock
         - --timeout=150s
         - --retry-interval-max=1m
+        - --extra-create-metadata
         # If the group snapshot CRDs are missing, the sidecar logs that and runs without group snapshots.
         securityContext:
           runAsUser: 0
