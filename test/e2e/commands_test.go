@@ -67,7 +67,7 @@ func TestCommandsOfTheStorageHost(t *testing.T) {
 	if e := list[block.id]; e.Export != report.ExportOpen {
 		t.Errorf("the other volume is %+v", e)
 	}
-	if table := tarn(t, "volumes"); !strings.Contains(table, "missing  INACCESSIBLE NotExported") {
+	if table := tarn(t, "volumes"); !strings.Contains(table, " missing\n") || !strings.Contains(table, nfs.id+": INACCESSIBLE NotExported") {
 		t.Errorf("the table is\n%s", table)
 	}
 	if table := tarn(t, "volumes", "--node", "node-1", "--problems"); !strings.Contains(table, nfs.id) || strings.Contains(table, block.id) {
