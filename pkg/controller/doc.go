@@ -11,7 +11,7 @@
 //   - reclaim deletes volumes, and snapshot manages snapshots and groups.
 //   - trash keeps, restores and evicts deleted volumes.
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.
-//   - keyring loads, unloads and rotates the keys of encrypted volumes.
+//   - keyring manages the keys of encrypted volumes, and regrow restores sizes after a rollback.
 //   - pool opens, reads and mounts the pools, and holds the locks of their volumes.
 //   - index caches snapshots and clones, listing caches the reconcile's listings, and report
 //     holds plain results.

@@ -42,7 +42,7 @@ var layers = [][]string{
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},
-	{"pkg/controller/keyring"},
+	{"pkg/controller/keyring", "pkg/controller/regrow"},
 	{"pkg/controller/meter", "pkg/controller/pool"},
 	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
 	{"pkg/controller/record"},

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/regrow"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -135,7 +136,7 @@ func (rv *Reverter) releaseDevice(ctx context.Context, r *record.Volume) error {
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {
 		if err = rv.cfg.Host.ReleaseDevice(ctx, r.Device()); err != nil {
-			continue
+			break
 		}
 		var users []string
 		users, err = rv.cfg.Host.Users(r.Device())
@@ -171,7 +172,7 @@ func (rv *Reverter) revert(ctx context.Context, id volume.ID, req Request) (Plan
 	// A failed command may still have changed the size, and the deadline may have passed.
 	ctx, cancel := op.Uninterrupted(ctx, pool.StepTimeout)
 	defer cancel()
-	switch unfinished := rv.pools.RestoreSize(ctx, r); {
+	switch unfinished := regrow.Volume(ctx, rv.cfg.ZFS, rv.pools, r); {
 	case err != nil:
 		return Plan{}, errors.Join(err, unfinished)
 	case unfinished != nil:
