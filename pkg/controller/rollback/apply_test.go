@@ -313,3 +313,17 @@ func TestKeyOfAnAdministrator(t *testing.T) {
 	_, err := f.Reverter().Plan(t.Context(), rollback.Target{VolumeID: f.v.ID, Snapshot: "s"})
 	rig.WantKind(t, err, fault.Precondition, "zfs load-key")
 }
+
+// The trash gives the shrunken zvol an automatic reservation, which zfs(8) raises with the size.
+func TestSizeReturnsInAFullPool(t *testing.T) {
+	f := newFixture(rig.New(t), rig.KeptFor7d(thick(volume.ISCSI)))
+	f.expand(2 * rig.GiB)
+	f.crashAfterRollback()
+	f.DeleteAll("v")
+	f.Restore("v")
+	rig.Must(t, f.Pool.Put(rig.Parent, "quota", "1500M"))
+	f.MustPublish(rig.To(f.v, rig.NodeA))
+	if got := f.Pool.VolumeBytes(dataset); got != 2*rig.GiB {
+		t.Errorf("the published zvol has %d bytes", got)
+	}
+}
