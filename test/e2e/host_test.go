@@ -119,15 +119,30 @@ func (l *testVolume) clean() {
 	if !l.t.Failed() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	if err := l.discard(); err != nil {
+		l.t.Logf("%s is left behind: %v", l.id, err)
+	}
+}
+
+// temporary removes the volume when the test ends.
+func (l *testVolume) temporary() *testVolume {
+	l.t.Cleanup(func() {
+		if err := l.discard(); err != nil {
+			l.t.Errorf("%s is left behind: %v", l.id, err)
+		}
+	})
+	return l
+}
+
+// discard removes the volume in any state. It also works after the test's context has ended.
+func (l *testVolume) discard() error {
+	ctx, cancel := context.WithTimeout(context.Background(), rpcTimeout)
 	defer cancel()
 	_, unpublished := nodeV0().NodeUnpublishVolume(ctx, &csiv0.NodeUnpublishVolumeRequest{VolumeId: l.id, TargetPath: l.target()})
 	_, unstaged := nodeV0().NodeUnstageVolume(ctx, &csiv0.NodeUnstageVolumeRequest{VolumeId: l.id, StagingTargetPath: l.staging()})
 	_, withdrawn := controllerV0().ControllerUnpublishVolume(ctx, &csiv0.ControllerUnpublishVolumeRequest{VolumeId: l.id, NodeId: l.node})
 	_, deleted := controllerV0().DeleteVolume(ctx, &csiv0.DeleteVolumeRequest{VolumeId: l.id})
-	if err := errors.Join(unpublished, unstaged, withdrawn, deleted); err != nil {
-		l.t.Logf("%s is left behind: %v", l.id, err)
-	}
+	return errors.Join(unpublished, unstaged, withdrawn, deleted)
 }
 
 func (l *testVolume) staging() string { return filepath.Join(l.dir, "staging") }
@@ -190,10 +205,16 @@ func (l *testVolume) up() {
 
 func (l *testVolume) down() {
 	l.t.Helper()
+	l.stopPod()
+	l.remove()
+}
+
+// stopPod unpublishes a volume that is up.
+func (l *testVolume) stopPod() {
+	l.t.Helper()
 	l.nodeUnpublish()
 	l.unstage()
 	l.unpublish()
-	l.remove()
 }
 
 // data returns the file or device that a pod would use.

@@ -36,10 +36,10 @@ func TestRollbackOfRekeyedVolumesWithoutDaemon(t *testing.T) {
 	for _, k := range kinds[:3] {
 		t.Run(k.word(), func(t *testing.T) {
 			k, class := k.withKey(), map[string]string{"relock": "onUnpublish"}
-			l := createV1(t, k, "origin", k.sizeBytes, nil, class)
+			l := createV1(t, k, "origin", k.sizeBytes, nil, class).temporary()
 			l.up()
-			l.writeSynced("cloned")
-			clone := createV1(t, k, "clone", k.sizeBytes, fromVolume(l.id), class)
+			l.writeSynced("one")
+			clone := createV1(t, k, "clone", k.sizeBytes, fromVolume(l.id), class).temporary()
 			l.writeSynced("old")
 			l.volumeSnapshot("s")
 			l.writeSynced("new")
@@ -51,7 +51,7 @@ func TestRollbackOfRekeyedVolumesWithoutDaemon(t *testing.T) {
 				t.Errorf("the key is %s", got)
 			}
 			l.wantPodSees("old", k.sizeBytes)
-			clone.wantPodSees("cloned", 0)
+			clone.wantPodSees("one", 0)
 		})
 	}
 }
@@ -59,7 +59,7 @@ func TestRollbackOfRekeyedVolumesWithoutDaemon(t *testing.T) {
 // The state after a crash between `zfs rollback` and the resize is repaired at the next start.
 func TestRollbackIsFinishedAfterACrash(t *testing.T) {
 	k := kinds[1]
-	l := create(t, k, "crash")
+	l := create(t, k, "crash").temporary()
 	l.up()
 	l.writeSynced("old")
 	l.volumeSnapshot("s")
@@ -84,7 +84,7 @@ func TestRollbackIsFinishedAfterACrash(t *testing.T) {
 // ZFS would roll these volumes back under their users.
 func TestRollbackRefusesUsersOnTheHost(t *testing.T) {
 	for _, k := range []kind{kinds[0], kinds[3]} {
-		l := create(t, k, "busy-"+k.word())
+		l := create(t, k, "busy-"+k.word()).temporary()
 		l.volumeSnapshot(k.word())
 		path, _, err := dataPath(l.id)
 		if err := errors.Join(err, writeVolume(l.id, "new")); err != nil {
@@ -105,7 +105,7 @@ func TestRollbackRefusesUsersOnTheHost(t *testing.T) {
 // Tarn predicts each refusal of ZFS for lack of space, so the newer snapshots survive.
 func TestRollbackWithoutSpace(t *testing.T) {
 	const size = 16 << 20
-	l := createV1(t, kinds[0], "full", size, nil, map[string]string{"thin": "false"})
+	l := createV1(t, kinds[0], "full", size, nil, map[string]string{"thin": "false"}).temporary()
 	dataset, file := l.datasetName(), l.zfsProperty("mountpoint")+"/data"
 	l.volumeSnapshot("empty")
 	data := make([]byte, 2*size)

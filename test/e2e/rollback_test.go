@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"strconv"
@@ -26,18 +27,12 @@ func (l *testVolume) volumeSnapshot(name string) (remove func()) {
 		Parameters: map[string]string{"csi.storage.k8s.io/volumesnapshot/name": name, "csi.storage.k8s.io/volumesnapshot/namespace": "shop"},
 	})).GetSnapshot().GetSnapshotId()
 	remove = func() {
-		must[*csi.DeleteSnapshotResponse](l.t, "DeleteSnapshot")(controllerV1().DeleteSnapshot(deadline(l.t), &csi.DeleteSnapshotRequest{SnapshotId: id}))
+		ctx, cancel := context.WithTimeout(context.Background(), rpcTimeout)
+		defer cancel()
+		must[*csi.DeleteSnapshotResponse](l.t, "DeleteSnapshot")(controllerV1().DeleteSnapshot(ctx, &csi.DeleteSnapshotRequest{SnapshotId: id}))
 	}
 	l.t.Cleanup(remove)
 	return remove
-}
-
-// stopPod unpublishes a volume that is up.
-func (l *testVolume) stopPod() {
-	l.t.Helper()
-	l.nodeUnpublish()
-	l.unstage()
-	l.unpublish()
 }
 
 func (l *testVolume) writeSynced(text string) {
@@ -107,7 +102,7 @@ func TestRollbackProcedureOfTheManual(t *testing.T) {
 	k := kinds[1].withKey()
 	l := createV1(t, k, "rollback", k.sizeBytes, nil, map[string]string{
 		"thin": "false", "relock": "onUnpublish", "csi.storage.k8s.io/pvc/name": "data", "csi.storage.k8s.io/pvc/namespace": "shop",
-	})
+	}).temporary()
 	l.volumeSnapshot("blank")
 	l.up()
 	l.writeSynced("old")
@@ -135,7 +130,7 @@ func TestRollbackProcedureOfTheManual(t *testing.T) {
 
 // A share returns to another tool's snapshot, at the cost of that tool's newer ones.
 func TestRollbackPastForeignSnapshots(t *testing.T) {
-	l := create(t, kinds[0], "rollback")
+	l := create(t, kinds[0], "foreign").temporary()
 	dataset := l.datasetName()
 	for i := range 2 {
 		if err := writeVolume(l.id, strconv.Itoa(i)); err != nil {
