@@ -139,7 +139,7 @@ func (d rollbackDialog) restoreClaim(p rollback.Proposal) (string, error) {
 
 // explainRollback writes what a rollback would destroy, or else the snapshots that prevent it.
 func explainRollback(w io.Writer, p rollback.Plan, now time.Time) error {
-	paragraphs := []string{fmt.Sprintf("A rollback of %s to %s discards every change since %s (%s ago), including %s of new data.",
+	paragraphs := []string{fmt.Sprintf("A rollback of %s to %s discards every change since %s (%s ago). New data since then: %s.",
 		nameOfVolume(p.Owner, p.Volume), p.Snapshot.Label(), printTime(p.Snapshot.Created), formatSnapshotAge(now.Sub(p.Snapshot.Created)),
 		volume.Size(p.WrittenBytes).Rounded())}
 	for _, warning := range p.Warnings {

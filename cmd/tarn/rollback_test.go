@@ -64,7 +64,7 @@ func TestRollbackShowsTheLossAndAsks(t *testing.T) {
 
 	_, stderr, err = h.run(rollbackDialog{destroyNewer: true, dryRun: true, yes: true}, "", "s", "new")
 	rig.Must(t, err)
-	wantWords(t, stderr, "shop/data (tank/v)", "3Mi of new data", "It also destroys", "- auto (foreign")
+	wantWords(t, stderr, "shop/data (tank/v)", "since then: 3Mi", "It also destroys", "- auto (foreign")
 
 	_, _, err = h.run(rollbackDialog{destroyNewer: true, ask: func(context.Context) error { return declined }}, "", "s", "new")
 	rig.WantKind(t, err, declined)
