@@ -25,17 +25,12 @@ type narrowing struct {
 
 // printNarrowed is like printRows, but applies the narrowings in order until the table fits.
 func printNarrowed(w io.Writer, rows [][]string, narrowings ...narrowing) error {
-	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for i := range row {
 			row[i] = volume.EscapeLine(row[i])
-			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
 		}
 	}
-	excess := -pageColumns - columnGap
-	for _, width := range widths {
-		excess += width + columnGap
-	}
+	widths, excess := measureColumns(rows)
 	keepEnd := make([]bool, len(widths))
 	for _, n := range narrowings {
 		if i := slices.Index(rows[0], n.header); i >= 0 {
@@ -49,6 +44,34 @@ func printNarrowed(w io.Writer, rows [][]string, narrowings ...narrowing) error 
 		}
 	}
 	return printRows(w, rows)
+}
+
+// measureColumns returns the width of each column, and by how much the table is wider than the page.
+func measureColumns(rows [][]string) (widths []int, excess int) {
+	widths = make([]int, len(rows[0]))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	excess = -pageColumns - columnGap
+	for _, width := range widths {
+		excess += width + columnGap
+	}
+	return widths, excess
+}
+
+// withoutColumns returns a copy of a table that lacks the columns with the given headers.
+func withoutColumns(rows [][]string, headers ...string) [][]string {
+	kept := make([][]string, len(rows))
+	for i, row := range rows {
+		for column, cell := range row {
+			if !slices.Contains(headers, rows[0][column]) {
+				kept[i] = append(kept[i], cell)
+			}
+		}
+	}
+	return kept
 }
 
 func shortenCell(cell string, width int, keepEnd bool) string {

@@ -58,9 +58,9 @@ func TestUsualNamesStayUsable(t *testing.T) {
 	wantRows(t, &out, err, "CLAIM VOLUME SNAPSHOT KIND AGE USED DATA CLONES",
 		"shop/data-postgres-0 tank/pvc-0b9c... snapshot-"+uid+" tarn 2d 5Mi 1Gi 1", "(deleted) tank/gone auto foreign 119m 0 0 0")
 	err = printVolumes(&out, []report.Entry{{Owner: owner, ID: "tank/pvc-" + uid, Protocol: "iscsi", PublishedTo: []string{"worker-1"}, Export: "open"}})
-	if got := out.String(); err != nil || !strings.Contains(got, "\nshop/data-postgres-0  tank/pvc-0b9c7f3e") {
-		t.Errorf("%v:\n%s", err, got)
-	}
+	wantOnPage(t, out.String())
+	wantRows(t, &out, err, "CLAIM VOLUME PROTOCOL PUBLISHED TO EXPORT", "shop/data-postgres-0 tank/pvc-"+uid+" iscsi worker-1 open", "",
+		"CLAIM VOLUME SIZE DATA SNAPSHOTS RESERVED", "shop/data-postgres-0 tank/pvc-"+uid+" 0 0 0 0")
 }
 
 func TestEmptyList(t *testing.T) {

@@ -14,10 +14,7 @@ import (
 // printVolumes writes the table of `tarn volumes`. The conditions follow below it, because their
 // messages are too long for a column.
 func printVolumes(w io.Writer, list []report.Entry) error {
-	err := printNarrowed(w, volumeRows(list),
-		narrowing{"VOLUME", 20, false}, narrowing{"PUBLISHED TO", 16, true}, narrowing{"CLAIM", 24, true},
-		narrowing{"VOLUME", 14, false}, narrowing{"PUBLISHED TO", 0, true}, narrowing{"KMS", 14, true},
-		narrowing{"CLAIM", 16, true}, narrowing{"VOLUME", 10, false}, narrowing{"CLAIM", 10, true})
+	err := printVolumeTables(w, volumeRows(list))
 	separator := "\n"
 	for _, e := range list {
 		if err == nil && len(e.Conditions) > 0 {
@@ -26,6 +23,24 @@ func printVolumes(w io.Writer, list []report.Entry) error {
 		}
 	}
 	return err
+}
+
+// printVolumeTables splits a table that is too wide into one for the exports and one for the space.
+// It shortens the IDs last, because people copy them and scripts search for them.
+func printVolumeTables(w io.Writer, rows [][]string) error {
+	narrowings := []narrowing{
+		{"PUBLISHED TO", 16, true}, {"CLAIM", 24, true}, {"PUBLISHED TO", 0, true}, {"KMS", 14, true}, {"CLAIM", 10, true}, {"VOLUME", 10, false},
+	}
+	if _, excess := measureColumns(rows); excess <= 0 {
+		return printNarrowed(w, rows, narrowings...) // escapes can still widen a cell
+	}
+	if err := printNarrowed(w, withoutColumns(rows, "SIZE", "DATA", "SNAPSHOTS", "RESERVED"), narrowings...); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(w, "\n"); err != nil {
+		return err
+	}
+	return printNarrowed(w, withoutColumns(rows, "PROTOCOL", "PUBLISHED TO", "EXPORT", "KMS"), narrowings...)
 }
 
 // printWideVolumes writes a table with more columns and complete names.
@@ -52,10 +67,7 @@ func volumeRows(list []report.Entry) [][]string {
 			snapshots, volume.Size(e.ReservedBytes).Rounded(), orDash(strings.Join(e.Nodes(), ",")), e.Export, formatKMS(e)})
 	}
 	if !slices.ContainsFunc(list, func(e report.Entry) bool { return e.KMS != "" }) {
-		column := slices.Index(rows[0], "KMS")
-		for i, row := range rows {
-			rows[i] = slices.Delete(row, column, column+1)
-		}
+		return withoutColumns(rows, "KMS")
 	}
 	return rows
 }
