@@ -121,6 +121,13 @@ type EarlyRestorer interface {
 	OpenDevices(ctx context.Context, dir string) map[string]io.Closer
 }
 
+// Surveyor is an Exporter for which reading an export is expensive.
+type Surveyor interface {
+	// Survey is like List, but also returns an exporter that remembers the reading. If an export
+	// was correct then, its Ensure checks only that the export still exists.
+	Survey(ctx context.Context) ([]Status, Exporter, error)
+}
+
 // SessionLister is an Exporter that can list the connected nodes.
 type SessionLister interface {
 	// Sessions returns the clients that are logged in to a volume.

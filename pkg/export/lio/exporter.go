@@ -87,9 +87,14 @@ type Exporter struct {
 	triggerAfter  time.Duration
 	firstOpen     *semaphore.Weighted
 	skipReadBack  bool
+	// surveyed holds the targets by UUID. It is nil unless Survey has returned this Exporter.
+	surveyed map[string]state
 }
 
-var _ export.Exporter = (*Exporter)(nil)
+var (
+	_ export.Exporter = (*Exporter)(nil)
+	_ export.Surveyor = (*Exporter)(nil)
+)
 
 // New returns an Exporter. It does not access the host.
 func New(c Config) *Exporter {
@@ -143,14 +148,18 @@ func (e *Exporter) Ensure(ctx context.Context, v export.Volume) error {
 	if err != nil {
 		return err
 	}
+	var isServed bool
 	served := func() (bool, error) {
 		enabled, err := e.tree(ctx).read(path.Join(spec.backstore, "enable"))
-		return enabled == "1", err
+		isServed = enabled == "1"
+		return isServed, err
 	}
 	err = e.withDevice(ctx, spec.source, spec.sizeBytes, served, func(d Device) error {
 		spec.device = d
-		// Compare first without the lock. During a reconcile, most targets are already correct and
-		// need no change.
+		if s, ok := e.surveyed[v.UUID]; ok && isServed && len(s.differences(spec)) == 0 {
+			return nil
+		}
+		// Compare first without the lock, because the target may need no change.
 		s, err := e.tree(ctx).state(spec.targetPaths)
 		if ctx.Err() == nil && (err != nil || len(s.differences(spec)) == 0) {
 			return err

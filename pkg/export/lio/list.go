@@ -17,7 +17,33 @@ import (
 // target is listed as incomplete. List takes no lock, so an export that is being changed may
 // also appear incomplete.
 func (e *Exporter) List(ctx context.Context) ([]export.Status, error) {
+	list, _, err := e.Survey(ctx)
+	return list, err
+}
+
+// Survey implements export.Surveyor.
+func (e *Exporter) Survey(ctx context.Context) ([]export.Status, export.Exporter, error) {
 	t := e.tree(ctx)
+	uuids, err := e.listUUIDs(t)
+	if err != nil {
+		return nil, nil, err
+	}
+	informed := *e
+	informed.surveyed = make(map[string]state, len(uuids))
+	list := make([]export.Status, 0, len(uuids))
+	for _, uuid := range uuids {
+		n := e.pathsFor(uuid)
+		s, err := t.state(n)
+		if err != nil {
+			return nil, nil, err
+		}
+		list, informed.surveyed[uuid] = append(list, s.status(n)), s
+	}
+	return list, &informed, nil
+}
+
+// listUUIDs returns the sorted UUIDs of the volumes that have a target or a backstore.
+func (e *Exporter) listUUIDs(t tree) ([]string, error) {
 	mark := newInstanceTag(e.naming)
 	uuids := map[string]bool{}
 	targets, err := t.list(fabricDir, configfs.Directory, "")
@@ -38,30 +64,21 @@ func (e *Exporter) List(ctx context.Context) ([]export.Status, error) {
 			uuids[uuid] = true
 		}
 	}
-	list := make([]export.Status, 0, len(uuids))
-	for _, uuid := range slices.Sorted(maps.Keys(uuids)) {
-		st, _, err := e.readStatus(t, uuid)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, st)
-	}
-	return list, nil
+	return slices.Sorted(maps.Keys(uuids)), nil
 }
 
 // Status implements export.Exporter. It takes no lock.
 func (e *Exporter) Status(ctx context.Context, uuid string) (export.Status, bool, error) {
-	return e.readStatus(e.tree(ctx), uuid)
-}
-
-func (e *Exporter) readStatus(t tree, uuid string) (export.Status, bool, error) {
 	n := e.pathsFor(uuid)
-	s, err := t.state(n)
+	s, err := e.tree(ctx).state(n)
 	if err != nil {
 		return export.Status{}, false, err
 	}
-	st := export.Status{UUID: uuid, Complete: len(s.defects(n)) == 0, Clients: s.clients(), Source: s.backstore.udevPath}
-	return st, s.exists || s.backstore.exists, nil
+	return s.status(n), s.exists || s.backstore.exists, nil
+}
+
+func (s state) status(n targetPaths) export.Status {
+	return export.Status{UUID: n.uuid, Complete: len(s.defects(n)) == 0, Clients: s.clients(), Source: s.backstore.udevPath}
 }
 
 // clients returns the sorted names of the initiators that have access to the LUN.

@@ -81,32 +81,31 @@ func CheckValue(value string) error {
 // Read implements FS.
 func (h *Host) Read(p string) (string, error) {
 	var value string
-	err := h.do("read", p, func(full string) error {
-		b, err := readAttribute(full)
-		value = strings.TrimSuffix(string(b), "\n")
+	err := h.do("read", p, func(full string) (err error) {
+		value, err = readAttribute(full)
 		return err
 	})
-	return value, err
+	return strings.TrimSuffix(value, "\n"), err
 }
 
 // readAttribute reads an attribute with a single read(2). Saving system calls matters,
 // because a reconcile can read tens of thousands of attributes. One call is enough, because
 // an attribute fits in one page and the kernel returns the whole value at once
 // (configfs_read_iter in fs/configfs/file.c).
-func readAttribute(full string) ([]byte, error) {
+func readAttribute(full string) (string, error) {
 	fd, err := unix.Open(full, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	buf := make([]byte, MaxValueBytes+1)
-	n, err := unix.Read(fd, buf)
+	var page [MaxValueBytes + 1]byte
+	n, err := unix.Read(fd, page[:])
 	if closeErr := unix.Close(fd); err == nil {
 		err = closeErr
 	}
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	return buf[:n], nil
+	return string(page[:n]), nil
 }
 
 // List implements FS. It skips links that are removed during the call.
