@@ -32,6 +32,8 @@ type Table struct {
 	// Err and Down both hold the reason why the server is not ready. If the server is ready but its
 	// exports cannot be listed, only Err is set.
 	Err, Down error
+	// Surveyed is the exporter that export.Surveyor has returned with this reading, or nil.
+	Surveyed export.Exporter
 }
 
 // ReadTables returns the kernel's exports by protocol.
@@ -41,7 +43,11 @@ func (pb *Publisher) ReadTables(ctx context.Context) map[string]Table {
 		x := Table{ByUUID: map[string]export.Status{}, Down: e.Ready(ctx)}
 		if x.Err = x.Down; x.Err == nil {
 			var list []export.Status
-			list, x.Err = e.List(ctx)
+			if s, ok := e.(export.Surveyor); ok {
+				list, x.Surveyed, x.Err = s.Survey(ctx)
+			} else {
+				list, x.Err = e.List(ctx)
+			}
 			for _, st := range list {
 				x.ByUUID[st.UUID] = st
 			}
