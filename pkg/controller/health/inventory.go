@@ -84,7 +84,8 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
 	e.Protocol = record.ProtocolOf(r.Dataset)
-	if k, err := record.ReadKey(r.Dataset); err == nil {
+	if record.HasKey(r.Dataset) {
+		k, _ := record.ReadKey(r.Dataset) // the volume's conditions report a damaged record
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID
 	}
 	d := found.Datasets[r.Dataset.Name]
@@ -99,7 +100,9 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 			e.Snapshots++
 		}
 	}
-	e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
+	if len(r.Publications) > 0 {
+		e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
+	}
 	st, exists := tables[e.Protocol].ByUUID[r.UUID]
 	e.Clients = append(e.Clients, st.Clients...)
 	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, exists)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -18,8 +19,14 @@ type ZFS interface {
 	Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error)
 }
 
+// Children holds the parsed children of a pool's parent dataset.
+type Children struct {
+	Volumes    []*record.Volume
+	Tombstones []zfs.Dataset
+}
+
 // Cache implements ZFS for one parent dataset and the datasets below it. Callers must not change
-// the slices and maps that it returns.
+// the slices, maps and records that it returns.
 type Cache struct {
 	zfs    ZFS
 	parent string
@@ -32,6 +39,7 @@ type Cache struct {
 	// The maps are keyed by the listed dataset. They are replaced, never cleared, so that a listing
 	// that was running meanwhile ends up in the discarded map.
 	children, snapshots map[string][]zfs.Dataset
+	parsed              map[string]Children
 	keys                map[string]map[string]zfs.KeyState
 	// unswept is the next result of TakeTombstoneChanges.
 	unswept bool
@@ -94,6 +102,7 @@ func (c *Cache) TakeTombstoneChanges() bool {
 
 func (c *Cache) discard(what scope) {
 	if what >= datasets {
+		c.parsed = map[string]Children{}
 		c.children, c.keys, c.unswept = map[string][]zfs.Dataset{}, map[string]map[string]zfs.KeyState{}, true
 	}
 	if what == everything {
@@ -108,6 +117,11 @@ func (c *Cache) isOwnSnapshot(name string) bool {
 // Children implements ZFS.
 func (c *Cache) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	return read(c, &c.children, parent, func() ([]zfs.Dataset, error) { return c.zfs.Children(ctx, parent) })
+}
+
+// Parsed keeps the result of parse for as long as that of Children.
+func (c *Cache) Parsed(parse func() (Children, error)) (Children, error) {
+	return read(c, &c.parsed, c.parent, parse)
 }
 
 // Snapshots implements ZFS, but omits the snapshots of other tools.

@@ -1,8 +1,8 @@
 // Package listing lets an idle reconcile skip the listings of its pool.
 //
-// A [Cache] keeps the listings of one pool until they may be stale. It detects that from the events
-// of the ZFS module, and from the number of calls that have changed the pool. Both are only hints,
-// so the cache is also emptied when events were lost, and every hour.
+// A [Cache] keeps the listings of one pool, and the parsed volumes, until they may be stale. It detects
+// that from the events of the ZFS module, and from the number of calls that have changed the pool.
+// Both are only hints, so the cache is also emptied when events were lost, and every hour.
 //
 // The listing of snapshots is the slow one, because it includes those of other tools. It stays valid
 // when a volume's properties change, and when other tools create or destroy their own snapshots.

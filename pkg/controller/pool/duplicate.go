@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -48,23 +49,32 @@ func duplicateUUIDError(r *record.Volume) error {
 		ErrDuplicateUUID, r.ID)
 }
 
-// markDuplicateUUIDs sets Err on each record that has the UUID of another, published volume. Both
-// can be published if a backup tool has set the properties of a copy locally. The export then stays
-// as it is, because a reconcile would otherwise switch it between the two datasets.
-func (s *Set) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) {
+// markDuplicateUUIDs returns a list in which Err is set on each record that has the UUID of another,
+// published volume. It copies these records, because list can be cached.
+//
+// Both can be published if a backup tool has set the properties of a copy locally. The export then
+// stays as it is, because a reconcile would otherwise switch it between the two datasets.
+func (s *Set) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) []*record.Volume {
 	published := map[string]int{}
 	for _, r := range list {
 		if len(r.Publications) > 0 {
 			published[r.UUID]++
 		}
 	}
-	for _, r := range list {
+	list = slices.Clone(list)
+	for i, r := range list {
+		var err error
 		switch others := published[r.UUID] - min(len(r.Publications), 1); {
 		case r.Err != nil:
 		case others > 0:
-			r.Err = duplicateUUIDError(r)
+			err = duplicateUUIDError(r)
 		default:
-			r.Err = s.CheckUniqueUUID(ctx, r)
+			err = s.CheckUniqueUUID(ctx, r)
+		}
+		if err != nil {
+			marked := *r
+			marked.Err, list[i] = err, &marked
 		}
 	}
+	return list
 }

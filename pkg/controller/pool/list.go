@@ -76,22 +76,44 @@ func (p *Pool) ListVolumes(ctx context.Context) ([]*record.Volume, error) {
 // ListChildren reads the volumes of a pool. It also returns the tombstones that are directly
 // below the parent dataset; see TombstonePrefix.
 func (p *Pool) ListChildren(ctx context.Context, read ChildrenReader) (index.Listing, error) {
+	children, err := p.parseChildren(ctx, read)
+	if err != nil {
+		return index.Listing{}, err
+	}
+	return p.admitChildren(ctx, children), nil
+}
+
+// ListCachedChildren is like ListChildren, but reads and parses only what the cache lacks.
+func (p *Pool) ListCachedChildren(ctx context.Context, cache *listing.Cache) (index.Listing, error) {
+	children, err := cache.Parsed(func() (listing.Children, error) { return p.parseChildren(ctx, cache.Children) })
+	if err != nil {
+		return index.Listing{}, err
+	}
+	return p.admitChildren(ctx, children), nil
+}
+
+func (p *Pool) parseChildren(ctx context.Context, read ChildrenReader) (c listing.Children, err error) {
 	datasets, err := read(ctx, p.Parent)
 	if err != nil {
-		return index.Listing{}, WrapParentError(err, "list pool %q", p.Name)
+		return c, WrapParentError(err, "list pool %q", p.Name)
 	}
-	var l index.Listing
-	ids := []volume.ID{}
 	for _, d := range datasets {
 		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {
-			l.Tombstones = append(l.Tombstones, d)
+			c.Tombstones = append(c.Tombstones, d)
 		}
 		if r, ours := p.ReadChild(d); ours {
-			l.Volumes = append(l.Volumes, r)
-			ids = append(ids, r.ID)
+			c.Volumes = append(c.Volumes, r)
 		}
 	}
+	return c, nil
+}
+
+// admitChildren records the IDs of the volumes, and marks duplicate UUIDs. It does not change c.
+func (p *Pool) admitChildren(ctx context.Context, c listing.Children) index.Listing {
+	ids := make([]volume.ID, len(c.Volumes))
+	for i, r := range c.Volumes {
+		ids[i] = r.ID
+	}
 	p.setKnownVolumes(ids)
-	p.set.markDuplicateUUIDs(ctx, l.Volumes)
-	return l, nil
+	return index.Listing{Volumes: p.set.markDuplicateUUIDs(ctx, c.Volumes), Tombstones: c.Tombstones}
 }

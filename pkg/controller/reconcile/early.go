@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -35,13 +36,20 @@ func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets 
 	return &earlyTargets{rc: rc, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
 
-// reader returns the function that lists the pool. Restoring targets early needs
-// ZFS.ScanChildren, which delays the daemon's exit if it hangs. reader therefore uses
+// lister returns the function that lists the pool. Restoring targets early needs
+// ZFS.ScanChildren, which delays the daemon's exit if it hangs. lister therefore uses
 // ScanChildren only for the first listing after the daemon starts or the pool moves.
-func (e *earlyTargets) reader(ctx context.Context) pool.ChildrenReader {
-	if e.p.KnownVolumes() != nil {
-		return e.rc.listings[e.p].Children
+func (e *earlyTargets) lister(ctx context.Context) func(context.Context) (index.Listing, error) {
+	return func(listing context.Context) (index.Listing, error) {
+		if e.p.KnownVolumes() != nil {
+			return e.p.ListCachedChildren(listing, e.rc.listings[e.p])
+		}
+		return e.p.ListChildren(listing, e.scanner(ctx))
 	}
+}
+
+// scanner returns a reader that starts to restore each target as soon as its zvol is listed.
+func (e *earlyTargets) scanner(ctx context.Context) pool.ChildrenReader {
 	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
 		exporters, open := map[string]export.Exporter{}, openZvols{}
 		for protocol, exporter := range e.rc.cfg.Exporters {
@@ -87,7 +95,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		// This wait ends, because each writer that holds a slot has a timeout.
 		e.slots <- struct{}{}
 		defer func() { <-e.slots }()
-		if err := e.rc.reconcileVolume(ctx, r, nil, exporters); err != nil {
+		if err := e.rc.reconcileVolume(ctx, r, nil, exporters, nil); err != nil {
 			e.rc.recordExport(e.state, r, err)
 			return
 		}

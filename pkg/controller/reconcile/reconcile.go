@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -27,6 +28,7 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error { return rc.reconcile
 // reconcile calls restored once the exports are correct. The listings of snapshots, which can take
 // minutes, may still be running then.
 func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
+	defer rc.pools.TrackChanges()() // before the exports are read, because a call outdates that reading too
 	state := newRound(rc.publisher.ReadTables(ctx))
 	rc.heartbeat.Beat()
 	var errs []error
@@ -42,7 +44,6 @@ func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 	rc.mu.Lock()
 	rc.servers = none
 	rc.mu.Unlock()
-	defer rc.pools.TrackChanges()()
 	state.beforeSnapshots = rc.updateListings(ctx)
 	// Each pool lists its snapshots as soon as it is restored, whatever the other pools do.
 	var restoring, indexing sync.WaitGroup
@@ -136,8 +137,7 @@ func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool
 	listCtx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
 	early := rc.newEarlyTargets(p, state)
-	read := early.reader(ctx)
-	children, err := op.Get(listCtx, rc.pools.Read("list", p.Name), func(ctx context.Context) (index.Listing, error) { return p.ListChildren(ctx, read) })
+	children, err := op.Get(listCtx, rc.pools.Read("list", p.Name), early.lister(ctx))
 	if err != nil {
 		early.finish(ctx)
 		return index.Listing{}, p.HandleListTimeout(ctx, err)
@@ -199,7 +199,7 @@ func (rc *Reconciler) reconcileEach(ctx context.Context, list []*record.Volume, 
 	group.SetLimit(workers)
 	for _, r := range list {
 		group.Go(func() error {
-			rc.recordExport(state, r, rc.reconcileVolume(ctx, r, mounts, rc.cfg.Exporters))
+			rc.recordExport(state, r, rc.reconcileVolume(ctx, r, mounts, rc.cfg.Exporters, state.recentSurvey(r.Params.Protocol)))
 			return nil
 		})
 	}
@@ -214,10 +214,10 @@ func (rc *Reconciler) recordExport(state *round, r *record.Volume, err error) {
 	}
 }
 
-// reconcileVolume updates a volume's export to match the volume's ZFS properties. Both r and mounts
-// were read when the pool was listed. If an RPC has changed the volume since then, reconcileVolume
-// reads the current state instead.
-func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter) error {
+// reconcileVolume updates a volume's export to match the volume's ZFS properties. r, mounts and
+// the optional surveyed hold readings from earlier in the round. If an RPC has changed the volume since
+// then, reconcileVolume reads the current state instead.
+func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter, surveyed export.Exporter) error {
 	return rc.pools.Background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {
 		p, err := rc.pools.Usable(r.ID.Pool)
 		if err != nil {
@@ -225,13 +225,13 @@ func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mou
 		}
 		where, mounted := mounts[r.Dataset.Name]
 		if rc.pools.HasChanged(r.ID) {
-			mounted = false
+			mounted, surveyed = false, nil
 			if p, r, err = rc.pools.Load(ctx, r.ID, pool.OnlyUsable); err != nil {
 				return fault.IgnoreNotFound(err)
 			}
 		}
 		rc.pools.Publications().Update(r)
-		e := exporters[r.Params.Protocol]
+		e := cmp.Or(surveyed, exporters[r.Params.Protocol])
 		if e == nil {
 			return nil
 		}

@@ -10,8 +10,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
+
+// surveyLifetime limits the age of the reading with which a round compares an export. After a slow
+// listing, the round reads each export again.
+const surveyLifetime = 10 * time.Second
 
 // round collects the results of a running reconcile.
 type round struct {
@@ -41,6 +46,14 @@ func newRound(before map[string]publish.Table) *round {
 		began: time.Now(), before: before, unwanted: map[string]int{}, records: map[string][]*record.Volume{}, errs: map[string]error{},
 		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
 	}
+}
+
+// recentSurvey returns the exporter that remembers the round's first reading, or nil.
+func (r *round) recentSurvey(protocol string) export.Exporter {
+	if time.Since(r.began) > surveyLifetime {
+		return nil
+	}
+	return r.before[protocol].Surveyed
 }
 
 // recordMissingKeys records the datasets that a reconcile could not mount because their key
