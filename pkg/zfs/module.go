@@ -22,10 +22,14 @@ type module interface {
 	// children passes the properties of each filesystem and zvol directly below parent to found.
 	children(ctx context.Context, parent string, found func(name string, properties nvlist)) error
 	loadKey(root string, key []byte) error
+	// loadID returns a value that changes when the module is loaded again.
+	loadID() uint64
+	// isLastEvent reports whether the event queue is known to end with the event that has this number.
+	isLastEvent(number uint64) bool
 }
 
-// UseModule lets Lookup, GetWithParent, Inherited, ScanChildren and LoadKey send their requests directly
-// to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
+// UseModule lets Lookup, GetWithParent, Inherited, ScanChildren, LoadKey and Events send their requests
+// directly to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
 // UseModule must be called before the client is used.
 func (c *Client) UseModule() {
 	c.module = &hostModule{device: "/dev/zfs", versionFile: "/sys/module/zfs/version"}
@@ -39,6 +43,8 @@ const (
 	iocObjsetStats     = 0x5a12
 	iocDatasetListNext = 0x5a14
 	iocLoadKey         = 0x5a49
+	iocEventsNext      = 0x5a81
+	iocEventsSeek      = 0x5a83
 )
 
 // moduleRequest is zfs_cmd_t of include/sys/zfs_ioctl.h. The module copies the whole
@@ -47,9 +53,12 @@ type moduleRequest struct {
 	name                [4096]byte
 	input, inputBytes   uint64
 	output, outputBytes uint64
-	_                   [8488]byte // zc_nvlist_dst_filled to zc_nvlist_conf_size
-	cookie              uint64     // the position in a listing
-	_                   [8 << 10]byte
+	_                   [8464]byte // zc_nvlist_dst_filled to zc_string
+	guid                uint64
+	_                   [16]byte // zc_nvlist_conf and its size
+	cookie              uint64   // the position in a listing
+	_                   [48]byte // zc_objset_type to zc_iflags
+	tail                [2 << 10]int32
 }
 
 // firstOutputBytes is enough for the properties of a volume, unless some are unusually long.
@@ -145,7 +154,11 @@ func (c *connection) send(request uintptr, name string, cookie uint64, input []b
 	*r = moduleRequest{}
 	copy(r.name[:], name)
 	r.input, r.inputBytes, r.output, r.outputBytes, r.cookie = address(input), uint64(len(input)), address(c.output), uint64(len(c.output)), cookie
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(c.fd), request, uintptr(unsafe.Pointer(r))); errno != 0 {
+	return c.ioctl(request)
+}
+
+func (c *connection) ioctl(request uintptr) error {
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(c.fd), request, uintptr(unsafe.Pointer(c.request))); errno != 0 {
 		return errno
 	}
 	return nil

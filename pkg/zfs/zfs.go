@@ -12,6 +12,7 @@ package zfs
 import (
 	"context"
 	"os"
+	"sync/atomic"
 	"time"
 
 	gozfs "github.com/mistifyio/go-zfs/v4"
@@ -36,6 +37,8 @@ type Client struct {
 	run Runner
 	// module is nil until UseModule is called.
 	module module
+	// events is the last reading of the event queue, or nil.
+	events atomic.Pointer[eventReading]
 }
 
 // New returns a client. The timeout applies to the commands that go-zfs runs, because that
