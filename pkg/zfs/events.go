@@ -3,6 +3,7 @@ package zfs
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -24,8 +25,38 @@ type Event struct {
 
 // Events returns the queued events of all pools, oldest first. The queue keeps only the latest
 // events: 512 by default (module parameter zfs_zevent_len_max). Events reads no pool,
-// so a suspended pool cannot block it.
+// so a suspended pool cannot block it. After UseModule, it starts a process only if the queue has
+// changed. The caller must not change the result.
 func (c *Client) Events(ctx context.Context) ([]Event, error) {
+	if c.module == nil {
+		return c.listEvents(ctx)
+	}
+	load := c.module.loadID()
+	if r := c.events.Load(); r != nil && r.load == load && c.module.isLastEvent(r.last) {
+		return r.queue, nil
+	}
+	queue, err := c.listEvents(ctx)
+	if len(queue) > 0 {
+		c.events.Store(&eventReading{queue: queue, last: queue[len(queue)-1].number(), load: load})
+	}
+	return queue, err
+}
+
+// eventReading is a result of Events.
+type eventReading struct {
+	queue []Event
+	// last is the number of the last event. The numbers start again with each load of the module.
+	last, load uint64
+}
+
+// number returns the field eid, which ends the ID. It returns 0, which no event has, if that field
+// is not a number.
+func (e Event) number() uint64 {
+	n, _ := strconv.ParseUint(e.ID[strings.LastIndexByte(e.ID, ' ')+1:], 0, 64)
+	return n
+}
+
+func (c *Client) listEvents(ctx context.Context) ([]Event, error) {
 	out, err := c.run.Run(ctx, run.Cmd{Tool: "zpool", Args: []string{"events", "-H", "-v"}})
 	if err != nil {
 		return nil, err

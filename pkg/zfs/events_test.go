@@ -90,3 +90,35 @@ func FuzzParseEvents(f *testing.F) {
 	f.Add("x:y=1\n        eid = 0x7")
 	f.Fuzz(checkNoHiddenEvent)
 }
+
+// queueModule is a module whose event queue ends with the event that has the number last.
+type queueModule struct {
+	fixedModule
+	last, load uint64
+}
+
+func (m queueModule) loadID() uint64                 { return m.load }
+func (m queueModule) isLastEvent(number uint64) bool { return number == m.last }
+
+func TestEventsAreListedOnlyIfTheQueueHasChanged(t *testing.T) {
+	client, s := scripted(t, map[string]string{})
+	for _, c := range []struct {
+		when     string
+		module   queueModule
+		dataset  string
+		commands int
+	}{
+		{"at first", queueModule{last: 0x1a}, "tank/a", 1},
+		{"without a new event", queueModule{last: 0x1a}, "tank/a", 0},
+		{"after a new event", queueModule{last: 0x1b}, "tank/b", 1},
+		{"after the module was loaded again", queueModule{last: 0x1b, load: 1}, "tank/c", 1},
+		{"again without a new event", queueModule{last: 0x1b, load: 1}, "tank/c", 0},
+	} {
+		client.module, s.lines = c.module, nil
+		s.answers["zpool events"] = printEvent(1, "create", "tank", "") + printEvent(int(c.module.last), "set", c.dataset, "")
+		got, err := client.Events(t.Context())
+		if err != nil || len(got) != 2 || got[1].Dataset != c.dataset || len(s.lines) != c.commands {
+			t.Errorf("%s: got %+v, %v, after %q", c.when, got, err, s.lines)
+		}
+	}
+}
