@@ -123,7 +123,7 @@ func TestTombstoneChangesFollowTheEvents(t *testing.T) {
 	}
 }
 
-// The built daemon reads the events, and starts no listing while it is idle. It does not trim if
+// The built daemon lists neither its pool nor the events while it is idle. It does not trim if
 // trimming is disabled.
 func TestIdleDaemonListsNothing(t *testing.T) {
 	const pages = "127.0.0.1:19872"
@@ -139,7 +139,8 @@ func TestIdleDaemonListsNothing(t *testing.T) {
 	direct, _, err := watch.Take(soon(t))
 	step(t, err)
 	started := strings.Join(direct, "\n")
-	if !strings.Contains(started, "zpool events") || strings.Contains(started, " -d 1 ") || strings.Contains(started, " -t snapshot ") {
+	// Each round reads the parent. A late event of another test can make one of them list the events.
+	if strings.Count(started, "zpool events") >= strings.Count(started, "zfs get") || strings.Contains(started, " -d 1 ") || strings.Contains(started, " -t snapshot ") {
 		t.Errorf("the idle daemon started:\n%s", started)
 	}
 	if strings.Contains(metrics(t, pages), "tarn_node_trims_total") {
