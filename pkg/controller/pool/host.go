@@ -56,6 +56,9 @@ type Watcher interface {
 	// PoolState returns the state of a dataset's pool as zpool(8) prints it, or zfs.ErrNotExist
 	// if the pool is not imported. It runs no command and never blocks on the pool.
 	PoolState(ctx context.Context, dataset string) (string, error)
+	// PeekAvailable is like Available, but runs no command. The second result is false unless the
+	// dataset is mounted.
+	PeekAvailable(ctx context.Context, dataset string) (int64, bool, error)
 	// IsMounting reports whether a `zpool import` or `zfs mount` is running on this host.
 	IsMounting(ctx context.Context) (bool, error)
 	// Mounts returns a map from dataset name to mount point for all mounted filesystems.

@@ -52,3 +52,15 @@ func (p *Pool) LoadParentMountpoint(ctx context.Context) error {
 	p.cacheInherited(d.Inherited())
 	return nil
 }
+
+// PeekAvailable returns the current free space for volumes, without running a command. The second
+// result is false if only a command can read it.
+func (p *Pool) PeekAvailable(ctx context.Context) (int64, bool, error) {
+	p.mu.Lock()
+	hasOwnLimits := p.hasOwnLimits
+	p.mu.Unlock()
+	if hasOwnLimits {
+		return 0, false, nil
+	}
+	return p.cfg.Host.PeekAvailable(ctx, p.Parent)
+}

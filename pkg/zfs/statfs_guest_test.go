@@ -1,0 +1,19 @@
+//go:build guest
+
+package zfs_test
+
+import (
+	"testing"
+
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+func TestGuestPeekIgnoresAHiddenFilesystem(t *testing.T) {
+	w := guestWorld(t)
+	name, dir := w.mounted("v")
+	machine.Sh(t, "mount", "-t", "tmpfs", "cover", dir)
+	defer machine.Sh(t, "umount", dir)
+	_, known, err := w.PeekAvailable(t.Context(), name)
+	w.works(err)
+	equal(w, "the space is known", known, false)
+}
