@@ -42,6 +42,7 @@ type subject interface {
 	GetWithParent(ctx context.Context, name string) (d, above zfs.Dataset, err error)
 	PoolState(ctx context.Context, dataset string) (string, error)
 	Mounts(ctx context.Context) (map[string]string, error)
+	PeekAvailable(ctx context.Context, dataset string) (int64, bool, error)
 	KeysMissing(ctx context.Context, parent string) (map[string]bool, error)
 	KeyStates(ctx context.Context, parent string) (map[string]zfs.KeyState, error)
 	KeyStatesOf(ctx context.Context, names []string) (map[string]zfs.KeyState, error)

@@ -177,11 +177,13 @@ func TestGuestSuspendedPool(t *testing.T) {
 	frail := machine.NewBreakablePool(t, "tarn-zfs-frail", "-m", "none")
 	pool := frail.Name
 	c := newClient(t)
+	dir := t.TempDir()
 	err := errors.Join(c.Create(t.Context(), zfs.Spec{Name: pool + "/v", Properties: settings("tarn:name=x")}),
-		c.Snapshot(t.Context(), zfs.SnapshotSpec{Names: []string{pool + "/v@s"}}))
+		c.Snapshot(t.Context(), zfs.SnapshotSpec{Names: []string{pool + "/v@s"}}), c.Mount(t.Context(), pool, dir, true))
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer machine.Sh(t, "umount", dir)
 
 	frail.Break()
 	// The first command triggers the suspension and may hang until the pool is cleared.
@@ -192,6 +194,9 @@ func TestGuestSuspendedPool(t *testing.T) {
 	machine.Eventually(t, "the pool is suspended", frail.Suspended)
 	if state, err := c.PoolState(t.Context(), pool+"/v"); err != nil || state != "SUSPENDED" {
 		t.Errorf("the state is %q, %v", state, err)
+	}
+	if bytes, known, err := c.PeekAvailable(t.Context(), pool); err != nil || !known || bytes == 0 {
+		t.Errorf("the free space is %d, %t, %v", bytes, known, err)
 	}
 	for what, call := range map[string]func() error{
 		"get":       func() error { _, err := c.Get(t.Context(), pool+"/v"); return err },

@@ -35,6 +35,21 @@ var watchRules = []rule{
 			equal(w, "the directory of "+name, dirs[name], want)
 		}
 	}},
+	{"the free space of a mounted filesystem", func(w *world) {
+		w.fs("limited", "quota=67108864")
+		name := w.fs("limited/v")
+		dir := filepath.Join(w.dir, "peeked")
+		peek := func(when string, want bool) int64 {
+			bytes, known, err := w.PeekAvailable(w.Context(), name)
+			w.works(err)
+			equal(w, "the space is known "+when, known, want)
+			return bytes
+		}
+		peek("before the mount", false)
+		w.must(w.Mount(w.Context(), name, dir, true))
+		missing := w.get(name).Bytes("available") - peek("after the mount", true)
+		equal(w, "it is close to the property", max(missing, -missing) < 1<<20, true)
+	}},
 	{"datasets with a missing key", func(w *world) {
 		w.must(w.admin.MakeEncrypted(w.at("enc")))
 		w.fs("enc/v")
