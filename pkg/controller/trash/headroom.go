@@ -140,10 +140,11 @@ func (t *trashState) needsListing(p *pool.Pool) bool {
 	return room.headroomShortfall(room.total) > 0 && hasLiveOrigin(p.Index.ListTombstones())
 }
 
-// WatchSpace calls CheckHeadroom between reconciles. It runs until ctx ends.
+// WatchSpace calls CheckHeadroom between reconciles, unless the pool clearly has its headroom. It runs
+// until ctx ends.
 func (b *Bin) WatchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.Err() == nil && HasVolumes(p) {
+		if p.Err() == nil && HasVolumes(p) && !hasHeadroom(ctx, p) {
 			b.logTrashError(p, b.CheckHeadroom(ctx, p))
 		}
 		return true

@@ -1,0 +1,20 @@
+package trash
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+)
+
+// hasHeadroom reports whether a pool is known to have its headroom. It runs no command. After an
+// error it returns false, so that the caller reads the space with commands.
+func hasHeadroom(ctx context.Context, p *pool.Pool) bool {
+	free, known, err := p.PeekAvailable(ctx)
+	if err != nil || !known {
+		return false
+	}
+	// An outdated total is harmless. If it has grown, so has the free space, by ten times the added headroom.
+	used, available := p.Usage()
+	room := space{free, free, used + available}
+	return room.headroomShortfall(room.total) == 0
+}
