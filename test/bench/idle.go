@@ -114,7 +114,8 @@ func (b *bench) idleMinute(ctx context.Context) (rows []row, err error) {
 		if err := list.Run(); err != nil {
 			return 0, fmt.Errorf("cannot list %s: %w", c.parent, err)
 		}
-		return list.ProcessState.UserTime() + list.ProcessState.SystemTime(), nil
+		// The controller is slower while it shares the CPU's caches with the listing, so skip that minute.
+		return list.ProcessState.UserTime() + list.ProcessState.SystemTime(), c.awaitRound(ctx, c.rounds()+1)
 	})
 	return []row{r}, err
 }
