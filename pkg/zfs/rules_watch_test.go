@@ -43,6 +43,8 @@ var watchRules = []rule{
 			bytes, known, err := w.PeekAvailable(w.Context(), name)
 			w.works(err)
 			equal(w, "the space is known "+when, known, want)
+			mounted, _ := w.get(name).Value("mounted")
+			equal(w, "the property mounted is yes "+when, mounted == "yes", want)
 			return bytes
 		}
 		peek("before the mount", false)

@@ -57,9 +57,9 @@ func (p *Pool) LoadParentMountpoint(ctx context.Context) error {
 // result is false if only a command can read it.
 func (p *Pool) PeekAvailable(ctx context.Context) (int64, bool, error) {
 	p.mu.Lock()
-	hasOwnLimits := p.hasOwnLimits
+	canPeek := p.canPeek
 	p.mu.Unlock()
-	if hasOwnLimits {
+	if !canPeek {
 		return 0, false, nil
 	}
 	return p.cfg.Host.PeekAvailable(ctx, p.Parent)

@@ -13,7 +13,7 @@ func hasHeadroom(ctx context.Context, p *pool.Pool) bool {
 	if err != nil || !known {
 		return false
 	}
-	// An outdated total is harmless. If it has grown, so has the free space, by ten times the added headroom.
+	// The total dates from the last reconcile or command. A pool that has grown since keeps its old headroom until the next one.
 	used, available := p.Usage()
 	room := space{free, free, used + available}
 	return room.headroomShortfall(room.total) == 0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,11 +15,11 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-// watchSpace runs WatchSpace for one interval, and counts its commands that read the free space.
-func watchSpace(e *rig.Env) int32 {
+// watchSpace runs WatchSpace for one interval, and counts its calls that have one of the verbs.
+func watchSpace(e *rig.Env, verbs ...string) int32 {
 	var commands atomic.Int32
 	e.Pool.Observe(func(c fakezfs.Call) {
-		if c.Verb == "freeing" || c.Verb == "get" {
+		if slices.Contains(verbs, c.Verb) {
 			commands.Add(1)
 		}
 	})
@@ -52,7 +53,7 @@ func TestWatchSpaceRunsCommandsOnlyIfItMust(t *testing.T) {
 				e.PutInTrash("old", 200*rig.MiB)
 				rig.Must(t, c.prepare(e))
 				e.WantTrash("old")
-				if n := watchSpace(e); n > 0 != c.needsCommands {
+				if n := watchSpace(e, "freeing", "get"); n > 0 != c.needsCommands {
 					t.Errorf("with enough room, it ran %d commands", n)
 				}
 				rig.Must(t, e.Pool.Write(rig.Parent+"/live", c.fill))
@@ -63,4 +64,17 @@ func TestWatchSpaceRunsCommandsOnlyIfItMust(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The search for a missing mount reads the whole mount table, which is slow with many NFS volumes.
+func TestWatchSpaceDoesNotSearchForAnUnmountedParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		e.PutInTrash("old", rig.MiB)
+		rig.Must(t, errors.Join(e.Pool.UnmountByHand(rig.Parent), e.Pool.Put(rig.Parent, "canmount", "off")))
+		e.WantTrash("old")
+		if n := watchSpace(e, "peekavailable"); n > 0 {
+			t.Errorf("it searched the mount table %d times", n)
+		}
+	})
 }
