@@ -31,5 +31,5 @@ func (c *Client) PeekAvailable(_ context.Context, dataset string) (int64, bool, 
 	if err := errors.Join(unix.Fstat(fd, &file), unix.Fstatfs(fd, &space), unix.Close(fd)); err != nil {
 		return 0, false, fmt.Errorf("cannot read the available space of %s: %w", dataset, err)
 	}
-	return int64(space.Bavail) * int64(space.Bsize), file.Dev == unix.Mkdev(uint32(m.Major), uint32(m.Minor)), nil
+	return int64(space.Bavail) * space.Bsize, file.Dev == unix.Mkdev(uint32(m.Major), uint32(m.Minor)), nil
 }
