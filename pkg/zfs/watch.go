@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
@@ -26,7 +27,7 @@ const Suspended = "SUSPENDED"
 // It returns ErrNotExist if the pool is not imported.
 func (c *Client) PoolState(_ context.Context, dataset string) (string, error) {
 	pool, _, _ := strings.Cut(dataset, "/")
-	raw, err := os.ReadFile(filepath.Join(kstats, pool, "state"))
+	raw, err := smallfile.Read(filepath.Join(kstats, pool, "state"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", &causeError{cause: ErrNotExist, err: fmt.Errorf("pool %s is not imported: %w", pool, err)}
 	}

@@ -5,9 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 // With netlink, mountd of nfs-utils 2.9.1 denies a request for an unmounted volume instead of
@@ -18,7 +19,7 @@ import (
 // exported to the denied client. The kernel lists a pending request like a denial. Answering it
 // is harmless, because mountd would give the same answer.
 func (e *Exporter) replaceDenials() error {
-	raw, err := os.ReadFile(e.caches.file(handleCache, "content"))
+	raw, err := smallfile.Read(e.caches.file(handleCache, "content"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

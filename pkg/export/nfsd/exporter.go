@@ -27,6 +27,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
@@ -292,7 +293,7 @@ func (e *Exporter) status(path string, table etab) (export.Status, bool, error) 
 // writeFile replaces an export file if its content differs.
 func (e *Exporter) writeFile(path string, f exportFile) error {
 	text := f.String()
-	if have, err := os.ReadFile(path); err == nil && string(have) == text {
+	if have, err := smallfile.Read(path); err == nil && string(have) == text {
 		return nil
 	}
 	if err := os.MkdirAll(e.paths.ExportsDir, 0o755); err != nil {

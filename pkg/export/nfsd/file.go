@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
@@ -66,7 +66,7 @@ func (f exportFile) String() string {
 // readFile parses an export file. It skips invalid clients, because the next Ensure replaces
 // the file anyway.
 func readFile(path string) (exportFile, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := smallfile.Read(path)
 	if err != nil {
 		return exportFile{}, err
 	}

@@ -3,10 +3,11 @@ package nfsd
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 // groupCache maps a user to the groups that the storage host knows for that user. mountd answers
@@ -44,7 +45,7 @@ func (s Settings) ManagedGroups() (ManagedGroups, bool) {
 	switch setting := s.Conf.Get(section, "manage-gids"); {
 	case s.mountd.args.manageGIDs:
 		g.Advice = "remove --manage-gids from mountd's command line"
-		if text, err := os.ReadFile(filepath.Join(s.server.Root, debianDefaults)); err == nil && debianManagesGIDs.Match(text) {
+		if text, err := smallfile.Read(filepath.Join(s.server.Root, debianDefaults)); err == nil && debianManagesGIDs.Match(text) {
 			g.Advice = "remove --manage-gids from RPCMOUNTDOPTS in " + debianDefaults
 		}
 	case setting.Bool(false):

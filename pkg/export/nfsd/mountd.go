@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 // mountdPrograms maps the daemons that authorize NFS mounts to their sections in nfs.conf.
@@ -46,7 +48,7 @@ func (s Server) Mountds() (own string, rivals []string) {
 // mountdName returns the program and the parent of a running process that is named like mountd.
 // For all other processes, it returns "".
 func (s Server) mountdName(pid string) (name, parent string) {
-	stat, err := os.ReadFile(s.proc(pid, "stat"))
+	stat, err := smallfile.Read(s.proc(pid, "stat"))
 	if err != nil {
 		return "", ""
 	}
@@ -66,7 +68,7 @@ var unprivileged = regexp.MustCompile(`(?m)^Uid:\s+[1-9]`)
 // isGenuine reports whether root runs the named program in a process. Any user can give a process
 // that name, and Tarn takes the path of the export table from the process.
 func (s Server) isGenuine(pid, name string) bool {
-	if status, err := os.ReadFile(s.proc(pid, "status")); err == nil && unprivileged.Match(status) {
+	if status, err := smallfile.Read(s.proc(pid, "status")); err == nil && unprivileged.Match(status) {
 		return false
 	}
 	program, err := readLink(s.proc(pid, "exe"))
@@ -111,7 +113,7 @@ func (s Server) inspect(pid string) mountd {
 	}
 	name, _ := s.mountdName(pid)
 	m := mountd{pid: pid, section: mountdPrograms[name]}
-	if line, err := os.ReadFile(s.proc(pid, "cmdline")); err == nil {
+	if line, err := smallfile.Read(s.proc(pid, "cmdline")); err == nil {
 		m.args = parseMountdArgs(strings.Split(string(line), "\x00")[1:])
 	}
 	links, err := filepath.Glob(s.proc(pid, "fd/*"))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 // Ready implements export.Exporter. It checks that the NFS server has threads, that it
@@ -61,6 +62,6 @@ func (s Server) IsListening() (bool, error) {
 }
 
 func (s Server) read(name string) (string, error) {
-	raw, err := os.ReadFile(s.proc("fs/nfsd", name))
+	raw, err := smallfile.Read(s.proc("fs/nfsd", name))
 	return strings.TrimSpace(string(raw)), err
 }

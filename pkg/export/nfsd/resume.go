@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 const (
@@ -79,7 +80,7 @@ func parseHandleRequests(raw string) map[handleRequest]bool {
 // It returns all requests that it read. Pass that result to the next call as the `before`
 // argument. Reading the requests here does not hide them from mountd.
 func (e *Exporter) answerOverdue(before map[handleRequest]bool) (map[handleRequest]bool, error) {
-	raw, err := os.ReadFile(e.caches.file(handleCache, "channel"))
+	raw, err := smallfile.Read(e.caches.file(handleCache, "channel"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // The file is missing until nfsd is loaded.
 		return nil, err
 	}
