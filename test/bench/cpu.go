@@ -95,14 +95,21 @@ func (c *controller) quiet() *harness.Daemon {
 
 // warmUp starts the daemon, and waits for the reconciles that list the pool.
 func (c *controller) warmUp(ctx context.Context) error {
-	before := c.rounds()
+	before, failed := c.rounds(), c.failures()
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
-	return inOrder(ctx,
-		func(ctx context.Context) error { return c.awaitRound(ctx, before+1) },
-		func(ctx context.Context) error { return c.awaitRound(ctx, before+2) })
+	// A reconcile whose listing has timed out fills no cache, so it does not count.
+	for n := before + 1; n <= before+2+c.failures()-failed; n++ {
+		if err := c.awaitRound(ctx, n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
+
+// failures counts the failed reconciles in the log, which omits an error that repeats.
+func (c *controller) failures() int { return strings.Count(c.Log(), "reconcile failed") }
 
 // rounds counts the finished reconciles in the log. Reading the metrics would cost the daemon CPU time.
 func (c *controller) rounds() int { return strings.Count(c.Log(), "reconcile ended") }
