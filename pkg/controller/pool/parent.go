@@ -52,15 +52,3 @@ func (p *Pool) LoadParentMountpoint(ctx context.Context) error {
 	p.cacheInherited(d.Inherited())
 	return nil
 }
-
-// PeekAvailable returns the current free space for volumes, without running a command. The second
-// result is false if only a command can read it.
-func (p *Pool) PeekAvailable(ctx context.Context) (int64, bool, error) {
-	p.mu.Lock()
-	canPeek := p.canPeek
-	p.mu.Unlock()
-	if !canPeek {
-		return 0, false, nil
-	}
-	return p.cfg.Host.PeekAvailable(ctx, p.Parent)
-}

@@ -57,9 +57,7 @@ type Pool struct {
 	parent zfs.Inherited
 	// usedBytes and availableBytes describe the parent dataset.
 	usedBytes, availableBytes int64
-	// canPeek is true if the parent is mounted, and has the same available space as its volumes.
-	canPeek bool
-	lock    *os.File
+	lock                      *os.File
 	// seen contains the IDs of the volumes that the last listing of the pool found. It is nil
 	// until the pool has been listed.
 	seen []volume.ID
@@ -108,8 +106,6 @@ func (p *Pool) RecordUsage(parent zfs.Dataset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.usedBytes, p.availableBytes = parent.Bytes("used"), parent.Bytes("available")
-	mounted, _ := parent.Value("mounted")
-	p.canPeek = mounted == "yes" && parent.Bytes("refquota") == 0 && parent.Bytes("refreservation") == 0
 }
 
 // Usage returns the parent's used and available space, as last read.

@@ -54,8 +54,11 @@ func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
 		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
 	}
 	p.RecordUsage(d)
+	mounted, _ := d.Value("mounted")
+	hasOwnLimits := d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0
+	b.trashes[p].canPeek.Store(mounted == "yes" && !hasOwnLimits)
 	available := d.Bytes("available")
-	if d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0 {
+	if hasOwnLimits {
 		// These properties change the available space of the parent itself, but not that of the
 		// volumes below it. Read the available space of a child instead.
 		available, err = b.cfg.Host.Available(ctx, p.Dataset(record.TombstoneDir))
@@ -144,7 +147,7 @@ func (t *trashState) needsListing(p *pool.Pool) bool {
 // until ctx ends.
 func (b *Bin) WatchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.Err() == nil && HasVolumes(p) && !hasHeadroom(ctx, p) {
+		if p.Err() == nil && HasVolumes(p) && !b.hasHeadroom(ctx, p) {
 			b.logTrashError(p, b.CheckHeadroom(ctx, p))
 		}
 		return true

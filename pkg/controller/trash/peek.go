@@ -8,8 +8,11 @@ import (
 
 // hasHeadroom reports whether a pool is known to have its headroom. It runs no command. After an
 // error it returns false, so that the caller reads the space with commands.
-func hasHeadroom(ctx context.Context, p *pool.Pool) bool {
-	free, known, err := p.PeekAvailable(ctx)
+func (b *Bin) hasHeadroom(ctx context.Context, p *pool.Pool) bool {
+	if !b.trashes[p].canPeek.Load() {
+		return false
+	}
+	free, known, err := b.cfg.Host.PeekAvailable(ctx, p.Parent)
 	if err != nil || !known {
 		return false
 	}

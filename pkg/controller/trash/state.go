@@ -37,6 +37,9 @@ type trashState struct {
 	freeable map[string]int64 // by dataset
 	evicted  uint64
 	recent   []report.Eviction
+	// canPeek is true if readSpace last found the parent mounted, and with the same available space as
+	// its volumes.
+	canPeek atomic.Bool
 }
 
 // PauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
