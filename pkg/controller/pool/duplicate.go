@@ -49,11 +49,9 @@ func duplicateUUIDError(r *record.Volume) error {
 		ErrDuplicateUUID, r.ID)
 }
 
-// markDuplicateUUIDs returns a list in which Err is set on each record that has the UUID of another,
-// published volume. It copies these records, because list can be cached.
-//
-// Both can be published if a backup tool has set the properties of a copy locally. The export then
-// stays as it is, because a reconcile would otherwise switch it between the two datasets.
+// markDuplicateUUIDs returns list with a marked copy of each record that has the UUID of another,
+// published volume. Both can be published if a backup tool has set the properties of a copy locally. The
+// export then stays as it is, because a reconcile would otherwise switch it between the two datasets.
 func (s *Set) markDuplicateUUIDs(ctx context.Context, list []*record.Volume) []*record.Volume {
 	published := map[string]int{}
 	for _, r := range list {

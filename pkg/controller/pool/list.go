@@ -76,23 +76,15 @@ func (p *Pool) ListVolumes(ctx context.Context) ([]*record.Volume, error) {
 // ListChildren reads the volumes of a pool. It also returns the tombstones that are directly
 // below the parent dataset; see TombstonePrefix.
 func (p *Pool) ListChildren(ctx context.Context, read ChildrenReader) (index.Listing, error) {
-	children, err := p.parseChildren(ctx, read)
+	children, err := p.ParseChildren(ctx, read)
 	if err != nil {
 		return index.Listing{}, err
 	}
-	return p.admitChildren(ctx, children), nil
+	return p.AdmitChildren(ctx, children), nil
 }
 
-// ListCachedChildren is like ListChildren, but reads and parses only what the cache lacks.
-func (p *Pool) ListCachedChildren(ctx context.Context, cache *listing.Cache) (index.Listing, error) {
-	children, err := cache.Parsed(func() (listing.Children, error) { return p.parseChildren(ctx, cache.Children) })
-	if err != nil {
-		return index.Listing{}, err
-	}
-	return p.admitChildren(ctx, children), nil
-}
-
-func (p *Pool) parseChildren(ctx context.Context, read ChildrenReader) (c listing.Children, err error) {
+// ParseChildren is the part of ListChildren whose result can be cached.
+func (p *Pool) ParseChildren(ctx context.Context, read ChildrenReader) (c listing.Children, err error) {
 	datasets, err := read(ctx, p.Parent)
 	if err != nil {
 		return c, WrapParentError(err, "list pool %q", p.Name)
@@ -108,8 +100,8 @@ func (p *Pool) parseChildren(ctx context.Context, read ChildrenReader) (c listin
 	return c, nil
 }
 
-// admitChildren records the IDs of the volumes, and marks duplicate UUIDs. It does not change c.
-func (p *Pool) admitChildren(ctx context.Context, c listing.Children) index.Listing {
+// AdmitChildren records the IDs of the volumes, and marks duplicate UUIDs. It does not change c.
+func (p *Pool) AdmitChildren(ctx context.Context, c listing.Children) index.Listing {
 	ids := make([]volume.ID, len(c.Volumes))
 	for i, r := range c.Volumes {
 		ids[i] = r.ID

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -40,17 +41,22 @@ func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets 
 // ZFS.ScanChildren, which delays the daemon's exit if it hangs. lister therefore uses
 // ScanChildren only for the first listing after the daemon starts or the pool moves.
 func (e *earlyTargets) lister(ctx context.Context) func(context.Context) (index.Listing, error) {
-	return func(listing context.Context) (index.Listing, error) {
-		if e.p.KnownVolumes() != nil {
-			return e.p.ListCachedChildren(listing, e.rc.listings[e.p])
+	return func(listCtx context.Context) (index.Listing, error) {
+		if e.p.KnownVolumes() == nil {
+			return e.p.ListChildren(listCtx, e.scanner(ctx))
 		}
-		return e.p.ListChildren(listing, e.scanner(ctx))
+		cache := e.rc.listings[e.p]
+		children, err := cache.Parsed(func() (listing.Children, error) { return e.p.ParseChildren(listCtx, cache.Children) })
+		if err != nil {
+			return index.Listing{}, err
+		}
+		return e.p.AdmitChildren(listCtx, children), nil
 	}
 }
 
 // scanner returns a reader that starts to restore each target as soon as its zvol is listed.
 func (e *earlyTargets) scanner(ctx context.Context) pool.ChildrenReader {
-	return func(listing context.Context, parent string) ([]zfs.Dataset, error) {
+	return func(listCtx context.Context, parent string) ([]zfs.Dataset, error) {
 		exporters, open := map[string]export.Exporter{}, openZvols{}
 		for protocol, exporter := range e.rc.cfg.Exporters {
 			early, ok := exporter.(export.EarlyRestorer)
@@ -61,11 +67,11 @@ func (e *earlyTargets) scanner(ctx context.Context) pool.ChildrenReader {
 			if len(e.state.before[protocol].ByUUID) == 0 && len(open) == 0 {
 				// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
 				// listing and once for its target. An open zvol stays loaded.
-				open = early.OpenDevices(listing, zfs.DevicePath(parent))
+				open = early.OpenDevices(listCtx, zfs.DevicePath(parent))
 			}
 		}
 		defer open.closeAll()
-		return e.rc.cfg.ZFS.ScanChildren(listing, parent, func(d zfs.Dataset) {
+		return e.rc.cfg.ZFS.ScanChildren(listCtx, parent, func(d zfs.Dataset) {
 			// Close the zvol as early as possible, because it blocks zfs destroy and zfs unload-key.
 			if closeZvol := open.take(d.Name); !e.start(ctx, d, exporters, closeZvol) {
 				closeZvol()
