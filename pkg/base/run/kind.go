@@ -8,15 +8,16 @@ const Other = "other"
 // kinds lists the tools and verbs (subcommands) that have their own metric labels. Tools
 // without verbs map to nil.
 var kinds = map[string][]string{
-	"zfs":         {"clone", "create", "destroy", "get", "inherit", "list", "receive", "rename", "send", "set", "snapshot"},
-	"zpool":       {"events", "get"},
-	"iscsiadm":    {"iface", "node", "session"},
-	"multipathd":  {"resize", "show"},
-	"dmsetup":     {"create", "remove"},
-	"tarn-diskio": {"grow", "read", "trim"},
+	"zfs":          {"clone", "create", "destroy", "get", "inherit", "list", "receive", "rename", "send", "set", "snapshot"},
+	"zpool":        {"events", "get"},
+	"iscsiadm":     {"iface", "node", "session"},
+	"multipathd":   {"resize", "show"},
+	"dmsetup":      {"create", "remove"},
+	"tarn-diskio":  {"grow", "read", "trim"},
+	"tarn-syscall": {"flush", "mount", "setro", "setrw", "stat", "statfs", "unmount", "write"},
 
-	"blkid": nil, "blockdev": nil, "e2fsck": nil, "exportfs": nil, "mkfs.ext3": nil, "mkfs.ext4": nil, "mkfs.xfs": nil,
-	"modprobe": nil, "mount": nil, "multipath": nil, "resize2fs": nil, "stat": nil, "tee": nil, "umount": nil, "xfs_growfs": nil,
+	"blkid": nil, "e2fsck": nil, "exportfs": nil, "mkfs.ext3": nil, "mkfs.ext4": nil, "mkfs.xfs": nil,
+	"modprobe": nil, "mount": nil, "multipath": nil, "resize2fs": nil, "umount": nil, "xfs_growfs": nil,
 }
 
 // Kind returns the tool and its subcommand (verb) for use as metric labels. Unknown values
