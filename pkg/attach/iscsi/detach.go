@@ -90,7 +90,7 @@ func (a *Attacher) flush(ctx context.Context, s session) error {
 		return err
 	}
 	for _, d := range disks {
-		_, err := a.run.Run(ctx, run.Cmd{Tool: "blockdev", Args: []string{"--flushbufs", filepath.Join(a.dev, d.name)}})
+		err := a.kernel.Flush(ctx, filepath.Join(a.dev, d.name))
 		if isContextError(err) {
 			return err
 		}

@@ -86,13 +86,13 @@ func TestDetachOfAMultipathDisk(t *testing.T) {
 	calls := strings.Split(w.get("calls"), "\n")
 	order := ""
 	for _, c := range calls {
-		for _, step := range []string{"multipath -f mpatha", "blockdev --flushbufs", " -u", "-o delete"} {
+		for _, step := range []string{"multipath -f mpatha", "flush /", " -u", "-o delete"} {
 			if strings.Contains(c, step) {
 				order += step + ";"
 			}
 		}
 	}
-	if want := "multipath -f mpatha;blockdev --flushbufs; -u;-o delete;"; !strings.HasSuffix(order, want) {
+	if want := "multipath -f mpatha;flush /; -u;-o delete;"; !strings.HasSuffix(order, want) {
 		t.Errorf("the order was %s", order)
 	}
 	w.nothingLeft(t, "multipath")
@@ -183,7 +183,7 @@ func TestDetachWaitsForTheSessionToEnd(t *testing.T) {
 func TestDetachOfALostSessionDoesNotTouchItsDisk(t *testing.T) {
 	w, a := attached(t)
 	w.set("sys/class/iscsi_session/session1/state", "FAILED\n")
-	w.set("blockdev.mode", "would hang")
+	w.set("flush.mode", "would hang")
 	if err := a.Detach(ctx, testTarget()); err != nil {
 		t.Error(err)
 	}
@@ -192,7 +192,7 @@ func TestDetachOfALostSessionDoesNotTouchItsDisk(t *testing.T) {
 
 func TestDetachFailsWhenTheFlushFails(t *testing.T) {
 	w, a := attached(t)
-	w.set("blockdev.mode", "Input/output error")
+	w.set("flush.mode", "Input/output error")
 	if err := a.Detach(ctx, testTarget()); fault.Kind(err) != fault.Unavailable {
 		t.Error(err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 )
 
@@ -105,7 +104,7 @@ func (a *Attacher) rescan(ctx context.Context, d disk) error {
 // writeSysfs writes to a sysfs file that triggers I/O. It uses a child process, because the
 // write blocks while the target does not respond.
 func (a *Attacher) writeSysfs(ctx context.Context, path, text string) error {
-	_, err := a.run.Run(ctx, run.Cmd{Tool: "tee", Args: []string{path}, Stdin: []byte(text)})
+	err := a.kernel.Write(ctx, path, text)
 	if err != nil && !isContextError(err) {
 		return fault.New(fault.Unavailable, "%w", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
@@ -101,13 +102,23 @@ func (w world) close(session string) {
 	w.remove("sys/devices/platform/host" + host)
 }
 
-// fakeTee simulates the kernel's response to sysfs writes.
-func fakeTee(w world, args []string) int {
-	if len(args) != 1 {
-		return complain(1, "tee: one file")
-	}
+// fakeCalls starts a fake tool for each system call, so that the calls are logged and can hang.
+type fakeCalls struct{ run *run.Runner }
+
+func (c fakeCalls) Write(ctx context.Context, path, text string) error {
+	_, err := c.run.Run(ctx, run.Cmd{Tool: "write", Args: []string{path}, Stdin: []byte(text)})
+	return err
+}
+
+func (c fakeCalls) Flush(ctx context.Context, device string) error {
+	_, err := c.run.Run(ctx, run.Cmd{Tool: "flush", Args: []string{device}})
+	return err
+}
+
+// fakeWrite simulates the kernel's response to sysfs writes.
+func fakeWrite(w world, args []string) int {
 	if _, err := os.Stat(args[0]); err != nil {
-		return complain(1, "tee: %v", err)
+		return complain(1, "%v", err)
 	}
 	text := make([]byte, 64)
 	n, _ := os.Stdin.Read(text)
@@ -119,23 +130,20 @@ func fakeTee(w world, args []string) int {
 		}
 	case "scan":
 		if string(text[:n]) != "- - 1" {
-			return complain(1, "tee: Invalid argument")
+			return complain(1, "invalid argument")
 		}
 		var host int
 		fmt.Sscanf(filepath.Base(dir), "host%d", &host)
 		w.disk(host, 1, testSerial)
 	default:
-		return complain(1, "tee: Permission denied")
+		return complain(1, "permission denied")
 	}
 	return 0
 }
 
-func fakeBlockdev(w world, args []string) int {
-	if len(args) != 2 || args[0] != "--flushbufs" {
-		return complain(1, "blockdev: bad usage")
-	}
-	if _, err := os.Stat(args[1]); err != nil || w.mode("blockdev") != "" {
-		return complain(1, "blockdev: cannot open %s: %s", args[1], w.mode("blockdev"))
+func fakeFlush(w world, args []string) int {
+	if _, err := os.Stat(args[0]); err != nil || w.mode("flush") != "" {
+		return complain(1, "cannot open %s: %s", args[0], w.mode("flush"))
 	}
 	return 0
 }

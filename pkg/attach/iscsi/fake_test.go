@@ -25,7 +25,7 @@ import (
 // state is in the directory $TARN_FAKE: a sysfs tree, open-iscsi's database, the available
 // targets and the injected faults.
 var fakes = map[string]func(world, []string) int{
-	"iscsiadm": fakeIscsiadm, "tee": fakeTee, "blockdev": fakeBlockdev,
+	"iscsiadm": fakeIscsiadm, "write": fakeWrite, "flush": fakeFlush,
 	"multipath": fakeMultipath, "multipathd": fakeMultipathd, "modprobe": fakeModprobe,
 	"dmsetup": fakeDmsetup,
 }
@@ -121,6 +121,7 @@ func (w world) attacher(log io.Writer) *Attacher {
 	l.SetLevel(logrus.TraceLevel)
 	a := New(run.New(l), Config{Names: testNames(), LoginTimeout: time.Second})
 	a.sys, a.dev, a.udev, a.proc = w.path("sys"), w.path("dev"), w.path("udev"), w.path("proc")
+	a.kernel = fakeCalls{a.run}
 	a.databases = []string{w.path("etc"), w.path("no-such-database")}
 	a.lock.path, a.lock.orphanAge = w.path("lock.write"), 20*time.Millisecond
 	a.deviceTimeout, a.unlistedTimeout, a.busyTimeout = 2*time.Second, 200*time.Millisecond, 300*time.Millisecond

@@ -3,11 +3,14 @@
 package iscsi
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/test/machine"
 )
@@ -54,4 +57,19 @@ func TestGuestAttachSurvivesDatabaseFaults(t *testing.T) {
 		}
 		attach(t)
 	})
+}
+
+// On a read-only filesystem, even the removal of a missing file fails.
+func TestGuestReadOnlyEtcDoesNotBlockTheRemovalOfRecords(t *testing.T) {
+	etc, writable := t.TempDir(), t.TempDir()
+	record := filepath.Join(writable, "nodes", testIQN)
+	must(errors.Join(os.Mkdir(etc+"/nodes", 0o700), os.MkdirAll(record, 0o700), unix.Mount(etc, etc, "", unix.MS_BIND, "")))
+	t.Cleanup(func() { must(unix.Unmount(etc, 0)) })
+	must(unix.Mount("", etc, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	if err := (&Attacher{databases: []string{etc, writable}}).removeIgnoredRecords(testIQN); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(record); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the record is left: %v", err)
+	}
 }

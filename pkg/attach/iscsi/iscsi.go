@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/mount/kernel"
 )
 
 // The defaults of Config.
@@ -35,11 +36,19 @@ type Config struct {
 	LoginTimeout time.Duration
 }
 
+// blockingCalls are the system calls that block while a target does not respond. kernel.Caller
+// implements them.
+type blockingCalls interface {
+	Write(ctx context.Context, path, text string) error
+	Flush(ctx context.Context, device string) error
+}
+
 // Attacher implements attach.DiskAttacher. It is safe for concurrent use; calls
 // for one volume are serialised by the caller.
 type Attacher struct {
-	run *run.Runner
-	cfg Config
+	run    *run.Runner
+	cfg    Config
+	kernel blockingCalls
 	// endless makes iscsid retry a lost session forever, even if iscsid.conf sets a limit.
 	endless bool
 	// interfaces is used as a mutex. All volumes share one open-iscsi interface record, and only
@@ -81,7 +90,7 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		cfg.LoginTimeout = defaultLoginTimeout
 	}
 	return &Attacher{
-		run: r, cfg: cfg,
+		run: r, cfg: cfg, kernel: kernel.New(r),
 		interfaces: make(chan struct{}, 1),
 		mounts:     mount.New(r).Mounts,
 		number:     blockdev.Number,

@@ -160,7 +160,7 @@ func TestDetachOrphanOfADeadServer(t *testing.T) {
 	if _, err := a.DetachOrphan(ctx, testOrphan); err != nil {
 		t.Error(err)
 	}
-	if calls := w.calls("blockdev"); len(calls) > 0 {
+	if calls := w.calls("flush /"); len(calls) > 0 {
 		t.Errorf("a flush of a lost disk: %v", calls)
 	}
 	w.nothingLeft(t, "dead server")

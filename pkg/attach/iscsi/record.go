@@ -272,7 +272,11 @@ func (a *Attacher) deleteRecords(ctx context.Context, iqn string) error {
 // directory that open-iscsi stopped using after an upgrade.
 func (a *Attacher) removeIgnoredRecords(iqn string) error {
 	for _, db := range a.databases {
-		if err := changeRecord("remove", func() error { return os.RemoveAll(filepath.Join(db, "nodes", iqn)) }); err != nil {
+		dir := filepath.Join(db, "nodes", iqn)
+		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
+			continue // RemoveAll would fail if /etc is read-only
+		}
+		if err := changeRecord("remove", func() error { return os.RemoveAll(dir) }); err != nil {
 			return fault.New(fault.Unavailable, "cannot remove the node record of %s: %w", iqn, err)
 		}
 	}
