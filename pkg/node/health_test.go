@@ -155,10 +155,10 @@ func TestStorageHealth(t *testing.T) {
 	want("inaccessible/PortalUnreachable")
 	n.export.Hang = true
 	want("inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
-	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: errors.New("no mount.nfs")}
+	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: errors.New("no nfs4")}
 	e.s.attachers[volume.ISCSI] = notReady{e.initiator()}
 	list := want("inaccessible/ISCSINotReady", "inaccessible/NFSNotReady", "inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
-	if list[1].Message != "no mount.nfs" {
+	if list[1].Message != "no nfs4" {
 		t.Errorf("%+v", list)
 	}
 	e.Reboot()

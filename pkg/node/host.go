@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/mount/kernel"
 )
 
 // Host provides the host operations that Mounter and Filesystems do not cover.
@@ -30,29 +31,17 @@ type Host interface {
 }
 
 // Tools implements Host for a real node.
-type Tools struct{ run *run.Runner }
+type Tools struct{ kernel kernel.Caller }
 
 // NewTools returns a Tools that starts child processes with r.
-func NewTools(r *run.Runner) *Tools { return &Tools{run: r} }
+func NewTools(r *run.Runner) *Tools { return &Tools{kernel.New(r)} }
 
-// Alive implements Host by running both statfs and stat, because each call misses one kind
-// of failure. On NFS, stat can succeed from the cache while the server is down. On XFS,
-// statfs succeeds even after the filesystem has shut down.
-func (t *Tools) Alive(ctx context.Context, path string) error {
-	if _, err := t.run.Run(ctx, run.Cmd{Tool: "stat", Args: []string{"--file-system", "--format=%i", "--", path}}); err != nil {
-		return err
-	}
-	_, err := t.run.Run(ctx, run.Cmd{Tool: "stat", Args: []string{"--format=%i", "--", path}})
-	return err
-}
+// Alive implements Host.
+func (t *Tools) Alive(ctx context.Context, path string) error { return t.kernel.Stat(ctx, path) }
 
 // SetReadOnly implements Host. It cannot override write protection set by the iSCSI target.
 func (t *Tools) SetReadOnly(ctx context.Context, device string, readOnly bool) error {
-	flag := "--setrw"
-	if readOnly {
-		flag = "--setro"
-	}
-	if _, err := t.run.Run(ctx, run.Cmd{Tool: "blockdev", Args: []string{flag, device}}); err != nil {
+	if err := t.kernel.SetReadOnly(ctx, device, readOnly); err != nil {
 		if ctx.Err() != nil {
 			return err
 		}

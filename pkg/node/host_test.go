@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
@@ -18,50 +17,18 @@ func tools() *Tools {
 	return NewTools(run.New(log))
 }
 
-// fakeTool puts a tool in front of PATH.
-func fakeTool(t *testing.T, name, body string) {
-	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+body+"\n"), 0o755))
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-}
-
-func TestAliveWithTheRealStat(t *testing.T) {
+func TestAlive(t *testing.T) {
+	t.Setenv("PATH", "")
 	h, dir := tools(), t.TempDir()
 	must(t, h.Alive(t.Context(), dir))
-	if err := h.Alive(t.Context(), filepath.Join(dir, "gone")); err == nil {
-		t.Error("a path that does not exist is alive")
+	if err := h.Alive(t.Context(), filepath.Join(dir, "gone")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a path that does not exist: %v", err)
 	}
 }
 
-func TestAliveRunsStatfsAndStat(t *testing.T) {
-	// XFS that has shut down answers statfs from memory, and stat with EIO.
-	fakeTool(t, "stat", `[ "$1" = --file-system ] || { echo "Input/output error" >&2; exit 1; }`)
-	if err := tools().Alive(t.Context(), t.TempDir()); err == nil {
-		t.Error("a filesystem that has shut down is alive")
-	}
-}
-
-func TestAliveEndsWithItsContext(t *testing.T) {
-	fakeTool(t, "stat", "exec sleep 600")
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := tools().Alive(ctx, "/"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
-	}
-}
-
-func TestSetReadOnlyStartsBlockdev(t *testing.T) {
-	dir := t.TempDir()
-	fakeTool(t, "blockdev", `echo "$*" >>`+dir+`/said; [ "$2" != /dev/broken ]`)
+func TestSetReadOnlyFailures(t *testing.T) {
 	h := tools()
-	must(t, h.SetReadOnly(t.Context(), "/dev/sdx", true))
-	must(t, h.SetReadOnly(t.Context(), "/dev/sdx", false))
-	wantKind(t, h.SetReadOnly(t.Context(), "/dev/broken", true), fault.Unavailable, "/dev/broken")
-	said, err := os.ReadFile(dir + "/said")
-	must(t, err)
-	if got, want := string(said), "--setro /dev/sdx\n--setrw /dev/sdx\n--setro /dev/broken\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	wantKind(t, h.SetReadOnly(t.Context(), "/dev/null", true), fault.Unavailable, "/dev/null", "inappropriate ioctl")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := h.SetReadOnly(ctx, "/dev/sdx", true); !errors.Is(err, context.Canceled) {

@@ -168,9 +168,9 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 func TestReadyNamesEachProblem(t *testing.T) {
 	e := newEnv(t)
 	must(t, e.s.Ready(context.Background()))
-	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: fault.New(fault.Unavailable, "mount.nfs is missing")}
+	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: fault.New(fault.Unavailable, "the kernel has no nfs4")}
 	e.s.records.Dir = e.path("gone")
-	wantKind(t, e.s.Ready(context.Background()), fault.Unavailable, "mount.nfs", "stage records")
+	wantKind(t, e.s.Ready(context.Background()), fault.Unavailable, "no nfs4", "stage records")
 }
 
 func TestStageBeyondThePublicationIsRefused(t *testing.T) {

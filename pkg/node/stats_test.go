@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/mount/kernel"
 )
 
 func (e *env) stats(volumeID, path string) (st Stats, err error) {
@@ -159,21 +160,16 @@ func TestStatsOfAFilesystemThatIsDead(t *testing.T) {
 	wantKind(t, err, fault.Unavailable)
 }
 
-func TestParseUsage(t *testing.T) {
-	for text, want := range map[string]Usage{
-		"4096 1000 600 500 64 60\n": {Amount{4096000, 400 * 4096, 500 * 4096}, Amount{64, 4, 60}},
-		"4096 10 10 10 0 0\n":       {Amount{40960, 0, 40960}, Amount{}},
+func TestUsageOf(t *testing.T) {
+	for counts, want := range map[kernel.Counts]Usage{
+		{BlockBytes: 4096, Blocks: 1000, FreeBlocks: 600, AvailableBlocks: 500, Inodes: 64, FreeInodes: 60}: {Amount{4096000, 400 * 4096, 500 * 4096}, Amount{64, 4, 60}},
+		{BlockBytes: 4096, Blocks: 10, FreeBlocks: 10, AvailableBlocks: 10}:                                 {Amount{40960, 0, 40960}, Amount{}},
 		// Unlimited inodes, and a free count above the total.
-		"1 2 3 4 18446744073709551615 18446744073709551615\n": {Amount{2, 0, 4}, Amount{math.MaxInt64, 0, math.MaxInt64}},
-		"1048576 9223372036854775807 0 0 1 1\n":               {Amount{math.MaxInt64, math.MaxInt64, 0}, Amount{1, 0, 1}},
+		{BlockBytes: 1, Blocks: 2, FreeBlocks: 3, AvailableBlocks: 4, Inodes: math.MaxUint64, FreeInodes: math.MaxUint64}: {Amount{2, 0, 4}, Amount{math.MaxInt64, 0, math.MaxInt64}},
+		{BlockBytes: 1 << 20, Blocks: math.MaxInt64, Inodes: 1, FreeInodes: 1}:                                            {Amount{math.MaxInt64, math.MaxInt64, 0}, Amount{1, 0, 1}},
 	} {
-		if got, err := parseUsage(text); err != nil || got != want {
-			t.Errorf("%q: %+v, %v", text, got, err)
-		}
-	}
-	for _, text := range []string{"", "1 2 3", "1 2 3 4 5 -6", "1 2 3 4 5 6 7", "a b c d e f"} {
-		if got, err := parseUsage(text); !errors.Is(err, fault.Unavailable) {
-			t.Errorf("%q: %+v, %v", text, got, err)
+		if got := usageOf(counts); got != want {
+			t.Errorf("%+v: %+v", counts, got)
 		}
 	}
 }

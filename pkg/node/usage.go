@@ -4,11 +4,9 @@ import (
 	"context"
 	"math"
 	"math/bits"
-	"strconv"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/mount/kernel"
 )
 
 // Amount is the usage of one resource, either bytes or inodes. Available excludes what is
@@ -19,41 +17,25 @@ type Amount struct{ Total, Used, Available int64 }
 // inodes.
 type Usage struct{ Bytes, Inodes Amount }
 
-// usageFormat makes stat(1) print six numbers: fundamental block size, total blocks, free
-// blocks, available blocks, total inodes and free inodes.
-const usageFormat = "%S %b %f %a %c %d"
-
 // Usage implements Host. It calls statfs(2) in a child process, because the call blocks
 // while an NFS server is unresponsive. Unlike a goroutine, a blocked child process can be
 // killed.
 func (t *Tools) Usage(ctx context.Context, path string) (Usage, error) {
-	out, err := t.run.Run(ctx, run.Cmd{Tool: "stat", Args: []string{"--file-system", "--format=" + usageFormat, "--", path}})
+	counts, err := t.kernel.Statfs(ctx, path)
 	switch {
 	case ctx.Err() != nil:
 		return Usage{}, ctx.Err()
 	case err != nil:
 		return Usage{}, fault.New(fault.Unavailable, "cannot read the filesystem's usage: %w", err)
 	}
-	return parseUsage(string(out))
+	return usageOf(counts), nil
 }
 
-func parseUsage(text string) (Usage, error) {
-	fields := strings.Fields(text)
-	n := make([]uint64, len(fields))
-	for i, f := range fields {
-		var err error
-		if n[i], err = strconv.ParseUint(f, 10, 64); err != nil {
-			return Usage{}, fault.New(fault.Unavailable, "cannot parse stat output %q: %w", text, err)
-		}
-	}
-	if len(n) != strings.Count(usageFormat, "%") {
-		return Usage{}, fault.New(fault.Unavailable, "stat output %q does not match the format %q", text, usageFormat)
-	}
-	block := n[0]
+func usageOf(n kernel.Counts) Usage {
 	return Usage{
-		Bytes:  amount(block, n[1], n[2], n[3]),
-		Inodes: amount(1, n[4], n[5], n[5]),
-	}, nil
+		Bytes:  amount(n.BlockBytes, n.Blocks, n.FreeBlocks, n.AvailableBlocks),
+		Inodes: amount(1, n.Inodes, n.FreeInodes, n.FreeInodes),
+	}
 }
 
 // amount multiplies the counts by unit and caps the results at math.MaxInt64. The cap is

@@ -157,7 +157,7 @@ type secretSearch struct {
 func newHunt(t *testing.T, d *harness.Daemon, kept string) *secretSearch {
 	t.Helper()
 	h := &secretSearch{d: d, kept: filepath.Join(d.Dir, "state", kept)}
-	for _, tool := range []string{"iscsiadm", "zfs", "blkid", "blockdev", "mount", "umount"} {
+	for _, tool := range []string{"iscsiadm", "zfs", "blkid", "mount", "umount"} {
 		dir, _ := replaceTool(t, tool, `echo "$0 $*" >>"$dir/ran"; exec "$real" "$@"`)
 		h.ran = append(h.ran, filepath.Join(dir, "ran"))
 	}

@@ -37,7 +37,7 @@ func (n *Node) FilesystemBytes(ctx context.Context, path string) (int64, error) 
 
 // stat returns the filesystem at path if its disk or server answers.
 func (n *Node) stat(ctx context.Context, path string) (*Superblock, error) {
-	ended, err := failpoint.Begin(ctx, failpoint.Child, "stat")
+	ended, err := failpoint.Begin(ctx, failpoint.Child, "tarn-syscall stat")
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (n *Node) access(sb *Superblock) error {
 
 // SetReadOnly implements node.Host.
 func (n *Node) SetReadOnly(ctx context.Context, device string, readOnly bool) error {
-	ended, err := failpoint.Begin(ctx, failpoint.Child, "blockdev")
+	ended, err := failpoint.Begin(ctx, failpoint.Child, "tarn-syscall setro")
 	if err != nil {
 		return err
 	}

@@ -133,7 +133,7 @@ func (a Initiator) Rescan(ctx context.Context, t attach.Target) error {
 		case d == nil:
 			return fault.New(fault.Precondition, "%s is not attached", t.Key())
 		case d.LUN.Hang:
-			return a.hang(ctx, "tee")
+			return a.hang(ctx, "rescan")
 		case d.LUN.access() != nil:
 			return fault.New(fault.Unavailable, "the session with %s is lost", t.Key())
 		case d.LUN.StaleRescans > 0:
