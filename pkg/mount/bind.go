@@ -11,7 +11,6 @@ import (
 	mountutils "k8s.io/mount-utils"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 // rollbackTimeout limits the rollback of a failed bind mount. It is independent of the
@@ -58,7 +57,7 @@ func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool
 	_, bindOptions, remountOptions := mountutils.MakeBindOpts(options)
 	covered := len(MountsAt(before, target))
 
-	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: mountutils.MakeMountArgs(source, target, "", bindOptions)}); err != nil {
+	if err := m.runMount(ctx, source, target, "", bindOptions, nil); err != nil {
 		return errors.Join(mountError(err, source, target), m.rollBackBind(ctx, target, covered))
 	}
 	top, err := m.verifyBind(ctx, target, covered, want)
@@ -68,7 +67,7 @@ func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool
 				remountOptions = append(remountOptions, o)
 			}
 		}
-		if _, err = m.run.Run(ctx, run.Cmd{Tool: "mount", Args: mountutils.MakeMountArgs(source, target, "", remountOptions)}); err != nil {
+		if err = m.runMount(ctx, source, target, "", remountOptions, nil); err != nil {
 			err = mountError(err, source, target)
 		} else if top, err = m.verifyBind(ctx, target, covered, want); err == nil && !top.ReadOnly() {
 			err = fault.New(fault.Unavailable, "%s is still writable although the read-only remount returned success", target)

@@ -19,7 +19,7 @@ import (
 // directory $TARN_FAKE. There, "mountinfo" is the mount table, "NAME.mode" selects a tool's
 // fault, and "calls" logs the commands.
 var fakes = map[string]func(fakeTools, []string) int{
-	"mount": fakeMount, "umount": fakeUmount, "blkid": fakeBlkid, "xfs_growfs": fakeResize2fs,
+	"mount": fakeMount, "mount.nfs": fakeMount, "umount": fakeUmount, "blkid": fakeBlkid, "xfs_growfs": fakeResize2fs,
 	"e2fsck": fakeE2fsck, "resize2fs": fakeResize2fs, "disk": fakeDisk,
 	"mkfs.ext4": fakeMkfs, "mkfs.ext3": fakeMkfs, "mkfs.xfs": fakeMkfs,
 }

@@ -2,21 +2,20 @@
 // filesystems. External tools run through pkg/base/run, which kills them at the caller's
 // deadline. Every mount and unmount is verified in the mount table.
 //
-// The package builds mount arguments with k8s.io/mount-utils. It never removes mount points.
-// pkg/node decides when to format and what to mount.
+// The package builds the arguments of mount(8) with k8s.io/mount-utils. On a node without that
+// program, it uses package direct. It never removes mount points. pkg/node decides when to format
+// and what to mount.
 package mount
 
 import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
-	mountutils "k8s.io/mount-utils"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -43,8 +42,7 @@ func (m *Mounter) Mount(ctx context.Context, source, target, fsType string, opti
 	if err := checkArguments(source, target, fsType); err != nil {
 		return Info{}, err
 	}
-	args, _ := mountutils.MakeMountArgsSensitive(source, target, fsType, options, sensitiveOptions)
-	if _, err := m.run.Run(ctx, run.Cmd{Tool: "mount", Args: args, SecretOptions: sensitiveOptions}); err != nil {
+	if err := m.runMount(ctx, source, target, fsType, options, sensitiveOptions); err != nil {
 		return Info{}, explainOptions(mountError(err, source, target), fsType, slices.Concat(options, sensitiveOptions))
 	}
 	mounts, err := m.At(ctx, target)
@@ -88,21 +86,27 @@ func checkArguments(source, target, fsType string) error {
 	return nil
 }
 
-// mountError chooses a fault kind based on the error message of mount(8). The exit code does
-// not help, because it is 32 both for an unreachable NFS server and for a rejected mount.
+// These are the signs of a mount that can succeed later: in the messages of mount(8), and as errors
+// of mount(2). The exit code of mount(8) does not help, because it is 32 both for an unreachable
+// NFS server and for a rejected mount.
+var (
+	temporaryMessages = []string{"Connection refused", "Connection timed out", "No route to host", "Network is unreachable",
+		"Stale file handle", "Connection reset", "Name or service not known", "Failed to resolve", "Input/output error", "can't read superblock"}
+	temporaryErrors = []error{unix.ECONNREFUSED, unix.ETIMEDOUT, unix.EHOSTUNREACH, unix.EHOSTDOWN, unix.ENETUNREACH, unix.ENETDOWN,
+		unix.EADDRNOTAVAIL, unix.ESTALE, unix.ECONNRESET, unix.EIO, unix.EAGAIN, unix.EINTR, fault.Unavailable}
+)
+
+// mountError chooses the fault kind of a failed mount. A child that did not start or was killed
+// has not rejected the mount.
 func mountError(err error, source, target string) error {
-	if ctxErr := isContextError(err); ctxErr {
+	if isContextError(err) {
 		return err
 	}
-	if errors.Is(err, exec.ErrNotFound) {
-		return fault.New(fault.Unavailable, "mount %s: %w", source, err)
-	}
-	text := run.Stderr(err)
-	for _, t := range []string{"Connection refused", "Connection timed out", "No route to host", "Network is unreachable",
-		"Stale file handle", "Connection reset", "Name or service not known", "Failed to resolve", "Input/output error", "can't read superblock"} {
-		if strings.Contains(text, t) {
-			return fault.New(fault.Unavailable, "mount %s at %s: %w", source, target, err)
-		}
+	child := new(run.Error)
+	if errors.As(err, &child) && child.Code < 0 ||
+		slices.ContainsFunc(temporaryMessages, func(text string) bool { return strings.Contains(run.Stderr(err), text) }) ||
+		slices.ContainsFunc(temporaryErrors, func(target error) bool { return errors.Is(err, target) }) {
+		return fault.New(fault.Unavailable, "mount %s at %s: %w", source, target, err)
 	}
 	return fault.New(fault.Precondition, "mount %s at %s: %w", source, target, err)
 }

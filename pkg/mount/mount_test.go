@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -64,9 +67,32 @@ func TestMountFailuresHaveAKind(t *testing.T) {
 	if _, err := m.Mount(ctx, "/dev/sda", "/g", "ext4", []string{"nosuch"}, nil); !errors.Is(err, fault.Precondition) {
 		t.Errorf("an option that the kernel does not know: %v", err)
 	}
+	for errno, want := range map[error]error{unix.ECONNREFUSED: fault.Unavailable, unix.ESTALE: fault.Unavailable, unix.EACCES: fault.Precondition} {
+		if err := mountError(fmt.Errorf("call: %w", errno), "192.0.2.1:/v", "/g"); !errors.Is(fault.Kind(err), want) {
+			t.Errorf("%v is %v, want %v", errno, fault.Kind(err), want)
+		}
+	}
+}
+
+func TestSystemCallsReplaceMissingPrograms(t *testing.T) {
+	w := newFakeTools(t)
+	m := w.mounter(io.Discard)
+	missing := w.path("missing") // the real kernel must refuse
+	w.without(t, "mount.nfs")
+	if _, err := m.Mount(ctx, "192.0.2.1:/v", missing, "nfs", []string{"vers=3"}, nil); !errors.Is(err, fault.Precondition) || !strings.Contains(err.Error(), "install nfs-common") {
+		t.Errorf("NFS 3 without mount.nfs: %v", err)
+	}
+	if _, err := m.Mount(ctx, "tmpfs", "/g", "tmpfs", nil, nil); err != nil || len(w.calls("mount")) != 1 {
+		t.Errorf("only NFS needs mount.nfs: %v, calls: %v", err, w.calls("mount"))
+	}
 	w.without(t, "mount")
-	if _, err := m.Mount(ctx, "/dev/sda", "/g", "ext4", nil, nil); !errors.Is(err, fault.Unavailable) {
-		t.Errorf("no mount tool: %v", err)
+	w.without(t, "umount")
+	if _, err := m.Mount(ctx, "tmpfs", missing, "tmpfs", nil, []string{"key=sentinel"}); err == nil ||
+		!strings.Contains(err.Error(), "tarn-syscall mount tmpfs "+missing+" tmpfs 0x0 key=[masked]") {
+		t.Errorf("without mount: %v", err)
+	}
+	if err := m.runUnmount(ctx, missing, true); err == nil || !strings.Contains(err.Error(), "tarn-syscall unmount "+missing+" 0x9") {
+		t.Errorf("without umount: %v", err)
 	}
 }
 

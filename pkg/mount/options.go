@@ -20,10 +20,10 @@ var toolOptions = strings.Fields(`atime diratime relatime strictatime dev exec s
 // optionErrors are the messages of mount(8) and mount.nfs(8) for a rejected option.
 var optionErrors = []string{"incorrect mount option", "bad option", "Unknown parameter", "Bad value", "Unexpected value"}
 
-// explainOptions adds the names of the rejected options to the error of mount(8), whose own
-// message does not have them.
+// explainOptions adds the names of the rejected options to the error of mount(8) or mount(2),
+// which does not have them.
 func explainOptions(err error, fsType string, options []string) error {
-	if !slices.ContainsFunc(optionErrors, func(text string) bool { return strings.Contains(run.Stderr(err), text) }) {
+	if !errors.Is(err, unix.EINVAL) && !slices.ContainsFunc(optionErrors, func(text string) bool { return strings.Contains(run.Stderr(err), text) }) {
 		return err
 	}
 	var problems []string

@@ -2,9 +2,12 @@ package mount
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -60,9 +63,7 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 		return tableErr
 	}
 	if err != nil && volume.IsNFSFilesystem(top.FSType) && ctx.Err() == nil && !isBusy(err) {
-		// Force the unmount. This aborts the NFS requests that are waiting for the server (MNT_FORCE
-		// in umount2(2)).
-		_, err = m.run.Run(ctx, run.Cmd{Tool: "umount", Args: []string{"--no-canonicalize", "--internal-only", "--force", top.Target}})
+		err = m.runUnmount(ctx, top.Target, true)
 		if gone, tableErr := m.hasFewerMounts(ctx, top.Target, count); tableErr != nil || gone {
 			return tableErr
 		}
@@ -78,8 +79,7 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 	return fault.New(fault.Unavailable, "%w", err)
 }
 
-// unmountGracefully runs umount(8) without --force. It passes --no-canonicalize, because
-// otherwise umount would access the mount point and hang if the server is down.
+// unmountGracefully unmounts without force. For NFS, it leaves time for a forced unmount.
 func (m *Mounter) unmountGracefully(ctx context.Context, top Info) error {
 	if volume.IsNFSFilesystem(top.FSType) {
 		limit := gracefulTimeout
@@ -91,8 +91,7 @@ func (m *Mounter) unmountGracefully(ctx context.Context, top Info) error {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	_, err := m.run.Run(ctx, run.Cmd{Tool: "umount", Args: []string{"--no-canonicalize", top.Target}})
-	return err
+	return m.runUnmount(ctx, top.Target, false)
 }
 
 // hasFewerMounts reports whether the number of mounts at the target has dropped below the
@@ -103,8 +102,8 @@ func (m *Mounter) hasFewerMounts(ctx context.Context, target string, count int) 
 	return len(now) < count, err
 }
 
-// isBusy reports whether err contains the EBUSY message of umount(8) or umount.nfs(8).
+// isBusy reports whether err is EBUSY, or contains that message of umount(8) or umount.nfs(8).
 func isBusy(err error) bool {
 	text := run.Stderr(err)
-	return strings.Contains(text, "target is busy") || strings.Contains(text, "device is busy")
+	return errors.Is(err, unix.EBUSY) || strings.Contains(text, "target is busy") || strings.Contains(text, "device is busy")
 }

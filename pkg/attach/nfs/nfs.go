@@ -7,7 +7,6 @@ import (
 	"context"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path"
 	"strings"
 
@@ -56,11 +55,8 @@ func (a *Attacher) Rescan(context.Context, attach.Target) error { return nil }
 // Reachable returns nil, because the NFS client exposes no session state to check.
 func (a *Attacher) Reachable(context.Context, attach.Target) error { return nil }
 
-// Ready returns an error if mount.nfs is missing or the kernel cannot load NFSv4 support.
+// Ready returns an error if the kernel cannot load NFSv4 support.
 func (a *Attacher) Ready(ctx context.Context) error {
-	if _, err := exec.LookPath("mount.nfs"); err != nil {
-		return fault.New(fault.Unavailable, "NFS volumes cannot be mounted: mount.nfs is missing (install nfs-common or nfs-utils): %w", err)
-	}
 	loaded, err := a.isModuleLoaded()
 	if err != nil || loaded {
 		return err

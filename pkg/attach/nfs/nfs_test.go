@@ -104,12 +104,8 @@ func TestReady(t *testing.T) {
 		}
 	}
 	write(a.filesystems, "nodev\tsysfs\n\text4\nnodev\tnfs4\n")
-	if err := a.Ready(context.Background()); !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "mount.nfs") {
-		t.Errorf("without mount.nfs: %v", err)
-	}
-	write(filepath.Join(bin, "mount.nfs"), "#!/bin/sh\nexit 1\n")
 	if err := a.Ready(context.Background()); err != nil {
-		t.Errorf("with the filesystem loaded: %v", err)
+		t.Errorf("with the filesystem loaded, and no program: %v", err)
 	}
 	write(a.filesystems, "nodev\tnfs4something\n")
 	write(filepath.Join(bin, "modprobe"), "#!/bin/sh\nexit 1\n")
