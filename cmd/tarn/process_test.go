@@ -87,7 +87,8 @@ func start(t *testing.T, more ...string) *process {
 	p := &process{T: t, dir: dir, socket: dir + "/csi.sock", exit: make(chan error, 1)}
 	tools := filepath.Join(dir, "bin")
 	script := "#!/bin/sh\necho started >" + dir + "/started\nread line <" + dir + "/gate\necho released >&2\nexit 32\n"
-	if err := errors.Join(os.Mkdir(tools, 0o755), os.WriteFile(tools+"/mount", []byte(script), 0o755), syscall.Mkfifo(dir+"/gate", 0o600)); err != nil {
+	if err := errors.Join(os.Mkdir(tools, 0o755), os.WriteFile(tools+"/mount", []byte(script), 0o755),
+		os.Symlink("mount", tools+"/mount.nfs"), syscall.Mkfifo(dir+"/gate", 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	// A FIFO opened read-write buffers data until a reader arrives.
