@@ -217,7 +217,7 @@ func (c *Checker) storageProbes() []probe {
 
 // nodeProbes returns the checks for the node service.
 func (c *Checker) nodeProbes() []probe {
-	list := c.tools("mount", "umount", "blkid", "stat")
+	list := c.tools("mount", "umount")
 	for _, p := range c.protocols() {
 		list = append(list, p.nodeProbes()...)
 	}

@@ -1,8 +1,11 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/config"
 )
 
 // IDs of os-release(5).
@@ -11,7 +14,16 @@ const (
 	talos = "talos"
 )
 
-const talosAdvice = "run Tarn and the pods that use its volumes on nodes of another distribution"
+const talosStorageAdvice = "run the controller on a storage host with another distribution"
+
+// talosAdvice maps Debian packages to the way to get their tools on Talos. Its base image has the
+// other tools of a node.
+var talosAdvice = map[string]string{
+	"open-iscsi":        "add the system extension siderolabs/iscsi-tools, or set protocols to nfs",
+	"util-linux":        "add the system extension siderolabs/util-linux-tools, or set protocols to nfs",
+	"zfsutils-linux":    talosStorageAdvice,
+	"nfs-kernel-server": talosStorageAdvice,
+}
 
 // distribution returns the ID field of the host's os-release(5) file, or "" if the field is
 // missing.
@@ -35,8 +47,8 @@ func releaseID(osRelease string) string {
 
 // supportedDistribution adds a finding if Tarn cannot work on this distribution.
 func (c *Checker) supportedDistribution(_ context.Context, add func(...Finding)) {
-	if c.host.distribution() == talos {
-		add(fail("distribution", talosAdvice, "Talos Linux is not supported, because it lacks the host tools that Tarn runs"))
+	if c.host.distribution() == talos && c.cfg.Mode != config.Node {
+		add(fail("distribution", talosStorageAdvice, "Talos Linux cannot be a storage host, because it has no iSCSI target and no exportfs"))
 	}
 }
 
@@ -57,7 +69,7 @@ func (c *Checker) installAdvice(tool, apt string) string {
 	name := packages[tool]
 	switch c.host.distribution() {
 	case talos:
-		return talosAdvice
+		return cmp.Or(talosAdvice[name], "upgrade Talos")
 	case nixOS:
 		if setting, found := nixSettings[name]; found {
 			return setting

@@ -3,6 +3,7 @@ package check
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,12 +21,33 @@ func checkNode(t *testing.T, f files) []Finding {
 	return c.Run(t.Context())
 }
 
-func TestTalosIsReportedAsUnsupported(t *testing.T) {
+func TestTalosNodeNeedsExtensionsOnlyForISCSI(t *testing.T) {
 	list := checkNode(t, files{"usr/lib/os-release": "NAME=\"Talos\"\nID=talos\n"})
-	want(t, named(t, list, "distribution"), Fail, "Talos Linux is not supported")
-	for _, tool := range []string{"mount", "stat", "tee", "blockdev"} {
-		want(t, named(t, list, "tool "+tool), Fail, "another distribution")
+	want(t, named(t, list, "tool iscsiadm"), Fail, "siderolabs/iscsi-tools")
+	want(t, named(t, list, "iscsid"), Fail, "siderolabs/iscsi-tools")
+	want(t, named(t, list, "tool blkid"), Fail, "siderolabs/util-linux-tools")
+	if slices.ContainsFunc(list, func(f Finding) bool { return f.Name == "distribution" }) {
+		t.Errorf("Talos is refused as a node: %+v", list)
 	}
+}
+
+func TestTalosCannotBeAStorageHost(t *testing.T) {
+	c := newTestChecker(t, files{"etc/os-release": "ID=talos\n"}, nil)
+	want(t, named(t, collect(t, c.supportedDistribution), "distribution"), Fail, "cannot be a storage host", "another distribution")
+}
+
+// tarn init stops at any failed check.
+func TestNFSNodeNeedsNoTool(t *testing.T) {
+	c := newTestChecker(t, files{"sys/module/nfs/": "", "sys/module/nfsv4/": ""}, nil)
+	c.cfg.Mode, c.cfg.Protocols = config.Node, []string{"nfs"}
+	var list []Finding
+	for _, p := range c.nodeProbes() {
+		list = append(list, collect(t, p.do)...)
+	}
+	if Worst(list) != OK {
+		t.Errorf("got %+v", list)
+	}
+	want(t, named(t, list, "tool mount.nfs"), OK, "not installed", "NFS 3, TLS and Kerberos")
 }
 
 func TestNixOSGetsItsOwnPathsAndAdvice(t *testing.T) {

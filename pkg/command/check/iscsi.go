@@ -34,6 +34,8 @@ func (c *Checker) iscsid() Finding {
 	cause, remedy := iscsi.StartProblem(os.DirFS(c.host.root))
 	running := len(c.host.processes("iscsid")) > 0
 	switch {
+	case c.host.distribution() == talos && !c.host.hasSocket(iscsidSocket):
+		return fail("iscsid", talosAdvice["open-iscsi"], "does not listen, so this node cannot log in to targets")
 	case cause != "" && !running:
 		return fail("iscsid", remedy, "cannot start, because %s", cause)
 	case !c.host.hasSocket(iscsidSocket):
@@ -41,7 +43,7 @@ func (c *Checker) iscsid() Finding {
 	case cause != "":
 		return warn("iscsid", remedy, "runs, but may not start again, because %s", cause)
 	case !running:
-		return ok("iscsid", "is started by its socket when it is needed")
+		return ok("iscsid", "listens; it is started by its socket, or runs in another PID namespace")
 	}
 	return ok("iscsid", "runs")
 }

@@ -76,7 +76,7 @@ func (i iscsiChecks) storageProbes() []probe {
 
 func (i iscsiChecks) nodeProbes() []probe {
 	c := i.c
-	return append(c.tools("iscsiadm", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs", "blockdev", "tee"),
+	return append(c.tools("iscsiadm", "blkid", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs"),
 		c.modules("iscsi initiator module", "iscsi_tcp"),
 		c.modules("filesystem modules", "ext4", "xfs"),
 		c.simpleProbe("iscsid", c.iscsid),

@@ -15,8 +15,7 @@ var packages = map[string]string{
 	"iscsiadm": "open-iscsi", "dmsetup": "dmsetup",
 	"mkfs.ext4": "e2fsprogs", "fsck.ext4": "e2fsprogs", "resize2fs": "e2fsprogs",
 	"mkfs.xfs": "xfsprogs", "xfs_growfs": "xfsprogs",
-	"mount": "mount", "umount": "mount", "blkid": "util-linux", "blockdev": "util-linux",
-	"stat": "coreutils", "tee": "coreutils",
+	"mount": "mount", "umount": "mount", "blkid": "util-linux",
 }
 
 // versions maps a tool to the arguments that print its version. One tool per package is
@@ -26,7 +25,14 @@ var versions = map[string][]string{
 	"modprobe": {"-V"}, "mount": {"-V"}, "mount.nfs": {"-V"}, "iscsiadm": {"--version"}, "mkfs.xfs": {"-V"}, "resize2fs": {},
 }
 
-// tools returns a probe for each required tool.
+// optional maps each tool that a node can do without to the consequence of its absence.
+var optional = map[string]string{
+	"mount":     "Tarn mounts with system calls",
+	"umount":    "Tarn unmounts with system calls",
+	"mount.nfs": "only NFS 3, TLS and Kerberos need it",
+}
+
+// tools returns a probe for each tool.
 func (c *Checker) tools(names ...string) []probe {
 	var list []probe
 	for _, name := range names {
@@ -38,6 +44,9 @@ func (c *Checker) tools(names ...string) []probe {
 func (c *Checker) tool(ctx context.Context, name string) Finding {
 	what := "tool " + name
 	path, err := c.lookPath(name)
+	if consequence := optional[name]; err != nil && consequence != "" {
+		return ok(what, "not installed; %s", consequence)
+	}
 	if err != nil {
 		return fail(what, c.installAdvice(name, "apt install"), "missing")
 	}
