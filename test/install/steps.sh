@@ -234,9 +234,9 @@ uninstall-from-a-host() {
 }
 
 demo-from-go-install() {
-  mv /sbin/mount.nfs{,.hidden}
+  mv /sbin/exportfs{,.hidden}
   leaves-nothing /root/bin/tarn demo
-  mv /sbin/mount.nfs{.hidden,}
+  mv /sbin/exportfs{.hidden,}
   grep -q '^skip .*nfs' /root/out
   grep -q '^ok .*iscsi-block .*read back' /root/out
 }
