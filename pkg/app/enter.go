@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
 // hostPath lists the directories of the host's tools. NixOS uses the last two.
@@ -20,7 +22,7 @@ const hostPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/
 // those of the host. It fails if the process is not in the host's namespaces. Call it only
 // once.
 func EnterHostRoot(root string) error {
-	if root == "" || root == "/" {
+	if !isInContainer(root) {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(root, "usr")); err != nil {
@@ -36,6 +38,16 @@ func EnterHostRoot(root string) error {
 		return err
 	}
 	return os.Setenv("PATH", hostPath)
+}
+
+func isInContainer(hostRoot string) bool { return hostRoot != "" && hostRoot != "/" }
+
+// newMounter returns the node's Mounter.
+func newMounter(hostRoot string, runner *run.Runner) *mount.Mounter {
+	if isInContainer(hostRoot) {
+		return mount.InContainer(runner)
+	}
+	return mount.New(runner)
 }
 
 // checkHostNamespaces verifies that the process is in the host's PID, network and IPC

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	mountutils "k8s.io/mount-utils"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -26,8 +27,8 @@ var perMountFlags = []string{"nosuid", "nodev", "noexec", "noatime", "nodiratime
 // node and the target is a regular file. Both paths must exist. The new mount is read-only
 // if readOnly is set or the source is mounted read-only.
 //
-// Making a bind mount read-only requires a separate remount (mount(2), MS_BIND). If the
-// remount fails, Bind removes the new mount.
+// Making a bind mount read-only requires a separate remount (mount(2), MS_BIND), except
+// InContainer. If the remount fails, Bind removes the new mount.
 func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool) error {
 	if err := checkArguments(source, target, ""); err != nil {
 		return err
@@ -50,33 +51,47 @@ func (m *Mounter) Bind(ctx context.Context, source, target string, readOnly bool
 	if !ok {
 		return fault.New(fault.Precondition, "cannot find the mounted filesystem that contains %s", source)
 	}
+	covered := len(MountsAt(before, target))
+	if err := m.bind(ctx, source, target, readOnly, covered, want); err != nil {
+		return errors.Join(err, m.rollBackBind(ctx, target, covered))
+	}
+	return nil
+}
+
+// bind creates and verifies the mount. covered is the number of mounts that the target already has.
+func (m *Mounter) bind(ctx context.Context, source, target string, readOnly bool, covered int, want location) error {
+	verify := func(mountErr error, readOnly bool) (Info, error) {
+		if mountErr != nil {
+			return Info{}, mountError(mountErr, source, target)
+		}
+		top, err := m.verifyBind(ctx, target, covered, want)
+		if err == nil && readOnly && !top.ReadOnly() {
+			err = fault.New(fault.Unavailable, "%s is still writable although the read-only remount returned success", target)
+		}
+		return top, err
+	}
 	options := []string{"bind"}
 	if readOnly {
 		options = append(options, "ro")
 	}
+	if readOnly && m.bindAtOnce != nil {
+		if err := m.bindAtOnce(ctx, source, target); !errors.Is(err, unix.ENOSYS) {
+			_, err = verify(err, true)
+			return err
+		}
+	}
 	_, bindOptions, remountOptions := mountutils.MakeBindOpts(options)
-	covered := len(MountsAt(before, target))
-
-	if err := m.runMount(ctx, source, target, "", bindOptions, nil); err != nil {
-		return errors.Join(mountError(err, source, target), m.rollBackBind(ctx, target, covered))
+	top, err := verify(m.runMount(ctx, source, target, "", bindOptions, nil), false)
+	if err != nil || !readOnly {
+		return err
 	}
-	top, err := m.verifyBind(ctx, target, covered, want)
-	if err == nil && readOnly {
-		for _, o := range perMountFlags {
-			if slices.Contains(top.Options, o) {
-				remountOptions = append(remountOptions, o)
-			}
-		}
-		if err = m.runMount(ctx, source, target, "", remountOptions, nil); err != nil {
-			err = mountError(err, source, target)
-		} else if top, err = m.verifyBind(ctx, target, covered, want); err == nil && !top.ReadOnly() {
-			err = fault.New(fault.Unavailable, "%s is still writable although the read-only remount returned success", target)
+	for _, o := range perMountFlags {
+		if slices.Contains(top.Options, o) {
+			remountOptions = append(remountOptions, o)
 		}
 	}
-	if err != nil {
-		return errors.Join(err, m.rollBackBind(ctx, target, covered))
-	}
-	return nil
+	_, err = verify(m.runMount(ctx, source, target, "", remountOptions, nil), true)
+	return err
 }
 
 // verifyBind checks that a new mount has appeared at the target path and that this mount has

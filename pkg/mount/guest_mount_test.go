@@ -104,6 +104,29 @@ func TestGuestBind(t *testing.T) {
 	}
 }
 
+// A peer of a shared mount gets the same copies as the host gets from a container.
+func TestGuestReadOnlyBindPropagatesAsReadOnly(t *testing.T) {
+	ctx := guestContext(t)
+	plain, _ := guestTools(t)
+	m := InContainer(plain.run)
+	source, own, peer := tmpfs(t, m, "nosuid", "noatime"), tmpfs(t, m, "shared"), mountpoint(t, m)
+	_, device := zvol(t, 8*mib)
+	write(t, own+"/disk", "")
+	if err := errors.Join(os.Mkdir(own+"/pod", 0o700), m.Bind(ctx, own, peer, false), m.Bind(ctx, source, own+"/pod", true), m.Bind(ctx, device, own+"/disk", true)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(peer+"/pod/new", nil, 0o600); !errors.Is(err, syscall.EROFS) {
+		t.Errorf("writing through the copy: %v", err)
+	}
+	if got, err := m.At(ctx, peer+"/pod"); err != nil || len(got) != 1 || !slices.Equal(got[0].Options, []string{"ro", "nosuid", "noatime"}) {
+		t.Errorf("the copy is %+v, %v", got, err)
+	}
+	write(t, source+"/new", "x")
+	if err := errors.Join(m.Unmount(ctx, own+"/pod"), m.Unmount(ctx, own+"/disk")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestGuestC01DeviceNodeIsBoundOnAFile(t *testing.T) {
 	ctx := guestContext(t)
 	m, _ := guestTools(t)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/mount/kernel"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -26,10 +27,20 @@ import (
 type Mounter struct {
 	run   *run.Runner
 	table string
+	// bindAtOnce creates a read-only bind mount in one step. It is nil outside a container.
+	bindAtOnce func(ctx context.Context, source, target string) error
 }
 
 // New returns a Mounter that starts its tools with r.
 func New(r *run.Runner) *Mounter { return &Mounter{run: r, table: tablePath} }
+
+// InContainer returns a Mounter for a process whose mounts propagate to the host's namespace.
+//
+// A remount does not propagate (mount_namespaces(7)), so the host's copy of a bind mount would stay
+// writable. This Mounter therefore makes the mount read-only before it attaches the mount.
+func InContainer(r *run.Runner) *Mounter {
+	return &Mounter{run: r, table: tablePath, bindAtOnce: kernel.New(r).BindReadOnly}
+}
 
 // Mount mounts a filesystem on the target directory, which must not be a mount point yet. It
 // returns the new entry of the mount table. The values of the sensitiveOptions are masked in logs

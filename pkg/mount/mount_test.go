@@ -177,6 +177,28 @@ func TestBind(t *testing.T) {
 	}
 }
 
+func TestReadOnlyBindInAContainer(t *testing.T) {
+	for name, c := range map[string]struct {
+		answer, want error
+		mounts       int
+	}{
+		"an old kernel needs a remount": {unix.ENOSYS, nil, 1},
+		"a refusal is final":            {unix.ENOTDIR, fault.Precondition, 0},
+		"success is verified":           {nil, fault.Unavailable, 0},
+	} {
+		m := newFakeTools(t).mounter(io.Discard)
+		m.bindAtOnce = func(context.Context, string, string) error { return c.answer }
+		if _, err := m.Mount(ctx, "tmpfs", "/g", "tmpfs", nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		err := m.Bind(ctx, "/g", "/t", true)
+		got, tableErr := m.At(ctx, "/t")
+		if !errors.Is(err, c.want) || tableErr != nil || len(got) != c.mounts || c.mounts > 0 && !got[0].ReadOnly() {
+			t.Errorf("%s: %v, %+v, %v", name, err, got, tableErr)
+		}
+	}
+}
+
 func TestBindOfADeviceNodeFollowsItsLink(t *testing.T) {
 	w := newFakeTools(t)
 	m := w.mounter(io.Discard)

@@ -33,8 +33,8 @@ func (c client) describe(server, options string) string {
 func TestGuestMountsMatchThoseOfTheHostsPrograms(t *testing.T) {
 	c, want := newClient(t), map[[2]string]string{
 		{"127.0.0.1", `nfsvers=4 noatime nosuid sync rsize=65536 nolock intr _netdev defaults retry=1 context="a:b:c:s0:c1,c2"`}: "",
-		{"::1", "vers=4 minorversion=1 ro noac proto=tcp6"}: "",
-		{"localhost", "v4.1 soft timeo=50 odd sloppy"}:      "",
+		{"::1", "vers=4 minorversion=1 ro noac proto=tcp6"}:                                                                      "",
+		{"localhost", "v4.1 soft timeo=50 odd sloppy"}:                                                                           "",
 	}
 	for key := range want {
 		want[key] = c.describe(key[0], key[1])

@@ -14,7 +14,7 @@ var kinds = map[string][]string{
 	"multipathd":   {"resize", "show"},
 	"dmsetup":      {"create", "remove"},
 	"tarn-diskio":  {"grow", "read", "trim"},
-	"tarn-syscall": {"flush", "mount", "setro", "setrw", "stat", "statfs", "unmount", "write"},
+	"tarn-syscall": {"bindro", "flush", "mount", "setro", "setrw", "stat", "statfs", "unmount", "write"},
 
 	"blkid": nil, "e2fsck": nil, "exportfs": nil, "mkfs.ext3": nil, "mkfs.ext4": nil, "mkfs.xfs": nil,
 	"modprobe": nil, "mount": nil, "multipath": nil, "resize2fs": nil, "umount": nil, "xfs_growfs": nil,

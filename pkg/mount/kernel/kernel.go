@@ -94,6 +94,12 @@ func (c Caller) Mount(ctx context.Context, m Mount) error {
 	return err
 }
 
+// BindReadOnly creates a bind mount that is read-only from the start. Before Linux 5.12, it
+// changes nothing and fails with ENOSYS.
+func (c Caller) BindReadOnly(ctx context.Context, source, target string) error {
+	return c.do(ctx, "bindro", source, target)
+}
+
 // Unmount calls umount2(2).
 func (c Caller) Unmount(ctx context.Context, target string, flags int) error {
 	return c.do(ctx, "unmount", target, fmt.Sprintf("%#x", flags))

@@ -23,7 +23,7 @@ const (
 )
 
 var errUsage = errors.New("usage: " + Tool + " stat|statfs PATH | write FILE TEXT | setro|setrw|flush DEVICE |" +
-	" mount SOURCE TARGET TYPE FLAGS DATA | unmount TARGET FLAGS")
+	" mount SOURCE TARGET TYPE FLAGS DATA | bindro SOURCE TARGET | unmount TARGET FLAGS")
 
 func init() {
 	if len(os.Args) == 0 || os.Args[0] != Tool {
@@ -57,6 +57,8 @@ func serve(args []string) error {
 		return ioctl(args[1], blkFlushBuffers, 0)
 	case is("mount", 5):
 		return withFlags(args[4], func(flags int) error { return syscall.Mount(args[1], args[2], args[3], uintptr(flags), args[5]) })
+	case is("bindro", 2):
+		return bindReadOnly(args[1], args[2])
 	case is("unmount", 2):
 		return withFlags(args[2], func(flags int) error { return syscall.Unmount(args[1], flags) })
 	}
