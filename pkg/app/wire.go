@@ -140,7 +140,7 @@ func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log
 		KeySource:     k.source(),
 		StateDir:      filepath.Join(c.StateDir, "node"),
 		Attachers:     attachers,
-		Mounter:       mount.New(runner),
+		Mounter:       newMounter(c.HostRoot, runner),
 		Filesystems:   mount.NewFilesystems(runner),
 		Host:          node.NewTools(runner),
 		NFSOptions:    func(flags []string) []string { return nfs.HostOptions(os.DirFS("/"), flags) },
