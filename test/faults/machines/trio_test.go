@@ -39,7 +39,8 @@ type trio struct {
 	answers  chan string
 }
 
-func newTrio(t *testing.T) *trio {
+// describeTrio creates the files of a trio, and boots no machine.
+func describeTrio(t *testing.T) *trio {
 	t.Helper()
 	dir := t.TempDir()
 	setup := filepath.Join(dir, "setup")
@@ -51,28 +52,54 @@ func newTrio(t *testing.T) *trio {
 	host := func(name, id string) *guest {
 		return newGuest(t, name, "--shared-disk", disk, "--disk", filepath.Join(dir, name+".img")+":256M", "--disk", "1G", "--share", setup, "--net", dir+":"+id)
 	}
-	m := &trio{standby: host("host-b", "3"), pair: pair{
+	return &trio{standby: host("host-b", "3"), pair: pair{
 		t: t, nodeID: "node-1@" + nodeAddress, storage: host("host-a", "1"), node: newGuest(t, "node", "--share", setup, "--net", dir+":2"),
 	}}
-	booted := make(chan error)
-	for _, g := range m.guests() {
-		go func() { booted <- g.tryBoot() }()
-	}
-	if err := errors.Join(<-booted, <-booted, <-booted); err != nil {
-		t.Fatal(err)
-	}
-	m.storage.sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; cp -p /var/lib/tarn/master.key /mnt/setup; sync")
-	prepareHost(m.storage)
+}
+
+func newTrio(t *testing.T) *trio {
+	t.Helper()
+	m := describeTrio(t)
+	m.bootAll(m.guests()...)
+	m.prepareFirstHost()
 	prepareHost(m.standby)
-	m.storage.sh("zpool create -o multihost=on -o cachefile=none tank vda; zfs create tank/csi; zpool create left vdc; zfs create left/csi")
 	m.standby.sh("blockdev --rereadpt /dev/vda; zpool create right vdc; zfs create right/csi")
 	startDaemon(m.storage)
 	startDaemon(m.standby)
-	m.node.sh(jumboFrames + "hack/vm/services start iscsi; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
-	m.startWorkload()
+	m.prepareNode()
 	waitReady(t, m.storage, "")
 	waitReady(t, m.standby, "")
 	return m
+}
+
+func (m *trio) bootAll(guests ...*guest) {
+	m.t.Helper()
+	booted := make(chan error)
+	for _, g := range guests {
+		go func() { booted <- g.tryBoot() }()
+	}
+	var err error
+	for range guests {
+		err = errors.Join(err, <-booted)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// prepareFirstHost creates the keys and certificates of all machines, and the pools tank and left.
+func (m *trio) prepareFirstHost() {
+	m.t.Helper()
+	m.storage.sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; cp -p /var/lib/tarn/master.key /mnt/setup; sync")
+	prepareHost(m.storage)
+	m.storage.sh("zpool create -o multihost=on -o cachefile=none tank vda; zfs create tank/csi; zpool create left vdc; zfs create left/csi")
+}
+
+// prepareNode starts the initiator and the workload, but not Tarn.
+func (m *trio) prepareNode() {
+	m.t.Helper()
+	m.node.sh(jumboFrames + "hack/vm/services start iscsi; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
+	m.startWorkload()
 }
 
 func (m *trio) guests() []*guest { return []*guest{m.storage, m.standby, m.node} }
