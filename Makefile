@@ -70,6 +70,13 @@ move: build ## Move a pool between two VMs while a third writes: TARN_MOVES (10)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/faults/machines
 
+.PHONY: bare
+bare: build ## Test nodes without shell tools: conformance, mount options and a pool move
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
+	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/bare
+	TARN_TEST_FLAGS='-test.v -test.short -test.run=WithoutShellTools|MountsMatch' hack/guest-tests --long ./pkg/mount ./pkg/attach/nfs ./pkg/node
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestMoveOnABareNode$$' ./test/faults/machines
+
 # The order is: fault tests on fakes, load tests, fault tests on real kernels, two-VM tests, and the time to restore the
 # exports of 1,000 volumes.
 .PHONY: faults
