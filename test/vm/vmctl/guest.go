@@ -172,13 +172,20 @@ const machine = "q35,sata=off,smbus=off,i8042=off,vmport=off,hpet=off,usb=off"
 
 func (g *guest) arguments(kvm bool) []string {
 	file := func(name string) string { return filepath.Join(g.dir, name) }
+	clock, cpu := clockArgument(), accelerator(kvm)
+	if g.slowTime && !kvm {
+		// Each instruction takes 4 ns of the guest's time, and the TSC counts those nanoseconds. Coarse timers avoid
+		// most timer interrupts.
+		clock = " tsc=reliable tsc_early_khz=1000000 highres=off"
+		cpu = []string{"-accel", "tcg,thread=single,tb-size=512", "-cpu", "Nehalem", "-icount", "shift=2"}
+	}
 	args := []string{"-machine", machine, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none",
 		"-smp", strconv.Itoa(g.cpus), "-m", strconv.Itoa(g.memory),
-		"-kernel", filepath.Join(g.image, "vmlinuz"), "-initrd", file("initrd"), "-append", kernelArguments + clockArgument(),
+		"-kernel", filepath.Join(g.image, "vmlinuz"), "-initrd", file("initrd"), "-append", kernelArguments + clock,
 		"-serial", "file:" + file("console.log"),
 		"-device", "virtio-serial-pci", "-chardev", "socket,id=agent,fd=3", "-device", "virtserialport,chardev=agent,name=agent",
 	}
-	args = append(args, accelerator(kvm)...)
+	args = append(args, cpu...)
 
 	for i, d := range g.disks {
 		more := "discard=unmap"

@@ -28,6 +28,7 @@ type options struct {
 	services string
 	tty      bool
 	cached   bool
+	slowTime bool
 	command  []string
 }
 
@@ -88,6 +89,7 @@ func parseRun(args []string) (*options, error) {
 		"--daemon":      func() { o.daemon = true },
 		"--no-services": func() { o.services = "" },
 		"--tty":         func() { o.tty = true },
+		"--slow-time":   func() { o.slowTime = true },
 		"--cached":      func() { o.cached = true },
 	}
 	values := map[string]func(string) error{
