@@ -192,19 +192,31 @@ func (c *cluster) isEmpty(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("datasets are left:\n%s", datasets)
 		}
 	}
-	for _, look := range [][]string{
+	return "", c.findsNothing(ctx, nodeName, slices.Concat(hostLeftovers, nodeLeftovers))
+}
+
+// These commands print what volumes have left on a storage host and on a node.
+var (
+	hostLeftovers = [][]string{
 		{"find", "/etc/exports.d", "-type", "f"},
 		{"find", "/sys/kernel/config/target", "-mindepth", "2", "-maxdepth", "2", "(", "-name", "iqn.*", "-o", "-name", "iblock_*", ")"},
+	}
+	nodeLeftovers = [][]string{
 		{"find", "/sys/class/iscsi_session", "-mindepth", "1"},
-		{"awk", "/kubernetes.io~csi/ { print $2 }", "/proc/mounts"},
-	} {
-		left, err := c.onNode(ctx, look...)
+		{"awk", "/kubernetes.io.csi/ { print $2 }", "/proc/mounts"},
+	}
+)
+
+// findsNothing fails if one of the commands prints something on the node.
+func (c *cluster) findsNothing(ctx context.Context, node string, commands [][]string) error {
+	for _, look := range commands {
+		left, err := c.on(ctx, node, look...)
 		if err == nil && left != "" {
 			err = fmt.Errorf("%s: %s", strings.Join(look, " "), left)
 		}
 		if err != nil {
-			return "", err
+			return err
 		}
 	}
-	return "", nil
+	return nil
 }

@@ -11,6 +11,8 @@ type cluster struct {
 	programs, built string
 	dir             string // working directory, removed after a successful run
 	start           time.Time
+	limit           time.Duration     // of the whole run
+	slowTime        bool              // keeps the periodic work of a kubelet from taking most of an emulated CPU
 	tokens          map[string]string // by user
 	keyID           string            // of the newest key of the KMS provider
 	manualOffset    int               // where the last executed section of the manual starts

@@ -95,7 +95,7 @@ func (c *cluster) startScheduler(ctx context.Context) (string, error) {
 // startSnapshotController runs the snapshot-controller as a local process with its own
 // service account.
 func (c *cluster) startSnapshotController(ctx context.Context) (string, error) {
-	token, err := c.kubectl(ctx, "create", "token", "-n", "kube-system", "snapshot-controller", "--duration="+limit.String())
+	token, err := c.kubectl(ctx, "create", "token", "-n", "kube-system", "snapshot-controller", "--duration="+c.limit.String())
 	if err != nil {
 		return "", err
 	}

@@ -16,6 +16,7 @@ import (
 
 // daemon is a long-running child process.
 type daemon struct {
+	name string
 	cmd  *exec.Cmd
 	gone chan struct{}
 	// stopping is set once the process is expected to exit.
@@ -29,8 +30,8 @@ func (c *cluster) daemon(name, program string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	d := daemon{exec.Command(program, args...), make(chan struct{}), new(atomic.Bool)}
+	defer log.Close() //nolint:errcheck // only the child writes
+	d := daemon{name, exec.Command(program, args...), make(chan struct{}), new(atomic.Bool)}
 	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = c.environment(), log, log
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // keep Ctrl-C from reaching the child
 	if err := d.cmd.Start(); err != nil {

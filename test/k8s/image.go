@@ -11,12 +11,15 @@ import (
 	"path/filepath"
 )
 
-// image is a container image with one program, statically linked.
+// image is a container image with one program, statically linked, and optionally a shell.
 type image struct {
 	name    string   // image reference in the manifests
 	program string   // path of the binary
 	links   []string // additional names for the binary
 	args    []string // default arguments
+	busybox string   // path of a busybox for /bin, if the image needs a shell
+	applets []string // its names in /bin
+	files   []string // absolute paths of this machine's files, which the image gets at the same paths
 }
 
 func base(path string) string { return filepath.Base(path) }
@@ -27,7 +30,7 @@ func writeImages(path string, images []image) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close()
+	defer out.Close() //nolint:errcheck // a successful call checks Close below
 	w := tar.NewWriter(out)
 	type entry struct {
 		Config   string
@@ -43,7 +46,7 @@ func writeImages(path string, images []image) error {
 		type object = map[string]any
 		config, err := json.Marshal(object{
 			"architecture": "amd64", "os": "linux",
-			"config": object{"Entrypoint": append([]string{"/" + base(one.program)}, one.args...), "Env": []string{"PATH=/", "GODEBUG=asyncpreemptoff=1"}},
+			"config": object{"Entrypoint": append([]string{"/" + base(one.program)}, one.args...), "Env": []string{"PATH=/:/bin", "GODEBUG=asyncpreemptoff=1"}},
 			"rootfs": object{"type": "layers", "diff_ids": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(layer))}},
 		})
 		if err != nil {
@@ -76,25 +79,49 @@ func writeImages(path string, images []image) error {
 func (i image) layer() ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	for _, folder := range []string{"dev/", "etc/", "proc/", "sys/", "tmp/"} {
+	for _, folder := range []string{"bin/", "dev/", "etc/", "proc/", "sys/"} {
 		if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: folder, Mode: 0o755}); err != nil {
 			return nil, err
 		}
 	}
-	content, err := os.ReadFile(i.program)
-	if err != nil {
+	if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777}); err != nil {
 		return nil, err
 	}
-	if err := add(w, base(i.program), 0o755, content); err != nil {
+	if err := addProgram(w, "", i.program, i.links); err != nil {
 		return nil, err
 	}
-	for _, link := range i.links {
-		if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: link, Linkname: base(i.program)}); err != nil {
+	if i.busybox != "" {
+		if err := addProgram(w, "bin/", i.busybox, i.applets); err != nil {
 			return nil, err
 		}
 	}
-	err = w.Close()
+	for _, path := range i.files {
+		if err := addProgram(w, filepath.Dir(path)[1:]+"/", path, nil); err != nil {
+			return nil, err
+		}
+	}
+	err := w.Close()
 	return b.Bytes(), err
+}
+
+// addProgram adds a program and its other names to a folder of a layer.
+func addProgram(w *tar.Writer, folder, program string, links []string) error {
+	content, err := os.ReadFile(program)
+	if err != nil {
+		return err
+	}
+	if err := add(w, folder+base(program), 0o755, content); err != nil {
+		return err
+	}
+	for _, link := range links {
+		if link == base(program) {
+			continue
+		}
+		if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: folder + link, Linkname: base(program)}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func add(w *tar.Writer, name string, mode int64, content []byte) error {

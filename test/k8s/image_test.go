@@ -50,6 +50,24 @@ func TestArchiveOfImages(t *testing.T) {
 	}
 }
 
+func TestLayerKeepsThePathsOfFiles(t *testing.T) {
+	dir := t.TempDir()
+	library, path := filepath.Join(dir, "library"), filepath.Join(dir, "layer.tar")
+	if err := os.WriteFile(library, []byte("code"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	layer, err := image{program: library, files: []string{library}}.layer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, layer, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got := string(unpack(t, path)[library[1:]]); got != "code" {
+		t.Errorf("the layer has %q at %s", got, library)
+	}
+}
+
 func unpack(t *testing.T, path string) map[string][]byte {
 	t.Helper()
 	f, err := os.Open(path)

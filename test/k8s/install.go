@@ -47,6 +47,14 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 		act{"pods are deleted, volumes detached", c.deletePods},
 		c.movePool(lateNode, nodeName),
 		act{"the encrypted volume is unlocked again", c.unlockedOn(nodeName)},
+	)
+	if err != nil {
+		return err
+	}
+	if err := c.survivesDeadNode(ctx); err != nil {
+		return err
+	}
+	err = c.acts(ctx,
 		act{"the second node leaves", c.removeLateNode},
 		act{"nothing was forbidden", c.checkPods},
 		c.section("Uninstall from a cluster"),

@@ -21,14 +21,12 @@ import (
 const limit = 3 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, which needs no node, or claims")
+	only := flag.String("only", "", "one part: manifests, claims or dead-node")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	err := show(ctx, *programs, *built, *only)
-	cancel()
+	err := show(ctx, &cluster{programs: *programs, built: *built, dir: filepath.Join(*built, "run"), limit: limit}, *only)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "k8s: failed:", err)
@@ -36,9 +34,27 @@ func main() {
 	}
 }
 
-// show runs the selected parts of the test. It keeps the logs on failure.
-func show(ctx context.Context, programs, built, only string) (err error) {
-	c := &cluster{programs: programs, built: built, dir: filepath.Join(built, "run"), start: time.Now()}
+// show runs the selected part of the test.
+func show(ctx context.Context, c *cluster, only string) error {
+	switch only {
+	case "":
+		return c.run(ctx, c.checksWithoutNodes, c.servesClaims)
+	case "manifests":
+		return c.run(ctx, c.checksWithoutNodes)
+	case "claims":
+		return c.run(ctx, c.servesClaims)
+	case "dead-node":
+		c.slowTime = true
+		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode)
+	}
+	return fmt.Errorf("the part %q is unknown: use manifests, claims or dead-node", only)
+}
+
+// run starts the control plane and runs parts of the test. It keeps the logs on failure.
+func (c *cluster) run(ctx context.Context, parts ...func(context.Context) error) (err error) {
+	c.start = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, c.limit)
+	defer cancel()
 	// Remove the leftovers of an interrupted run.
 	if err := os.RemoveAll(c.dir); err != nil {
 		return err
@@ -65,19 +81,21 @@ func show(ctx context.Context, programs, built, only string) (err error) {
 	if err := c.startControlPlane(ctx); err != nil {
 		return err
 	}
-	if only != "claims" {
-		if err := c.encryptsSecrets(ctx); err != nil {
-			return err
-		}
-		if err := c.step(ctx, "no manifest replaces the KMS keys", c.keepsKMSKeys); err != nil {
-			return err
-		}
-		if err := c.takesManifests(ctx); err != nil {
+	for _, part := range parts {
+		if err := part(ctx); err != nil {
 			return err
 		}
 	}
-	if only == "manifests" {
-		return nil
+	return nil
+}
+
+// checksWithoutNodes tests the encryption of Secrets, and applies the manifests.
+func (c *cluster) checksWithoutNodes(ctx context.Context) error {
+	if err := c.encryptsSecrets(ctx); err != nil {
+		return err
 	}
-	return c.servesClaims(ctx)
+	if err := c.step(ctx, "no manifest replaces the KMS keys", c.keepsKMSKeys); err != nil {
+		return err
+	}
+	return c.takesManifests(ctx)
 }

@@ -17,6 +17,7 @@ const (
 	kmsPage        = "docs/kms.md"
 	encryptionPage = "docs/encryption.md"
 	movePage       = "docs/move-a-pool.md"
+	operationsPage = "docs/operations.md"
 	upgradePage    = "docs/upgrade.md"
 )
 

@@ -3,10 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 )
 
 // The test's own images. hack/k8s/containerd.toml also refers to the first.
@@ -16,21 +19,23 @@ const (
 )
 
 // tools lists the busybox commands that the test pods use.
-var tools = []string{"awk", "cat", "df", "echo", "grep", "ls", "sh", "sleep", "sync"}
+var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "sh", "sleep", "sync"}
 
 // imageLine matches the image of a container.
 var imageLine = regexp.MustCompile(`(?m)^ +image: (\S+)$`)
 
 // writeImages writes a disk for each node, with the images that the node would pull.
 func (c *cluster) writeImages(ctx context.Context) (string, error) {
+	return c.writeImagesWith(ctx, []image{{name: shell, program: c.program("busybox"), links: tools}})
+}
+
+// writeImagesWith writes the disks with the sidecars' images, the images in list and those in archives.
+func (c *cluster) writeImagesWith(ctx context.Context, list []image, archives ...string) (string, error) {
 	text, err := c.kubectl(ctx, "kustomize", installed)
 	if err != nil {
 		return "", err
 	}
-	list := []image{
-		{name: pause, program: c.program("busybox"), args: []string{"sleep", "2147483647"}},
-		{name: shell, program: c.program("busybox"), links: tools},
-	}
+	list = append(list, image{name: pause, program: c.program("busybox"), args: []string{"sleep", "2147483647"}})
 	for _, match := range imageLine.FindAllStringSubmatch(text, -1) {
 		switch program, _, _ := strings.Cut(base(match[1]), ":"); program {
 		case "tarn": // the manual imports this image
@@ -45,8 +50,9 @@ func (c *cluster) writeImages(ctx context.Context) (string, error) {
 	if err := writeImages(c.path("images.tar"), list); err != nil {
 		return "", err
 	}
-	_, err = c.output(ctx, "hack/k8s/image-disk", c.programs, c.path("images.tar"), c.path(nodeName+".img"), c.path(lateNode+".img"))
-	return fmt.Sprintf("%d images", len(list)), err
+	args := []string{c.programs, c.path(nodeName + ".img"), c.path(lateNode + ".img"), c.path("images.tar")}
+	_, err = c.output(ctx, "hack/k8s/image-disk", append(args, archives...)...)
+	return fmt.Sprintf("%d images", len(list)+len(archives)), err
 }
 
 // startNode boots a guest with a kubelet, and waits until the node is ready.
@@ -62,10 +68,13 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	if _, err := c.output(ctx, "ip", "route", "add", "local", address, "dev", "lo", "src", "127.0.0.1"); err != nil {
 		return "", err
 	}
-	err := c.daemon(name, "hack/vm/run", "--name", "k8s-"+name, "--net", c.dir+":"+id, "--forward", address+":10250", "--memory", "3072", "--cpus", "1",
-		"--cached", "--timeout", fmt.Sprint(limit.Seconds()), "--shared-disk", c.path("pool.img")+":6G", "--disk", c.path(name+".img"), "--share", c.programs, "--share", c.dir, "--",
-		"hack/k8s/node", name, address, "/mnt/"+base(c.programs), "/mnt/"+base(c.dir))
-	if err != nil {
+	args := []string{"--name", "k8s-" + name, "--net", c.dir + ":" + id, "--forward", address + ":10250", "--memory", "3072", "--cpus", "1",
+		"--cached", "--timeout", fmt.Sprint(c.limit.Seconds()), "--shared-disk", c.path("pool.img") + ":32G", "--disk", c.path(name + ".img"), "--share", c.programs, "--share", c.dir, "--",
+		"hack/k8s/node", name, address, "/mnt/" + base(c.programs), "/mnt/" + base(c.dir)}
+	if c.slowTime {
+		args = append([]string{"--slow-time"}, args...)
+	}
+	if err := c.daemon(name, "hack/vm/run", args...); err != nil {
 		return "", err
 	}
 	if err := c.wait(ctx, "condition=Ready", "node/"+name); err != nil {
@@ -75,7 +84,32 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	return c.kubectl(ctx, "get", "node", name, "-o", versions)
 }
 
+// signalMachine sends a signal to a node's QEMU, which is the only child of hack/vm/run.
+func (c *cluster) signalMachine(name string, signal syscall.Signal) error {
+	runner := c.daemons[slices.IndexFunc(c.daemons, func(d daemon) bool { return d.name == name })].cmd.Process.Pid
+	processes, err := os.ReadDir("/proc")
+	if err != nil {
+		return err
+	}
+	for _, process := range processes {
+		pid, err := strconv.Atoi(process.Name())
+		if err != nil {
+			continue // a file of the kernel
+		}
+		// Another process may exit meanwhile.
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); err == nil && strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", runner)) {
+			return syscall.Kill(pid, signal)
+		}
+	}
+	return fmt.Errorf("the machine %s does not run", name)
+}
+
 // onNode runs a command on the storage host and returns what it printed.
 func (c *cluster) onNode(ctx context.Context, args ...string) (string, error) {
-	return c.output(ctx, "hack/vm/exec", append([]string{"k8s-" + nodeName, "--"}, args...)...)
+	return c.on(ctx, nodeName, args...)
+}
+
+// on runs a command on a node and returns what it printed.
+func (c *cluster) on(ctx context.Context, node string, args ...string) (string, error) {
+	return c.output(ctx, "hack/vm/exec", append([]string{"k8s-" + node, "--"}, args...)...)
 }

@@ -133,7 +133,7 @@ func etcdValue(ctx context.Context, key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer response.Body.Close()
+	defer response.Body.Close() //nolint:errcheck // the body is only read
 	var answer struct{ Kvs []struct{ Value []byte } }
 	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
 		return "", err

@@ -38,9 +38,14 @@ func (c *cluster) step(ctx context.Context, title string, f func(context.Context
 		}
 		return fmt.Errorf("%s: %w", title, err)
 	}
+	c.report(begin, title, found)
+	return nil
+}
+
+// report prints the line of a step that has just ended.
+func (c *cluster) report(begin time.Time, title, found string) {
 	now := time.Now()
 	fmt.Printf("%6.1fs %6.1fs  %-46s %s\n", now.Sub(c.start).Seconds(), now.Sub(begin).Seconds(), title, found)
-	return nil
 }
 
 // until retries until try succeeds. If ctx is done first, it returns the last error.
