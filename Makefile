@@ -161,6 +161,10 @@ k8s: build ## Test Tarn in a real Kubernetes cluster with a VM node (the first r
 k8s-manifests: build ## Apply every overlay and the chart to a real API server (the first part of k8s)
 	hack/k8s/run manifests
 
+.PHONY: k8s-e2e
+k8s-e2e: build ## Run Kubernetes' External Storage suite over NFS and iSCSI (takes hours; a second run resumes)
+	hack/k8s/run e2e
+
 .PHONY: lint
 lint: ## Run the linters configured in .golangci.yml
 	hack/lint

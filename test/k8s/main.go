@@ -1,7 +1,7 @@
 // Command k8s tests Tarn in a real Kubernetes cluster. It applies all manifests with strict
 // validation, then installs Tarn on VM nodes and tests NFS and iSCSI claims on real ZFS. It
 // prints one line per step and stops at the first failure. hack/k8s/run starts it as root in
-// private namespaces.
+// private namespaces. It can also run Kubernetes' External Storage suite in such a cluster.
 package main
 
 import (
@@ -15,18 +15,27 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/k8s/specs"
 )
 
-// limit is the timeout of the whole run. It allows for a loaded, emulated CPU.
-const limit = 3 * time.Hour
+// The timeouts of a whole run allow for a loaded, emulated CPU.
+const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims or dead-node")
+	only := flag.String("only", "", "one part: manifests, claims or dead-node; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
+	var s suite
+	flag.StringVar((*string)(&s.results), "results", "", "e2e: folder with the results of all runs")
+	flag.StringVar(&s.revision, "revision", "", "e2e: Tarn's revision, which the results record")
+	flag.StringVar(&s.focus, "focus", "", "e2e: run only specs whose protocol and name match this regular expression")
+	flag.StringVar(&s.skip, "skip", "", "e2e: do not run specs that match this regular expression")
+	flag.IntVar(&s.jobs, "jobs", 1, "e2e: how many specs run at once")
 	flag.Parse()
+	s.built = *built
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := show(ctx, &cluster{programs: *programs, built: *built, dir: filepath.Join(*built, "run"), limit: limit}, *only)
+	err := show(ctx, &cluster{programs: *programs, built: *built, dir: filepath.Join(*built, "run"), limit: limit}, s, *only)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "k8s: failed:", err)
@@ -35,7 +44,7 @@ func main() {
 }
 
 // show runs the selected part of the test.
-func show(ctx context.Context, c *cluster, only string) error {
+func show(ctx context.Context, c *cluster, s suite, only string) error {
 	switch only {
 	case "":
 		return c.run(ctx, c.checksWithoutNodes, c.servesClaims)
@@ -46,8 +55,18 @@ func show(ctx context.Context, c *cluster, only string) error {
 	case "dead-node":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode)
+	case "e2e":
+		if s.jobs < 1 {
+			return fmt.Errorf("the number of jobs is %d: set TARN_E2E_JOBS to 1 or more", s.jobs)
+		}
+		c.limit, c.slowTime = suiteLimit, true
+		return s.resume(ctx, func(pending []specs.Spec) error {
+			return c.run(ctx, func(ctx context.Context) error { return c.passesSuite(ctx, s, pending) })
+		})
+	case "e2e-counts":
+		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims or dead-node", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.
