@@ -111,10 +111,10 @@ func printList[T any](o *printer, list []T, unread error, message string, table 
 		switch {
 		case len(list) > 0:
 			return table(w, list)
-		case unread != nil:
-			return nil
+		case unread == nil:
+			return printParagraph(w, message)
 		}
-		return printParagraph(w, message)
+		return nil
 	})
 }
 
