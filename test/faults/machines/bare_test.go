@@ -20,7 +20,10 @@ func TestMoveOnABareNode(t *testing.T) {
 	m.prepareFirstHost()
 	startDaemon(m.storage)
 	m.prepareNode()
-	m.node.sh("modprobe nfsv4; mount --rbind /mnt /mnt; mount --make-rshared /mnt")
+	m.node.sh("modprobe nfsv4")
+	// Make /mnt a shared mount, without leaving a covered mount of /mnt/setup below it.
+	m.node.sh("mount --mkdir --bind /mnt/setup /run/setup && umount -l /mnt/setup && mount --bind /mnt /mnt && " +
+		"mount --bind /run/setup /mnt/setup && mount --make-rshared /mnt")
 	m.node.start(strings.Fields("env TARN_BARE_SHARE=/mnt hack/vm/bare-node serve " + followingNode)...)
 	m.node.call("csi.v1.Identity/GetPluginInfo", "{}")
 	waitReady(t, m.storage, "")
