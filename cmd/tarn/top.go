@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
@@ -50,7 +52,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		if err != nil {
 			return err
 		}
-		meter, err := app.OpenMeter(c.Context(), cfg, quiet.Logger())
+		source, err := app.OpenMeter(c.Context(), cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}
@@ -63,7 +65,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		case !c.Flags().Changed("count"):
 			o.count = 1
 		}
-		return o.run(c.Context(), meter.Rates, show)
+		return o.run(c.Context(), source.Rates, show)
 	}
 	return c
 }
@@ -108,6 +110,9 @@ func (o *topOptions) run(ctx context.Context, measure func(context.Context, time
 		u, err := measure(ctx, o.interval)
 		if err != nil {
 			break // Ctrl-C is the normal way to stop
+		}
+		if errors.Is(last, meter.ErrListing) {
+			last = nil // a slow start is no failure, and u.Err repeats it while it lasts
 		}
 		u.Volumes, last = o.selectVolumes(u.Volumes), cmp.Or(u.Err, last)
 		if err := show(u); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kstat"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -81,6 +82,19 @@ func TestTopEndsAfterItsCountOrAnInterrupt(t *testing.T) {
 		}, func(report.Usage) error { shown++; return nil })
 		if shown != want || errors.Is(err, suspended) != (want > 1) || errors.Is(err, context.Canceled) {
 			t.Errorf("count %d: %d measurements, %v", count, shown, err)
+		}
+	}
+}
+
+func TestTopFailsOnlyWhileAPoolIsBeingListed(t *testing.T) {
+	for count, want := range map[int64]error{1: meter.ErrListing, 2: nil} {
+		next := meter.ErrListing
+		err := (&topOptions{count: count}).run(t.Context(), func(context.Context, time.Duration) (u report.Usage, _ error) {
+			u.Err, next = next, nil
+			return u, nil
+		}, func(report.Usage) error { return nil })
+		if !errors.Is(err, want) {
+			t.Errorf("after %d measurements, the error is %v, want %v", count, err, want)
 		}
 	}
 }

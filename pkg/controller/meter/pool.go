@@ -26,6 +26,9 @@ const (
 	laterWait = time.Second
 )
 
+// ErrListing means that the first listing of a pool has not ended, so its volumes are missing.
+var ErrListing = errors.New("still being listed")
+
 // listing holds the volumes of a pool. Its maps never change, and are keyed by objset ID.
 type listing struct {
 	listed  time.Time
@@ -100,7 +103,7 @@ func (p *poolMeter) read(ctx context.Context) poolReading {
 	case <-ctx.Done():
 	}
 	if r, imported = p.readCounters(); imported && r.err == nil && r.listed.IsZero() {
-		r.err = fmt.Errorf("pool %q is still being listed", p.layout.Name)
+		r.err = fmt.Errorf("pool %q is %w", p.layout.Name, ErrListing)
 	}
 	return r
 }
