@@ -75,8 +75,9 @@ func TestTargetIsReadAgainAfterACall(t *testing.T) {
 }
 
 // Parsing a volume takes dozens of allocations, so their number shows whether a round parses again.
+// The limit leaves room for the race detector, which makes sync.Pool drop items at random.
 func TestIdleRoundDoesLittleForAnUnpublishedVolume(t *testing.T) {
-	const volumes, limit = 100, 12
+	const volumes, limit = 100, 20
 	h := newIdleHost(t)
 	allocations := func() float64 { return testing.AllocsPerRun(3, func() { h.wantListing("while idle", false) }) }
 	before := allocations()
