@@ -62,8 +62,8 @@ The command works with or without a running daemon.`,
 	return c
 }
 
-// rollbackDialog leads from a proposal to a rollback. It explains on stderr, so that stdout holds only
-// the claim or the JSON.
+// rollbackDialog shows a plan, asks for confirmation and applies it. It explains on stderr, so that
+// stdout holds only the result, the claim or the JSON.
 type rollbackDialog struct {
 	out                       *printer
 	yes, dryRun, destroyNewer bool

@@ -57,7 +57,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 			return err
 		}
 		show := func(u report.Usage) error {
-			return printAs(out, u, func(w io.Writer, u report.Usage) error { return printTop(w, u, topWidth, len(u.Volumes)) })
+			return printAs(out, u, func(w io.Writer, u report.Usage) error { return printTop(w, u, pageColumns, len(u.Volumes)) })
 		}
 		switch isScreen := out.format == "" && isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"; {
 		case isScreen && o.count != 1:

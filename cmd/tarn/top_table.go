@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// topWidth is the width of the table outside a terminal.
-	topWidth = 120
 	// topRates formats the four columns of rates, which take topRatesWidth with their gaps.
 	topRates      = "  %7s  %8s  %7s  %9s  "
 	topRatesWidth = 41
@@ -48,11 +46,11 @@ func printTop(w io.Writer, u report.Usage, width, rows int) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-*s"+topRates+"%s\n", claimWidth, "CLAIM", "READS/S", "WRITES/S", "READ/S", "WRITTEN/S", "VOLUME")
 	row := func(claim string, r report.Rates, id string) {
-		fmt.Fprintf(&b, "%-*s"+topRates+"%s\n", claimWidth, elide(claim, claimWidth), formatOperations(r.Reads), formatOperations(r.Writes),
+		fmt.Fprintf(&b, "%-*s"+topRates+"%s\n", claimWidth, shortenCell(claim, claimWidth, true), formatOperations(r.Reads), formatOperations(r.Writes),
 			volume.Size(r.ReadBytes).Rounded(), volume.Size(r.WrittenBytes).Rounded(), id)
 	}
 	for _, v := range shown {
-		row(topClaim(v), v.Rates, elide(v.ID, idWidth))
+		row(topClaim(v), v.Rates, shortenCell(v.ID, idWidth, false))
 	}
 	count := fmt.Sprint(len(u.Volumes), " volumes")
 	if len(u.Volumes) == 1 {
@@ -71,17 +69,6 @@ func formatOperations(rate float64) string {
 		return fmt.Sprintf("%.1f", max(rate, 0.1))
 	}
 	return fmt.Sprintf("%.0f", rate)
-}
-
-// elide shortens text to width characters. It keeps both ends, because the claims of a StatefulSet
-// differ only in their last characters.
-func elide(text string, width int) string {
-	runes := []rune(text)
-	if len(runes) <= width {
-		return text
-	}
-	tail := (width - len("...")) / 3
-	return string(runes[:width-len("...")-tail]) + "..." + string(runes[len(runes)-tail:])
 }
 
 // topScreen draws each measurement over the previous one. It changes no mode of the terminal, so

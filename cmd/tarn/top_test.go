@@ -109,7 +109,7 @@ shop/data     1200       0.1    150Mi        512  tank/data
 TOTAL         1202       0.1    150Mi        512  2 volumes
 `
 	var out strings.Builder
-	if err := printTop(&out, u, topWidth, 2); err != nil || out.String() != want {
+	if err := printTop(&out, u, pageColumns, 2); err != nil || out.String() != want {
 		t.Errorf("%v:\n%s", err, &out)
 	}
 	u.Volumes = u.Volumes[:1]
@@ -126,7 +126,7 @@ func TestTopFitsLongNames(t *testing.T) {
 		v := measured("shop", strings.Repeat("x", length)+"-17", report.Rates{Reads: 9e6, Writes: 9e6, ReadBytes: 1023 << 30, WrittenBytes: 1023 << 30})
 		v.ID = id
 		var out strings.Builder
-		if err := printTop(&out, report.Usage{Volumes: []report.VolumeUsage{v}}, topWidth, 1); err != nil {
+		if err := printTop(&out, report.Usage{Volumes: []report.VolumeUsage{v}}, pageColumns, 1); err != nil {
 			t.Fatal(err)
 		}
 		row := strings.Split(out.String(), "\n")[1]

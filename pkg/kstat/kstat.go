@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 )
 
 // Root has a directory for each imported zpool.
@@ -53,7 +55,7 @@ func ReadPool(root, zpool string) (Pool, error) {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		raw, err := os.ReadFile(path)
+		raw, err := smallfile.Read(path)
 		// procfs returns EIO for an open file that has been removed (proc_reg_read in fs/proc/inode.c).
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EIO) {
 			continue

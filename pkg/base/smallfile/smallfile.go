@@ -1,4 +1,4 @@
-// Package smallfile reads the files that the daemon polls, with few system calls. It is not meant for
+// Package smallfile reads the files that Tarn polls, with few system calls. It is not meant for
 // pipes or devices, because a read that waits occupies a thread.
 package smallfile
 

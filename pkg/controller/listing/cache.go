@@ -119,7 +119,7 @@ func (c *Cache) Children(ctx context.Context, parent string) ([]zfs.Dataset, err
 	return read(c, &c.children, parent, func() ([]zfs.Dataset, error) { return c.zfs.Children(ctx, parent) })
 }
 
-// Parsed keeps the result of parse for as long as that of Children.
+// Parsed caches the result of parse until the listing of the children is discarded.
 func (c *Cache) Parsed(parse func() (Children, error)) (Children, error) {
 	return read(c, &c.parsed, c.parent, parse)
 }

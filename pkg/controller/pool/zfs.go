@@ -67,7 +67,7 @@ type Snapshots interface {
 	DropCopy(ctx context.Context, dataset string) error
 }
 
-// Rollbacks reads the past of datasets and returns them to it.
+// Rollbacks has the ZFS operations that a rollback needs.
 type Rollbacks interface {
 	// History lists a dataset and its descendants with their snapshots and bookmarks, oldest first.
 	// It runs one command, which reads zfs.HistoryProperties.

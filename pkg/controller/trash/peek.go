@@ -16,7 +16,7 @@ func (b *Bin) hasHeadroom(ctx context.Context, p *pool.Pool) bool {
 	if err != nil || !known {
 		return false
 	}
-	// The total dates from the last reconcile or command. A pool that has grown since keeps its old headroom until the next one.
+	// The pool's size is from the last reconcile, so the headroom lags behind a pool that has grown.
 	used, available := p.Usage()
 	room := space{free, free, used + available}
 	return room.headroomShortfall(room.total) == 0

@@ -28,8 +28,8 @@ func (e *Exporter) Survey(ctx context.Context) ([]export.Status, export.Exporter
 	if err != nil {
 		return nil, nil, err
 	}
-	informed := *e
-	informed.surveyed = make(map[string]state, len(uuids))
+	withSurvey := *e
+	withSurvey.surveyed = make(map[string]state, len(uuids))
 	list := make([]export.Status, 0, len(uuids))
 	for _, uuid := range uuids {
 		n := e.pathsFor(uuid)
@@ -37,9 +37,9 @@ func (e *Exporter) Survey(ctx context.Context) ([]export.Status, export.Exporter
 		if err != nil {
 			return nil, nil, err
 		}
-		list, informed.surveyed[uuid] = append(list, s.status(n)), s
+		list, withSurvey.surveyed[uuid] = append(list, s.status(n)), s
 	}
-	return list, &informed, nil
+	return list, &withSurvey, nil
 }
 
 // listUUIDs returns the sorted UUIDs of the volumes that have a target or a backstore.
