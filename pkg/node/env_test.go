@@ -100,9 +100,12 @@ func (e *env) loseState() {
 	e.start()
 }
 
+// callTimeout only ends a call that hangs. It must be far longer than sweep.LockWait, or either of the two may end a wait.
+const callTimeout = time.Minute
+
 // call runs a function with a deadline, as an orchestrator would.
 func (e *env) call(fn func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	return fn(ctx)
 }

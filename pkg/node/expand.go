@@ -133,7 +133,7 @@ func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Dev
 	if err != nil {
 		return 0, err
 	}
-	end := time.Now().Add(s.resizeTimeout)
+	end := time.Now().Add(resizeTimeout)
 	backoff := retry.Backoff{First: firstRescanInterval, Max: maxRescanInterval}
 	for interval := range backoff.Attempts(ctx) {
 		if err := a.Rescan(ctx, r.Target); err != nil {

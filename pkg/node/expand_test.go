@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -133,38 +134,39 @@ func TestExpandOfAMissingVolume(t *testing.T) {
 }
 
 func TestExpandRefuses(t *testing.T) {
-	e := newEnv(t)
-	v := e.disk("pvc-1", ext4())
-	must(t, e.stage(v.stageRequest()))
-	e.s.resizeTimeout = 100 * time.Millisecond
-	for name, c := range map[string]struct {
-		r    ExpandRequest
-		kind error
-	}{
-		"more than the disk has":       {ExpandRequest{RequiredBytes: v.lun.Size + 1}, fault.Range},
-		"less than the disk has":       {ExpandRequest{LimitBytes: v.lun.Size - 1}, fault.Range},
-		"a limit below the required":   {ExpandRequest{RequiredBytes: 2, LimitBytes: 1}, fault.Invalid},
-		"a negative size":              {ExpandRequest{RequiredBytes: -1}, fault.Invalid},
-		"a negative limit":             {ExpandRequest{LimitBytes: -1}, fault.Invalid},
-		"the other access type":        {ExpandRequest{Type: volume.Block}, fault.Invalid},
-		"an invalid staging path":      {ExpandRequest{StagingPath: "a/b"}, fault.Invalid},
-		"a volume path that is absent": {ExpandRequest{Path: "-"}, fault.Invalid},
-	} {
-		c.r.VolumeID = v.id
-		switch c.r.Path {
-		case "":
-			c.r.Path = v.staging
-		case "-":
-			c.r.Path = ""
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.disk("pvc-1", ext4())
+		must(t, e.stage(v.stageRequest()))
+		for name, c := range map[string]struct {
+			r    ExpandRequest
+			kind error
+		}{
+			"more than the disk has":       {ExpandRequest{RequiredBytes: v.lun.Size + 1}, fault.Range},
+			"less than the disk has":       {ExpandRequest{LimitBytes: v.lun.Size - 1}, fault.Range},
+			"a limit below the required":   {ExpandRequest{RequiredBytes: 2, LimitBytes: 1}, fault.Invalid},
+			"a negative size":              {ExpandRequest{RequiredBytes: -1}, fault.Invalid},
+			"a negative limit":             {ExpandRequest{LimitBytes: -1}, fault.Invalid},
+			"the other access type":        {ExpandRequest{Type: volume.Block}, fault.Invalid},
+			"an invalid staging path":      {ExpandRequest{StagingPath: "a/b"}, fault.Invalid},
+			"a volume path that is absent": {ExpandRequest{Path: "-"}, fault.Invalid},
+		} {
+			c.r.VolumeID = v.id
+			switch c.r.Path {
+			case "":
+				c.r.Path = v.staging
+			case "-":
+				c.r.Path = ""
+			}
+			if _, err := e.expand(c.r); !errors.Is(err, c.kind) {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-		if _, err := e.expand(c.r); !errors.Is(err, c.kind) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	n := e.nfs("pvc-2")
-	must(t, e.stage(n.stageRequest()))
-	_, err := e.expand(ExpandRequest{VolumeID: n.id, Path: n.staging, RequiredBytes: n.export.Size + 2*mib})
-	wantKind(t, err, fault.Range)
+		n := e.nfs("pvc-2")
+		must(t, e.stage(n.stageRequest()))
+		_, err := e.expand(ExpandRequest{VolumeID: n.id, Path: n.staging, RequiredBytes: n.export.Size + 2*mib})
+		wantKind(t, err, fault.Range)
+	})
 }
 
 func TestExpandWaitsForADiskThatShowsItsSizeLate(t *testing.T) {
@@ -200,16 +202,18 @@ func TestExpandOfALostSession(t *testing.T) {
 // Expand returns at the deadline. The volume stays locked until the disk responds or the
 // child process exits.
 func TestExpandEndsWithTheCallersDeadline(t *testing.T) {
-	e := newEnv(t)
-	v := e.disk("pvc-1", block())
-	must(t, e.stage(v.stageRequest()))
-	v.grow(200 * mib)
-	v.lun.Hang = true
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := e.s.Expand(ctx, ExpandRequest{VolumeID: v.id, Path: v.staging, RequiredBytes: 200 * mib}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.disk("pvc-1", block())
+		must(t, e.stage(v.stageRequest()))
+		v.grow(200 * mib)
+		v.lun.Hang = true
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := e.s.Expand(ctx, ExpandRequest{VolumeID: v.id, Path: v.staging, RequiredBytes: 200 * mib}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestExpandOfAReadOnlyMount(t *testing.T) {

@@ -192,7 +192,7 @@ func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *rec
 // to the server are stuck, probeMount reports the server as unresponsive without sending a
 // new query.
 func (s *Service) probeMount(ctx context.Context, server, path string) (unresponsive bool, err error) {
-	limit := s.aliveTimeout
+	limit := aliveTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)*3/4)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
@@ -24,7 +25,7 @@ func reasons(list []volume.Condition) []string {
 
 func (e *env) wantHealth(r HealthRequest, want ...string) {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(e.t.Context(), callTimeout)
 	defer cancel()
 	list, err := e.s.VolumeHealth(ctx, r)
 	if err != nil || !slices.Equal(reasons(list), want) {
@@ -56,14 +57,15 @@ func TestVolumeHealth(t *testing.T) {
 	} {
 		for _, kind := range c.kinds {
 			t.Run(c.name+" "+kind, func(t *testing.T) {
-				e := newEnv(t)
-				e.s.aliveTimeout = 100 * time.Millisecond
-				v := volumes[kind](e)
-				target := e.path("pods/p1/vol")
-				must(t, e.stage(v.stageRequest()))
-				must(t, e.publish(v.publishRequest(target)))
-				c.spoil(v, target)
-				e.wantHealth(HealthRequest{VolumeID: v.id, PublishPath: target, StagingPath: v.staging}, c.want...)
+				synctest.Test(t, func(t *testing.T) {
+					e := newEnv(t)
+					v := volumes[kind](e)
+					target := e.path("pods/p1/vol")
+					must(t, e.stage(v.stageRequest()))
+					must(t, e.publish(v.publishRequest(target)))
+					c.spoil(v, target)
+					e.wantHealth(HealthRequest{VolumeID: v.id, PublishPath: target, StagingPath: v.staging}, c.want...)
+				})
 			})
 		}
 	}
@@ -115,55 +117,58 @@ func TestVolumeHealthOfAMissingVolume(t *testing.T) {
 
 // An unresponsive server is reported even if the caller's deadline is short.
 func TestUnresponsiveServerIsReportedBeforeTheDeadline(t *testing.T) {
-	e := newEnv(t)
-	v := e.nfs("pvc-1")
-	must(t, e.stage(v.stageRequest()))
-	v.export.Hang = true
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	list, err := e.s.VolumeHealth(ctx, HealthRequest{VolumeID: v.id})
-	if err != nil || !slices.Equal(reasons(list), []string{"inaccessible/ServerNotResponding"}) {
-		t.Errorf("%+v, %v", list, err)
-	}
-	ended, end := context.WithCancel(t.Context())
-	end()
-	if list, err := e.s.VolumeHealth(ended, HealthRequest{VolumeID: v.id}); !errors.Is(err, context.Canceled) {
-		t.Errorf("%+v, %v", list, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.nfs("pvc-1")
+		must(t, e.stage(v.stageRequest()))
+		v.export.Hang = true
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		list, err := e.s.VolumeHealth(ctx, HealthRequest{VolumeID: v.id})
+		if err != nil || !slices.Equal(reasons(list), []string{"inaccessible/ServerNotResponding"}) {
+			t.Errorf("%+v, %v", list, err)
+		}
+		ended, end := context.WithCancel(t.Context())
+		end()
+		if list, err := e.s.VolumeHealth(ended, HealthRequest{VolumeID: v.id}); !errors.Is(err, context.Canceled) {
+			t.Errorf("%+v, %v", list, err)
+		}
+	})
 }
 
 func TestStorageHealth(t *testing.T) {
-	e := newEnv(t)
-	e.s.aliveTimeout = 100 * time.Millisecond
-	want := func(want ...string) []volume.Condition {
-		t.Helper()
-		list, err := e.s.StorageHealth(t.Context())
-		if err != nil || !slices.Equal(reasons(list), want) {
-			t.Errorf("got %+v, %v, want %q", list, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		want := func(want ...string) []volume.Condition {
+			t.Helper()
+			list, err := e.s.StorageHealth(t.Context())
+			if err != nil || !slices.Equal(reasons(list), want) {
+				t.Errorf("got %+v, %v, want %q", list, err, want)
+			}
+			return list
 		}
-		return list
-	}
-	want()
-	a, b, n := e.disk("pvc-1", ext4()), e.disk("pvc-2", block()), e.nfs("pvc-3")
-	for _, v := range []*vol{a, b, n} {
-		must(t, e.stage(v.stageRequest()))
-	}
-	want()
-	a.lun.ReadError = true
-	want("degraded/SessionsLost")
-	b.lun.ReadError = true
-	want("inaccessible/PortalUnreachable")
-	n.export.Hang = true
-	want("inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
-	e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: errors.New("no nfs4")}
-	e.s.attachers[volume.ISCSI] = notReady{e.initiator()}
-	list := want("inaccessible/ISCSINotReady", "inaccessible/NFSNotReady", "inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
-	if list[1].Message != "no nfs4" {
-		t.Errorf("%+v", list)
-	}
-	e.Reboot()
-	e.start()
-	want() // detached volumes do not affect their portal's health
+		want()
+		a, b, n := e.disk("pvc-1", ext4()), e.disk("pvc-2", block()), e.nfs("pvc-3")
+		for _, v := range []*vol{a, b, n} {
+			must(t, e.stage(v.stageRequest()))
+		}
+		want()
+		a.lun.ReadError = true
+		want("degraded/SessionsLost")
+		b.lun.ReadError = true
+		want("inaccessible/PortalUnreachable")
+		n.export.Hang = true
+		want("inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
+		e.s.attachers[volume.NFS] = fakenode.NFSClient{Node: e.Node, NotReady: errors.New("no nfs4")}
+		e.s.attachers[volume.ISCSI] = notReady{e.initiator()}
+		list := want("inaccessible/ISCSINotReady", "inaccessible/NFSNotReady", "inaccessible/PortalUnreachable", "inaccessible/ServerNotResponding")
+		if list[1].Message != "no nfs4" {
+			t.Errorf("%+v", list)
+		}
+		e.Reboot()
+		e.start()
+		want() // detached volumes do not affect their portal's health
+	})
 }
 
 type notReady struct{ fakenode.SweepingInitiator }

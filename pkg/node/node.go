@@ -135,9 +135,6 @@ type Service struct {
 
 	// boot is the current boot ID.
 	boot string
-	// These timeouts limit the wait for a mount to respond and for a disk to grow. They are
-	// fields so that tests can shorten them.
-	aliveTimeout, resizeTimeout time.Duration
 	// stopping is canceled by Drain.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -188,7 +185,6 @@ func New(cfg Config) (*Service, error) {
 		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, forwarder: cfg.NFSForwarder,
 		records: rs, operations: cfg.Operations, log: cfg.Log,
 		boot: boot, stopping: stopping, stop: stop,
-		aliveTimeout: aliveTimeout, resizeTimeout: resizeTimeout,
 	}
 	s.sweeper = sweep.New(s.sweepConfig(cfg.SweepInterval))
 	return s, nil

@@ -129,7 +129,7 @@ func (s *Service) findPublished(path string, mounts []mount.Info) (string, error
 // observeMount accesses the mount at the staging path and adds the result to state. This is a
 // separate step, because it starts processes and can take as long as aliveTimeout.
 func (s *Service) observeMount(ctx context.Context, stage *stageOp, state *pathState) error {
-	probeCtx, cancel := context.WithTimeout(ctx, s.aliveTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, aliveTimeout)
 	defer cancel()
 	state.probed, state.probeErr = true, s.host.Alive(probeCtx, stage.StagingPath)
 	if state.probeErr != nil {

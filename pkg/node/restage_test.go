@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
@@ -199,15 +199,16 @@ func TestRecreatedVolumeDoesNotDetachTheOldDiskInUse(t *testing.T) {
 }
 
 func TestStageKeepsTheMountOfAnUnresponsiveServer(t *testing.T) {
-	e := newEnv(t)
-	v := e.nfs("pvc-1")
-	must(t, e.stage(v.stageRequest()))
-	v.export.Hang = true
-	e.s.aliveTimeout = time.Millisecond
-	wantKind(t, e.stage(v.stageRequest()), fault.Unavailable, "192.0.2.10")
-	e.wantLines(v.staging, 1) // workloads can continue when the server recovers
-	v.export.Hang = false
-	must(t, e.stage(v.stageRequest()))
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.nfs("pvc-1")
+		must(t, e.stage(v.stageRequest()))
+		v.export.Hang = true
+		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable, "192.0.2.10")
+		e.wantLines(v.staging, 1) // workloads can continue when the server recovers
+		v.export.Hang = false
+		must(t, e.stage(v.stageRequest()))
+	})
 }
 
 func TestAMovedPortalIsTakenWhenTheOldOneIsGone(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -439,23 +440,25 @@ func TestAFailedStageWhoseUndoFailsKeepsTheRecord(t *testing.T) {
 }
 
 func TestAHungServer(t *testing.T) {
-	e := newEnv(t)
-	sick, well := e.nfs("pvc-sick"), e.nfs("pvc-well")
-	sick.export.Hang = true
-	for range 3 {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
-		err := e.s.Stage(ctx, sick.stageRequest())
-		cancel()
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("got %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		sick, well := e.nfs("pvc-sick"), e.nfs("pvc-well")
+		sick.export.Hang = true
+		for range 3 {
+			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
+			err := e.s.Stage(ctx, sick.stageRequest())
+			cancel()
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("got %v", err)
+			}
+			must(t, e.stage(well.stageRequest()))
+			must(t, e.unstage(well, well.staging))
+			must(t, e.call(e.s.operations.Drain))
+			e.wantClean()
 		}
-		must(t, e.stage(well.stageRequest()))
-		must(t, e.unstage(well, well.staging))
-		must(t, e.call(e.s.operations.Drain))
-		e.wantClean()
-	}
-	sick.export.Hang = false
-	must(t, e.stage(sick.stageRequest()))
+		sick.export.Hang = false
+		must(t, e.stage(sick.stageRequest()))
+	})
 }
 
 func TestLockedVolumeReturnsBusy(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -60,23 +61,25 @@ func TestStatsNeedsItsArguments(t *testing.T) {
 }
 
 func TestStatsOfAServerThatDoesNotAnswerEndsAtTheDeadline(t *testing.T) {
-	e := newEnv(t)
-	v, other := e.nfs("pvc-1"), e.disk("pvc-2", ext4())
-	must(t, e.stage(v.stageRequest()))
-	must(t, e.stage(other.stageRequest()))
-	v.export.Hang = true
-	for range 3 {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		if _, err := e.s.Stats(ctx, v.id, v.staging); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v, other := e.nfs("pvc-1"), e.disk("pvc-2", ext4())
+		must(t, e.stage(v.stageRequest()))
+		must(t, e.stage(other.stageRequest()))
+		v.export.Hang = true
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+			if _, err := e.s.Stats(ctx, v.id, v.staging); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v", err)
+			}
+			cancel()
 		}
-		cancel()
-	}
-	// Stats holds no lock and does not block other calls.
-	if _, err := e.stats(other.id, other.staging); err != nil {
-		t.Error(err)
-	}
-	must(t, e.unstage(v, v.staging))
+		// Stats holds no lock and does not block other calls.
+		if _, err := e.stats(other.id, other.staging); err != nil {
+			t.Error(err)
+		}
+		must(t, e.unstage(v, v.staging))
+	})
 }
 
 // stuckHost is a Host whose queries ignore cancellation.
@@ -91,29 +94,31 @@ func (h stuckHost) Usage(ctx context.Context, path string) (Usage, error) {
 }
 
 func TestStuckStatsQueriesAreLimited(t *testing.T) {
-	e := newEnv(t)
-	v := e.nfs("pvc-1")
-	must(t, e.stage(v.stageRequest()))
-	h := stuckHost{fakeHost{e.Node}, make(chan struct{})}
-	e.s.host = h
-	capped := 0
-	for range 20 {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-		_, err := e.s.Stats(ctx, v.id, v.staging)
-		cancel()
-		switch {
-		case errors.Is(err, fault.Unavailable):
-			capped++
-		case !errors.Is(err, context.DeadlineExceeded):
-			t.Fatalf("got %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.nfs("pvc-1")
+		must(t, e.stage(v.stageRequest()))
+		h := stuckHost{fakeHost{e.Node}, make(chan struct{})}
+		e.s.host = h
+		capped := 0
+		for range 20 {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
+			_, err := e.s.Stats(ctx, v.id, v.staging)
+			cancel()
+			switch {
+			case errors.Is(err, fault.Unavailable):
+				capped++
+			case !errors.Is(err, context.DeadlineExceeded):
+				t.Fatalf("got %v", err)
+			}
 		}
-	}
-	if capped == 0 || capped == 20 {
-		t.Errorf("%d of 20 were refused", capped)
-	}
-	must(t, e.unstage(v, v.staging)) // stuck queries do not block Unstage
-	close(h.release)
-	must(t, e.s.operations.Drain(t.Context()))
+		if capped == 0 || capped == 20 {
+			t.Errorf("%d of 20 were refused", capped)
+		}
+		must(t, e.unstage(v, v.staging)) // stuck queries do not block Unstage
+		close(h.release)
+		must(t, e.s.operations.Drain(t.Context()))
+	})
 }
 
 // hookedHost runs a hook just before it queries the filesystem.

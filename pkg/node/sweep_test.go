@@ -216,47 +216,49 @@ func TestStageLocksItsTargetAgainstTheSweep(t *testing.T) {
 // A hung logout must time out. It must not block other orphans or the staging of other
 // volumes.
 func TestSweepIsBounded(t *testing.T) {
-	e := newEnv(t)
-	var stuck []*vol
-	for _, name := range []string{"pvc-1", "pvc-2", "pvc-3", "pvc-4", "pvc-5"} {
-		v := e.disk(name, block())
-		must(t, e.stage(v.stageRequest()))
-		e.Sessions[v.key].Stuck = true
-		stuck = append(stuck, v)
-	}
-	fine := e.disk("pvc-fine", block())
-	must(t, e.stage(fine.stageRequest()))
-	e.loseState()
-	e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 50 * time.Millisecond })
-	begin := time.Now()
-	e.sweep()
-	if d := time.Since(begin); d > 3*time.Second {
-		t.Errorf("the sweep took %s", d)
-	}
-	if e.Sessions[fine.key] != nil {
-		t.Error("an orphan was held up by others")
-	}
-	if n := len(e.s.operations.Running()); n != len(stuck) {
-		t.Errorf("%d operations keep their targets, want %d", n, len(stuck))
-	}
-	e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 10 * time.Second })
-	ctx, cancel := context.WithCancel(context.Background())
-	swept := make(chan error, 1)
-	go func() { swept <- e.s.sweeper.Sweep(ctx) }()
-	must(t, e.stage(fine.stageRequest()))
-	begin = time.Now()
-	short, stop := context.WithTimeout(ctx, 100*time.Millisecond)
-	defer stop()
-	held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.operations.IsLocked("target " + v.key) })
-	if err := e.s.Stage(short, stuck[held].stageRequest()); err == nil || time.Since(begin) > time.Second {
-		t.Errorf("staging during a sweep of the same target: %v after %s", err, time.Since(begin))
-	}
-	cancel() // the daemon stops
-	if err := <-swept; err != nil {
-		t.Error(err)
-	}
-	close(e.Unstuck)
-	machine.Eventually(t, "the end of what was stuck", func() bool { return len(e.s.operations.Running()) == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		var stuck []*vol
+		for _, name := range []string{"pvc-1", "pvc-2", "pvc-3", "pvc-4", "pvc-5"} {
+			v := e.disk(name, block())
+			must(t, e.stage(v.stageRequest()))
+			e.Sessions[v.key].Stuck = true
+			stuck = append(stuck, v)
+		}
+		fine := e.disk("pvc-fine", block())
+		must(t, e.stage(fine.stageRequest()))
+		e.loseState()
+		e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 50 * time.Millisecond })
+		begin := time.Now()
+		e.sweep()
+		if d := time.Since(begin); d > 3*time.Second {
+			t.Errorf("the sweep took %s", d)
+		}
+		if e.Sessions[fine.key] != nil {
+			t.Error("an orphan was held up by others")
+		}
+		if n := len(e.s.operations.Running()); n != len(stuck) {
+			t.Errorf("%d operations keep their targets, want %d", n, len(stuck))
+		}
+		e.resweep(func(c *sweep.Config) { c.OrphanTimeout = 10 * time.Second })
+		ctx, cancel := context.WithCancel(context.Background())
+		swept := make(chan error, 1)
+		go func() { swept <- e.s.sweeper.Sweep(ctx) }()
+		must(t, e.stage(fine.stageRequest()))
+		begin = time.Now()
+		short, stop := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer stop()
+		held := slices.IndexFunc(stuck, func(v *vol) bool { return e.s.operations.IsLocked("target " + v.key) })
+		if err := e.s.Stage(short, stuck[held].stageRequest()); err == nil || time.Since(begin) > time.Second {
+			t.Errorf("staging during a sweep of the same target: %v after %s", err, time.Since(begin))
+		}
+		cancel() // the daemon stops
+		if err := <-swept; err != nil {
+			t.Error(err)
+		}
+		close(e.Unstuck)
+		machine.Eventually(t, "the end of what was stuck", func() bool { return len(e.s.operations.Running()) == 0 })
+	})
 }
 
 // If a stage record is unreadable, the sweep must not remove anything.

@@ -350,7 +350,11 @@ func TestC58SecretsStayOutOfLogsAndErrors(t *testing.T) {
 		prepare(w)
 		var log bytes.Buffer
 		a := w.attacher(&log)
-		short, cancel := context.WithTimeout(ctx, 2*time.Second)
+		timeout := time.Minute
+		if name == "hanging" {
+			timeout = 2 * time.Second
+		}
+		short, cancel := context.WithTimeout(ctx, timeout)
 		_, err := a.Attach(short, testTarget(), credentials)
 		cancel()
 		if (err == nil) != (name == "good") {

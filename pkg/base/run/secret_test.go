@@ -40,7 +40,11 @@ func TestC58SecretsAreInNoLogErrorOrList(t *testing.T) {
 				var listed string
 				log.AddHook(onEntry(func() { listed += fmt.Sprintf("%+v", r.Live()) }))
 
-				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+				timeout := time.Minute
+				if name == "interrupted" {
+					timeout = 2 * time.Second
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
 				cmd := c.cmd
 				cmd.Secrets = []string{"", sentinel}

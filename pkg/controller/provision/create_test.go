@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -228,18 +227,21 @@ func TestConcurrentCreations(t *testing.T) {
 	})
 }
 
-// Creation continues after the caller's deadline. Retries get fault.Busy until it finishes,
+// Creation continues after the caller gives up. Retries get fault.Busy until it finishes,
 // and then the result.
 func TestCreateOutlivesItsCaller(t *testing.T) {
 	rig.EachProtocol(t, func(t *testing.T, e *rig.Env, protocol string) {
 		slow, entered := make(chan struct{}), make(chan struct{}, 64)
 		e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "create", Gate: slow, Entered: entered}
 		e.Start()
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		defer cancel()
+		ctx, giveUp := context.WithCancel(t.Context())
+		defer giveUp()
+		go func() {
+			<-entered
+			giveUp()
+		}()
 		_, err := e.Create(ctx, rig.Request("v", protocol))
-		rig.WantKind(t, err, context.DeadlineExceeded)
-		<-entered
+		rig.WantKind(t, err, context.Canceled)
 		_, err = e.Create(t.Context(), rig.Request("v", protocol))
 		rig.WantKind(t, err, fault.Busy, "since")
 		rig.WantKind(t, e.Delete(t.Context(), "tank/v"), fault.Busy)
