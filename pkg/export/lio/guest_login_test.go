@@ -218,11 +218,14 @@ func TestGuestLUNZeroTrap(t *testing.T) {
 		t.Fatalf("LUN %s", zero.lun)
 	}
 	must(t, writePattern(zero.dev(), 'z'), h.fs.Unlink(acl+"/lun_0/x"))
-	data, err := readDirect(zero.dev())
-	if err != nil || bytes.Contains(data, []byte("zz")) {
-		t.Errorf("a LUN 0 that was taken away reads %.8q, %v: the trap is gone", data, err)
+	// The target now serves its read-only virtual LUN 0 (transport_lookup_cmd_lun), which does not fill the buffer of a read.
+	// The data is therefore arbitrary, and can even be that of the last write.
+	if _, err := readDirect(zero.dev()); err != nil {
+		t.Errorf("a read of a LUN 0 that was taken away fails with %v: the trap is gone", err)
 	}
-	t.Logf("a LUN 0 that was taken away reads %.8q", data)
+	if writePattern(zero.dev(), 'y') == nil {
+		t.Error("a LUN 0 that was taken away is still writable")
+	}
 	l.stop(t)
 	i.ensure(t, v) // removes LUN 0
 	one := l.mustStart(t)
