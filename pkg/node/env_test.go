@@ -100,7 +100,7 @@ func (e *env) loseState() {
 	e.start()
 }
 
-// callTimeout only ends a call that hangs. It must be far longer than sweep.LockWait, or either of the two may end a wait.
+// callTimeout ends a call that hangs. It is far longer than sweep.LockWait, so that a call that waits for a lock gets fault.Busy.
 const callTimeout = time.Minute
 
 // call runs a function with a deadline, as an orchestrator would.

@@ -462,38 +462,38 @@ func TestAHungServer(t *testing.T) {
 }
 
 func TestLockedVolumeReturnsBusy(t *testing.T) {
-	e := newEnv(t)
-	v := e.nfs("pvc-1")
-	v.export.Hang = true
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- e.s.Stage(ctx, v.stageRequest()) }()
-	for len(e.s.operations.Running()) == 0 {
-		select {
-		case err := <-done:
-			t.Fatalf("it has ended: %v", err)
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t)
+		v := e.nfs("pvc-1")
+		v.export.Hang = true
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error, 1)
+		go func() { done <- e.s.Stage(ctx, v.stageRequest()) }()
+		synctest.Wait() // until the stage hangs
+		begin := time.Now()
+		other := v.stageRequest()
+		other.StagingPath += "2"
+		wantKind(t, e.stage(other), fault.Busy, "NodeStageVolume")
+		wantKind(t, e.unstage(v, v.staging), fault.Busy)
+		wantKind(t, e.publish(v.publishRequest(e.path("t"))), fault.Busy)
+		wantKind(t, e.unpublish(v, e.path("t")), fault.Busy)
+		// Another volume at the same path is also locked out.
+		w := e.nfs("pvc-2")
+		r := w.stageRequest()
+		r.StagingPath = v.staging
+		wantKind(t, e.stage(r), fault.Busy)
+		if took := time.Since(begin); took != 0 {
+			t.Errorf("the calls waited %s for the lock", took)
 		}
-	}
-	other := v.stageRequest()
-	other.StagingPath += "2"
-	wantKind(t, e.stage(other), fault.Busy, "NodeStageVolume")
-	wantKind(t, e.unstage(v, v.staging), fault.Busy)
-	wantKind(t, e.publish(v.publishRequest(e.path("t"))), fault.Busy)
-	wantKind(t, e.unpublish(v, e.path("t")), fault.Busy)
-	// Another volume at the same path is also locked out.
-	w := e.nfs("pvc-2")
-	r := w.stageRequest()
-	r.StagingPath = v.staging
-	wantKind(t, e.stage(r), fault.Busy)
-	must(t, e.stage(w.stageRequest()))
-	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-	must(t, e.call(e.s.operations.Drain)) // the rollback continues after the call returns
-	must(t, e.unstage(w, w.staging))
-	e.wantClean()
+		must(t, e.stage(w.stageRequest()))
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+		must(t, e.call(e.s.operations.Drain)) // the rollback continues after the call returns
+		must(t, e.unstage(w, w.staging))
+		e.wantClean()
+	})
 }
 
 // Mount flags may be sensitive and are not stored. A retry with different or reordered flags

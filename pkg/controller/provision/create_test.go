@@ -251,6 +251,7 @@ func TestCreateOutlivesItsCaller(t *testing.T) {
 		other := rig.Request("other", protocol)
 		close(slow)
 		rig.Must(t, e.Shutdown(t.Context()))
+		e.WantDatasets("v")
 		e.MustCreate(rig.Request("v", protocol))
 		e.MustCreate(other)
 		e.WantDatasets("other", "v")

@@ -218,8 +218,8 @@ func TestGuestLUNZeroTrap(t *testing.T) {
 		t.Fatalf("LUN %s", zero.lun)
 	}
 	must(t, writePattern(zero.dev(), 'z'), h.fs.Unlink(acl+"/lun_0/x"))
-	// The target now serves its read-only virtual LUN 0 (transport_lookup_cmd_lun), which does not fill the buffer of a read.
-	// The data is therefore arbitrary, and can even be that of the last write.
+	// The target now serves its virtual LUN 0, which refuses writes (transport_lookup_cmd_lun). A read succeeds without filling
+	// the buffer (RDF_NULLIO in rd_execute_rw), so it can return anything, even the data of the last write.
 	if _, err := readDirect(zero.dev()); err != nil {
 		t.Errorf("a read of a LUN 0 that was taken away fails with %v: the trap is gone", err)
 	}
