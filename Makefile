@@ -70,6 +70,11 @@ move: build ## Move a pool between two VMs while a third writes: TARN_MOVES (10)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/faults/machines
 
+.PHONY: failover
+failover: build ## Set up two hosts with DRBD and Pacemaker, and break them while a node writes (takes hours; SCENARIOS=LinkCut selects)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailover$$/($(SCENARIOS)|Records)' ./test/faults/machines
+
 .PHONY: bare
 bare: build ## Test nodes without shell tools: conformance, mount options and a pool move
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
@@ -87,7 +92,7 @@ faults: build unit-steps ## Run all fault injection tests; set TARN_SEED to repr
 	TARN_LONG=1 $(GO) test -race -count 1 -v -timeout 1h -run '^Test(Soak|Storm)$$' ./test/inprocess
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/cases ./test/faults/steps
 	TARN_TEST_FLAGS='-test.v -test.run=^TestC[0-9]' hack/guest-tests --long ./test/e2e
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^TestMove$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move|Failover)$$' ./test/faults/machines
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long

@@ -16,7 +16,11 @@ import (
 	"github.com/goreleaser/nfpm/v2/rpm"
 )
 
-const program = "/usr/bin/tarn"
+const (
+	program = "/usr/bin/tarn"
+	// agentDir is where Pacemaker finds the resource agents of the provider "tarn".
+	agentDir = "/usr/lib/ocf/resource.d/tarn"
+)
 
 // format describes a package format and the conventions of its distributions.
 type format struct {
@@ -108,6 +112,7 @@ func (r *release) packageFiles(f format) (files, error) {
 		content["/usr/share/"+path] = []byte(script + "\n")
 	}
 	for pattern, dir := range map[string]string{
+		"deploy/ocf/pool":          agentDir,
 		"deploy/package/tarn.yaml": "/etc/tarn",
 		"deploy/systemd/csi-*.env": "/etc/tarn",
 		"deploy/*/*.service":       "/usr/lib/systemd/system",
@@ -132,7 +137,7 @@ func install(content files, pattern, dir string) error {
 			return err
 		}
 		switch filepath.Ext(path) {
-		case ".service": // the units in the repository are for manual installations
+		case ".service", "": // the units and the agent in the repository are for manual installations
 			text = bytes.ReplaceAll(text, []byte("/usr/local/bin/tarn"), []byte(program))
 		case ".8":
 			path += ".gz"
@@ -148,7 +153,7 @@ func install(content files, pattern, dir string) error {
 // stage writes the files to disk, where nfpm reads them, and returns their entries.
 func (r *release) stage(content files) (nfpmfiles.Contents, error) {
 	var list nfpmfiles.Contents
-	dirs := []string{"/etc/tarn"}
+	dirs := []string{"/etc/tarn", agentDir}
 	for _, dir := range manualDirs {
 		dirs = append(dirs, filepath.Join(docDir, dir))
 	}
@@ -161,7 +166,7 @@ func (r *release) stage(content files) (nfpmfiles.Contents, error) {
 			Source: filepath.Join(r.work, fmt.Sprint("file-", i)), Destination: path,
 			FileInfo: &nfpmfiles.ContentFileInfo{Mode: 0o644, MTime: r.time},
 		}
-		if path == program {
+		if path == program || filepath.Dir(path) == agentDir {
 			entry.FileInfo.Mode = 0o755
 		}
 		if strings.HasPrefix(path, "/etc/") {

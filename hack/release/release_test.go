@@ -48,6 +48,12 @@ func TestRelease(t *testing.T) {
 		mustRun(t, "lintian", "--fail-on", "error", "--suppress-tags", "statically-linked-binary", deb)
 	})
 	mustRun(t, "gzip", "--test", unpacked+"/usr/share/man/man5/tarn.yaml.5.gz")
+	t.Run("agent", func(t *testing.T) {
+		agent := unpacked + agentDir + "/pool"
+		if info, err := os.Stat(agent); err != nil || info.Mode().Perm() != 0o755 || !strings.Contains(mustRead(t, agent), "exec "+program+" ha agent") {
+			t.Errorf("the resource agent cannot run the package's program: %v, %v", info, err)
+		}
+	})
 	t.Run("links", func(t *testing.T) { checkLinks(t, unpacked+docDir) })
 	t.Run("licenses", func(t *testing.T) { checkLicenses(t, prefix) })
 	t.Run("notices", func(t *testing.T) {

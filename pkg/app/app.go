@@ -229,6 +229,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		handleTrash(&commands, volumes)
 		handleRollback(&commands, volumes)
 		handleDrains(&commands, volumes, hosted)
+		handleService(&commands, volumes)
 		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
 	d.work.Go(func() error { d.serveSummary(background); return nil })

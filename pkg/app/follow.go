@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/follow"
+	"github.com/tarn-csi/tarn/pkg/node/reconnect"
 )
 
 // following keeps a node's volumes connected when their pool moves to another storage host.
@@ -65,10 +66,14 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 	f.table.IsStaged = n.IsStaged
 	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
 	work.Go(func() error {
-		client.Follow(ctx, options, func(ctx context.Context, answers []directory.Answer) error {
+		waker := reconnect.New(n.Staged().ContactNFS, f.log)
+		defer waker.Wait()
+		client.Follow(ctx, options, func(update context.Context, answers []directory.Answer) error {
+			err := f.table.Apply(update, answers)
+			waker.Update(ctx, f.table.Locations())
 			// The client sends an error to the directory as a rejection (an xDS NACK). This stops a
 			// drain before it disconnects a volume that cannot follow its pool.
-			return errors.Join(f.table.Apply(ctx, answers), n.CheckMovable(ctx, unservedPools(f.table.Locations())))
+			return errors.Join(err, n.CheckMovable(update, unservedPools(f.table.Locations())))
 		})
 		return nil
 	})

@@ -44,11 +44,7 @@ func (c *Config) Read(path string) error {
 // Parse is like Read, but takes the file's text. The path appears only in messages.
 func (c *Config) Parse(path, text string) error {
 	var r reader
-	root, err := parseDocument(text)
-	if err == nil && root != nil {
-		err = r.value("", root, reflect.ValueOf(c).Elem())
-	}
-	if err != nil {
+	if err := r.document(text, c); err != nil {
 		return fault.New(fault.Invalid, "%s: %w", path, err)
 	}
 	for _, w := range r.warnings {
@@ -57,6 +53,10 @@ func (c *Config) Parse(path, text string) error {
 	c.normalize()
 	return nil
 }
+
+// Decode reads another YAML file of Tarn into a pointer to a struct. It accepts the same spellings
+// as Parse, and has the same limits and messages.
+func Decode(text string, to any) error { return new(reader).document(text, to) }
 
 // parseDocument parses the text as a single YAML document. It skips empty documents, and
 // returns nil if all documents are empty.
@@ -116,10 +116,18 @@ func checkKeys(n *yaml.Node) error {
 	return nil
 }
 
-// reader copies a YAML tree into the fields of a Config.
+// reader copies a YAML tree into the fields of a struct.
 type reader struct {
 	warnings []string
 	values   int
+}
+
+func (r *reader) document(text string, to any) error {
+	root, err := parseDocument(text)
+	if err != nil || root == nil {
+		return err
+	}
+	return r.value("", root, reflect.ValueOf(to).Elem())
 }
 
 func (r *reader) value(key string, n *yaml.Node, to reflect.Value) error {

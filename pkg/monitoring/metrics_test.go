@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
@@ -60,7 +61,8 @@ func host() Sources {
 		DirectoryServer: func() directory.Answer {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
-		Trims: func() trim.Stats { return trim.Stats{Trimmed: 5, Failed: 2, Bytes: 4096} },
+		Failover: func() (ha.State, error) { return redundant(), nil },
+		Trims:    func() trim.Stats { return trim.Stats{Trimmed: 5, Failed: 2, Bytes: 4096} },
 		NodeStats: func() sweep.Stats {
 			return sweep.Stats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
 		},
@@ -189,7 +191,7 @@ func TestStateMetrics(t *testing.T) {
 
 func TestANodeHasNoPools(t *testing.T) {
 	s := host()
-	s.LastReconcile, s.DirectoryServer = nil, nil
+	s.LastReconcile, s.DirectoryServer, s.Failover = nil, nil, nil
 	m := NewMetrics("")
 	m.Register(s)
 	for name := range samples(t, m) {

@@ -49,6 +49,9 @@ func (s Sources) problems(v pageView) []problem {
 	if err := s.Ready(); err != nil {
 		l.add(bad, "not ready", err)
 	}
+	if v.Failover != nil {
+		l.addFailover(v.Failover)
+	}
 	if v.Storage != nil {
 		l.addStorage(v.Storage)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -31,6 +32,9 @@ func TestTheHeaderShowsTheWorstState(t *testing.T) {
 				return directory.Locations{{Pool: pool, Protocol: volume.NFS}: {Status: status}, {Pool: pool, Protocol: volume.ISCSI}: {Status: status}}
 			}
 		}
+	}
+	failover := func(state ha.State, err error) func(hostState) {
+		return func(h hostState) { h.Failover = func() (ha.State, error) { return state, err } }
 	}
 	for _, c := range []struct {
 		level, text string
@@ -60,6 +64,10 @@ func TestTheHeaderShowsTheWorstState(t *testing.T) {
 		{bad, "1 operation overdue", func(h hostState) {
 			h.Operations["storage"] = func() []op.Running { return append(make([]op.Running, maxRunning), op.Running{Overdue: true}) }
 		}},
+		{"good", "healthy", failover(redundant(), nil)},
+		{fair, "pool tank not redundant", failover(ha.State{Pool: "tank", Copies: []ha.Copy{{Current: true}, {}}}, nil)},
+		{bad, "pool tank waits", failover(ha.State{Pool: "tank", Waiting: "the cause"}, nil)},
+		{fair, "failover state unknown", failover(ha.State{}, cause)},
 		{fair, "CSIDriver differs", func(h hostState) { h.CSIDriver = host().CSIDriver }},
 		{bad, "1 volume inaccessible and 1 more problem", func(h hostState) {
 			h.pool.State, h.data.Conditions = "DEGRADED", condition(volume.Inaccessible)
@@ -87,5 +95,17 @@ func TestThePageCountsInPlainWords(t *testing.T) {
 	mustSay(t, text, "1 check, 0 failed, 1 export repaired", "1 sweep,")
 	if word := regexp.MustCompile(`(?i)wanted|seen|reconcile`).FindString(text); word != "" {
 		t.Errorf("the page says %q", word)
+	}
+}
+
+func redundant() ha.State {
+	return ha.State{Pool: "tank", Host: "a", Active: "b", Copies: []ha.Copy{{Host: "a", Current: true, Text: "current"}, {Host: "b", Current: true, Text: "current"}}}
+}
+
+func TestThePageNamesTheActiveHost(t *testing.T) {
+	s := sources(pageSeen("data"))
+	s.Failover = func() (ha.State, error) { return redundant(), nil }
+	if text := open(t, s, "/").text("failover"); !regexp.MustCompile(`b is active.* a ?current ?b ?current`).MatchString(text) {
+		t.Errorf("the section is %q", text)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
@@ -45,6 +46,8 @@ type Sources struct {
 	Trims func() trim.Stats
 	// DirectoryServer returns the reports and the subscribers of this host's directory.
 	DirectoryServer func() directory.Answer
+	// Failover returns the state of the two hosts. It is nil without high availability.
+	Failover func() (ha.State, error)
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
 	// CSIDriver returns the fields of the cluster's CSIDriver object.

@@ -85,7 +85,7 @@ func (s stateCollector) Describe(to chan<- *prometheus.Desc) {
 func descs() []*prometheus.Desc {
 	return []*prometheus.Desc{
 		ready, healthy, csiDriverDiffers, childrenRunning, childOldest, operationsRunning, operationsOverdue, locksHeld, lockOldest,
-		directoryServed, directorySubscribers,
+		directoryServed, directorySubscribers, haActive, haCurrentCopies,
 		poolUsable, poolListed, poolUsed, poolAvailable, tombstones, volumes, volumeBytes, snapshots, conditions, exportsWanted, exportsSeen, exportsUnwanted, sessions,
 		trashVolumes, trashBytes, trashEvictions,
 		volumeReads, volumeWrites, volumeReadBytes, volumeWrittenBytes, volumeUsedBytes, volumeSnapshotBytes, volumesOmitted, volumesCurrent,
@@ -123,6 +123,9 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	if s.DirectoryServer != nil {
 		out.directoryServer(s.DirectoryServer())
+	}
+	if s.Failover != nil {
+		out.failover(s.Failover())
 	}
 	if s.KMS != nil {
 		out.plugins(s.KMS())

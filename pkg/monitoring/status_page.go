@@ -68,8 +68,9 @@ type pageView struct {
 	// Problems is sorted by severity. The header shows the first one.
 	Problems []problem
 
-	Storage *storageView
-	Sweeps  *sweep.Stats
+	Failover *failoverView
+	Storage  *storageView
+	Sweeps   *sweep.Stats
 	// Operations and Children list the running operations and child processes, up to maxRunning
 	// each. MoreOperations and MoreChildren are the numbers of entries that did not fit.
 	Operations                   []operation
@@ -165,6 +166,10 @@ func (s Sources) view(query url.Values, usage report.Usage) pageView {
 		if s.KMS != nil {
 			v.Storage.KMS = newKMSRows(s.KMS(), v.Storage.Pools)
 		}
+	}
+	if s.Failover != nil {
+		state, err := s.Failover()
+		v.Failover = &failoverView{state, err}
 	}
 	if s.NodeStats != nil {
 		stats := s.NodeStats()

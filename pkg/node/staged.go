@@ -70,6 +70,29 @@ func (v Staged) Devices(ctx context.Context) ([]tune.Device, error) {
 	return devices, nil
 }
 
+// ContactNFS sends a request through one NFS mount that follows a pool. All such mounts share one
+// client. It does nothing if the pool has no such mount.
+func (v Staged) ContactNFS(ctx context.Context, pool string) error {
+	stages, err := v.Stages()
+	if err != nil {
+		return err
+	}
+	mounts := sync.OnceValues(func() ([]mount.Info, error) { return v.s.mounter.Mounts(ctx) })
+	for _, stage := range stages {
+		if stage.Kind() == volume.Disk || stage.Target.Pool != pool {
+			continue
+		}
+		table, err := mounts()
+		if err != nil {
+			return err
+		}
+		if at := slices.IndexFunc(table, func(i mount.Info) bool { return v.s.isVolumeMount(i, stage) }); at >= 0 {
+			return v.s.host.Alive(ctx, table[at].Target)
+		}
+	}
+	return nil
+}
+
 func deviceOf(stage *record.Stage, major, minor int) tune.Device {
 	return tune.Device{VolumeID: stage.VolumeID, Kind: stage.Kind(), Major: major, Minor: minor}
 }

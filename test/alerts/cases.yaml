@@ -50,3 +50,13 @@ tests:
             exp_annotations:
               summary: Pool fast on a will be full within four days
               description: 1.045GiB are free. `tarn top --sort written` shows who writes, and `tarn volumes --sort used` shows the largest volumes.
+  - name: a short resynchronization raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'tarn_ha_current_copies{instance="alone", zpool="tank"}', values: 2 1+0x14}
+      - {series: 'tarn_ha_current_copies{instance="rebooted", zpool="tank"}', values: 2 1+0x5 2+0x8}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="TarnPoolNotRedundant", instance="alone"}', value: 1}]

@@ -40,13 +40,13 @@ func tools() map[string]func(*reader, []string) error {
 		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint", "get", "push"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
 			"rollback", "version", "promote"),
-		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set"),
+		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set", "upgrade"),
 		"systemctl":   verbs("start", "stop", "restart", "enable", "reenable", "disable", "status", "daemon-reload", "edit", "cat", "is-active"),
-		"apt":         verbs("install", "update", "remove", "purge"),
+		"apt":         verbs("install", "update", "full-upgrade", "remove", "purge"),
 		"apt-get":     verbs("install", "update"),
 		"exportfs":    flags("-v", "-ra", "-r", "-o", "-u"),
 		"iscsiadm":    flags("-m", "-P"),
-		"journalctl":  flags("-u", "-f", "-n", "-b", "--since", "-k"),
+		"journalctl":  flags("-u", "-t", "-f", "-n", "-b", "--since", "-k"),
 		"skopeo":      verbs("copy"),
 		"umask":       nil,
 		"tail":        flags("-n"),
@@ -83,6 +83,15 @@ func tools() map[string]func(*reader, []string) error {
 		"targetcli":  nil,
 		"xfs_repair": nil,
 		"e2fsck":     nil,
+		"tar":        flags("-C", "-c", "-x"),
+		"reboot":     nil,
+
+		"sbd":           verbs("test-watchdog"),
+		"drbdadm":       verbs("resize", "primary", "connect", "disconnect"),
+		"cibadmin":      flags("--delete-all", "--force", "--xpath"),
+		"crm_attribute": flags("--name", "--update", "--delete"),
+		"crm_resource":  flags("--cleanup", "--show-metadata"),
+		"crm_standby":   flags("--update"),
 	}
 }
 
@@ -235,6 +244,9 @@ func TestEveryCommandIsKnown(t *testing.T) {
 				}
 				if dir, ok := strings.CutPrefix(strings.Join(c.Argv, " "), "tarn cert --dir "); ok {
 					r.written[dir+"/host"], r.written[dir+"/node"] = true, true
+				}
+				if c.Argv[0] == "scp" && len(c.Argv) == 4 { // scp -r HOST:DIRECTORY TARGET
+					r.written[c.Argv[3]+"/"+filepath.Base(c.Argv[2])] = true
 				}
 				r.written[c.Writes] = true
 				if at := slices.Index(c.Argv, "--output"); at > 0 && slices.Contains(c.Argv, "key") {

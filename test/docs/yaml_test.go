@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -53,6 +54,10 @@ func TestEveryYAMLBlockIsValid(t *testing.T) {
 func judge(t *testing.T, text string) error {
 	if strings.Contains(text, "kind:") {
 		return object(text)
+	}
+	if strings.Contains(text, "witness:") {
+		_, err := ha.Parse(text)
+		return err
 	}
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -22,18 +22,19 @@ const (
 // import only packages of later rows.
 var layers = [][]string{
 	{"cmd/tarn"},
-	{"pkg/command/demo", "pkg/command/setup"},
-	{"pkg/app", "pkg/command/bugreport", "pkg/command/check"},
+	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
+	{"pkg/app", "pkg/command/bugreport", "pkg/command/check", "pkg/command/hastatus"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/monitoring"},
+	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/ha/agent", "pkg/monitoring"},
+	{"pkg/ha", "pkg/ha/fence"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
-	{"pkg/csi/page", "pkg/directory/wire", "proto/csi/v0"},
+	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/pacemaker", "proto/csi/v0"},
 
 	// Services, which hold the policy.
 	{"pkg/ephemeral"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
-	{"pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
+	{"pkg/node/reconnect", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
 	{"pkg/node/record"},
 
 	// The parts of the controller.

@@ -1,12 +1,6 @@
 package nfs
 
-import (
-	"runtime"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/tarn-csi/tarn/pkg/base/fault"
-)
+import "github.com/tarn-csi/tarn/pkg/base/run"
 
 // WithOwnClient calls f on a thread that has the given host name. Child processes inherit the
 // name, so their mounts use an NFS client of their own.
@@ -15,19 +9,4 @@ import (
 // the first client's server address (nfs41_walk_client_list). The server chooses the ID based
 // on the client's owner string. The kernel builds that string once, from the host name of the
 // mounting process (nfs4_init_uniform_client_string).
-func WithOwnClient(hostName string, f func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so that Go does not reuse the thread
-		err := unix.Unshare(unix.CLONE_NEWUTS)
-		if err == nil {
-			err = unix.Sethostname([]byte(hostName))
-		}
-		if err != nil {
-			done <- fault.New(fault.Precondition, "cannot give the NFS client its own host name: %w: allow UTS namespaces, under systemd with RestrictNamespaces=uts", err)
-			return
-		}
-		done <- f()
-	}()
-	return <-done
-}
+func WithOwnClient(hostName string, f func() error) error { return run.WithHostName(hostName, f) }

@@ -212,7 +212,7 @@ func (c *Checker) storageProbes() []probe {
 	if c.cfg.UsesCredentials() {
 		list = append(list, probe{"chap", c.chap})
 	}
-	return list
+	return append(list, c.failoverProbes()...)
 }
 
 // nodeProbes returns the checks for the node service.

@@ -97,7 +97,11 @@ func (c *Checker) absentPool(p config.Pool) (_ Finding, absent bool) {
 			return ok("pool "+p.Name, "is served by %s; this host stands by", l.Report.Host), true
 		}
 	}
-	return warn("pool "+p.Name, "run `zpool import "+zpoolOf(p)+"` on one host", "is not imported here, and no other host reports that it serves the pool"), true
+	advice := "run `zpool import " + zpoolOf(p) + "` on one host"
+	if c.cluster() != nil {
+		advice = "see `tarn ha status`, and never import the pool yourself"
+	}
+	return warn("pool "+p.Name, advice, "is not imported here, and no other host reports that it serves the pool"), true
 }
 
 // movable checks that an imported pool can move safely. The pool should have multihost=on, and
@@ -110,7 +114,9 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 		add(warn("move of pool "+p.Name, "set chap: derived, or copy "+filepath.Join(c.cfg.StateDir, "chap")+" to the other host before each import",
 			"the passwords of chap: secrets are stored on this host and do not move with the pool"))
 	}
-	if !c.isFirstInZpool(p) {
+	// DRBD already refuses a second writer, and multihost would slow down each failover.
+	cluster := c.cluster()
+	if !c.isFirstInZpool(p) || cluster != nil && !cluster.SharedDisks {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)

@@ -38,6 +38,10 @@ type nfsChecks struct{ c *Checker }
 
 func (n nfsChecks) storageProbes() []probe {
 	c := n.c
+	if c.nfsStandsBy() {
+		standby := func() Finding { return ok("nfs server", "stopped, because it runs only on the active host") }
+		return append(c.tools("exportfs"), c.modules("nfs server module", "nfsd"), c.simpleProbe("nfs server", standby))
+	}
 	return append(c.tools("exportfs"),
 		c.modules("nfs server module", "nfsd"),
 		c.simpleProbe("nfs server", c.nfsServer),
@@ -58,7 +62,10 @@ func (n nfsChecks) nodeProbes() []probe {
 
 func (nfsChecks) port(config.Pool) uint16 { return volume.DefaultNFSPort }
 
-func (nfsChecks) refused(name string) Finding {
+func (n nfsChecks) refused(name string) Finding {
+	if n.c.nfsStandsBy() {
+		return ok(name, "connection refused, which is normal on the standby host")
+	}
 	return fail(name, "start nfs-server on the storage host", "connection refused")
 }
 

@@ -2,6 +2,7 @@
 //
 //   - [Mover] drains a ZFS pool for `zpool export`, and reports all pools to the directory.
 //   - [DrainRequest] and [DrainResult] are the argument and the result of [Mover.Drain].
+//   - [Service] tells the resource agent of Pacemaker whether this host serves a ZFS pool.
 //   - [Followers] are the nodes that must hold their I/O before the exports are removed.
 //
 // The package has no state. Each pool's [pool.ImportState] records the drain.

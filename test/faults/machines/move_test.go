@@ -3,9 +3,7 @@
 package machines
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,10 +29,7 @@ type moveTest struct {
 // TestMove moves a pool between two storage hosts while a node writes to it. TARN_MOVES is the
 // number of planned moves, and also the number of power losses.
 func TestMove(t *testing.T) {
-	moves, err := strconv.Atoi(cmp.Or(os.Getenv("TARN_MOVES"), "10"))
-	if err != nil || moves < 1 {
-		t.Fatalf("TARN_MOVES is %q: set it to a positive number", os.Getenv("TARN_MOVES"))
-	}
+	moves := numberFrom(t, "TARN_MOVES", "10")
 	m := &moveTest{trio: newTrio(t), moves: moves}
 	for _, part := range []struct {
 		name string
@@ -102,7 +97,7 @@ func (m *moveTest) bootStandby() {
 
 // mountsAndDisks returns the mount IDs, devices and options of the volumes, and their sessions.
 func (m *moveTest) mountsAndDisks() string {
-	return m.node.sh("grep -E ' /mnt/(nfs|ext4|xfs|block)/' /proc/self/mountinfo; echo /sys/class/iscsi_session/*/device/target*/*/block/*")
+	return m.node.sh("grep -E ' /mnt/(nfs|ext4|xfs|block|encrypted)/' /proc/self/mountinfo; echo /sys/class/iscsi_session/*/device/target*/*/block/*")
 }
 
 // undisturbed expects that all writers continue on the same mounts and disks.

@@ -180,12 +180,14 @@ type usedVolume struct {
 }
 
 // use creates a volume, publishes it on the node and starts its writer. The kind is "nfs",
-// "block" or a filesystem type.
+// "block", "encrypted" or a filesystem type.
 func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 	m.t.Helper()
 	v := usedVolume{volume: &volume{on: on, name: name, id: pool + "/" + name}, capability: capability, path: "/mnt/" + name + "/target/log"}
-	protocol := "iscsi"
+	protocol, more := "iscsi", ""
 	switch kind {
+	case "encrypted":
+		more = `,"encryption":"on"`
 	case "nfs":
 		protocol = kind
 	case "block":
@@ -194,7 +196,7 @@ func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 		v.capability = strings.Replace(capability, "{}", fmt.Sprintf(`{"fs_type":%q}`, kind), 1)
 	}
 	on.call("csi.v1.Controller/CreateVolume", fmt.Sprintf(
-		`{"name":%q,"capacity_range":{"required_bytes":%d},"volume_capabilities":[%s],"parameters":{"protocol":%q,"pool":%q}}`, name, 384<<20, v.capability, protocol, pool))
+		`{"name":%q,"capacity_range":{"required_bytes":%d},"volume_capabilities":[%s],"parameters":{"protocol":%q,"pool":%q%s}}`, name, 384<<20, v.capability, protocol, pool, more))
 	if kind == "xfs" {
 		// The default log has 64 MiB. A starved host that zeroes so much misses the initiator's
 		// pings, and the node starts over forever. The variables permit a smaller log.

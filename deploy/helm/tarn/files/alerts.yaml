@@ -169,6 +169,13 @@ groups:
         annotations:
           summary: No storage host serves pool {{ $labels.pool }}
           description: I/O waits, and iSCSI volumes fail after directory.iscsiOutage. Import the pool on a storage host.
+      - alert: TarnPoolNotRedundant
+        expr: tarn_ha_current_copies < 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} knows of fewer than two current copies of pool {{ $labels.zpool }}'
+          description: The pool cannot fail over. Run `tarn ha status`, and do not stop the active host.
       - alert: TarnPoolNotReported
         # The second metric exists only for pools that the node uses.
         expr: max by (instance, pool) (tarn_node_pool_location{status="unknown"}) > 0 and on (instance, pool) tarn_node_volumes_direct

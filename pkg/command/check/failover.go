@@ -1,0 +1,184 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+)
+
+const repeatSetup = "run `tarn ha setup` again"
+
+// cluster returns the cluster of a storage host with high availability, or nil. failoverProbes
+// reports a description that cannot be read.
+func (c *Checker) cluster() *ha.Cluster {
+	if !c.cfg.HasMovablePools() {
+		return nil
+	}
+	cluster, _ := ha.Read(c.host.path(ha.File))
+	return cluster
+}
+
+// nfsStandsBy reports whether the NFS server is stopped on purpose, because the other host is active.
+func (c *Checker) nfsStandsBy() bool {
+	cluster := c.cluster()
+	return cluster != nil && cluster.ManagesNFS(c.cfg) && !ha.HasPool(os.DirFS(c.host.root), cluster.Pool)
+}
+
+// failoverProbes returns the checks for high availability. Without its file, there are none.
+func (c *Checker) failoverProbes() []probe {
+	if !c.cfg.HasMovablePools() {
+		return nil
+	}
+	cluster, err := ha.Read(c.host.path(ha.File))
+	if err != nil {
+		return []probe{c.simpleProbe("ha", func() Finding { return fail("ha", "correct the file", "%v", err) })}
+	}
+	if cluster == nil {
+		return nil
+	}
+	list := []probe{
+		{"ha cluster", func(ctx context.Context, add func(...Finding)) { c.pacemaker(ctx, cluster, add) }},
+		{"ha witness", func(ctx context.Context, add func(...Finding)) { add(c.witness(ctx, cluster)) }},
+		c.simpleProbe("ha boot", func() Finding { return c.bootImport(cluster.Pool) }),
+		{"ha keys", func(ctx context.Context, add func(...Finding)) { add(c.independentKeys(ctx, cluster.Pool)) }},
+	}
+	if !cluster.SharedDisks {
+		list = append(list,
+			probe{"ha replication", func(ctx context.Context, add func(...Finding)) { add(c.replication(ctx, cluster)) }},
+			c.simpleProbe("ha copies", func() Finding { return c.copies(cluster) }))
+	}
+	return list
+}
+
+func (c *Checker) output(ctx context.Context, tool string, args ...string) (string, error) {
+	out, err := c.run.Run(ctx, run.Cmd{Tool: tool, Args: args})
+	return string(out), err
+}
+
+// pacemaker checks that Pacemaker fences, and that it can run the pool on both hosts.
+func (c *Checker) pacemaker(ctx context.Context, cluster *ha.Cluster, add func(...Finding)) {
+	const what = "ha cluster"
+	client := pacemaker.Client{Runner: c.run}
+	status, err := client.Status(ctx)
+	var properties map[string]string
+	if err == nil {
+		properties, err = client.Properties(ctx)
+	}
+	if err != nil {
+		add(fail(what, "systemctl start pacemaker", "%v", err))
+		return
+	}
+	first, second := status.Obstacle(cluster.Hosts[0].Name), status.Obstacle(cluster.Hosts[1].Name)
+	switch {
+	case first != "" && second != "":
+		add(fail(what, "see `tarn ha status`", "neither host can get the pool: %s", first))
+	case first+second != "":
+		add(warn(what, "see `tarn ha status`", "the pool cannot fail over: %s", first+second))
+	default:
+		add(ok(what, "both hosts can serve the pool"))
+	}
+	selfFence := duration(properties["stonith-watchdog-timeout"], time.Second, 0)
+	add(c.fencing(cluster, status, selfFence > 0))
+	if selfFence > 0 {
+		add(c.timeoutOrder(ctx, selfFence, duration(properties["stonith-timeout"], time.Second, time.Minute)))
+	}
+}
+
+func (c *Checker) fencing(cluster *ha.Cluster, status pacemaker.Status, byWatchdog bool) Finding {
+	const what = "ha fencing"
+	identity, _ := c.host.read("sys/class/watchdog/watchdog0/identity") // not all kernels have this file
+	switch {
+	case !status.Options.Fencing:
+		return fail(what, repeatSetup, "stonith-enabled is false, so both hosts can become active")
+	case status.Options.QuorumPolicy == "ignore":
+		return fail(what, repeatSetup, "no-quorum-policy is ignore, so a host that is cut off can become active")
+	case byWatchdog && len(c.host.processes("sbd")) == 0:
+		return fail(what, "see `systemctl status sbd`", "Pacemaker relies on the watchdog, but SBD does not run")
+	case status.HasFenceDevice():
+		return ok(what, "by a fence device")
+	case !byWatchdog:
+		return fail(what, "add your fence device to Pacemaker, or set a watchdog in "+ha.File, "there is neither a watchdog nor a fence device")
+	case cluster.Watchdog == ha.Softdog || identity == "Software Watchdog":
+		return warn(what, "use the watchdog of the hardware or the hypervisor", "by softdog, which cannot reset a host whose kernel hangs")
+	}
+	return ok(what, "by the watchdog")
+}
+
+// duration parses a timeout of Pacemaker, corosync or SBD. A bare number counts units.
+func duration(text string, unit, byDefault time.Duration) time.Duration {
+	if n, isNumber := input.Int(text); isNumber {
+		return time.Duration(n) * unit
+	}
+	if d, valid := input.Duration(strings.Replace(text, "min", "m", 1)); valid {
+		return d
+	}
+	return byDefault
+}
+
+// find returns the first group of the last match, or "".
+func find(pattern, text string) string {
+	all := regexp.MustCompile("(?m)"+pattern).FindAllStringSubmatch(text, -1)
+	if len(all) == 0 {
+		return ""
+	}
+	return all[len(all)-1][1]
+}
+
+// timeoutOrder checks the order that ha.Timeouts explains. The defaults are those of each program.
+func (c *Checker) timeoutOrder(ctx context.Context, selfFence, fence time.Duration) Finding {
+	const what = "ha timeouts"
+	corosync, err := c.output(ctx, "corosync-cmapctl", "quorum.device")
+	if err != nil {
+		return fail(what, "systemctl start corosync", "%v", err)
+	}
+	sbd, err := c.host.read("etc/sysconfig/sbd")
+	if err != nil {
+		sbd, err = c.host.read("etc/default/sbd")
+	}
+	if err != nil {
+		return fail(what, repeatSetup, "%v", err)
+	}
+	order := []struct {
+		name  string
+		value time.Duration
+	}{
+		{"the witness's timeout", duration(find(`^quorum.device.timeout \S+ = (\d+)`, corosync), time.Millisecond, 10*time.Second)},
+		{"its sync_timeout", duration(find(`^quorum.device.sync_timeout \S+ = (\d+)`, corosync), time.Millisecond, 30*time.Second)},
+		{"SBD_WATCHDOG_TIMEOUT", duration(find(`^SBD_WATCHDOG_TIMEOUT="?(\d+)`, sbd), time.Second, 5*time.Second)},
+		{"stonith-watchdog-timeout", selfFence},
+		{"stonith-timeout", fence},
+	}
+	var list []string
+	for i, t := range order {
+		if list = append(list, fmt.Sprintf("%s (%s)", t.name, t.value)); i > 0 && t.value <= order[i-1].value {
+			return fail(what, repeatSetup, "%s must be longer than %s", list[i], list[i-1])
+		}
+	}
+	return ok(what, "ascending: %s", strings.Join(list, ", "))
+}
+
+// witness checks that the cluster has a third vote (corosync-quorumtool(8)).
+func (c *Checker) witness(ctx context.Context, cluster *ha.Cluster) Finding {
+	const what = "ha witness"
+	out, err := c.output(ctx, "corosync-quorumtool", "-s") // it fails without quorum, but prints the votes
+	expected, _ := input.Int(find(`^Expected votes:\s+(\d+)`, out))
+	votes, _ := input.Int(find(`^\s*0\s+(\d+)\s+Qdevice`, out))
+	switch {
+	case expected == 0:
+		return fail(what, "systemctl start corosync", "cannot read the votes: %v", err)
+	case expected < 3:
+		return fail(what, repeatSetup, "the cluster has only %d votes, so a host cannot tell its own failure from that of the other", expected)
+	case votes == 0:
+		return fail(what, "start corosync-qnetd on "+cluster.Witness+" and corosync-qdevice here, and check the firewall for 5403/tcp",
+			"gives no vote, so the loss of either host stops the pool")
+	}
+	return ok(what, "%s gives the third vote", cluster.Witness)
+}

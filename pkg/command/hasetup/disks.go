@@ -1,0 +1,120 @@
+package hasetup
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+)
+
+const (
+	// edgeBytes is the size of the regions at both ends of a disk that must be zero. Partition tables,
+	// filesystems, LUKS, LVM, MD RAID and ZFS all write to at least one of them.
+	edgeBytes = 1 << 20
+	// minDiskBytes leaves room for ZFS's smallest pool.
+	minDiskBytes = 128 << 20
+
+	// DRBD's superblock is the last whole block of a disk (struct meta_data_on_disk in
+	// drivers/block/drbd/drbd_main.c).
+	blockBytes, magicOffset  = 4096, 60
+	magicClean, magicUnclean = 0x8374026b, 0x8374026c
+)
+
+// content is what a disk holds.
+type content int
+
+const (
+	foreign content = iota
+	blank
+	replica
+)
+
+// examine reads both ends of a disk. It fails if the disk or one of its partitions is in use.
+func examine(path string) (c content, err error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|os.O_EXCL, 0)
+	if err != nil {
+		return foreign, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return foreign, err
+	}
+	if size < minDiskBytes {
+		return foreign, fmt.Errorf("%s is smaller than %d MiB", path, minDiskBytes>>20)
+	}
+	head, tail := make([]byte, edgeBytes), make([]byte, edgeBytes+size%blockBytes)
+	_, headErr := f.ReadAt(head, 0)
+	_, tailErr := f.ReadAt(tail, size-int64(len(tail)))
+	switch magic := binary.BigEndian.Uint32(tail[edgeBytes-blockBytes+magicOffset:]); {
+	case headErr != nil || tailErr != nil:
+		return foreign, errors.Join(headErr, tailErr)
+	case magic == magicClean || magic == magicUnclean:
+		return replica, nil
+	case len(bytes.Trim(head, "\x00"))+len(bytes.Trim(tail, "\x00")) == 0:
+		return blank, nil
+	}
+	return foreign, nil
+}
+
+// diskSteps returns a step for each blank disk. It refuses a disk that holds anything but a replica
+// of this cluster.
+func (s *setup) diskSteps() ([]step, error) {
+	if s.SharedDisks {
+		return nil, nil
+	}
+	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
+	if err != nil {
+		return nil, err
+	}
+	var steps []step
+	var seen []os.FileInfo
+	for i, disk := range s.Self.Disks {
+		info, err := os.Stat(s.path(disk))
+		if err != nil {
+			return nil, fmt.Errorf("cannot find the disk: %w: see `ls -l /dev/disk/by-id`", err)
+		}
+		if slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
+			return nil, fmt.Errorf("%s is another name of an earlier disk: list each disk once", disk)
+		}
+		seen = append(seen, info)
+		isConfigured := s.exists(s.drbdFile())
+		if state := volumes[i].Disk; state != drbd.Down && !isConfigured {
+			return nil, fmt.Errorf("another DRBD resource uses %s: use a host without DRBD", drbd.Devices(s.Volumes())[i])
+		} else if state != drbd.Down && state != drbd.Diskless {
+			continue
+		}
+		switch found, err := examine(s.path(disk)); {
+		case err != nil:
+			return nil, fmt.Errorf("cannot use the disk: %w", err)
+		case found == blank:
+			steps = append(steps, step{"Create DRBD's metadata on the empty disk " + disk + ".", func(ctx context.Context) error { return s.createReplica(ctx, i) }})
+		case found == foreign || !isConfigured:
+			return nil, fmt.Errorf("%[1]s holds data: choose an empty disk, or erase this one with `blkdiscard --force --zeroout %[1]s` if you are sure", disk)
+		}
+	}
+	return steps, nil
+}
+
+// createReplica examines the disk again, because the user may have hesitated for a long time.
+func (s *setup) createReplica(ctx context.Context, volume int) error {
+	disk, name := s.Self.Disks[volume], fmt.Sprint(s.Pool, "/", volume)
+	if found, err := examine(s.path(disk)); err != nil || found != blank {
+		return errors.Join(fmt.Errorf("%s is no longer empty", disk), err)
+	}
+	if err := s.do(ctx, "drbdadm", "create-md", name); err != nil {
+		return err
+	}
+	// A running DRBD has detached the failed disk that this one replaces.
+	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
+	if err != nil || volumes[volume].Disk != drbd.Diskless {
+		return err
+	}
+	return s.do(ctx, "drbdadm", "attach", name)
+}

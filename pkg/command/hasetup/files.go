@@ -1,0 +1,151 @@
+package hasetup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/ha"
+)
+
+const (
+	header       = "# Written by `tarn ha setup` from " + ha.File + ", and replaced when it runs again.\n"
+	corosyncFile = "/etc/corosync/corosync.conf"
+	cibDir       = "/var/lib/pacemaker/cib"
+)
+
+// file is a file that the setup owns.
+type file struct {
+	path, template string
+	// wanted is false if the file must not exist.
+	wanted bool
+}
+
+func dropIn(unit string, wanted bool) file {
+	return file{"/etc/systemd/system/" + unit + ".d/tarn.conf", unit, wanted}
+}
+
+func (s *setup) drbdFile() string { return "/etc/drbd.d/tarn-" + s.Pool + ".res" }
+
+// files returns corosync's file last, because that file marks the host as a member.
+func (s *setup) files() []file {
+	sbd := "/etc/default/sbd"
+	if s.exists("/etc/sysconfig/sbd") {
+		sbd = "/etc/sysconfig/sbd"
+	}
+	return []file{
+		{s.drbdFile(), "drbd.res", !s.SharedDisks},
+		{sbd, "sbd", s.WatchdogDevice() != ""},
+		{"/etc/udev/rules.d/60-tarn-softdog.rules", "softdog.rules", s.Watchdog == ha.Softdog},
+		dropIn("sbd.service", s.Watchdog == ha.Softdog),
+		dropIn("corosync.service", s.WatchdogDevice() != ""),
+		dropIn("pacemaker.service", true),
+		dropIn("nfs-server.service", s.ManagesNFS),
+		dropIn("nfsdcld.service", s.ManagesNFS),
+		{corosyncFile, "corosync.conf", true},
+	}
+}
+
+func readIfExists(path string) (string, error) {
+	raw, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return string(raw), err
+}
+
+func (s *setup) write(name, text string, mode fs.FileMode) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(s.path(name)), 0o755), atomicfile.Replace(s.path(name), []byte(text), mode))
+}
+
+// isMember reports whether an earlier run has written corosync's configuration.
+func (s *setup) isMember() bool {
+	text, err := readIfExists(s.path(corosyncFile))
+	return err == nil && strings.HasPrefix(text, header) // fileSteps reports the error
+}
+
+// isRunning reports whether this host takes part in the cluster now.
+func (s *setup) isRunning(ctx context.Context) bool {
+	return s.isMember() && s.do(ctx, "systemctl", "is-active", "--quiet", "corosync") == nil
+}
+
+// fileSteps returns the steps that bring the files up to date.
+func (s *setup) fileSteps(ctx context.Context) ([]step, error) {
+	var steps []step
+	var changed []string
+	for _, f := range s.files() {
+		old, err := readIfExists(s.path(f.path))
+		if err != nil {
+			return nil, err
+		}
+		text, err := s.render(f.template)
+		if err != nil {
+			return nil, err
+		}
+		mode := fs.FileMode(0o644)
+		if f.path == s.drbdFile() {
+			mode = 0o600 // it has the secret
+			if err := s.checkSameVolumes(old); err != nil {
+				return nil, err
+			}
+		}
+		switch {
+		case f.wanted && old != header+text:
+			steps = append(steps, step{"Write " + f.path + ".", func(context.Context) error { return s.write(f.path, header+text, mode) }})
+		case !f.wanted && strings.HasPrefix(old, header):
+			steps = append(steps, step{"Remove " + f.path + ".", func(context.Context) error { return atomicfile.Remove(s.path(f.path)) }})
+		default:
+			continue
+		}
+		changed = append(changed, f.path)
+	}
+	if !s.isMember() {
+		first, err := s.replaceSampleCluster()
+		return append(first, steps...), err
+	}
+	// DRBD reads the names of the disks only when it attaches them.
+	changed = slices.DeleteFunc(changed, func(path string) bool { return path == s.drbdFile() })
+	if len(changed) > 0 && s.isRunning(ctx) {
+		return nil, fmt.Errorf("cannot change %s while the cluster runs, because the hosts would disagree: run `systemctl stop corosync` on both hosts, and then repeat the setup on both",
+			strings.Join(changed, ", "))
+	}
+	return steps, nil
+}
+
+func (s *setup) checkSameVolumes(old string) error {
+	if n := strings.Count(old, "meta-disk") / 2; old != "" && n != s.Volumes() {
+		return fmt.Errorf("the pool was set up with %d disks on each host, and their number cannot change: to grow the pool, replace its disks with larger ones", n)
+	}
+	return nil
+}
+
+var ringAddress = regexp.MustCompile(`(?m)^\s*(?:ring\d_addr|bindnetaddr):\s*(\S+)`)
+
+// replaceSampleCluster returns the steps that end the cluster of one node, which Debian's packages
+// start. It refuses any other cluster.
+func (s *setup) replaceSampleCluster() ([]step, error) {
+	corosync, corosyncErr := readIfExists(s.path(corosyncFile))
+	cib, cibErr := readIfExists(s.path(cibDir + "/cib.xml"))
+	if err := errors.Join(corosyncErr, cibErr); err != nil {
+		return nil, err
+	}
+	isRemote := func(match []string) bool { return match[1] != "127.0.0.1" }
+	if slices.ContainsFunc(ringAddress.FindAllStringSubmatch(corosync, -1), isRemote) || strings.Contains(cib, "<primitive") {
+		return nil, fmt.Errorf("this host belongs to another cluster, as %s or %s shows: use a host without a cluster, or add ocf:tarn:pool to that cluster by hand", corosyncFile, cibDir)
+	}
+	steps := []step{s.command("systemctl", "stop", "pacemaker", "corosync"), {"Remove Pacemaker's empty configuration from " + cibDir + ".", func(context.Context) error {
+		files, err := filepath.Glob(s.path(cibDir + "/cib*"))
+		for _, f := range files {
+			err = errors.Join(err, os.Remove(f))
+		}
+		return err
+	}}}
+	return steps, nil
+}

@@ -1,0 +1,85 @@
+package hasetup
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/ha"
+)
+
+const (
+	clusterKeyFile = "/etc/corosync/authkey"
+	// clusterKeyBytes is the default of corosync-keygen(8).
+	clusterKeyBytes = 256
+)
+
+// keySteps returns the steps that create the missing keys. Only the first host of a new cluster
+// creates keys, because both hosts need the same. It also sets Secret.
+func (s *setup) keySteps(ctx context.Context) ([]step, error) {
+	clusterKey, err := readIfExists(s.path(clusterKeyFile))
+	if err != nil {
+		return nil, err
+	}
+	var steps []step
+	var missing []string
+	add := func(file, text string, create func() error) {
+		if !s.exists(file) {
+			missing = append(missing, file)
+			steps = append(steps, step{text, func(context.Context) error { return create() }})
+		}
+	}
+	if clusterKey == "" {
+		key := make([]byte, clusterKeyBytes)
+		if _, err := rand.Read(key); err != nil {
+			return nil, err
+		}
+		clusterKey = string(key)
+	}
+	add(clusterKeyFile, "Create corosync's key "+clusterKeyFile+".", func() error {
+		return errors.Join(os.MkdirAll(filepath.Dir(s.path(clusterKeyFile)), 0o755), atomicfile.Create(s.path(clusterKeyFile), []byte(clusterKey), 0o400))
+	})
+	add(s.cfg.MasterKeyFile, "Create the master key "+s.cfg.MasterKeyFile+". Back up this file.", func() error {
+		_, err := chap.CreateKey(s.path(s.cfg.MasterKeyFile))
+		return err
+	})
+	dir := filepath.Dir(s.cfg.Directory.CertDir)
+	add(filepath.Join(s.cfg.Directory.CertDir, certs.CertFile), "Create the directory's certificates in "+dir+".", func() error { return certs.Create(s.path(dir), nil) })
+	mac := hmac.New(sha256.New, []byte(clusterKey))
+	mac.Write([]byte("drbd"))
+	s.Secret = hex.EncodeToString(mac.Sum(nil)[:24]) // DRBD takes up to 63 characters
+
+	switch {
+	case len(missing) == 0:
+		return nil, nil
+	case s.SharedDisks && slices.Contains(missing, s.cfg.MasterKeyFile) && s.isFirst():
+		return nil, fmt.Errorf("the master key %s is missing: copy the key that the pool's volumes use, or run `tarn key --create` for a new pool", s.cfg.MasterKeyFile)
+	// Tarn also runs on the second host of shared disks that were moved by hand so far.
+	case !s.isFirst() || s.isMember() || !s.SharedDisks && s.answers(ctx, net.JoinHostPort(s.Peer.Address, strconv.Itoa(config.DefaultDirectoryPort))):
+		return nil, fmt.Errorf("both hosts need the same keys, and these are missing here: %s: on %s, run `%s`", strings.Join(missing, ", "), s.Peer.Name, s.copyCommand(s.Self))
+	}
+	return steps, nil
+}
+
+// copyCommand returns the shell command that sends the shared files to a host.
+func (s *setup) copyCommand(to ha.Host) string {
+	var files []string
+	for _, file := range []string{ha.File, config.DefaultFile, clusterKeyFile, s.cfg.MasterKeyFile, s.cfg.Directory.CertDir} {
+		files = append(files, strings.TrimPrefix(file, "/"))
+	}
+	return fmt.Sprintf("tar -C / -c %s | ssh %s tar -C / -x", strings.Join(files, " "), to.Name)
+}

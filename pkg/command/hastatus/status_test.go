@@ -1,0 +1,114 @@
+package hastatus
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+	"github.com/tarn-csi/tarn/test/fake/fakeha"
+)
+
+type cluster struct {
+	fakeha.Pacemaker
+	err     error
+	isStuck bool
+	bans    int
+}
+
+func (c *cluster) Status(context.Context) (pacemaker.Status, error) {
+	if c.err != nil {
+		return pacemaker.Status{}, c.err
+	}
+	return pacemaker.ParseStatus(c.XML())
+}
+
+func (c *cluster) Ban(_ context.Context, host string, _ time.Duration) error {
+	if c.Banned, c.bans = host, c.bans+1; !c.isStuck {
+		c.Active = "b"
+	}
+	return nil
+}
+
+func (c *cluster) Clear(ctx context.Context, _ string) error {
+	if ctx.Err() == nil {
+		c.Banned = ""
+	}
+	return ctx.Err()
+}
+
+func (c *cluster) view(t *testing.T, drbd string) View {
+	t.Helper()
+	description, err := ha.Parse(fakeha.Description)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return View{description, "a", fstest.MapFS{"proc/drbd": {Data: []byte(fakeha.Proc(drbd))}}, c}
+}
+
+func TestEveryProblemIsShownAndPreventsAMove(t *testing.T) {
+	type state = fakeha.Pacemaker
+	for _, c := range []struct {
+		cluster
+		drbd, want string
+	}{
+		{cluster{Pacemaker: state{Active: "a"}}, fakeha.SyncSource, "cannot fail over: the copy on b is not known to be current"},
+		{cluster{Pacemaker: state{Active: "a", Stale: "b"}}, fakeha.Active, "cannot fail over: the copy on b has missed writes"},
+		{cluster{Pacemaker: state{Active: "a", Banned: "b"}}, fakeha.Active, "cli-ban-tarn-pool-on-b keeps the pool away"},
+		{cluster{Pacemaker: state{Active: "a", Off: "b"}}, fakeha.Alone, "b is offline"},
+		{cluster{Pacemaker: state{Active: "a", Lost: "b"}}, fakeha.Suspended, "I/O waits until"},
+		{cluster{Pacemaker: state{Active: "b", Lost: "b"}}, fakeha.CutOff, "no host serves the pool"},
+		{cluster{Pacemaker: state{Off: "b"}}, fakeha.BootedAlone, "no host serves the pool: the copy on a may lack writes"},
+		{cluster{Pacemaker: state{NoQuorum: true}}, fakeha.Active, "no quorum"},
+		{cluster{Pacemaker: state{NoPool: true}}, fakeha.New, "setup is not finished"},
+		{cluster{err: errors.New("connection refused")}, fakeha.Active, "connection refused"},
+	} {
+		if _, err := c.view(t, c.drbd).Move(t.Context(), time.Minute); err == nil || !strings.Contains(err.Error(), c.want) || c.bans > 0 {
+			t.Errorf("got %v after %d bans, want %q", err, c.bans, c.want)
+		}
+	}
+}
+
+func TestAMoveAlwaysClearsItsBan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, isStuck := range []bool{false, true} {
+			c := &cluster{Pacemaker: fakeha.Pacemaker{Active: "a"}, isStuck: isStuck}
+			interrupted, cancel := context.WithTimeout(t.Context(), time.Minute)
+			to, err := c.view(t, fakeha.Active).Move(interrupted, time.Hour)
+			if cancel(); (err != nil) != isStuck || !isStuck && to != "b" || c.bans != 1 || c.Banned != "" {
+				t.Errorf("got %q, %v and the state %+v", to, err, c)
+			}
+		}
+	})
+}
+
+func TestAwaitEndsWithTheLastProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c := &cluster{Pacemaker: fakeha.Pacemaker{Active: "a", Off: "b"}}
+		if s, err := c.view(t, fakeha.Alone).Await(ctx); err != nil || ctx.Err() == nil || !strings.Contains(s.Problem, "offline") {
+			t.Errorf("got %+v, %v", s, err)
+		}
+	})
+}
+
+func TestPrint(t *testing.T) {
+	c := &cluster{Pacemaker: fakeha.Pacemaker{Active: "b"}}
+	s, err := c.view(t, fakeha.Standby).Await(t.Context())
+	var out strings.Builder
+	const want = `HOST  ROLE     COPY     OBSTACLE
+a     standby  current  -
+b     active   current  -
+
+Pool tank: served, and the other host can take over
+`
+	if err = errors.Join(err, Print(&out, s)); err != nil || out.String() != want {
+		t.Errorf("%v:\n%s", err, &out)
+	}
+}

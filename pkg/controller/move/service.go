@@ -1,0 +1,86 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Service describes how well this host serves a ZFS pool.
+type Service struct {
+	// Problem is a reason to move the pool to another host, or "". The failure of single volumes is
+	// not such a reason, because a move pauses all volumes.
+	Problem string `json:"problem,omitempty"`
+	// Pending lists the pools and protocols that the directory does not announce, such as "tank.nfs".
+	Pending []string `json:"pending,omitempty"`
+	// HasExports is false if the kernel certainly serves no volume of this driver.
+	HasExports bool `json:"hasExports"`
+}
+
+// Service reads the kernel's exports, and compares them with the last reconcile. It runs a command
+// only if they have vanished.
+func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile) (Service, error) {
+	pools := slices.DeleteFunc(m.pools.All(), func(p *pool.Pool) bool { return zfs.PoolOf(p.Parent) != zpool })
+	if len(pools) == 0 || m.cfg.Movable == nil {
+		return Service{}, fault.New(fault.Precondition, "the daemon has no movable pool in the ZFS pool %q: set pools and directory.address in its configuration", zpool)
+	}
+	var s Service
+	tables, reports := m.publisher.ReadTables(ctx), m.Reports(ctx)
+	protocols := m.publisher.Protocols()
+	for _, protocol := range protocols {
+		table := tables[protocol]
+		s.HasExports = s.HasExports || len(table.ByUUID) > 0 || table.Err != nil && table.Down == nil
+		if table.Err != nil {
+			s.Problem = table.Err.Error()
+		}
+		for _, p := range pools {
+			key := directory.Key{Pool: p.Name, Protocol: protocol}
+			if !slices.ContainsFunc(reports, func(r directory.Report) bool { return r.Key == key && r.State.Healthy() }) {
+				s.Pending = append(s.Pending, key.Name())
+			} else if s.Problem == "" {
+				s.Problem = lostExports(ctx, p, protocol, table, last)
+			}
+		}
+	}
+	if s.Problem == "" && len(s.Pending) == len(pools)*len(protocols) {
+		s.Problem = fmt.Sprintf("the directory does not announce pool %s: see `zpool status` and the daemon's log", zpool)
+	}
+	return s, nil
+}
+
+// lostExports returns a problem if a pool has published volumes of a protocol, and the kernel exports
+// none of them. Locked volumes do not count, because another host cannot reach their KMS either.
+func lostExports(ctx context.Context, p *pool.Pool, protocol string, table publish.Table, last report.Reconcile) string {
+	var missing []string
+	for _, seen := range last.Pools {
+		for _, v := range seen.Volumes {
+			if seen.Name != p.Name || v.Protocol != protocol || !v.Published() || v.Locked {
+				continue
+			}
+			if table.ByUUID[v.UUID].Complete {
+				return ""
+			}
+			missing = append(missing, v.UUID)
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	// The volumes may have been unpublished since the last reconcile.
+	now, err := p.ListVolumes(ctx)
+	if err != nil {
+		return err.Error()
+	}
+	if !slices.ContainsFunc(now, func(r *record.Volume) bool { return len(r.Publications) > 0 && slices.Contains(missing, r.UUID) }) {
+		return ""
+	}
+	return fmt.Sprintf("the kernel exports none of the published %s volumes of pool %s", protocol, p.Name)
+}

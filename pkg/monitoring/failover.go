@@ -1,0 +1,39 @@
+package monitoring
+
+import (
+	"errors"
+
+	"github.com/tarn-csi/tarn/pkg/ha"
+)
+
+var (
+	haActive        = desc("tarn_ha_active", "1 if this host has the highly available pool.", "zpool")
+	haCurrentCopies = desc("tarn_ha_current_copies", "Copies of the pool that this host knows to have all acknowledged writes.", "zpool")
+)
+
+func (s sink) failover(state ha.State, err error) {
+	if err != nil {
+		return // the status page shows the error
+	}
+	s.gauge(haActive, boolValue(state.Active == state.Host), state.Pool)
+	if len(state.Copies) > 0 {
+		s.gauge(haCurrentCopies, float64(state.CurrentCopies()), state.Pool)
+	}
+}
+
+// failoverView is the section of the status page about high availability.
+type failoverView struct {
+	ha.State
+	Err error
+}
+
+func (l *problemList) addFailover(v *failoverView) {
+	switch {
+	case v.Err != nil:
+		l.add(fair, "failover state unknown", v.Err)
+	case v.Waiting != "":
+		l.add(bad, "pool "+v.Pool+" waits", errors.New(v.Waiting))
+	case v.CurrentCopies() < len(v.Copies):
+		l.add(fair, "pool "+v.Pool+" not redundant", nil)
+	}
+}

@@ -1,0 +1,252 @@
+//go:build vm
+
+package machines
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/docs/markdown"
+)
+
+const failoverPage = "docs/high-availability.md"
+
+// patience limits a wait for the cluster.
+const patience = 15 * time.Minute
+
+// cluster is a trio with systemd that follows failoverPage. The node is also the witness. The storage
+// host of the pair is the active host.
+type cluster struct {
+	moveTest
+	dir           string
+	first, second *guest
+	page          markdown.Doc
+	// names adapts the page's examples to the guests.
+	names *strings.Replacer
+}
+
+// describeCluster creates the disks of the three machines, and boots none.
+func describeCluster(t *testing.T) *cluster {
+	t.Helper()
+	dir := t.TempDir()
+	setup := filepath.Join(dir, "setup")
+	machine := func(name, id string, disks ...string) *guest {
+		flags := []string{"--root", filepath.Join(dir, name+".root"), "--share", setup, "--net", dir + ":" + id}
+		for _, disk := range disks {
+			flags = append(flags, "--disk", filepath.Join(dir, disk)+":3G")
+		}
+		return newGuest(t, name, flags...)
+	}
+	c := &cluster{dir: dir, first: machine("host-a", "1", "a0", "a1"), second: machine("host-b", "3", "b0", "b1")}
+	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2")}}
+	c.names = strings.NewReplacer("storage-1", c.first.name, "storage-2", c.second.name,
+		"192.0.2.10", storageAddress, "192.0.2.11", secondAddress, "192.0.2.12", nodeAddress,
+		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1")
+	text, err := os.ReadFile(filepath.Join(c.node.root, failoverPage))
+	if err = errors.Join(err, os.Mkdir(setup, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	c.page = markdown.Parse(string(text))
+	// The guests have no network, so the page's packages are part of their root disk.
+	var packages []string
+	for _, line := range slices.Concat(c.lines("on-the-witness", 0), c.lines("on-the-first-host", 0)) {
+		if names, isInstall := strings.CutPrefix(line, "apt install "); isInstall {
+			packages = append(packages, strings.Fields(names)...)
+		}
+	}
+	root := output(t, "", c.node.script("systemd-root"), packages...)
+	const notOnHosts = "corosync-qnetd.service iscsid.service iscsid.socket open-iscsi.service"
+	for name, units := range map[string]string{
+		"host-a": notOnHosts, "host-b": notOnHosts, "node": "corosync.service pacemaker.service nfs-server.service zfs.target zfs-import.target",
+	} {
+		disk := filepath.Join(dir, name+".root")
+		output(t, "", "cp", "--sparse=always", root, disk)
+		output(t, masks(units), "/usr/sbin/debugfs", "-w", "-f", "-", disk)
+	}
+	return c
+}
+
+// masks returns the commands for debugfs(8) that mask some units, and others that only slow down an
+// emulated machine.
+func masks(units string) string {
+	commands := "mkdir /etc/systemd/system-generators\n"
+	for _, unit := range strings.Fields(units + " systemd-logind.service multipathd.service multipathd.socket lvm2-monitor.service logd.service blk-availability.service") {
+		commands += "symlink /etc/systemd/system/" + unit + " /dev/null\n"
+	}
+	for _, name := range strings.Fields("sysv getty gpt-auto cryptsetup veritysetup integritysetup hibernate-resume debug run rc-local system-update") {
+		commands += "symlink /etc/systemd/system-generators/systemd-" + name + "-generator /dev/null\n"
+	}
+	return commands
+}
+
+// output runs a program on this machine.
+func output(t *testing.T, stdin, program string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	c := exec.Command(program, args...)
+	c.Stdin, c.Stderr = strings.NewReader(stdin), &stderr
+	out, err := c.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", c, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// lines returns the nth block of a section of the page.
+func (c *cluster) lines(section string, n int) []string {
+	c.t.Helper()
+	blocks := slices.DeleteFunc(slices.Clone(c.page.Blocks), func(b markdown.Block) bool { return c.page.Headings[b.Section-1] != section })
+	if n >= len(blocks) {
+		c.t.Fatalf("%s#%s has only %d blocks", failoverPage, section, len(blocks))
+	}
+	return strings.Split(c.names.Replace(strings.TrimSpace(blocks[n].Text)), "\n")
+}
+
+// standIns replaces the commands of the page that need a network. A reboot ends a guest.
+const standIns = `apt() { [ "$1" = install ] || { install bin/tarn /usr/local/bin; systemctl try-restart tarn-kms tarn; }; }
+ssh() { cat >/mnt/setup/copied.tar; sync; }
+reboot() { systemd-run --quiet --on-active=1 systemctl reboot; }
+`
+
+// follow runs a block of the page, and answers each question with yes.
+func (c *cluster) follow(g *guest, section string, n int) {
+	c.t.Helper()
+	for _, line := range c.lines(section, n) {
+		if line == "tarn ha status --wait" {
+			c.settle(g)
+			continue
+		}
+		began := time.Now()
+		out := g.sh(standIns + "{ " + line + "; } <<<yes | tee /dev/stderr")
+		c.t.Logf("%s: %s (%s)\n%s", g.name, line, time.Since(began).Round(time.Second), out)
+	}
+}
+
+// installTarn is a script that waits for the boot, and installs the files of the package.
+const installTarn = `systemctl is-system-running --wait || true
+install bin/tarn /usr/local/bin
+install -m 644 deploy/systemd/tarn{,-kms}.service /etc/systemd/system
+install -D -t /usr/lib/ocf/resource.d/tarn deploy/ocf/pool
+install -D -m 644 -t /etc/tarn deploy/package/tarn.yaml
+install -m 644 /mnt/setup/ha.yaml /etc/tarn
+zgenhostid -f $(hostname | md5sum | cut -c 1-8)
+`
+
+// onEach runs a script on several guests at once.
+func (c *cluster) onEach(script string, guests ...*guest) {
+	c.t.Helper()
+	results := make(chan error)
+	for _, g := range guests {
+		go func() {
+			_, err := g.try(script)
+			if err != nil {
+				err = fmt.Errorf("%s: %w", g.name, err)
+			}
+			results <- err
+		}()
+	}
+	var err error
+	for range guests {
+		err = errors.Join(err, <-results)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// setUp follows the page from three empty machines. TARN_HA_TIMEOUT sets the cluster's timeout.
+func (c *cluster) setUp() {
+	description := strings.Join(c.lines("set-up", 0), "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
+	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(description), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	c.bootAll(c.guests()...)
+	c.onEach(installTarn, c.guests()...)
+	c.follow(c.node, "on-the-witness", 0)
+
+	c.first.sh(`tarn kms rotate --key-file /etc/tarn/kms.keys; cp /etc/tarn/kms.keys /mnt/setup; sync
+printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]' 'httpAddress: 9805' >>/etc/tarn/tarn.yaml`)
+	c.second.sh("install -m 600 /mnt/setup/kms.keys /etc/tarn")
+	c.onEach("systemctl enable --now tarn-kms", c.first, c.second)
+	c.follow(c.first, "on-the-first-host", 0)
+	c.second.sh("tar -C / -xf /mnt/setup/copied.tar")
+	c.follow(c.second, "on-the-second-host", 0)
+	c.onEach("sync", c.first, c.second)
+
+	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync")
+	c.node.sh("systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
+	c.startWorkload()
+	c.startNode(followingNode)
+}
+
+// eventually repeats a script until it succeeds, and returns its output.
+func (c *cluster) eventually(g *guest, script string) string {
+	c.t.Helper()
+	for end := time.Now().Add(patience); ; {
+		out, err := g.try(script)
+		if err == nil {
+			return out
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("%s: %s: %v\n%s", g.name, script, err, out)
+		}
+		time.Sleep(5 * time.Second)
+	}
+}
+
+// settle waits until both hosts have the pool's data, and finds the active host.
+func (c *cluster) settle(g *guest) {
+	c.t.Helper()
+	status := c.eventually(g, "tarn ha status --json")
+	if strings.Trim(field(c.t, status, "active"), `"`) != c.storage.name {
+		c.storage, c.standby = c.standby, c.storage
+	}
+	if hasPool(c.standby) {
+		c.t.Fatal("both hosts have the pool")
+	}
+}
+
+func hasPool(g *guest) bool {
+	g.t.Helper()
+	return g.sh("[ ! -d /proc/spl/kstat/zfs/tank ] || echo imported") != ""
+}
+
+// awaitReset waits until a host has reset itself, which ends the guest.
+func (c *cluster) awaitReset(g *guest) {
+	c.t.Helper()
+	for end := time.Now().Add(patience); time.Now().Before(end); {
+		if _, err := g.try("sleep 60"); err != nil {
+			g.stop("--kill")
+			return
+		}
+	}
+	c.t.Fatalf("%s was not reset", g.name)
+}
+
+// rejoin boots a host, and waits until it has caught up by itself.
+func (c *cluster) rejoin(g *guest) {
+	c.t.Helper()
+	other := c.storage
+	if g == other {
+		other = c.standby
+	}
+	g.boot()
+	c.settle(other)
+	c.undisturbed()
+}
+
+// diagnose logs the state of all machines after a failure.
+func (c *cluster) diagnose() {
+	for _, g := range c.guests() {
+		out, err := g.try("set +e; cat /proc/drbd; crm_mon -1rf; journalctl --no-pager -n 80; true")
+		c.t.Logf("--- %s: %v\n%s", g.name, err, out)
+	}
+}

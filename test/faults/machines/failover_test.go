@@ -1,0 +1,359 @@
+//go:build vm
+
+package machines
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+func numberFrom(t *testing.T, variable, byDefault string) int {
+	t.Helper()
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), byDefault))
+	if err != nil || n < 1 {
+		t.Fatalf("%s is %q: set it to a positive number", variable, os.Getenv(variable))
+	}
+	return n
+}
+
+// TestFailover follows the page on high availability, and breaks the cluster while a node writes.
+// TARN_MOVES is the number of power losses, and TARN_VOLUMES the number of published volumes.
+// With TARN_KEEP=1, the guests keep running after a failure until a file is removed.
+func TestFailover(t *testing.T) {
+	c := describeCluster(t)
+	c.moves = numberFrom(t, "TARN_MOVES", "10")
+	published := numberFrom(t, "TARN_VOLUMES", "5")
+	inspect := func(t *testing.T) {
+		if t.Failed() {
+			c.diagnose()
+			c.keepGuests()
+		}
+	}
+	func() {
+		defer inspect(t)
+		c.setUp()
+		c.useVolumes(published)
+	}()
+	for _, part := range []struct {
+		name string
+		run  func()
+	}{
+		{"PlannedMove", c.plannedMove},
+		{"PowerLoss", c.powerLosses},
+		{"LinkCut", c.linkCut},
+		{"StaleHostAlone", c.staleHostAlone},
+		{"NetworkLoss", func() { c.selfFence("nft '" + dropAll + "'") }},
+		{"WitnessLost", c.witnessLost},
+		{"DaemonRestart", c.daemonRestart},
+		{"IdleNode", c.idleNode},
+		{"RollingReboot", c.rollingReboot},
+		{"SourceLostDuringResync", c.sourceLostDuringResync},
+		// The daemon keeps announcing the pool, and the kernel keeps serving it.
+		{"FrozenHost", func() { c.selfFence("pkill -STOP 'corosync|pacemaker'") }},
+		{"DrainHangs", func() { c.selfFence("systemctl kill --signal=STOP tarn") }},
+		{"Records", c.verifyRecords},
+	} {
+		if !t.Run(part.name, func(t *testing.T) {
+			c.t, c.storage.t, c.standby.t, c.node.t = t, t, t, t
+			defer inspect(t)
+			part.run()
+		}) {
+			return // later scenarios would inherit the failure
+		}
+	}
+}
+
+func (c *cluster) keepGuests() {
+	if os.Getenv("TARN_KEEP") == "" {
+		return
+	}
+	mark := filepath.Join(c.dir, "keep")
+	err := os.WriteFile(mark, nil, 0o600)
+	fmt.Printf("the guests keep running for an hour, or until you remove %s\n", mark)
+	for end := time.Now().Add(time.Hour); err == nil && time.Now().Before(end); time.Sleep(time.Second) {
+		_, err = os.Stat(mark)
+	}
+}
+
+// useVolumes starts five writers, and publishes further volumes up to the given number.
+func (c *cluster) useVolumes(published int) {
+	c.createVolumes()
+	c.volumes = append(c.volumes, c.use(c.storage, "tank", "encrypted", "encrypted"))
+	for i := len(c.volumes); i < published; i++ {
+		c.create(fmt.Sprint("more-", i), []string{"nfs", "iscsi"}[i%2])
+	}
+	c.identity = c.mountsAndDisks()
+}
+
+// holdingLock runs an event while the node holds an NFS lock, which must survive.
+func (c *cluster) holdingLock(event func()) {
+	c.t.Helper()
+	c.ask("lock", lockFile)
+	c.continues(c.volumes...)
+	event()
+	c.undisturbed()
+	if !c.lockSurvived() {
+		c.t.Fatal("the NFS lock is lost")
+	}
+}
+
+// callsWork creates, attaches, expands, snapshots and deletes a volume of each protocol.
+func (c *cluster) callsWork() {
+	c.t.Helper()
+	for _, protocol := range []string{"nfs", "iscsi"} {
+		v := c.create("new-"+protocol, protocol)
+		c.up(v)
+		c.storage.call("csi.v1.Controller/ControllerExpandVolume", fmt.Sprintf(`{"volume_id":%q,"capacity_range":{"required_bytes":%d}}`, v.id, 96<<20))
+		c.storage.call("csi.v1.Controller/CreateSnapshot", fmt.Sprintf(`{"source_volume_id":%q,"name":"s"}`, v.id))
+		c.storage.call("csi.v1.Controller/DeleteSnapshot", fmt.Sprintf(`{"snapshot_id":"%s@s"}`, v.id))
+		c.down(v)
+		c.remove(v)
+	}
+}
+
+func (c *cluster) plannedMove() {
+	before := c.storage
+	c.holdingLock(func() {
+		c.follow(c.standby, "move-the-pool", 0)
+		c.settle(c.standby)
+	})
+	if c.storage == before {
+		c.t.Fatal("the pool has not moved")
+	}
+	if out := c.storage.sh("tarn ha setup --yes"); strings.Contains(out, "Write") || strings.Contains(out, "Create") || strings.Contains(out, "restart") {
+		c.t.Errorf("a repeated setup changes the host:\n%s", out)
+	}
+	c.onEach("tarn check >&2", c.storage, c.standby)
+}
+
+func (c *cluster) number(text string) float64 {
+	c.t.Helper()
+	n, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return n
+}
+
+const now = "echo $EPOCHREALTIME"
+
+// resumed waits for the writers of the disks and then for that of NFS, and returns both times on the
+// active host's clock.
+func (c *cluster) resumed() (disks, nfs float64) {
+	for _, v := range c.volumes {
+		if v.name != "nfs" {
+			c.continues(v)
+		}
+	}
+	disks = c.number(c.storage.sh(now))
+	c.continues(c.volumes...)
+	return disks, c.number(c.storage.sh(now))
+}
+
+// byHand exports and imports the pool without Pacemaker, and returns the times from the end of the
+// import until the writers continue.
+func (c *cluster) byHand() (disks, nfs float64) {
+	c.storage.sh(`crm_attribute --name maintenance-mode --update true
+systemctl stop nfs-server nfsdcld; tarn pool drain tank; zpool export tank`)
+	imported := c.number(c.storage.sh("zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
+	disks, nfs = c.resumed()
+	c.storage.sh("crm_attribute --name maintenance-mode --delete")
+	c.settle(c.storage)
+	return disks - imported, nfs - imported
+}
+
+// logged returns the time of the active host's first log entry that matches, after a given time.
+func (c *cluster) logged(since float64, pattern string) float64 {
+	c.t.Helper()
+	return c.number(c.storage.sh(fmt.Sprintf("journalctl -q -o short-unix --since @%.0f | awk '/%s/ && !seen++ { print $1 }'", since, pattern)))
+}
+
+func (c *cluster) powerLosses() {
+	manualDisks, manualNFS := c.byHand()
+	c.t.Logf("by hand: from the import to a write, disks %.1f s, NFS %.1f s", manualDisks, manualNFS)
+	for i := range c.moves {
+		c.holdingLock(func() {
+			began := c.number(c.standby.sh(now))
+			c.storage.stop("--kill")
+			c.storage, c.standby = c.standby, c.storage
+			disks, nfs := c.resumed()
+			c.node.sh(fmt.Sprint("touch /mnt/nfs/target/new-", i))
+			opened := c.number(c.storage.sh(now))
+			detected, fenced := c.logged(began, "A new membership"), c.logged(began, "was terminated")
+			importing, imported := c.logged(began, "importing the pool"), c.logged(began, "imported the pool")
+			c.t.Logf("%d: detection %.1f s, fencing %.1f s, promotion %.1f s, import %.1f s, announcement %.1f s; "+
+				"from the import to a write, disks %.1f s (%.2f of by hand), NFS %.1f s (%.2f), and to a new file %.1f s",
+				i+1, detected-began, fenced-detected, importing-fenced, imported-importing, c.logged(began, "pool is announced")-imported,
+				disks-imported, (disks-imported)/manualDisks, nfs-imported, (nfs-imported)/manualNFS, opened-imported)
+		})
+		c.standby.boot()
+		c.callsWork()
+		c.settle(c.storage)
+		c.undisturbed()
+	}
+}
+
+// These are tables for nft(8).
+const (
+	dropAll  = "table inet cut { chain i { type filter hook input priority 0; iif != lo drop; }; chain o { type filter hook output priority 0; oif != lo drop; }; }"
+	dropDRBD = "table inet cut { chain i { type filter hook input priority 0; tcp dport 7790 drop; tcp sport 7790 drop; }; }"
+)
+
+// cutLink stops the replication, and waits until the writers continue on one copy.
+func (c *cluster) cutLink() {
+	c.storage.sh("nft '" + dropDRBD + "'")
+	c.eventually(c.standby, "{ tarn ha status || true; } | grep 'has missed writes'")
+	c.undisturbed()
+}
+
+// shows expects a text on the status page and in the metrics of a host.
+func (c *cluster) shows(g *guest, page, metric string) {
+	c.t.Helper()
+	c.eventually(g, fmt.Sprintf("busybox wget -qO- http://127.0.0.1:9805/ | grep %s && busybox wget -qO- http://127.0.0.1:9805/metrics | grep -Fx %s", quote(page), quote(metric)))
+}
+
+func (c *cluster) linkCut() {
+	active := c.storage
+	c.holdingLock(func() {
+		c.cutLink()
+		c.shows(active, "not redundant", `tarn_ha_current_copies{zpool="tank"} 1`)
+		if out, err := active.try("tarn ha move"); err == nil {
+			c.t.Fatalf("the pool was moved to a stale copy: %s", out)
+		}
+		active.sh("nft delete table inet cut")
+		c.settle(active)
+	})
+	if c.storage != active {
+		c.t.Error("the pool has moved")
+	}
+}
+
+// refusesAlone waits until a host has fenced the other, and expects that it then leaves the pool alone.
+func (c *cluster) refusesAlone(g *guest) {
+	c.t.Helper()
+	c.eventually(g, "crm_mon -1 | grep OFFLINE && grep cs:WFConnection /proc/drbd && crmadmin --status $(hostname) 2>&1 | grep S_IDLE")
+	if out, err := g.try("drbdadm primary tank"); err == nil || hasPool(g) {
+		c.t.Fatalf("%s has become active with a stale copy: %s", g.name, out)
+	}
+	c.t.Log(g.sh("{ tarn ha status || true; } | tee /dev/stderr | grep 'no host serves the pool: .*may lack writes'"))
+	c.shows(g, "may lack writes", `tarn_ha_active{zpool="tank"} 0`)
+}
+
+// staleHostAlone loses the standby host and then the active host. The standby host returns first.
+func (c *cluster) staleHostAlone() {
+	c.holdingLock(func() {
+		c.standby.stop("--kill")
+		c.eventually(c.storage, "{ tarn ha status || true; } | grep offline")
+		c.undisturbed()
+		c.storage.stop("--kill")
+		c.standby.boot()
+		c.refusesAlone(c.standby)
+		c.rejoin(c.storage)
+	})
+}
+
+func (c *cluster) sourceLostDuringResync() {
+	c.holdingLock(func() {
+		c.cutLink()
+		c.standby.sh("drbdadm pause-sync tank")
+		c.storage.sh("nft delete table inet cut")
+		c.eventually(c.standby, "grep cs:PausedSyncT /proc/drbd")
+		c.storage.stop("--kill")
+		c.refusesAlone(c.standby)
+		c.standby.sh("drbdadm resume-sync tank")
+		c.rejoin(c.storage)
+	})
+}
+
+// selfFence breaks the active host. It must reset itself before the other host imports the pool.
+func (c *cluster) selfFence(script string) {
+	c.holdingLock(func() {
+		c.storage.sh(script)
+		c.awaitReset(c.storage)
+		if hasPool(c.standby) {
+			c.t.Fatal("the pool was imported before the old host was reset")
+		}
+		c.storage, c.standby = c.standby, c.storage
+	})
+	c.rejoin(c.standby)
+}
+
+func (c *cluster) witnessLost() {
+	active := c.storage
+	c.holdingLock(func() {
+		c.node.sh("systemctl stop corosync-qnetd")
+		c.eventually(active, "{ tarn check || true; } | grep 'FAIL.*ha witness'")
+		c.undisturbed()
+		c.node.sh("systemctl start corosync-qnetd")
+		c.eventually(active, "tarn check")
+	})
+	if c.settle(active); c.storage != active {
+		c.t.Error("the pool has moved")
+	}
+}
+
+// daemonRestart keeps the daemon down until the resource agent has missed it.
+func (c *cluster) daemonRestart() {
+	active := c.storage
+	c.holdingLock(func() {
+		active.sh("systemctl stop tarn")
+		c.eventually(active, "pgrep -f 'tarn ha agent monito[r]'")
+		active.sh("systemctl start tarn")
+		c.eventually(active, "! pgrep -f 'tarn ha agent monito[r]'")
+	})
+	if c.settle(active); c.storage != active {
+		c.t.Error("the pool has moved")
+	}
+}
+
+// idleNode moves the pool while the node's only use of NFS is a lock. The server's grace period must
+// end before the node would renew its lease.
+func (c *cluster) idleNode() {
+	nfs := c.volumes[3]
+	c.verify(nfs)
+	c.ask("lock", lockFile)
+	c.follow(c.storage, "move-the-pool", 0)
+	c.storage, c.standby = c.standby, c.storage
+	c.storage.sh("timeout 10 bash -c 'until grep -q Y /proc/fs/nfsd/v4_end_grace; do sleep 1; done'")
+	if !c.lockSurvived() {
+		c.t.Error("the NFS lock is lost")
+	}
+	c.ask("start", nfs.path)
+	c.settle(c.storage)
+}
+
+// rollingReboot upgrades the standby host as the page says, and reboots the active host without a warning.
+func (c *cluster) rollingReboot() {
+	c.holdingLock(func() {
+		host := c.standby
+		c.follow(host, "upgrade-and-reboot", 0)
+		c.awaitReset(host)
+		host.boot()
+		c.eventually(host, "crm_mon -1 | grep standby")
+		c.follow(host, "upgrade-and-reboot", 1)
+
+		c.storage.sh(standIns + "reboot")
+		c.awaitReset(c.storage)
+		c.rejoin(c.storage)
+		if c.storage != host || strings.Contains(host.sh("journalctl -q -b -u pacemaker"), "was terminated") {
+			c.t.Error("a reboot must move the pool without fencing")
+		}
+	})
+}
+
+// verifyRecords also scrubs the pool on both hosts.
+func (c *cluster) verifyRecords() {
+	for _, v := range c.volumes {
+		c.verify(v)
+	}
+	const scrub = "zpool scrub -w tank; zpool status tank | tee /dev/stderr | grep 'repaired 0B .* with 0 errors'"
+	c.storage.sh(scrub + "; tarn ha move")
+	c.standby.sh(scrub)
+	fmt.Printf("failover: %d records verified, none lost, no I/O error, no remount, no lock lost\n", c.records)
+}
