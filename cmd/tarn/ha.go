@@ -94,7 +94,7 @@ unless the pool is served and the other host can take over.`,
 		Args: cobra.NoArgs,
 	}
 	wait := c.Flags().Bool("wait", false, "wait until the other host can take over")
-	timeout := c.Flags().Duration("timeout", time.Hour, "how long --wait waits")
+	timeout := c.Flags().Duration("timeout", 7*24*time.Hour, "how long --wait waits; copying a large disk takes many hours")
 	out := bindOutput(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		view, err := localView()

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/agent"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/fence"
@@ -61,7 +62,7 @@ func logEvent(c *cobra.Command, event string) {
 }
 
 func localAgent(c *cobra.Command) agent.Agent {
-	return agent.Agent{Execute: run.New(quiet.Logger()).Run, Root: os.DirFS("/"), Log: func(event string) { logEvent(c, event) }}
+	return agent.Agent{Execute: run.New(quiet.Logger()).Run, Root: os.DirFS("/"), ArrivalLock: ha.ArrivalLock, Log: func(event string) { logEvent(c, event) }}
 }
 
 func runAgent(c *cobra.Command, args []string) error {
@@ -104,7 +105,7 @@ func runHandler(c *cobra.Command, args []string, timeout time.Duration, handle f
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), timeout)
 	defer cancel()
-	return fence.Exclusively(ctx, lock.HostDir, func(ctx context.Context) error { return handle(h, ctx) })
+	return lock.Hold(ctx, lock.HostDir+"/ha-fence.lock", func(ctx context.Context) error { return handle(h, ctx) })
 }
 
 func awaitUptime(c *cobra.Command, args []string) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
@@ -21,6 +22,14 @@ func handleService(commands *admin.Server, volumes *controller.Service) {
 	getService.Handle(commands, func(ctx context.Context, zpool string, _ func(admin.None)) (move.Service, error) {
 		return volumes.Mover().Service(ctx, zpool, volumes.Reconciler().Last())
 	})
+}
+
+// IsMounting also covers the resource agent, which starts the NFS server after its import.
+func (h storageHost) IsMounting(ctx context.Context) (bool, error) {
+	if held, err := lock.IsHeld(ha.ArrivalLock); held && err == nil {
+		return true, nil
+	}
+	return h.Client.IsMounting(ctx) // without access to the lock, the daemon only needs a second reconcile
 }
 
 // PoolClient calls a running controller for the resource agent. It implements agent.Daemon.

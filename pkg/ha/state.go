@@ -4,8 +4,14 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 )
+
+// ArrivalLock is held while the resource agent imports the pool and starts the NFS server. The daemon
+// waits for it, so that one reconcile restores all exports. The nodes must learn of the pool before the
+// server's grace period has passed.
+const ArrivalLock = lock.HostDir + "/ha-arrival.lock"
 
 // State is what one host's kernel shows about the cluster. Its JSON fields are a stable interface.
 type State struct {

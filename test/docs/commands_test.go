@@ -90,7 +90,7 @@ func tools() map[string]func(*reader, []string) error {
 		"drbdadm":       verbs("resize", "primary", "connect", "disconnect"),
 		"cibadmin":      flags("--delete-all", "--force", "--xpath"),
 		"crm_attribute": flags("--name", "--update", "--delete"),
-		"crm_resource":  flags("--cleanup", "--show-metadata"),
+		"crm_resource":  flags("--wait", "--show-metadata"),
 		"crm_standby":   flags("--update"),
 	}
 }

@@ -165,18 +165,15 @@ func (c *Checker) timeoutOrder(ctx context.Context, selfFence, fence time.Durati
 	return ok(what, "ascending: %s", strings.Join(list, ", "))
 }
 
-// witness checks that the cluster has a third vote (corosync-quorumtool(8)).
+// witness checks that the cluster has a third vote.
 func (c *Checker) witness(ctx context.Context, cluster *ha.Cluster) Finding {
 	const what = "ha witness"
-	out, err := c.output(ctx, "corosync-quorumtool", "-s") // it fails without quorum, but prints the votes
-	expected, _ := input.Int(find(`^Expected votes:\s+(\d+)`, out))
-	votes, _ := input.Int(find(`^\s*0\s+(\d+)\s+Qdevice`, out))
-	switch {
-	case expected == 0:
-		return fail(what, "systemctl start corosync", "cannot read the votes: %v", err)
-	case expected < 3:
-		return fail(what, repeatSetup, "the cluster has only %d votes, so a host cannot tell its own failure from that of the other", expected)
-	case votes == 0:
+	switch votes, err := (pacemaker.Client{Runner: c.run}).Votes(ctx); {
+	case err != nil:
+		return fail(what, "systemctl start corosync", "%v", err)
+	case votes.Expected < 3:
+		return fail(what, repeatSetup, "the cluster has only %d votes, so a host cannot tell its own failure from that of the other", votes.Expected)
+	case votes.Witness == 0:
 		return fail(what, "start corosync-qnetd on "+cluster.Witness+" and corosync-qdevice here, and check the firewall for 5403/tcp",
 			"gives no vote, so the loss of either host stops the pool")
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 )
 
 const (
@@ -57,14 +58,14 @@ func examine(path string) (c content, err error) {
 		return foreign, errors.Join(headErr, tailErr)
 	case magic == magicClean || magic == magicUnclean:
 		return replica, nil
-	case len(bytes.Trim(head, "\x00"))+len(bytes.Trim(tail, "\x00")) == 0:
+	case isZero(head) && isZero(tail):
 		return blank, nil
 	}
 	return foreign, nil
 }
 
-// diskSteps returns a step for each blank disk. It refuses a disk that holds anything but a replica
-// of this cluster.
+// diskSteps returns a step for each blank disk, which must follow the start of Pacemaker. It refuses a
+// disk that holds anything but a replica of this cluster.
 func (s *setup) diskSteps() ([]step, error) {
 	if s.SharedDisks {
 		return nil, nil
@@ -104,6 +105,10 @@ func (s *setup) diskSteps() ([]step, error) {
 
 // createReplica examines the disk again, because the user may have hesitated for a long time.
 func (s *setup) createReplica(ctx context.Context, volume int) error {
+	status, err := s.checkSource(ctx)
+	if err != nil {
+		return err
+	}
 	disk, name := s.Self.Disks[volume], fmt.Sprint(s.Pool, "/", volume)
 	if found, err := examine(s.path(disk)); err != nil || found != blank {
 		return errors.Join(fmt.Errorf("%s is no longer empty", disk), err)
@@ -111,10 +116,39 @@ func (s *setup) createReplica(ctx context.Context, volume int) error {
 	if err := s.do(ctx, "drbdadm", "create-md", name); err != nil {
 		return err
 	}
-	// A running DRBD has detached the failed disk that this one replaces.
 	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
-	if err != nil || volumes[volume].Disk != drbd.Diskless {
+	switch {
+	case err != nil || !status.HasPool():
 		return err
+	case volumes[volume].Disk == drbd.Diskless: // a running DRBD has detached the disk that this one replaces
+		return s.do(ctx, "drbdadm", "attach", name)
 	}
-	return s.do(ctx, "drbdadm", "attach", name)
+	// Pacemaker has failed to start DRBD without the metadata.
+	return s.do(ctx, "crm_resource", "--cleanup", "--resource="+pacemaker.DisksResource, "--node="+s.Self.Name)
 }
+
+// checkSource returns nil if an empty disk may join the cluster. DRBD declares every disk from which it
+// copies to be up to date (sanitize_state in drivers/block/drbd/drbd_state.c). An empty disk would
+// therefore activate a stale copy, so the pool must be either served or new.
+func (s *setup) checkSource(ctx context.Context) (pacemaker.Status, error) {
+	status, err := s.awaitCluster(ctx, !s.exists(newClusterFile))
+	if err == nil && status.HasPool() && status.Active() == "" {
+		err = fmt.Errorf("no host serves the pool, so an empty disk could spread a stale copy from %s: see `tarn ha status`, "+
+			`and "Continue with a stale copy" in docs/high-availability.md`, s.Peer.Name)
+	}
+	return status, err
+}
+
+// isEmptyDevice reports whether a DRBD device has no pool. Only its start is known to be zero, because
+// its end lies before the end of the disk.
+func isEmptyDevice(path string) (bool, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return false, err
+	}
+	head := make([]byte, edgeBytes)
+	_, err = f.ReadAt(head, 0)
+	return isZero(head), errors.Join(err, f.Close())
+}
+
+func isZero(data []byte) bool { return len(bytes.Trim(data, "\x00")) == 0 }

@@ -112,12 +112,19 @@ func (s *setup) fileSteps(ctx context.Context) ([]step, error) {
 	}
 	// DRBD reads the names of the disks only when it attaches them.
 	changed = slices.DeleteFunc(changed, func(path string) bool { return path == s.drbdFile() })
-	if len(changed) > 0 && s.isRunning(ctx) {
-		return nil, fmt.Errorf("cannot change %s while the cluster runs, because the hosts would disagree: run `systemctl stop corosync` on both hosts, and then repeat the setup on both",
-			strings.Join(changed, ", "))
+	if len(changed) == 0 {
+		return steps, nil
 	}
-	return steps, nil
+	cib, err := readIfExists(s.path(cibDir + "/cib.xml"))
+	if s.isRunning(ctx) || reliesOnWatchdog.MatchString(cib) {
+		return nil, fmt.Errorf(`cannot change %s while the cluster relies on the old settings: follow "Change a setting" in docs/high-availability.md`, strings.Join(changed, ", "))
+	}
+	return steps, err
 }
+
+// reliesOnWatchdog matches a configuration with which Pacemaker exits if SBD is off, or if SBD's timeout
+// has become longer than its own (pcmk__valid_sbd_timeout in lib/common/watchdog.c).
+var reliesOnWatchdog = regexp.MustCompile(`name="stonith-watchdog-timeout" value="[1-9]`)
 
 func (s *setup) checkSameVolumes(old string) error {
 	if n := strings.Count(old, "meta-disk") / 2; old != "" && n != s.Volumes() {

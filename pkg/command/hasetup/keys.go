@@ -24,6 +24,9 @@ import (
 
 const (
 	clusterKeyFile = "/etc/corosync/authkey"
+	// newClusterFile exists on the first host from the creation of that key until its setup has ended.
+	// It shows that the other host cannot have a copy of the pool.
+	newClusterFile = "/etc/tarn/ha.new"
 	// clusterKeyBytes is the default of corosync-keygen(8).
 	clusterKeyBytes = 256
 )
@@ -51,6 +54,9 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		clusterKey = string(key)
 	}
 	add(clusterKeyFile, "Create corosync's key "+clusterKeyFile+".", func() error {
+		if err := s.write(newClusterFile, "", 0o600); err != nil {
+			return err
+		}
 		return errors.Join(os.MkdirAll(filepath.Dir(s.path(clusterKeyFile)), 0o755), atomicfile.Create(s.path(clusterKeyFile), []byte(clusterKey), 0o400))
 	})
 	add(s.cfg.MasterKeyFile, "Create the master key "+s.cfg.MasterKeyFile+". Back up this file.", func() error {

@@ -137,7 +137,7 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 	if err := errors.Join(keyErr, diskErr, fileErr); err != nil {
 		return nil, err
 	}
-	return slices.Concat(keys, settings, files, disks, s.startSteps(!s.isRunning(ctx))), nil
+	return slices.Concat(keys, settings, files, s.startSteps(!s.isRunning(ctx)), disks, []step{s.lastStep()}), nil
 }
 
 func (s *setup) witnessSteps() ([]step, error) {

@@ -223,7 +223,7 @@ func TestAnInterruptedSetupContinues(t *testing.T) {
 
 func TestAReplacedHostCreatesNoPool(t *testing.T) {
 	for name, prepare := range map[string]func(*machine){
-		"Pacemaker has the pool": func(m *machine) { m.cluster.NoPool = false },
+		"Pacemaker has the pool": func(m *machine) { m.cluster = fakeha.Pacemaker{Active: "a"} },
 		"the other host has data": func(m *machine) {
 			m.connected = "cs:SyncTarget ro:Secondary/Secondary ds:Inconsistent/UpToDate C r-----"
 		},
@@ -233,6 +233,35 @@ func TestAReplacedHostCreatesNoPool(t *testing.T) {
 		if b.mustSetUp(); b.ran("z") || b.ran("drbdadm new-current-uuid") || b.ran("drbdadm primary") || !b.ran("drbdadm create-md") {
 			t.Errorf("%s: %q", name, b.commands)
 		}
+	}
+}
+
+func TestAnEmptyDiskNeverActivatesAStaleCopy(t *testing.T) {
+	// The other host is off, or Pacemaker refuses its copy. A new host knows of no pool until it has joined.
+	for _, cluster := range []fakeha.Pacemaker{{Stale: "b"}, {}, {Lost: "b", NoPool: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			a, _ := secondHost(t)
+			for i := range 2 {
+				a.must(errors.Join(os.Truncate(a.root+a.disk(i), 0), os.Truncate(a.root+a.disk(i), diskBytes)))
+			}
+			a.write("/proc/drbd", "")
+			a.cluster = cluster
+			if _, err := a.setUp(); err == nil || a.ran("drbdadm") {
+				t.Errorf("%+v: got %v after %q", cluster, err, a.commands)
+			}
+			a.cluster = fakeha.Pacemaker{Active: "b"}
+			if a.mustSetUp(); !a.ran("drbdadm create-md") || !a.ran("crm_resource --cleanup") {
+				t.Errorf("with a served pool: %q", a.commands)
+			}
+		})
+	}
+}
+
+func TestOldDataInTheMiddleOfADiskIsNoPool(t *testing.T) {
+	_, b := secondHost(t)
+	b.writeAt("/dev/drbd1", diskBytes-1, []byte{1})
+	if b.mustSetUp(); !b.ran("zpool create") {
+		t.Errorf("got %q", b.commands)
 	}
 }
 
@@ -292,9 +321,14 @@ func TestSettingsChangeOnlyWhileTheClusterIsStopped(t *testing.T) {
 	m := newMachine(t, "a")
 	m.mustSetUp()
 	m.description += "watchdog: none\nnfsLocks: false\n"
-	if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "systemctl stop corosync") {
-		t.Errorf("while it runs: %v", err)
+	for _, timeout := range []string{"0", "30"} {
+		m.isRunning = timeout == "0"
+		m.write(cibDir+"/cib.xml", `<nvpair name="stonith-watchdog-timeout" value="`+timeout+`"/>`)
+		if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "Change a setting") {
+			t.Errorf("with the timeout %s: %v", timeout, err)
+		}
 	}
+	m.write(cibDir+"/cib.xml", `<nvpair name="stonith-watchdog-timeout" value="0"/>`)
 	m.isRunning, m.cluster.NoPool = false, false
 	if m.mustSetUp(); m.read(dropIn("nfs-server.service", false).path) != "" || !m.ran("systemctl disable --no-reload sbd") || !strings.Contains(m.cib, `watchdog-timeout" value="0"`) {
 		t.Errorf("%q\n%s", m.commands, m.cib)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
@@ -16,8 +17,7 @@ import (
 // newPool is the pool's name while the setup has imported it. The daemon ignores a pool of that name.
 const newPool = "tarn-new-pool"
 
-// startSteps returns the steps that start the units and give the pool to Pacemaker. isNew is true if
-// the cluster does not run here yet.
+// startSteps returns the steps that start the units. isNew is true if the cluster does not run here yet.
 func (s *setup) startSteps(isNew bool) []step {
 	var steps []step
 	if !s.exists("/etc/hostid") {
@@ -42,6 +42,10 @@ func (s *setup) startSteps(isNew bool) []step {
 	if isNew {
 		steps = append(steps, s.command("systemctl", "restart", "tarn"))
 	}
+	return append(steps, s.command("systemctl", "start", "pacemaker"))
+}
+
+func (s *setup) lastStep() step {
 	last := "Update Pacemaker's configuration, if both hosts are set up."
 	if !s.isFirst() {
 		last = "Wait for " + s.Peer.Name + ", and give the pool to Pacemaker."
@@ -49,19 +53,27 @@ func (s *setup) startSteps(isNew bool) []step {
 			last = fmt.Sprintf("Wait for %s, create pool %s unless it exists, and give it to Pacemaker.", s.Peer.Name, s.Pool)
 		}
 	}
-	return append(steps, s.command("systemctl", "start", "pacemaker"), step{last, s.join})
+	return step{last, s.join}
 }
 
-// join waits for the cluster, and finishes the setup if this is the second host.
-func (s *setup) join(ctx context.Context) error {
-	cluster := pacemaker.Client{Runner: s.runner}
-	var status pacemaker.Status
-	err := await(ctx, func() (err error) {
-		if status, err = cluster.Status(ctx); err == nil && !s.isFirst() && !status.HasPool() && !s.hasBothHosts(status) {
-			err = fmt.Errorf("%s has not joined: run `tarn ha setup` there, and check the firewall for 5405/udp", s.Peer.Name)
+// awaitCluster waits until Pacemaker answers. With needsPeer, it also waits until this host has the
+// cluster's configuration, which a new host receives from the other.
+func (s *setup) awaitCluster(ctx context.Context, needsPeer bool) (status pacemaker.Status, err error) {
+	err = await(ctx, func() (err error) {
+		if status, err = (pacemaker.Client{Runner: s.runner}).Status(ctx); err == nil && needsPeer && !s.hasBothHosts(status) {
+			err = fmt.Errorf("%s has not joined: start it or run `tarn ha setup` there, and check the firewall for 5405/udp", s.Peer.Name)
 		}
 		return err
 	})
+	return status, err
+}
+
+// join finishes the setup if this is the second host.
+func (s *setup) join(ctx context.Context) error {
+	status, err := s.awaitCluster(ctx, !s.isFirst())
+	if err == nil && s.exists(newClusterFile) {
+		err = atomicfile.Remove(s.path(newClusterFile))
+	}
 	if err != nil {
 		return err
 	}
@@ -88,7 +100,7 @@ func (s *setup) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cluster.Merge(ctx, cib)
+	return pacemaker.Client{Runner: s.runner}.Merge(ctx, cib)
 }
 
 func (s *setup) hasBothHosts(status pacemaker.Status) bool {
@@ -135,7 +147,7 @@ func (s *setup) fillDevices(ctx context.Context) error {
 	if !ha.HasPool(os.DirFS(s.root), newPool) {
 		devices := drbd.Devices(s.Volumes())
 		for _, device := range devices {
-			if found, err := examine(s.path(device)); err != nil || found != blank {
+			if isEmpty, err := isEmptyDevice(s.path(device)); err != nil || !isEmpty {
 				return err // the pool exists
 			}
 		}

@@ -23,6 +23,7 @@ var backoff = retry.Backoff{First: time.Second, Max: 3 * time.Second}
 // Pacemaker is implemented by pacemaker.Client.
 type Pacemaker interface {
 	Status(ctx context.Context) (pacemaker.Status, error)
+	Votes(ctx context.Context) (pacemaker.Votes, error)
 	Ban(ctx context.Context, host string, lifetime time.Duration) error
 	Clear(ctx context.Context, host string) error
 }
@@ -83,10 +84,22 @@ func (v View) Status(ctx context.Context) (Status, error) {
 		s.Problem = unreachable.Error()
 	case s.Active == "":
 		s.Problem = "no host serves the pool: " + cmp.Or(local.Waiting, obstacle, "Pacemaker has not started it; see `crm_mon -1`")
-	case local.Waiting != "" || obstacle != "":
-		s.Problem = "the pool cannot fail over: " + cmp.Or(local.Waiting, obstacle)
+	default:
+		if reason := cmp.Or(local.Waiting, obstacle, v.witnessProblem(ctx)); reason != "" {
+			s.Problem = "the pool cannot fail over: " + reason
+		}
 	}
 	return s, nil
+}
+
+func (v View) witnessProblem(ctx context.Context) string {
+	switch votes, err := v.Pacemaker.Votes(ctx); {
+	case err != nil:
+		return err.Error()
+	case votes.Witness == 0:
+		return "the witness " + v.Cluster.Witness + " gives no vote"
+	}
+	return ""
 }
 
 // Await returns the first status without a problem, or the last one when ctx ends.

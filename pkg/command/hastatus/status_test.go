@@ -16,9 +16,9 @@ import (
 
 type cluster struct {
 	fakeha.Pacemaker
-	err     error
-	isStuck bool
-	bans    int
+	err                error
+	isStuck, noWitness bool
+	bans               int
 }
 
 func (c *cluster) Status(context.Context) (pacemaker.Status, error) {
@@ -26,6 +26,13 @@ func (c *cluster) Status(context.Context) (pacemaker.Status, error) {
 		return pacemaker.Status{}, c.err
 	}
 	return pacemaker.ParseStatus(c.XML())
+}
+
+func (c *cluster) Votes(context.Context) (pacemaker.Votes, error) {
+	if c.noWitness {
+		return pacemaker.Votes{Expected: 3}, nil
+	}
+	return pacemaker.Votes{Expected: 3, Witness: 1}, nil
 }
 
 func (c *cluster) Ban(_ context.Context, host string, _ time.Duration) error {
@@ -64,6 +71,7 @@ func TestEveryProblemIsShownAndPreventsAMove(t *testing.T) {
 		{cluster{Pacemaker: state{Active: "a", Lost: "b"}}, fakeha.Suspended, "I/O waits until"},
 		{cluster{Pacemaker: state{Active: "b", Lost: "b"}}, fakeha.CutOff, "no host serves the pool"},
 		{cluster{Pacemaker: state{Off: "b"}}, fakeha.BootedAlone, "no host serves the pool: the copy on a may lack writes"},
+		{cluster{Pacemaker: state{Active: "a"}, noWitness: true}, fakeha.Active, "the witness 192.0.2.12 gives no vote"},
 		{cluster{Pacemaker: state{NoQuorum: true}}, fakeha.Active, "no quorum"},
 		{cluster{Pacemaker: state{NoPool: true}}, fakeha.New, "setup is not finished"},
 		{cluster{err: errors.New("connection refused")}, fakeha.Active, "connection refused"},

@@ -57,12 +57,13 @@ func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile
 }
 
 // lostExports returns a problem if a pool has published volumes of a protocol, and the kernel exports
-// none of them. Locked volumes do not count, because another host cannot reach their KMS either.
+// none of them. Volumes that are locked or have an error of their own do not count, because they would
+// fail on the other host too.
 func lostExports(ctx context.Context, p *pool.Pool, protocol string, table publish.Table, last report.Reconcile) string {
 	var missing []string
 	for _, seen := range last.Pools {
 		for _, v := range seen.Volumes {
-			if seen.Name != p.Name || v.Protocol != protocol || !v.Published() || v.Locked {
+			if seen.Name != p.Name || v.Protocol != protocol || !v.Published() || v.Locked || v.Trouble != "" {
 				continue
 			}
 			if table.ByUUID[v.UUID].Complete {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const (
@@ -32,16 +31,7 @@ func (rc *Reconciler) isArriving(ctx context.Context, p *pool.Pool, st pool.Impo
 // moveState returns a value that changes whenever a movable pool needs a reconcile.
 func (rc *Reconciler) moveState(ctx context.Context, p *pool.Pool) string {
 	st := p.Locate()
-	return fmt.Sprint(st.Epoch, rc.isArriving(ctx, p, st), rc.awaitsFileServer(ctx, st))
-}
-
-// awaitsFileServer reports whether an imported pool cannot be announced because a file server is down.
-// After a failover, the NFS server starts only once the pool is imported. Checking it runs no command.
-func (rc *Reconciler) awaitsFileServer(ctx context.Context, st pool.ImportState) bool {
-	return st.ImportID != "" && !st.Drained && slices.ContainsFunc(volume.Filesystem.Protocols(), func(protocol string) bool {
-		e := rc.cfg.Exporters[protocol]
-		return e != nil && !slices.Contains(st.Restored, protocol) && e.Ready(ctx) != nil
-	})
+	return fmt.Sprint(st.Epoch, rc.isArriving(ctx, p, st))
 }
 
 // isAway reports whether a reconcile must skip a pool that is absent, drained or still being

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
@@ -37,6 +38,8 @@ type Agent struct {
 	Execute func(context.Context, run.Cmd) ([]byte, error)
 	// Root is the host's root directory.
 	Root fs.FS
+	// ArrivalLock is ha.ArrivalLock, except in tests.
+	ArrivalLock string
 	// Log records a step of an action.
 	Log func(event string)
 }
@@ -92,10 +95,7 @@ func (a Agent) Start(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	if err := a.importPool(ctx); err != nil {
-		return err
-	}
-	if err := a.startNFS(ctx); err != nil {
+	if err := lock.Hold(ctx, a.ArrivalLock, a.arrive); err != nil {
 		return err
 	}
 	if err := await(ctx, a.Limit, a.checkServed); err != nil {
@@ -104,10 +104,17 @@ func (a Agent) Start(ctx context.Context) error {
 	// One protocol can wait for a KMS. A failure would also stop the volumes of the other protocol.
 	if err := await(ctx, a.Grace, a.checkAnnounced); err != nil {
 		a.Log("the pool is only partly served: " + err.Error())
-		return nil
+	} else {
+		a.Log("the pool is announced")
 	}
-	a.Log("the pool is announced")
 	return nil
+}
+
+func (a Agent) arrive(ctx context.Context) error {
+	if err := a.importPool(ctx); err != nil {
+		return err
+	}
+	return a.startNFS(ctx)
 }
 
 func (a Agent) importPool(ctx context.Context) error {

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 )
@@ -28,6 +30,7 @@ type host struct {
 	// failing is the start of a command that fails.
 	failing string
 
+	lock  string
 	root  fstest.MapFS
 	began time.Time
 	steps []string
@@ -56,6 +59,9 @@ func (h *host) execute(_ context.Context, c run.Cmd) ([]byte, error) {
 	if h.failing != "" && strings.HasPrefix(line, h.failing) {
 		return nil, errors.New("the command fails")
 	}
+	if held, err := lock.IsHeld(h.lock); err != nil || held != slices.Contains([]string{"import", "create", "start"}, c.Args[0]) {
+		return nil, errors.Join(errors.New("the daemon must wait exactly until the NFS server has started"), err)
+	}
 	h.steps = append(h.steps, line)
 	switch c.Args[0] {
 	case "import":
@@ -74,9 +80,10 @@ func (h *host) run(t *testing.T, action string, env map[string]string) (status i
 	if h.firstStart {
 		h.root["proc/self/mounts"].Data = nil
 	}
+	h.lock = t.TempDir() + "/lock"
 	var out, errOut strings.Builder
 	status = Run(t.Context(), action, func(name string) string { return env[strings.TrimPrefix(name, "OCF_RESKEY_")] },
-		Agent{Execute: h.execute, Root: h.root, Log: func(string) {}}, func(string) (Daemon, error) { return h, h.configErr }, &out, &errOut)
+		Agent{Execute: h.execute, Root: h.root, ArrivalLock: h.lock, Log: func(string) {}}, func(string) (Daemon, error) { return h, h.configErr }, &out, &errOut)
 	return status, out.String(), errOut.String()
 }
 

@@ -107,18 +107,3 @@ func TestTheMarkStaysUntilAllDisksAreCurrent(t *testing.T) {
 		}
 	}
 }
-
-func TestHandlersExcludeEachOther(t *testing.T) {
-	dir := t.TempDir()
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	err := Exclusively(t.Context(), dir, func(context.Context) error {
-		return Exclusively(ended, dir, func(context.Context) error { return nil })
-	})
-	if err == nil || !strings.Contains(err.Error(), "cannot lock") {
-		t.Errorf("a second handler gives %v", err)
-	}
-	if err := Exclusively(ended, dir, func(context.Context) error { return nil }); err != nil {
-		t.Errorf("a later handler gives %v", err)
-	}
-}

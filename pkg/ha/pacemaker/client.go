@@ -3,9 +3,12 @@
 package pacemaker
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -101,4 +104,27 @@ func (c Client) Ban(ctx context.Context, host string, lifetime time.Duration) er
 // Clear undoes Ban.
 func (c Client) Clear(ctx context.Context, host string) error {
 	return c.do(ctx, nil, "crm_resource", "--clear", "--resource="+PoolResource, "--node="+host)
+}
+
+// Votes holds the votes of corosync.
+type Votes struct{ Expected, Witness int }
+
+var (
+	expectedVotes = regexp.MustCompile(`(?m)^Expected votes:\s+(\d)$`)
+	witnessVotes  = regexp.MustCompile(`(?m)^\s*0\s+(\d)\s+Qdevice`)
+)
+
+// Votes returns the votes that the cluster should have, and those that the witness gives now.
+func (c Client) Votes(ctx context.Context) (Votes, error) {
+	out, err := c.output(ctx, nil, "corosync-quorumtool", "-s") // it fails without quorum, but prints the votes
+	digit := func(pattern *regexp.Regexp) int {
+		if m := pattern.FindSubmatch(out); m != nil {
+			return int(m[1][0] - '0')
+		}
+		return 0
+	}
+	if v := (Votes{digit(expectedVotes), digit(witnessVotes)}); v.Expected > 0 {
+		return v, nil
+	}
+	return Votes{}, fmt.Errorf("cannot read the votes: %w", cmp.Or(err, errors.New("corosync-quorumtool prints none")))
 }

@@ -180,9 +180,12 @@ printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]'
 	c.second.sh("tar -C / -xf /mnt/setup/copied.tar")
 	c.follow(c.second, "on-the-second-host", 0)
 	c.onEach("sync", c.first, c.second)
+}
 
+// connectNode gives the node its keys, and starts Tarn and the workload there.
+func (c *cluster) connectNode() {
 	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync")
-	c.node.sh("systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
+	c.node.sh("echo GenerateName=yes >/etc/iscsi/initiatorname.iscsi; systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
 	c.startWorkload()
 	c.startNode(followingNode)
 }

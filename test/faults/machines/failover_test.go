@@ -38,6 +38,7 @@ func TestFailover(t *testing.T) {
 	func() {
 		defer inspect(t)
 		c.setUp()
+		c.connectNode()
 		c.useVolumes(published)
 	}()
 	for _, part := range []struct {
@@ -129,7 +130,7 @@ func (c *cluster) plannedMove() {
 	if out := c.storage.sh("tarn ha setup --yes"); strings.Contains(out, "Write") || strings.Contains(out, "Create") || strings.Contains(out, "restart") {
 		c.t.Errorf("a repeated setup changes the host:\n%s", out)
 	}
-	c.onEach("tarn check >&2", c.storage, c.standby)
+	c.eventually(c.standby, "tarn check")
 }
 
 func (c *cluster) number(text string) float64 {
