@@ -227,6 +227,9 @@ func TestAReplacedHostCreatesNoPool(t *testing.T) {
 		"the other host has data": func(m *machine) {
 			m.connected = "cs:SyncTarget ro:Secondary/Secondary ds:Inconsistent/UpToDate C r-----"
 		},
+		"the other host has data, and DRBD has not begun to copy it": func(m *machine) {
+			m.connected = "cs:Connected ro:Secondary/Secondary ds:Inconsistent/UpToDate C r-----"
+		},
 	} {
 		_, b := secondHost(t)
 		prepare(b)
