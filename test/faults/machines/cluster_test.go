@@ -22,6 +22,14 @@ const failoverPage = "docs/high-availability.md"
 // patience limits a wait for the cluster.
 const patience = 15 * time.Minute
 
+const disksPerHost = 2
+
+// These units are masked.
+const (
+	notOnHosts   = "corosync-qnetd.service iscsid.service iscsid.socket open-iscsi.service"
+	notOnTheNode = "corosync.service pacemaker.service nfs-server.service zfs.target zfs-import.target"
+)
+
 // cluster is a trio with systemd that follows failoverPage. The node is also the witness. The storage
 // host of the pair is the active host.
 type cluster struct {
@@ -29,6 +37,8 @@ type cluster struct {
 	dir           string
 	first, second *guest
 	page          markdown.Doc
+	// emptyRoot is the root disk of a new machine.
+	emptyRoot string
 	// names adapts the page's examples to the guests.
 	names *strings.Replacer
 }
@@ -38,15 +48,17 @@ func describeCluster(t *testing.T) *cluster {
 	t.Helper()
 	dir := t.TempDir()
 	setup := filepath.Join(dir, "setup")
-	machine := func(name, id string, disks ...string) *guest {
-		flags := []string{"--root", filepath.Join(dir, name+".root"), "--share", setup, "--net", dir + ":" + id}
-		for _, disk := range disks {
-			flags = append(flags, "--disk", filepath.Join(dir, disk)+":3G")
+	c := &cluster{dir: dir}
+	machine := func(name, id string, disks int) *guest {
+		g := newGuest(t, name, "--share", setup, "--net", dir+":"+id)
+		g.flags = append(g.flags, "--root", c.rootFile(g))
+		for disk := range disks {
+			g.flags = append(g.flags, "--disk", c.diskFile(g, disk)+":768M")
 		}
-		return newGuest(t, name, flags...)
+		return g
 	}
-	c := &cluster{dir: dir, first: machine("host-a", "1", "a0", "a1"), second: machine("host-b", "3", "b0", "b1")}
-	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2")}}
+	c.first, c.second = machine("host-a", "1", disksPerHost), machine("host-b", "3", disksPerHost)
+	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2", 0)}}
 	c.names = strings.NewReplacer("storage-1", c.first.name, "storage-2", c.second.name,
 		"192.0.2.10", storageAddress, "192.0.2.11", secondAddress, "192.0.2.12", nodeAddress,
 		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1")
@@ -62,16 +74,23 @@ func describeCluster(t *testing.T) *cluster {
 			packages = append(packages, strings.Fields(names)...)
 		}
 	}
-	root := output(t, "", c.node.script("systemd-root"), packages...)
-	const notOnHosts = "corosync-qnetd.service iscsid.service iscsid.socket open-iscsi.service"
-	for name, units := range map[string]string{
-		"host-a": notOnHosts, "host-b": notOnHosts, "node": "corosync.service pacemaker.service nfs-server.service zfs.target zfs-import.target",
-	} {
-		disk := filepath.Join(dir, name+".root")
-		output(t, "", "cp", "--sparse=always", root, disk)
-		output(t, masks(units), "/usr/sbin/debugfs", "-w", "-f", "-", disk)
-	}
+	c.emptyRoot = output(t, "", c.node.script("systemd-root"), packages...)
+	c.writeRoot(c.first, notOnHosts)
+	c.writeRoot(c.second, notOnHosts)
+	c.writeRoot(c.node, notOnTheNode)
 	return c
+}
+
+func (c *cluster) rootFile(g *guest) string { return filepath.Join(c.dir, g.name+".root") }
+
+func (c *cluster) diskFile(g *guest, disk int) string {
+	return filepath.Join(c.dir, fmt.Sprint(g.name, ".", disk))
+}
+
+// writeRoot gives a stopped guest a new root disk, on which some units are masked.
+func (c *cluster) writeRoot(g *guest, units string) {
+	output(c.t, "", "cp", "--sparse=always", c.emptyRoot, c.rootFile(g))
+	output(c.t, masks(units), "/usr/sbin/debugfs", "-w", "-f", "-", c.rootFile(g))
 }
 
 // masks returns the commands for debugfs(8) that mask some units, and others that only slow down an
@@ -130,9 +149,11 @@ func (c *cluster) follow(g *guest, section string, n int) {
 	}
 }
 
+// awaitBoot is a script that accepts failed units.
+const awaitBoot = "systemctl is-system-running --wait || true\n"
+
 // installTarn is a script that waits for the boot, and installs the files of the package.
-const installTarn = `systemctl is-system-running --wait || true
-install bin/tarn /usr/local/bin
+const installTarn = awaitBoot + `install bin/tarn /usr/local/bin
 install -m 644 deploy/systemd/tarn{,-kms}.service /etc/systemd/system
 install -D -t /usr/lib/ocf/resource.d/tarn deploy/ocf/pool
 install -D -m 644 -t /etc/tarn deploy/package/tarn.yaml

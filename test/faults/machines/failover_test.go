@@ -58,7 +58,13 @@ func TestFailover(t *testing.T) {
 		// The daemon keeps announcing the pool, and the kernel keeps serving it.
 		{"FrozenHost", func() { c.selfFence("pkill -STOP 'corosync|pacemaker'") }},
 		{"DrainHangs", func() { c.selfFence("systemctl kill --signal=STOP tarn") }},
+		{"DeadNode", c.deadNode},
+		{"SplitBrain", c.splitBrain},
+		{"ChangeSetting", c.changeSetting},
+		{"LargerDisks", func() { c.replaceDisks(); c.replaceHost(); c.growPool() }},
 		{"Records", c.verifyRecords},
+		{"StaleCopy", c.staleCopy},
+		{"Undo", c.undo},
 	} {
 		if !t.Run(part.name, func(t *testing.T) {
 			c.t, c.storage.t, c.standby.t, c.node.t = t, t, t, t
@@ -193,11 +199,29 @@ func (c *cluster) powerLosses() {
 				i+1, detected-began, fenced-detected, importing-fenced, imported-importing, c.logged(began, "pool is announced")-imported,
 				disks-imported, (disks-imported)/manualDisks, nfs-imported, (nfs-imported)/manualNFS, opened-imported)
 		})
-		c.standby.boot()
 		c.callsWork()
-		c.settle(c.storage)
-		c.undisturbed()
+		c.rejoin(c.standby)
 	}
+}
+
+// deadNode loses the active host together with an NFS client, which runs on that host. The server then
+// opens no file for its whole grace period.
+func (c *cluster) deadNode() {
+	const graceSeconds = 90
+	c.holdingLock(func() {
+		c.storage.sh("mkdir -p /srv/dead; exportfs -o ro,fsid=77 127.0.0.1:/srv/dead; mount -t nfs4 127.0.0.1:/srv/dead /media")
+		began := c.number(c.standby.sh(now))
+		c.storage.stop("--kill")
+		c.storage, c.standby = c.standby, c.storage
+		_, nfs := c.resumed()
+		c.node.sh("touch /mnt/nfs/target/after-the-grace-period")
+		opened, imported := c.number(c.storage.sh(now)), c.logged(began, "imported the pool")
+		c.t.Logf("from the import to an NFS write %.1f s, and to a new file %.1f s", nfs-imported, opened-imported)
+		if opened-imported < graceSeconds {
+			c.t.Error("the server has not waited for the dead client")
+		}
+	})
+	c.rejoin(c.standby)
 }
 
 // These are tables for nft(8).
@@ -329,25 +353,6 @@ func (c *cluster) idleNode() {
 	c.settle(c.storage)
 }
 
-// rollingReboot upgrades the standby host as the page says, and reboots the active host without a warning.
-func (c *cluster) rollingReboot() {
-	c.holdingLock(func() {
-		host := c.standby
-		c.follow(host, "upgrade-and-reboot", 0)
-		c.awaitReset(host)
-		host.boot()
-		c.eventually(host, "crm_mon -1 | grep standby")
-		c.follow(host, "upgrade-and-reboot", 1)
-
-		c.storage.sh(standIns + "reboot")
-		c.awaitReset(c.storage)
-		c.rejoin(c.storage)
-		if c.storage != host || strings.Contains(host.sh("journalctl -q -b -u pacemaker"), "was terminated") {
-			c.t.Error("a reboot must move the pool without fencing")
-		}
-	})
-}
-
 // verifyRecords also scrubs the pool on both hosts.
 func (c *cluster) verifyRecords() {
 	for _, v := range c.volumes {
@@ -355,6 +360,7 @@ func (c *cluster) verifyRecords() {
 	}
 	const scrub = "zpool scrub -w tank; zpool status tank | tee /dev/stderr | grep 'repaired 0B .* with 0 errors'"
 	c.storage.sh(scrub + "; tarn ha move")
-	c.standby.sh(scrub)
+	c.settle(c.storage)
+	c.storage.sh(scrub)
 	fmt.Printf("failover: %d records verified, none lost, no I/O error, no remount, no lock lost\n", c.records)
 }

@@ -1,0 +1,144 @@
+//go:build vm
+
+package machines
+
+import (
+	"os"
+	"strings"
+)
+
+// This file runs the maintenance procedures of failoverPage.
+
+// largerDiskBytes is the size of a replacement disk.
+const largerDiskBytes = 896 << 20
+
+// rollingReboot upgrades the standby host as the page says, and reboots the active host without a warning.
+func (c *cluster) rollingReboot() {
+	c.holdingLock(func() {
+		host := c.standby
+		c.follow(host, "upgrade-and-reboot", 0)
+		c.awaitReset(host)
+		host.boot()
+		c.eventually(host, "crm_mon -1 | grep standby")
+		c.follow(host, "upgrade-and-reboot", 1)
+
+		c.storage.sh(standIns + "reboot")
+		c.awaitReset(c.storage)
+		c.rejoin(c.storage)
+		if c.storage != host || strings.Contains(host.sh("journalctl -q -b -u pacemaker"), "was terminated") {
+			c.t.Error("a reboot must move the pool without fencing")
+		}
+	})
+}
+
+// changeSetting raises the timeout.
+func (c *cluster) changeSetting() {
+	c.holdingLock(func() {
+		c.follow(c.standby, "change-a-setting", 0)
+		c.onEach("sed -i 's/^timeout:.*/timeout: 12s/' /etc/tarn/ha.yaml; systemctl stop corosync", c.first, c.second)
+		c.first.sh("tarn ha setup --yes")
+		c.second.sh("tarn ha setup --yes; crm_attribute --name stop-all-resources --delete")
+		c.settle(c.second)
+	})
+	c.eventually(c.standby, "tarn check | grep 'SBD_WATCHDOG_TIMEOUT (36s), stonith-watchdog-timeout (1m12s)'")
+}
+
+// splitBrain forces the standby host's copy while the link is cut.
+func (c *cluster) splitBrain() {
+	c.holdingLock(func() {
+		c.cutLink()
+		c.standby.sh(`crm_attribute --name maintenance-mode --update true
+drbdadm primary --force tank
+for disk in /dev/drbd[01]; do dd if=/dev/zero of=$disk bs=256k count=2 oflag=direct; done
+until drbdadm secondary tank; do sleep 1; done
+crm_attribute --name maintenance-mode --delete`)
+		c.storage.sh("nft delete table inet cut")
+		c.eventually(c.storage, "dmesg | grep 'Split-Brain detected' && ! tarn check")
+		c.follow(c.standby, "recover-from-split-brain", 0)
+		c.storage.sh("drbdadm connect tank")
+		c.settle(c.storage)
+	})
+	// The zeros have replaced the pool's first labels, so the labels show whose writes were kept.
+	c.standby.sh("for disk in /dev/vd[ab]; do dd if=$disk bs=256k count=1 iflag=direct status=none | grep -ac tank; done")
+}
+
+// emptyDisk replaces a disk of a stopped host with a larger one.
+func (c *cluster) emptyDisk(g *guest, disk int) {
+	path := c.diskFile(g, disk)
+	for _, size := range []int64{0, largerDiskBytes} {
+		if err := os.Truncate(path, size); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// replaceDisks replaces the disks of the standby host, one at a time.
+func (c *cluster) replaceDisks() {
+	c.holdingLock(func() {
+		for disk := range disksPerHost {
+			c.standby.sh(standIns + "reboot")
+			c.awaitReset(c.standby)
+			c.emptyDisk(c.standby, disk)
+			c.standby.boot()
+			c.standby.sh(awaitBoot)
+			c.follow(c.standby, "replace-a-disk", 0)
+		}
+	})
+}
+
+// replaceHost destroys the active host with all its disks.
+func (c *cluster) replaceHost() {
+	c.holdingLock(func() {
+		c.storage.stop("--kill")
+		c.storage, c.standby = c.standby, c.storage
+		c.undisturbed()
+		c.writeRoot(c.standby, notOnHosts)
+		for disk := range disksPerHost {
+			c.emptyDisk(c.standby, disk)
+		}
+		c.standby.boot()
+		c.standby.sh(installTarn + "install -m 600 /mnt/setup/kms.keys /etc/tarn; systemctl enable --now tarn-kms")
+		c.storage.sh(standIns + c.lines("on-the-first-host", 0)[2])
+		c.standby.sh("tar -C / -xf /mnt/setup/copied.tar")
+		c.follow(c.standby, "on-the-second-host", 0)
+		c.standby.sh("sync")
+	})
+}
+
+// growPool uses the room of the disks that replaceDisks and replaceHost have added.
+func (c *cluster) growPool() {
+	const size = "zpool list -Hpo size tank"
+	before := c.number(c.storage.sh(size))
+	c.follow(c.storage, "grow-the-pool", 0)
+	if after := c.number(c.storage.sh(size)); after <= before {
+		c.t.Errorf("the pool had %.0f bytes, and now has %.0f", before, after)
+	}
+	c.settle(c.storage)
+	c.undisturbed()
+}
+
+// staleCopy destroys the only current copy. The writers must have stopped.
+func (c *cluster) staleCopy() {
+	c.storage.sh("zfs create tank/replicated")
+	c.standby.stop("--kill")
+	c.storage.sh("zfs create tank/lost")
+	c.storage.stop("--kill")
+	c.storage, c.standby = c.standby, c.storage
+	c.storage.boot()
+	c.refusesAlone(c.storage)
+	c.follow(c.storage, "continue-with-a-stale-copy", 0)
+	c.eventually(c.storage, "crm_mon -1r | grep 'tarn-pool.*Started'")
+	if names := c.storage.sh("zfs list -Ho name"); !strings.Contains(names, "tank/replicated") || strings.Contains(names, "tank/lost") {
+		c.t.Errorf("the pool is not the stale copy:\n%s", names)
+	}
+}
+
+// undo expects that the active host then serves the volumes from its bare disks.
+func (c *cluster) undo() {
+	c.follow(c.storage, "undo-the-setup", 0)
+	c.storage.sh("zpool import -d /dev/disk/by-id tank; zpool status -P tank | grep virtio-disk")
+	for _, v := range c.volumes {
+		c.eventually(c.storage, "tarn volumes | grep -w "+quote(v.name))
+	}
+	c.eventually(c.storage, "exportfs | grep /tank/")
+}
