@@ -71,9 +71,10 @@ move: build ## Move a pool between two VMs while a third writes: TARN_MOVES (10)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/faults/machines
 
 .PHONY: failover
-failover: build ## Set up two hosts with DRBD and Pacemaker, and break them while a node writes (takes hours; SCENARIOS=LinkCut selects)
+failover: build ## Set up two hosts with DRBD or shared disks, and break them while a node writes (takes hours; SCENARIOS=LinkCut selects)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailover$$/($(SCENARIOS)|Records)' ./test/faults/machines
+	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(or $(DISKS),DRBD|SharedDisks))$$/($(SCENARIOS)|Records)' ./test/faults/machines
 
 .PHONY: bare
 bare: build ## Test nodes without shell tools: conformance, mount options and a pool move
@@ -165,6 +166,10 @@ k8s: build ## Test Tarn in a real Kubernetes cluster with a VM node (the first r
 .PHONY: k8s-manifests
 k8s-manifests: build ## Apply every overlay and the chart to a real API server (the first part of k8s)
 	hack/k8s/run manifests
+
+.PHONY: k8s-move
+k8s-move: build ## Move a pool between two nodes of a real cluster while pods write
+	hack/k8s/run move
 
 .PHONY: k8s-e2e
 k8s-e2e: build ## Run Kubernetes' External Storage suite over NFS and iSCSI (takes hours; a second run resumes)

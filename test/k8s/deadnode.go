@@ -2,29 +2,10 @@ package main
 
 import (
 	"context"
-	_ "embed"
 	"fmt"
 	"strings"
 	"syscall"
 )
-
-//go:embed objects/writer.yaml
-var writerYAML string
-
-// enoughRecords is how many writes must succeed or fail before the test continues.
-const enoughRecords = 10
-
-// startsTwoNodes prepares the cluster for survivesDeadNode, if that part runs alone.
-func (c *cluster) startsTwoNodes(ctx context.Context) error {
-	return c.acts(ctx,
-		act{"kube-scheduler", c.startScheduler},
-		act{"images of the sidecars", c.writeImages},
-		c.release(firstVersion),
-		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
-		c.section("In a cluster"),
-		act{"a second node joins", c.joinLate},
-	)
-}
 
 // survivesDeadNode freezes the second node while pods write on it, and follows the manual to move the pods. Unlike a rebooted
 // machine, a frozen one returns with its mounts, sessions and writing processes, so only Tarn can keep it from the volumes.
@@ -39,43 +20,6 @@ func (c *cluster) survivesDeadNode(ctx context.Context) error {
 		act{"every acknowledged record is there", c.hasRecords},
 		act{"the writers are deleted", c.deleteWriters},
 	)
-}
-
-func (c *cluster) startWriters(ctx context.Context) (string, error) {
-	if _, err := c.kubectl(ctx, "cordon", nodeName); err != nil {
-		return "", err
-	}
-	if err := c.each(ctx, "statefulset", "-writer", "jsonpath={.status.readyReplicas}=1", writerYAML); err != nil {
-		return "", err
-	}
-	if _, err := c.kubectl(ctx, "uncordon", nodeName); err != nil {
-		return "", err
-	}
-	return c.awaitRecords(ctx, lateNode, "written")
-}
-
-func (c *cluster) journal(ctx context.Context, node string, s story) (string, error) {
-	return c.on(ctx, node, "cat", "/run/journal/"+s.protocol)
-}
-
-// awaitRecords waits until enough writes of each protocol have had a result on a node.
-func (c *cluster) awaitRecords(ctx context.Context, node, result string) (string, error) {
-	var found []string
-	for _, s := range stories {
-		count := 0
-		err := until(ctx, func(ctx context.Context) error {
-			journal, err := c.journal(ctx, node, s)
-			if count = len(recordsWith(result, journal)); err == nil && count < enoughRecords {
-				err = fmt.Errorf("%s has %d %s records over %s:%s", node, count, result, s.protocol, tail(journal))
-			}
-			return err
-		})
-		if err != nil {
-			return "", err
-		}
-		found = append(found, fmt.Sprintf("%s: %d %s", s.protocol, count, result))
-	}
-	return strings.Join(found, ", "), nil
 }
 
 func (c *cluster) freezeLateNode(ctx context.Context) (string, error) {
@@ -133,7 +77,6 @@ func (c *cluster) resumeKubelet(ctx context.Context) (string, error) {
 	return "", until(ctx, func(ctx context.Context) error { return c.findsNothing(ctx, lateNode, nodeLeftovers) })
 }
 
-// hasRecords reads the files without the node's cache.
 func (c *cluster) hasRecords(ctx context.Context) (string, error) {
 	var found []string
 	for _, s := range stories {
@@ -145,7 +88,7 @@ func (c *cluster) hasRecords(ctx context.Context) (string, error) {
 			}
 			journals += journal
 		}
-		file, err := c.kubectl(ctx, "exec", s.protocol+"-writer-0", "--", "/dd", "if=/data/records", "iflag=direct", "bs=1M", "count=1")
+		file, err := c.recordFile(ctx, s)
 		if err != nil {
 			return "", err
 		}
@@ -155,18 +98,4 @@ func (c *cluster) hasRecords(ctx context.Context) (string, error) {
 		found = append(found, fmt.Sprintf("%s: %d", s.protocol, len(recordsWith("written", journals))))
 	}
 	return strings.Join(found, ", "), nil
-}
-
-func (c *cluster) deleteWriters(ctx context.Context) (string, error) {
-	if _, err := c.kubectl(ctx, "delete", "statefulsets", "--all"); err != nil {
-		return "", err
-	}
-	// Their volumes must be gone before Tarn is uninstalled.
-	return "", until(ctx, func(ctx context.Context) error {
-		claims, err := c.kubectl(ctx, "get", "pv", "-o", "jsonpath={.items[*].spec.claimRef.name}")
-		if err == nil && strings.Contains(claims, "-writer-") {
-			err = fmt.Errorf("these claims still have volumes: %s", claims)
-		}
-		return err
-	})
 }

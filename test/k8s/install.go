@@ -86,6 +86,18 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 	return c.servesFromOutside(ctx)
 }
 
+// startsTwoNodes prepares the cluster for a part that runs alone.
+func (c *cluster) startsTwoNodes(ctx context.Context) error {
+	return c.acts(ctx,
+		act{"kube-scheduler", c.startScheduler},
+		act{"images of the sidecars", c.writeImages},
+		c.release(firstVersion),
+		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
+		c.section("In a cluster"),
+		act{"a second node joins", c.joinLate},
+	)
+}
+
 // movePool returns a step that follows the manual from one host to the other. sed takes the place of the user's editor.
 func (c *cluster) movePool(from, to string) act {
 	edit := fmt.Sprintf("sed -i -e s/%s/%s/ -e s/%s/%s/ tarn-values.yaml\n", from, to, addresses[from], addresses[to])

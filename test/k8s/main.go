@@ -23,7 +23,7 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims or dead-node; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node or move; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
 	var s suite
@@ -55,6 +55,9 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "dead-node":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode)
+	case "move":
+		c.slowTime = true
+		return c.run(ctx, c.startsTwoNodes, c.movesUnderPods)
 	case "e2e":
 		if s.jobs < 1 {
 			return fmt.Errorf("the number of jobs is %d: set TARN_E2E_JOBS to 1 or more", s.jobs)
@@ -66,7 +69,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, move, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

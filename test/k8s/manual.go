@@ -27,9 +27,10 @@ var (
 	remoteRoles = regexp.MustCompile(`-k "https://\S+/snapshot-controller\?\S+`)
 )
 
-// shellFunctions takes the real home directory and the path of hack/vm/exec. Commands in pods get five attempts, because
-// `tarn check` can time out while an emulated node starts its containers.
+// shellFunctions takes the real home directory and the paths of hack/vm/exec and bin/tarn. Commands in pods get five attempts,
+// because `tarn check` can time out while an emulated node starts its containers.
 const shellFunctions = `ssh() { HOME=%q %q "k8s-$1" -- "${@:2}"; }
+tarn() { %q "$@"; }
 kubectl() {
   for _ in 1 2 3 4 5; do
     command kubectl "$@" && return
@@ -95,11 +96,12 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 
 // asUser runs commands in the shell of an administrator, whose ssh reaches the guests.
 func (c *cluster) asUser(ctx context.Context, script, input string) (string, error) {
-	vmExec, err := filepath.Abs("hack/vm/exec")
+	root, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
-	script = fmt.Sprintf(shellFunctions, os.Getenv("HOME"), vmExec) + script
+	vmExec, tarn := filepath.Join(root, "hack/vm/exec"), filepath.Join(root, "bin/tarn")
+	script = fmt.Sprintf(shellFunctions, os.Getenv("HOME"), vmExec, tarn) + script
 	if err := os.WriteFile(c.path("commands.sh"), []byte(script), 0o644); err != nil {
 		return "", err
 	}

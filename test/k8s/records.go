@@ -17,13 +17,21 @@ func recordsWith(result, journal string) []string {
 	return records
 }
 
-// checkRecords fails if the file lacks a record that a journal acknowledges, or if the dead node wrote after its successor.
-func checkRecords(file, journals, dead, successor string) error {
+// checkAcknowledged fails if the file lacks a record that a journal acknowledges.
+func checkAcknowledged(file, journals string) error {
 	lines := strings.Split(file, "\n")
 	for _, record := range recordsWith("written", journals) {
 		if !slices.Contains(lines, record) {
 			return fmt.Errorf("the acknowledged record %q is lost", record)
 		}
+	}
+	return nil
+}
+
+// checkRecords also fails if the dead node wrote after its successor.
+func checkRecords(file, journals, dead, successor string) error {
+	if err := checkAcknowledged(file, journals); err != nil {
+		return err
 	}
 	_, later, found := strings.Cut(file, successor+" ")
 	switch {

@@ -44,7 +44,7 @@ type cluster struct {
 }
 
 // describeCluster creates the disks of the three machines, and boots none.
-func describeCluster(t *testing.T) *cluster {
+func describeCluster(t *testing.T, disksOfHost int) *cluster {
 	t.Helper()
 	dir := t.TempDir()
 	setup := filepath.Join(dir, "setup")
@@ -57,7 +57,7 @@ func describeCluster(t *testing.T) *cluster {
 		}
 		return g
 	}
-	c.first, c.second = machine("host-a", "1", disksPerHost), machine("host-b", "3", disksPerHost)
+	c.first, c.second = machine("host-a", "1", disksOfHost), machine("host-b", "3", disksOfHost)
 	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2", 0)}}
 	c.names = strings.NewReplacer("storage-1", c.first.name, "storage-2", c.second.name,
 		"192.0.2.10", storageAddress, "192.0.2.11", secondAddress, "192.0.2.12", nodeAddress,
@@ -130,7 +130,7 @@ func (c *cluster) lines(section string, n int) []string {
 }
 
 // standIns replaces the commands of the page that need a network. A reboot ends a guest.
-const standIns = `apt() { [ "$1" = install ] || { install bin/tarn /usr/local/bin; systemctl try-restart tarn-kms tarn; }; }
+const standIns = `apt() { [ "$1" = install ] || ` + installPackage + `; }
 ssh() { cat >/mnt/setup/copied.tar; sync; }
 reboot() { systemd-run --quiet --on-active=1 systemctl reboot; }
 `
@@ -152,11 +152,11 @@ func (c *cluster) follow(g *guest, section string, n int) {
 // awaitBoot is a script that accepts failed units.
 const awaitBoot = "systemctl is-system-running --wait || true\n"
 
-// installTarn is a script that waits for the boot, and installs the files of the package.
-const installTarn = awaitBoot + `install bin/tarn /usr/local/bin
-install -m 644 deploy/systemd/tarn{,-kms}.service /etc/systemd/system
-install -D -t /usr/lib/ocf/resource.d/tarn deploy/ocf/pool
-install -D -m 644 -t /etc/tarn deploy/package/tarn.yaml
+// installPackage installs the package that `make failover` has built.
+const installPackage = "dpkg --no-triggers --install build/failover/tarn_*.deb"
+
+// installTarn is a script that prepares a new machine.
+const installTarn = awaitBoot + installPackage + `
 install -m 644 /mnt/setup/ha.yaml /etc/tarn
 zgenhostid -f $(hostname | md5sum | cut -c 1-8)
 `
@@ -183,14 +183,19 @@ func (c *cluster) onEach(script string, guests ...*guest) {
 	}
 }
 
-// setUp follows the page from three empty machines. TARN_HA_TIMEOUT sets the cluster's timeout.
-func (c *cluster) setUp() {
-	description := strings.Join(c.lines("set-up", 0), "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
+// install boots three empty machines, and gives them the package and the lines of the cluster's description.
+// TARN_HA_TIMEOUT sets the cluster's timeout.
+func (c *cluster) install(lines []string) {
+	description := strings.Join(lines, "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
 	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(description), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 	c.bootAll(c.guests()...)
 	c.onEach(installTarn, c.guests()...)
+}
+
+// setUp follows the page's steps for each machine.
+func (c *cluster) setUp() {
 	c.follow(c.node, "on-the-witness", 0)
 
 	c.first.sh(`tarn kms rotate --key-file /etc/tarn/kms.keys; cp /etc/tarn/kms.keys /mnt/setup; sync
@@ -209,6 +214,51 @@ func (c *cluster) connectNode() {
 	c.node.sh("echo GenerateName=yes >/etc/iscsi/initiatorname.iscsi; systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
 	c.startWorkload()
 	c.startNode(followingNode)
+}
+
+// scenario is a subtest that leaves the cluster ready for the next one.
+type scenario struct {
+	name string
+	run  func()
+}
+
+// play sets up the cluster on the machines that install prepares, starts the writers, and runs the scenarios.
+func (c *cluster) play(install func(), scenarios []scenario) {
+	t := c.t
+	inspect := func(t *testing.T) {
+		if t.Failed() {
+			c.diagnose()
+			c.keepGuests()
+		}
+	}
+	func() {
+		defer inspect(t)
+		install()
+		c.setUp()
+		c.connectNode()
+		c.useVolumes()
+	}()
+	for _, part := range scenarios {
+		if !t.Run(part.name, func(t *testing.T) {
+			c.t, c.storage.t, c.standby.t, c.node.t = t, t, t, t
+			defer inspect(t)
+			part.run()
+		}) {
+			return // later scenarios would inherit the failure
+		}
+	}
+}
+
+func (c *cluster) keepGuests() {
+	if os.Getenv("TARN_KEEP") == "" {
+		return
+	}
+	mark := filepath.Join(c.dir, "keep")
+	err := os.WriteFile(mark, nil, 0o600)
+	fmt.Printf("the guests keep running for an hour, or until you remove %s\n", mark)
+	for end := time.Now().Add(time.Hour); err == nil && time.Now().Before(end); time.Sleep(time.Second) {
+		_, err = os.Stat(mark)
+	}
 }
 
 // eventually repeats a script until it succeeds, and returns its output.

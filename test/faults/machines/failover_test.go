@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 )
 
 func numberFrom(t *testing.T, variable, byDefault string) int {
@@ -22,34 +22,19 @@ func numberFrom(t *testing.T, variable, byDefault string) int {
 	return n
 }
 
-// TestFailover follows the page on high availability, and breaks the cluster while a node writes.
-// TARN_MOVES is the number of power losses, and TARN_VOLUMES the number of published volumes.
+// TestFailoverWithDRBD follows the page on high availability, and breaks the cluster while a node writes.
+// TARN_MOVES is the number of power losses, and TARN_VOLUMES the number of volumes in ManyVolumes.
 // With TARN_KEEP=1, the guests keep running after a failure until a file is removed.
-func TestFailover(t *testing.T) {
-	c := describeCluster(t)
-	c.moves = numberFrom(t, "TARN_MOVES", "10")
-	published := numberFrom(t, "TARN_VOLUMES", "5")
-	inspect := func(t *testing.T) {
-		if t.Failed() {
-			c.diagnose()
-			c.keepGuests()
-		}
-	}
-	func() {
-		defer inspect(t)
-		c.setUp()
-		c.connectNode()
-		c.useVolumes(published)
-	}()
-	for _, part := range []struct {
-		name string
-		run  func()
-	}{
+func TestFailoverWithDRBD(t *testing.T) {
+	c := describeCluster(t, disksPerHost)
+	losses, published := numberFrom(t, "TARN_MOVES", "10"), numberFrom(t, "TARN_VOLUMES", "100")
+	c.play(func() { c.install(c.lines("set-up", 0)) }, []scenario{
 		{"PlannedMove", c.plannedMove},
-		{"PowerLoss", c.powerLosses},
+		{"WriteLatency", c.writeLatency},
+		{"PowerLoss", func() { c.powerLosses(losses) }},
 		{"LinkCut", c.linkCut},
 		{"StaleHostAlone", c.staleHostAlone},
-		{"NetworkLoss", func() { c.selfFence("nft '" + dropAll + "'") }},
+		{"NetworkLoss", c.networkLoss},
 		{"WitnessLost", c.witnessLost},
 		{"DaemonRestart", c.daemonRestart},
 		{"IdleNode", c.idleNode},
@@ -62,39 +47,36 @@ func TestFailover(t *testing.T) {
 		{"SplitBrain", c.splitBrain},
 		{"ChangeSetting", c.changeSetting},
 		{"LargerDisks", func() { c.replaceDisks(); c.replaceHost(); c.growPool() }},
+		{"ManyVolumes", func() { c.manyVolumes(published) }},
 		{"Records", c.verifyRecords},
 		{"StaleCopy", c.staleCopy},
 		{"Undo", c.undo},
-	} {
-		if !t.Run(part.name, func(t *testing.T) {
-			c.t, c.storage.t, c.standby.t, c.node.t = t, t, t, t
-			defer inspect(t)
-			part.run()
-		}) {
-			return // later scenarios would inherit the failure
-		}
-	}
+	})
 }
 
-func (c *cluster) keepGuests() {
-	if os.Getenv("TARN_KEEP") == "" {
-		return
+// TestFailoverWithSharedDisks gives an existing pool on a shared disk to Pacemaker.
+func TestFailoverWithSharedDisks(t *testing.T) {
+	c := describeCluster(t, 0)
+	for _, host := range []*guest{c.first, c.second} {
+		host.flags = append(host.flags, "--shared-disk", filepath.Join(c.dir, "pool.img")+":2G")
 	}
-	mark := filepath.Join(c.dir, "keep")
-	err := os.WriteFile(mark, nil, 0o600)
-	fmt.Printf("the guests keep running for an hour, or until you remove %s\n", mark)
-	for end := time.Now().Add(time.Hour); err == nil && time.Now().Before(end); time.Sleep(time.Second) {
-		_, err = os.Stat(mark)
-	}
+	c.play(func() {
+		lines := slices.DeleteFunc(c.lines("set-up", 0), func(line string) bool { return strings.Contains(line, "disks:") })
+		c.install(append(lines, "sharedDisks: true"))
+		c.first.sh("tarn key --create; zpool create -o multihost=on tank /dev/disk/by-id/virtio-disk0; zfs create tank/csi; zpool export tank")
+		c.second.sh("blockdev --rereadpt /dev/disk/by-id/virtio-disk0")
+	}, []scenario{
+		{"PlannedMove", c.plannedMove},
+		{"PowerLoss", func() { c.powerLoss() }},
+		{"NetworkLoss", c.networkLoss},
+		{"Records", c.verifyRecords},
+	})
 }
 
-// useVolumes starts five writers, and publishes further volumes up to the given number.
-func (c *cluster) useVolumes(published int) {
+// useVolumes starts five writers.
+func (c *cluster) useVolumes() {
 	c.createVolumes()
 	c.volumes = append(c.volumes, c.use(c.storage, "tank", "encrypted", "encrypted"))
-	for i := len(c.volumes); i < published; i++ {
-		c.create(fmt.Sprint("more-", i), []string{"nfs", "iscsi"}[i%2])
-	}
 	c.identity = c.mountsAndDisks()
 }
 
@@ -146,82 +128,6 @@ func (c *cluster) number(text string) float64 {
 		c.t.Fatal(err)
 	}
 	return n
-}
-
-const now = "echo $EPOCHREALTIME"
-
-// resumed waits for the writers of the disks and then for that of NFS, and returns both times on the
-// active host's clock.
-func (c *cluster) resumed() (disks, nfs float64) {
-	for _, v := range c.volumes {
-		if v.name != "nfs" {
-			c.continues(v)
-		}
-	}
-	disks = c.number(c.storage.sh(now))
-	c.continues(c.volumes...)
-	return disks, c.number(c.storage.sh(now))
-}
-
-// byHand exports and imports the pool without Pacemaker, and returns the times from the end of the
-// import until the writers continue.
-func (c *cluster) byHand() (disks, nfs float64) {
-	c.storage.sh(`crm_attribute --name maintenance-mode --update true
-systemctl stop nfs-server nfsdcld; tarn pool drain tank; zpool export tank`)
-	imported := c.number(c.storage.sh("zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
-	disks, nfs = c.resumed()
-	c.storage.sh("crm_attribute --name maintenance-mode --delete")
-	c.settle(c.storage)
-	return disks - imported, nfs - imported
-}
-
-// logged returns the time of the active host's first log entry that matches, after a given time.
-func (c *cluster) logged(since float64, pattern string) float64 {
-	c.t.Helper()
-	return c.number(c.storage.sh(fmt.Sprintf("journalctl -q -o short-unix --since @%.0f | awk '/%s/ && !seen++ { print $1 }'", since, pattern)))
-}
-
-func (c *cluster) powerLosses() {
-	manualDisks, manualNFS := c.byHand()
-	c.t.Logf("by hand: from the import to a write, disks %.1f s, NFS %.1f s", manualDisks, manualNFS)
-	for i := range c.moves {
-		c.holdingLock(func() {
-			began := c.number(c.standby.sh(now))
-			c.storage.stop("--kill")
-			c.storage, c.standby = c.standby, c.storage
-			disks, nfs := c.resumed()
-			c.node.sh(fmt.Sprint("touch /mnt/nfs/target/new-", i))
-			opened := c.number(c.storage.sh(now))
-			detected, fenced := c.logged(began, "A new membership"), c.logged(began, "was terminated")
-			importing, imported := c.logged(began, "importing the pool"), c.logged(began, "imported the pool")
-			c.t.Logf("%d: detection %.1f s, fencing %.1f s, promotion %.1f s, import %.1f s, announcement %.1f s; "+
-				"from the import to a write, disks %.1f s (%.2f of by hand), NFS %.1f s (%.2f), and to a new file %.1f s",
-				i+1, detected-began, fenced-detected, importing-fenced, imported-importing, c.logged(began, "pool is announced")-imported,
-				disks-imported, (disks-imported)/manualDisks, nfs-imported, (nfs-imported)/manualNFS, opened-imported)
-		})
-		c.callsWork()
-		c.rejoin(c.standby)
-	}
-}
-
-// deadNode loses the active host together with an NFS client, which runs on that host. The server then
-// opens no file for its whole grace period.
-func (c *cluster) deadNode() {
-	const graceSeconds = 90
-	c.holdingLock(func() {
-		c.storage.sh("mkdir -p /srv/dead; exportfs -o ro,fsid=77 127.0.0.1:/srv/dead; mount -t nfs4 127.0.0.1:/srv/dead /media")
-		began := c.number(c.standby.sh(now))
-		c.storage.stop("--kill")
-		c.storage, c.standby = c.standby, c.storage
-		_, nfs := c.resumed()
-		c.node.sh("touch /mnt/nfs/target/after-the-grace-period")
-		opened, imported := c.number(c.storage.sh(now)), c.logged(began, "imported the pool")
-		c.t.Logf("from the import to an NFS write %.1f s, and to a new file %.1f s", nfs-imported, opened-imported)
-		if opened-imported < graceSeconds {
-			c.t.Error("the server has not waited for the dead client")
-		}
-	})
-	c.rejoin(c.standby)
 }
 
 // These are tables for nft(8).
@@ -308,6 +214,8 @@ func (c *cluster) selfFence(script string) {
 	})
 	c.rejoin(c.standby)
 }
+
+func (c *cluster) networkLoss() { c.selfFence("nft '" + dropAll + "'") }
 
 func (c *cluster) witnessLost() {
 	active := c.storage

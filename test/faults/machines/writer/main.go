@@ -114,6 +114,9 @@ func main() {
 		case "stop":
 			answer = writers[path].stop()
 		case "lock":
+			if earlier := locked[path]; earlier != nil {
+				check(earlier.Close()) // closing it later would release the new lock, see fcntl(2)
+			}
 			locked[path] = open(path, os.O_RDWR|os.O_CREATE)
 			check(syscall.FcntlFlock(locked[path].Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK, Len: recordBytes}))
 			check(write(locked[path], 0))
@@ -121,6 +124,7 @@ func main() {
 			if err := cmp.Or(write(locked[path], 0), locked[path].Close()); err != nil {
 				answer = err
 			}
+			delete(locked, path)
 		default:
 			log.Fatalf("unknown command %q", command)
 		}

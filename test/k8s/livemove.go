@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// movesUnderPods follows the manual from one storage host to two. It then moves the pool to the second host and back, while
+// pods write records there.
+func (c *cluster) movesUnderPods(ctx context.Context) error {
+	return c.acts(ctx,
+		c.sectionOf(movePage, "Set up the directory"),
+		c.sectionOf(movePage, "Hosts in the cluster"),
+		act{"both hosts run a controller", c.hasTwoControllers},
+		act{"pods write records on the second node", c.startWriters},
+		c.moveLive(nodeName, lateNode),
+		act{"the pods continue", c.keepWriting},
+		act{"claims of " + small + " are bound", c.claim},
+		act{"pods write a file", c.write},
+		c.moveLive(lateNode, nodeName),
+		act{"the pods continue", c.keepWriting},
+		act{"pods are deleted, volumes detached", c.deletePods},
+		act{"recreated pods find the file", c.read},
+		act{"every acknowledged record is there", c.lostNoRecord},
+		act{"nothing was forbidden", c.checkPods},
+	)
+}
+
+func (c *cluster) hasTwoControllers(ctx context.Context) (string, error) {
+	for _, workload := range []string{"statefulset/tarn-controller", "daemonset/tarn-node"} {
+		if _, err := c.kubectl(ctx, "-n", "tarn", "rollout", "status", workload); err != nil {
+			return "", err
+		}
+	}
+	hosts, err := c.kubectl(ctx, "-n", "tarn", "get", "pods", "tarn-controller-0", "tarn-controller-1", "-o", "jsonpath={.items[*].spec.nodeName}")
+	if err == nil && (!strings.Contains(hosts, nodeName) || !strings.Contains(hosts, lateNode)) {
+		err = fmt.Errorf("the controllers run on %s", hosts)
+	}
+	return hosts, err
+}
+
+// moveLive returns a step that runs each command of the manual where the page says.
+func (c *cluster) moveLive(from, to string) act {
+	controller := fmt.Sprintf("kubectl -n tarn exec $(kubectl -n tarn get pods --field-selector spec.nodeName=%s -o name | grep controller) -- /", from)
+	return c.sectionOf(movePage, "Move while pods run",
+		"zgenhostid", fmt.Sprintf("for host in %s %s; do ssh $host test -e /etc/hostid || ssh $host zgenhostid; done", from, to),
+		"zpool import", "ssh "+to+" zpool import",
+		"zpool", "ssh "+from+" zpool",
+		"tarn", controller+"tarn")
+}
+
+// keepWriting waits for further records of each writer. No write may have failed.
+func (c *cluster) keepWriting(ctx context.Context) (string, error) {
+	var found []string
+	for _, s := range stories {
+		journal, err := c.journal(ctx, lateNode, s)
+		if err != nil {
+			return "", err
+		}
+		wanted := len(recordsWith("written", journal)) + enoughRecords
+		if journal, err = c.awaitJournal(ctx, lateNode, s, "written", wanted); err != nil {
+			return "", err
+		}
+		if failed := recordsWith("failed", journal); len(failed) > 0 {
+			return "", fmt.Errorf("these writes over %s have failed: %q", s.protocol, failed)
+		}
+		found = append(found, fmt.Sprintf("%s: %d", s.protocol, wanted))
+	}
+	return strings.Join(found, ", "), nil
+}
+
+// lostNoRecord also expects that no writer has restarted, which would repeat the first record.
+func (c *cluster) lostNoRecord(ctx context.Context) (string, error) {
+	var found []string
+	for _, s := range stories {
+		journal, err := c.journal(ctx, lateNode, s)
+		if err != nil {
+			return "", err
+		}
+		file, err := c.recordFile(ctx, s)
+		if err != nil {
+			return "", err
+		}
+		if err := checkAcknowledged(file, journal); err != nil {
+			return "", fmt.Errorf("%s: %w", s.protocol, err)
+		}
+		if starts := strings.Count(journal, " "+lateNode+" 1\n"); starts != 1 {
+			return "", fmt.Errorf("the writer over %s has started %d times", s.protocol, starts)
+		}
+		found = append(found, fmt.Sprintf("%s: %d", s.protocol, len(recordsWith("written", journal))))
+	}
+	return strings.Join(found, ", "), nil
+}
