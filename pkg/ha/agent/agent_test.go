@@ -105,7 +105,7 @@ func TestActions(t *testing.T) {
 		took  time.Duration
 	}{
 		"start waits for the announcement":      {"start", host{restoreTime: 5 * time.Minute}, success, start, 5 * time.Minute},
-		"start creates the dataset for NFS":     {"start", host{firstStart: true}, success, importPool + ";zfs create .*reservation.* tank/tarn-nfs;systemctl start .*", 0},
+		"start creates the dataset for NFS":     {"start", host{firstStart: true}, success, importPool + ";zfs create .*reservation.*sync=always.* tank/tarn-nfs;systemctl start .*", 0},
 		"start repeats no import":               {"start", host{imported: true}, success, "systemctl start [^;]*", 0},
 		"start tolerates one pending protocol":  {"start", host{service: move.Service{Pending: []string{"tank.iscsi"}}}, success, start, defaultGrace},
 		"start fails before its timeout":        {"start", host{restoreTime: dead}, failed, start, 570 * time.Second},

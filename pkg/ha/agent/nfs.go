@@ -24,7 +24,9 @@ func (a Agent) startNFS(ctx context.Context) error {
 	}
 	if dataset := a.Pool + "/tarn-nfs"; !strings.Contains(string(mounts), dataset+" "+ha.NFSStateDir+" ") {
 		// The server admits no new client unless it can write a record, so a full pool must leave room.
-		err := a.do(ctx, "zfs", "create", "-o", "mountpoint="+ha.NFSStateDir, "-o", "reservation=32M", "-o", "sync=standard", "-o", "sharenfs=off", dataset)
+		// SQLite commits a record by unlinking its journal, and does not sync that step (PRAGMA synchronous).
+		// Without sync=always, a power loss would drop the newest client and its locks.
+		err := a.do(ctx, "zfs", "create", "-o", "mountpoint="+ha.NFSStateDir, "-o", "reservation=32M", "-o", "sync=always", "-o", "sharenfs=off", dataset)
 		if err != nil {
 			return fmt.Errorf("%s is not mounted at %s, and cannot be created: %w", dataset, ha.NFSStateDir, err)
 		}

@@ -119,7 +119,7 @@ func (c *cluster) writeLatency() {
 }
 
 // deadNode loses the active host together with an NFS client, which runs on that host. The server then
-// opens no file for its whole grace period.
+// opens no file for its whole grace period. The client is new, so this also shows that its record was synced.
 func (c *cluster) deadNode() {
 	const graceSeconds = 90
 	c.holdingLock(func() {
