@@ -9,3 +9,11 @@ type Follower interface {
 	// Follow before it attaches the first Target of the pool.
 	Follow(pool string, addresses []netip.AddrPort) error
 }
+
+// Prober is a Follower that can test a pool's addresses before it directs a new connection there.
+type Prober interface {
+	Follower
+	// SetUnconfirmed turns these tests on or off. Addresses are unconfirmed while no directory reports
+	// them any more, so their host may be dead.
+	SetUnconfirmed(pool string, unconfirmed bool)
+}

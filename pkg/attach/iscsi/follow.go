@@ -34,7 +34,7 @@ type Follower struct {
 	redirects *redirect.Server
 }
 
-var _ attach.Follower = (*Follower)(nil)
+var _ attach.Prober = (*Follower)(nil)
 
 // NewFollower returns a Follower. When a redirected session loses its connection, the kernel
 // queues its I/O for the duration outage, or for a's replacement timeout if that is longer.
@@ -68,6 +68,11 @@ func (f *Follower) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 func (f *Follower) Follow(pool string, portals []netip.AddrPort) error {
 	f.redirects.Follow(pool, portals)
 	return f.maintain(anyTarget)
+}
+
+// SetUnconfirmed implements attach.Prober.
+func (f *Follower) SetUnconfirmed(pool string, unconfirmed bool) {
+	f.redirects.SetUnconfirmed(pool, unconfirmed)
 }
 
 // Run calls maintain periodically until ctx ends. It then closes the redirect.Server.

@@ -208,6 +208,10 @@ func (t *Table) follow(e entry) error {
 		return fault.New(fault.Unavailable, "cannot follow pool %s over %s: %w", e.Pool, e.Protocol, err)
 	}
 	t.applied[e.Key] = addresses
+	// This comes after Follow, because waiting connections would otherwise go to the old addresses.
+	if p, ok := follower.(attach.Prober); ok {
+		p.SetUnconfirmed(e.Pool, e.isReported() && e.Location.Status == directory.Unknown)
+	}
 	return nil
 }
 

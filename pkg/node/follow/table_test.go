@@ -25,6 +25,9 @@ type testNode struct {
 	// calls has one letter for each call of Follow: the host, or "-" for none.
 	calls string
 	err   error
+	// unconfirmed is the last argument of SetUnconfirmed, and confirmedAfter is calls when it became false.
+	unconfirmed    bool
+	confirmedAfter string
 	// staged and stagedErr are the results of IsStaged.
 	staged    bool
 	stagedErr error
@@ -43,6 +46,13 @@ func start(t *testing.T, path string) *testNode {
 func (n *testNode) Follow(_ string, addresses []netip.AddrPort) error {
 	n.calls += map[string]string{"[" + hostA + "]": "a", "[" + hostB + "]": "b", "[]": "-"}[fmt.Sprint(addresses)]
 	return n.err
+}
+
+func (n *testNode) SetUnconfirmed(_ string, unconfirmed bool) {
+	if n.unconfirmed && !unconfirmed {
+		n.confirmedAfter = n.calls
+	}
+	n.unconfirmed = unconfirmed
 }
 
 // answersOf returns the answers of the hosts a and b, with one word for each host. The word is
@@ -129,6 +139,23 @@ func TestMoveWithRestarts(t *testing.T) {
 	n.hear("<nil>", "down down")
 	n.wantLocation(hostA, hostB)
 	n.wantCalls("")
+}
+
+func TestSilentHostIsUnconfirmed(t *testing.T) {
+	n := newNode(t)
+	n.hear("<nil>", "down down")
+	n.wantLocation(hostA, hostA)
+	for _, step := range []struct {
+		answers string
+		want    bool
+	}{{"down down", false}, {"online exported", false}, {"down exported", true}, {"down restoring", true}, {"down online", false}} {
+		if n.hear("<nil>", step.answers); n.unconfirmed != step.want {
+			t.Errorf("%s: unconfirmed is %t", step.answers, n.unconfirmed)
+		}
+	}
+	if n.confirmedAfter != "ab" {
+		t.Errorf("the addresses were confirmed after the calls %q, which lack the new host", n.confirmedAfter)
+	}
 }
 
 func TestPublishContextIsTheFallback(t *testing.T) {

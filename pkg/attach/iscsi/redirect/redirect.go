@@ -47,19 +47,24 @@ type Server struct {
 
 	mu      sync.Mutex
 	portals map[string][]netip.AddrPort
+	// unconfirmed holds the pools whose host may be dead.
+	unconfirmed map[string]bool
 	// pools maps each loopback address to its pool.
 	pools     map[netip.Addr]string
 	listeners map[netip.AddrPort]net.Listener
-	// changed is closed and replaced by Follow.
-	changed chan struct{}
+	// current ends when a location changes. wake then replaces it.
+	current    context.Context
+	endCurrent context.CancelFunc
 }
 
 // New returns a Server that does not listen yet. The instance is the driver's base IQN.
 func New(instance string, port uint16, log logrus.FieldLogger) *Server {
 	ctx, stop := context.WithCancel(context.Background())
+	current, endCurrent := context.WithCancel(context.Background())
 	return &Server{
-		instance: instance, port: port, log: log, hold: holdTime, ctx: ctx, stop: stop, changed: make(chan struct{}),
-		portals: map[string][]netip.AddrPort{}, pools: map[netip.Addr]string{}, listeners: map[netip.AddrPort]net.Listener{},
+		instance: instance, port: port, log: log, hold: holdTime, ctx: ctx, stop: stop, current: current, endCurrent: endCurrent,
+		portals: map[string][]netip.AddrPort{}, unconfirmed: map[string]bool{},
+		pools: map[netip.Addr]string{}, listeners: map[netip.AddrPort]net.Listener{},
 	}
 }
 
@@ -79,8 +84,24 @@ func (s *Server) Follow(pool string, portals []netip.AddrPort) {
 	if a := s.address(pool); s.pools[a] == "" {
 		s.pools[a] = pool
 	}
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.wake()
+}
+
+// SetUnconfirmed records whether the host of a pool may be dead. If so, logins wait until one of the
+// pool's portals accepts a connection.
+func (s *Server) SetUnconfirmed(pool string, unconfirmed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unconfirmed[pool] != unconfirmed {
+		s.unconfirmed[pool] = unconfirmed
+		s.wake()
+	}
+}
+
+// wake makes the waiting logins choose their portal again. The caller must hold s.mu.
+func (s *Server) wake() {
+	s.endCurrent()
+	s.current, s.endCurrent = context.WithCancel(context.Background())
 }
 
 // Open starts to answer the logins of a pool, and returns the portal for new sessions.
@@ -166,7 +187,7 @@ func (s *Server) answer(conn net.Conn, pool string) error {
 		return err
 	}
 	limit.SetBusy(conn, true)
-	if _, err := conn.Write(r.response(choose(ctx, s.await(ctx, pool)))); err != nil {
+	if _, err := conn.Write(r.response(s.await(ctx, pool))); err != nil {
 		return err
 	}
 	limit.SetBusy(conn, false)
@@ -177,41 +198,4 @@ func (s *Server) answer(conn net.Conn, pool string) error {
 	// read the response. iscsid closes with a reset, so an error is normal here.
 	_, _ = io.CopyN(io.Discard, conn, 1)
 	return nil
-}
-
-// await returns the portals of a pool. If there are no portals, it waits for Follow to set
-// some, and returns nil after the hold time.
-func (s *Server) await(ctx context.Context, pool string) []netip.AddrPort {
-	ctx, cancel := context.WithTimeout(ctx, s.hold)
-	defer cancel()
-	for {
-		s.mu.Lock()
-		portals, changed := s.portals[pool], s.changed
-		s.mu.Unlock()
-		if len(portals) > 0 {
-			return portals
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// choose returns the first portal that accepts a connection, because a redirect can name only
-// one portal. The last portal is returned without a test.
-func choose(ctx context.Context, portals []netip.AddrPort) netip.AddrPort {
-	if len(portals) == 0 {
-		return netip.AddrPort{}
-	}
-	last := len(portals) - 1
-	for _, portal := range portals[:last] {
-		dialer := net.Dialer{Timeout: probeTimeout / time.Duration(last)}
-		if conn, err := dialer.DialContext(ctx, "tcp", portal.String()); err == nil {
-			_ = conn.Close() // nothing was sent
-			return portal
-		}
-	}
-	return portals[last]
 }

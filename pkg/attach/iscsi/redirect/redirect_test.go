@@ -126,6 +126,35 @@ func TestFirstOpenPortalIsChosen(t *testing.T) {
 	}
 }
 
+func TestUnconfirmedHostGetsLoginsOnlyWhileItAnswers(t *testing.T) {
+	s, portal := start(t, time.Millisecond)
+	host, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	toHost := "TargetAddress=" + host.Addr().String() + ",1\x00"
+	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort(host.Addr().String())})
+	s.SetUnconfirmed("tank", true)
+	wantResponse(t, send(t, portal, login(nil)), 0x0101, toHost)
+	must(t, host.Close())
+	wantResponse(t, send(t, portal, login(nil)), 0x0301, "")
+	s.SetUnconfirmed("tank", false)
+	wantResponse(t, send(t, portal, login(nil)), 0x0101, toHost)
+}
+
+func TestLoginsWaitForTheSuccessorOfADeadHost(t *testing.T) {
+	s, portal := start(t, time.Minute)
+	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:0")})
+	s.SetUnconfirmed("tank", true)
+	var waiting []net.Conn
+	for range 100 {
+		waiting = append(waiting, send(t, portal, login(nil)))
+	}
+	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.2:0")})
+	s.SetUnconfirmed("tank", false)
+	for _, conn := range waiting {
+		wantResponse(t, conn, 0x0101, "TargetAddress=127.0.0.2:0,1\x00")
+	}
+}
+
 func TestResume(t *testing.T) {
 	s, portal := start(t, 0)
 	// Sessions store this address, so it must be the same in every version.
