@@ -150,6 +150,9 @@ func (c *Client) SetRoot(ctx context.Context, dir string, r Root) error {
 		return &os.PathError{Op: "stat", Path: dir, Err: err}
 	}
 	have := Root{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
+	if have == r && r != freshRoot {
+		return syncRoot(dir) // an earlier call may have ended before this step
+	}
 	if have == r || !isPartlyApplied(have, r) {
 		return nil
 	}
@@ -159,7 +162,20 @@ func (c *Client) SetRoot(ctx context.Context, dir string, r Root) error {
 	if err := failpoint.Do(ctx, failpoint.File, "chown", func() error { return os.Chown(dir, int(r.UID), int(r.GID)) }); err != nil {
 		return err
 	}
-	return failpoint.Do(ctx, failpoint.File, "chmod", func() error { return unix.Chmod(dir, r.Mode) })
+	if err := failpoint.Do(ctx, failpoint.File, "chmod", func() error { return unix.Chmod(dir, r.Mode) }); err != nil {
+		return err
+	}
+	return syncRoot(dir)
+}
+
+// syncRoot makes the owner and mode survive a power loss. Unlike the changes of zfs(8), they would
+// otherwise wait for the next transaction group.
+func syncRoot(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // isPartlyApplied reports whether a root directory looks as if SetRoot has not finished.

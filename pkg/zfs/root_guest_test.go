@@ -1,0 +1,34 @@
+//go:build guest
+
+package zfs_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+// A copy of a live pool's disk lacks everything that the kernel had only in memory.
+func TestGuestRootSurvivesAPowerLoss(t *testing.T) {
+	const pool, parameter = "powerloss", "/sys/module/zfs/parameters/zfs_txg_timeout"
+	w, dir := guestWorld(t), t.TempDir()
+	disk, root := filepath.Join(dir, "disk"), filepath.Join(dir, "root")
+	usual, err := os.ReadFile(parameter)
+	w.must(err, os.WriteFile(parameter, []byte("600"), 0))
+	defer func() { w.must(os.WriteFile(parameter, usual, 0)) }()
+	w.must(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 64<<20))
+	machine.Sh(t, "zpool", "create", "-o", "cachefile=none", "-m", root, pool, disk)
+	defer machine.Unmounting(t, "zpool", "destroy", pool)
+	machine.Sh(t, "zpool", "sync", pool)
+
+	w.works(w.SetRoot(t.Context(), root, zfs.Root{UID: 1000, GID: 1001, Mode: 0o770}))
+
+	machine.Sh(t, "cp", disk, disk+".copy")
+	machine.Unmounting(t, "zpool", "destroy", pool)
+	w.must(os.Rename(disk+".copy", disk))
+	machine.Sh(t, "zpool", "import", "-f", "-o", "cachefile=none", "-d", disk, pool)
+	equal(w, "owner and mode", machine.Sh(t, "stat", "--printf", "%u:%g %a", root), "1000:1001 770")
+}
