@@ -50,7 +50,7 @@ func describeCluster(t *testing.T, disksOfHost int) *cluster {
 	setup := filepath.Join(dir, "setup")
 	c := &cluster{dir: dir}
 	machine := func(name, id string, disks int) *guest {
-		g := newGuest(t, name, "--share", setup, "--net", dir+":"+id)
+		g := newGuest(t, name, "--coarse-time", "--share", setup, "--net", dir+":"+id)
 		g.flags = append(g.flags, "--root", c.rootFile(g))
 		for disk := range disks {
 			g.flags = append(g.flags, "--disk", c.diskFile(g, disk)+":768M")

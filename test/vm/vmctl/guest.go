@@ -173,6 +173,9 @@ const machine = "q35,sata=off,smbus=off,i8042=off,vmport=off,hpet=off,usb=off"
 func (g *guest) arguments(kvm bool) []string {
 	file := func(name string) string { return filepath.Join(g.dir, name) }
 	clock, cpu := clockArgument(), accelerator(kvm)
+	if g.coarse {
+		clock += " highres=off"
+	}
 	if g.slowTime && !kvm {
 		// Each instruction takes 4 ns of the guest's time, and the TSC counts those nanoseconds. Coarse timers avoid
 		// most timer interrupts.

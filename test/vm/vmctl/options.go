@@ -29,6 +29,7 @@ type options struct {
 	tty      bool
 	cached   bool
 	slowTime bool
+	coarse   bool
 	command  []string
 }
 
@@ -90,6 +91,7 @@ func parseRun(args []string) (*options, error) {
 		"--no-services": func() { o.services = "" },
 		"--tty":         func() { o.tty = true },
 		"--slow-time":   func() { o.slowTime = true },
+		"--coarse-time": func() { o.coarse = true },
 		"--cached":      func() { o.cached = true },
 	}
 	values := map[string]func(string) error{
