@@ -93,7 +93,7 @@ faults: build unit-steps ## Run all fault injection tests; set TARN_SEED to repr
 	TARN_LONG=1 $(GO) test -race -count 1 -v -timeout 1h -run '^Test(Soak|Storm)$$' ./test/inprocess
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/cases ./test/faults/steps
 	TARN_TEST_FLAGS='-test.v -test.run=^TestC[0-9]' hack/guest-tests --long ./test/e2e
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move|Failover)$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move$$|Failover)' ./test/faults/machines
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long
