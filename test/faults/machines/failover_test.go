@@ -37,6 +37,8 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"NetworkLoss", c.networkLoss},
 		{"WitnessLost", c.witnessLost},
 		{"DaemonRestart", c.daemonRestart},
+		{"ServerStops", c.serverStops},
+		{"DiskFails", c.diskFails},
 		{"IdleNode", c.idleNode},
 		{"RollingReboot", c.rollingReboot},
 		{"SourceLostDuringResync", c.sourceLostDuringResync},
@@ -243,6 +245,32 @@ func (c *cluster) daemonRestart() {
 	if c.settle(active); c.storage != active {
 		c.t.Error("the pool has moved")
 	}
+}
+
+// movesAfter damages the active host. The pool must leave that host, which must keep running.
+func (c *cluster) movesAfter(script string) {
+	c.holdingLock(func() {
+		c.storage.sh(script)
+		c.storage, c.standby = c.standby, c.storage
+		c.eventually(c.storage, "test -d /proc/spl/kstat/zfs/tank")
+		if hasPool(c.standby) {
+			c.t.Fatal("both hosts have the pool")
+		}
+	})
+}
+
+func (c *cluster) serverStops() {
+	c.movesAfter("systemctl stop nfs-server")
+	c.storage.sh("crm_resource --cleanup") // Pacemaker would avoid the other host for five minutes
+	c.settle(c.storage)
+}
+
+// diskFails detaches a disk, as DRBD does after an I/O error.
+func (c *cluster) diskFails() {
+	c.movesAfter("drbdadm detach --force tank/0")
+	c.eventually(c.storage, "{ tarn ha status || true; } | grep 'disk failed'")
+	c.standby.sh("drbdadm attach tank/0")
+	c.settle(c.storage)
 }
 
 // idleNode moves the pool while the node's only use of NFS is a lock. The server's grace period must
