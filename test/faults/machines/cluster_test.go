@@ -159,7 +159,8 @@ const installPackage = "dpkg --no-triggers --install build/failover/tarn_*.deb"
 const installTarn = awaitBoot + installPackage + `
 install -m 644 /mnt/setup/ha.yaml /etc/tarn
 zgenhostid -f $(hostname | md5sum | cut -c 1-8)
-`
+echo 'ACTION=="add", SUBSYSTEM=="net", KERNEL=="eth0", ATTR{mtu}="9000"' >/etc/udev/rules.d/90-jumbo-frames.rules
+` + jumboFrames
 
 // onEach runs a script on several guests at once.
 func (c *cluster) onEach(script string, guests ...*guest) {

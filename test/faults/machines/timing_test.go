@@ -24,16 +24,25 @@ func (c *cluster) resumed() (disks, nfs float64) {
 	return disks, c.number(c.storage.sh(now))
 }
 
-// byHand exports and imports the pool without Pacemaker, and returns the times from the end of the
-// import until the writers continue.
+// byHand moves the pool to the standby host without Pacemaker, and returns the times from the end of the
+// import until the writers continue. It then moves the pool back, where Pacemaker expects it.
 func (c *cluster) byHand() (disks, nfs float64) {
-	c.storage.sh(`crm_attribute --name maintenance-mode --update true
-systemctl stop nfs-server nfsdcld; tarn pool drain tank; zpool export tank`)
-	imported := c.number(c.storage.sh("zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
+	c.storage.sh("crm_attribute --name maintenance-mode --update true")
+	imported := c.switchHosts()
 	disks, nfs = c.resumed()
+	c.switchHosts()
+	c.undisturbed()
 	c.storage.sh("crm_attribute --name maintenance-mode --delete")
 	c.settle(c.storage)
 	return disks - imported, nfs - imported
+}
+
+// switchHosts runs the commands of a manual move, and returns the time at which the import ended.
+func (c *cluster) switchHosts() float64 {
+	c.storage.sh("systemctl stop nfs-server nfsdcld; tarn pool drain tank; zpool export tank")
+	c.eventually(c.storage, "drbdadm secondary tank") // udev reads a device after ZFS has closed it
+	c.storage, c.standby = c.standby, c.storage
+	return c.number(c.storage.sh("drbdadm primary tank; zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
 }
 
 // logged returns the time of the active host's first log entry that matches, after a given time.
@@ -63,17 +72,18 @@ func (c *cluster) powerLoss() (disks, nfs float64) {
 	return disks, nfs
 }
 
-// powerLosses compares some power losses with manual moves, of which one precedes every third loss.
+// powerLosses compares some power losses with manual moves, of which one follows every third loss. Like a
+// failover, it then goes to a host that has just booted. Emulated code is much slower when it first runs.
 func (c *cluster) powerLosses(losses int) {
 	var disks, nfs, manualDisks, manualNFS []float64
 	for i := range losses {
+		d, n := c.powerLoss()
+		disks, nfs = append(disks, d), append(nfs, n)
 		if i%3 == 0 {
-			d, n := c.byHand()
+			d, n = c.byHand()
 			c.t.Logf("by hand: from the import to a write, disks %.1f s, NFS %.1f s", d, n)
 			manualDisks, manualNFS = append(manualDisks, d), append(manualNFS, n)
 		}
-		d, n := c.powerLoss()
-		disks, nfs = append(disks, d), append(nfs, n)
 	}
 	c.t.Logf("from the import to a write, relative to a manual move: disks %.2f, NFS %.2f", middle(disks)/middle(manualDisks), middle(nfs)/middle(manualNFS))
 }
