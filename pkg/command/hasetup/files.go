@@ -44,7 +44,7 @@ func (s *setup) files() []file {
 		{s.drbdFile(), "drbd.res", !s.SharedDisks},
 		{sbd, "sbd", s.WatchdogDevice() != ""},
 		{"/etc/udev/rules.d/60-tarn-softdog.rules", "softdog.rules", s.Watchdog == ha.Softdog},
-		dropIn("sbd.service", s.Watchdog == ha.Softdog),
+		dropIn("sbd.service", s.WatchdogDevice() != ""),
 		dropIn("corosync.service", s.WatchdogDevice() != ""),
 		dropIn("pacemaker.service", true),
 		dropIn("nfs-server.service", s.ManagesNFS),

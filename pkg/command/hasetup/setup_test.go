@@ -192,6 +192,28 @@ func TestBothHostsGetTheSameCluster(t *testing.T) {
 	b.must(xml.Unmarshal([]byte(b.cib), new(struct{})))
 }
 
+func TestSBDWaitsLongerThanCorosync(t *testing.T) {
+	for _, watchdog := range []string{"/dev/watchdog", ha.Softdog} {
+		m := newMachine(t, "a")
+		m.description += "watchdog: " + watchdog + "\n"
+		m.mustSetUp()
+		sbd, corosync := m.read(dropIn("sbd.service", true).path), m.read(dropIn("corosync.service", true).path)
+		if !strings.Contains(sbd, "\nTimeoutStartSec=6min\n") || !strings.Contains(corosync, "\nTimeoutStartSec=5min\n") || strings.Contains(sbd, "softdog") != (watchdog == ha.Softdog) {
+			t.Errorf("with %s:\n%s%s", watchdog, sbd, corosync)
+		}
+	}
+}
+
+func TestOnlyPacemakerStartsDRBD(t *testing.T) {
+	m := newMachine(t, "a")
+	m.write("/etc/systemd/system/multi-user.target.wants/drbd.service", "")
+	for _, isServing := range []bool{false, true} {
+		if m.mustSetUp(); !m.ran("systemctl disable --no-reload drbd") || m.ran("systemctl stop drbd") == isServing {
+			t.Errorf("while serving is %t: %q", isServing, m.commands)
+		}
+	}
+}
+
 func TestARepeatedSetupChangesNothing(t *testing.T) {
 	_, b := secondHost(t)
 	b.mustSetUp()

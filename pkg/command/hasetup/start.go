@@ -27,6 +27,13 @@ func (s *setup) startSteps(isNew bool) []step {
 	if s.exists("/etc/systemd/system/zfs-import.target.wants/zfs-import-scan.service") {
 		steps = append(steps, s.command("systemctl", "disable", "--no-reload", "zfs-import-scan"))
 	}
+	// This unit would start and stop DRBD without Pacemaker, and make a boot wait for the other host.
+	if !s.SharedDisks && s.exists("/etc/systemd/system/multi-user.target.wants/drbd.service") {
+		if isNew {
+			steps = append(steps, s.command("systemctl", "stop", "drbd"))
+		}
+		steps = append(steps, s.command("systemctl", "disable", "--no-reload", "drbd"))
+	}
 	units := []string{"enable", "--no-reload", "tarn", "corosync", "pacemaker"}
 	if s.WatchdogDevice() != "" {
 		units = append(units, "sbd")

@@ -27,7 +27,7 @@ const disksPerHost = 2
 // These units are masked.
 const (
 	notOnHosts   = "corosync-qnetd.service iscsid.service iscsid.socket open-iscsi.service"
-	notOnTheNode = "corosync.service pacemaker.service nfs-server.service zfs.target zfs-import.target"
+	notOnTheNode = "corosync.service pacemaker.service drbd.service nfs-server.service zfs.target zfs-import.target"
 )
 
 // cluster is a trio with systemd that follows failoverPage. The node is also the witness. The storage
@@ -97,7 +97,8 @@ func (c *cluster) writeRoot(g *guest, units string) {
 // emulated machine.
 func masks(units string) string {
 	commands := "mkdir /etc/systemd/system-generators\n"
-	for _, unit := range strings.Fields(units + " systemd-logind.service multipathd.service multipathd.socket lvm2-monitor.service logd.service blk-availability.service") {
+	for _, unit := range strings.Fields(units + " systemd-logind.service multipathd.service multipathd.socket lvm2-monitor.service logd.service blk-availability.service" +
+		" systemd-networkd.service systemd-networkd.socket systemd-networkd-wait-online.service") {
 		commands += "symlink /etc/systemd/system/" + unit + " /dev/null\n"
 	}
 	for _, name := range strings.Fields("sysv getty gpt-auto cryptsetup veritysetup integritysetup hibernate-resume debug run rc-local system-update") {
@@ -159,8 +160,9 @@ const installPackage = "dpkg --no-triggers --install build/failover/tarn_*.deb"
 const installTarn = awaitBoot + installPackage + `
 install -m 644 /mnt/setup/ha.yaml /etc/tarn
 zgenhostid -f $(hostname | md5sum | cut -c 1-8)
-echo 'ACTION=="add", SUBSYSTEM=="net", KERNEL=="eth0", ATTR{mtu}="9000"' >/etc/udev/rules.d/90-jumbo-frames.rules
-` + jumboFrames
+echo 'ACTION=="add", SUBSYSTEM=="net", KERNEL=="e*", ATTR{mtu}="9000"' >/etc/udev/rules.d/90-jumbo-frames.rules
+echo 9000 >/sys/class/net/e*/mtu
+`
 
 // onEach runs a script on several guests at once.
 func (c *cluster) onEach(script string, guests ...*guest) {

@@ -31,16 +31,20 @@ func (c *cluster) rollingReboot() {
 	})
 }
 
-// changeSetting raises the timeout.
+// changeSetting raises the timeout to its maximum. A host must still rejoin, although corosync then
+// starts later than systemd waits by default.
 func (c *cluster) changeSetting() {
 	c.holdingLock(func() {
 		c.follow(c.standby, "change-a-setting", 0)
-		c.onEach("sed -i 's/^timeout:.*/timeout: 12s/' /etc/tarn/ha.yaml; systemctl stop corosync", c.first, c.second)
+		c.onEach("sed -i 's/^timeout:.*/timeout: 15s/' /etc/tarn/ha.yaml; systemctl stop corosync", c.first, c.second)
 		c.first.sh("tarn ha setup --yes")
 		c.second.sh("tarn ha setup --yes; crm_attribute --name stop-all-resources --delete")
 		c.settle(c.second)
 	})
-	c.eventually(c.standby, "tarn check | grep 'SBD_WATCHDOG_TIMEOUT (36s), stonith-watchdog-timeout (1m12s)'")
+	c.eventually(c.standby, "tarn check | grep 'SBD_WATCHDOG_TIMEOUT (45s), stonith-watchdog-timeout (1m30s)'")
+	c.standby.sh(standIns + "reboot")
+	c.awaitReset(c.standby)
+	c.rejoin(c.standby)
 }
 
 // splitBrain forces the standby host's copy while the link is cut.
