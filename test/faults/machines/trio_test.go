@@ -201,7 +201,7 @@ func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 		// The default log has 64 MiB. A starved host that zeroes so much misses the initiator's
 		// pings, and the node starts over forever. The variables permit a smaller log.
 		on.sh("disk=/dev/zvol/" + pool + "/csi/" + name + `; until [ -e $disk ]; do sleep 0.2; done
-TEST_DIR=1 TEST_DEV=1 QA_CHECK_FS=1 mkfs.xfs -q -K -m rmapbt=0 -l size=10m $disk`)
+TEST_DIR=1 TEST_DEV=1 QA_CHECK_FS=1 mkfs.xfs -q -K -m rmapbt=0 -l size=16m $disk`)
 	}
 	v.info = field(m.t, on.call("csi.v1.Controller/ControllerPublishVolume", fmt.Sprintf(
 		`{"volume_id":%q,"node_id":%q,"volume_capability":%s}`, v.id, m.nodeID, v.capability)), "publish_context")
