@@ -70,7 +70,16 @@ func (s *setup) diskSteps() ([]step, error) {
 	if s.SharedDisks {
 		return nil, nil
 	}
-	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
+	devices, err := readIfExists(s.path("/proc/drbd"))
+	if err != nil {
+		return nil, err
+	}
+	// The setup takes the first device numbers, and it stops drbd.service, which stops all resources.
+	isConfigured := s.exists(s.drbdFile())
+	if drbd.HasDevices(devices) && !isConfigured {
+		return nil, errors.New("another DRBD resource is running, as /proc/drbd shows: use a host without DRBD")
+	}
+	volumes, err := drbd.Parse(devices, s.Volumes())
 	if err != nil {
 		return nil, err
 	}
@@ -85,10 +94,7 @@ func (s *setup) diskSteps() ([]step, error) {
 			return nil, fmt.Errorf("%s is another name of an earlier disk: list each disk once", disk)
 		}
 		seen = append(seen, info)
-		isConfigured := s.exists(s.drbdFile())
-		if state := volumes[i].Disk; state != drbd.Down && !isConfigured {
-			return nil, fmt.Errorf("another DRBD resource uses %s: use a host without DRBD", drbd.Devices(s.Volumes())[i])
-		} else if state != drbd.Down && state != drbd.Diskless {
+		if state := volumes[i].Disk; state != drbd.Down && state != drbd.Diskless {
 			continue
 		}
 		switch found, err := examine(s.path(disk)); {

@@ -306,6 +306,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{"cannot find the disk", func(m *machine) { m.must(os.Remove(m.root + m.disk(1))) }},
 		{"smaller than", file("/dev/disk/by-id/a1", "")},
 		{"another DRBD resource", file("/proc/drbd", fakeha.Proc(fakeha.Active))},
+		{"another DRBD resource", file("/proc/drbd", strings.NewReplacer(" 0:", "10:", " 1:", "11:").Replace(fakeha.Proc(fakeha.Active)))},
 		{"drbd-dkms", file("/proc/drbd", "version: 9.2.0")},
 		{"another cluster", file(corosyncFile, "  ring0_addr: 192.0.2.10\n")},
 		{"another cluster", file(cibDir+"/cib.xml", `<primitive id="web"/>`)},

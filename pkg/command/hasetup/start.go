@@ -29,7 +29,7 @@ func (s *setup) startSteps(isNew bool) []step {
 	}
 	// This unit would start and stop DRBD without Pacemaker, and make a boot wait for the other host.
 	if !s.SharedDisks && s.exists("/etc/systemd/system/multi-user.target.wants/drbd.service") {
-		if isNew {
+		if !s.isMember() {
 			steps = append(steps, s.command("systemctl", "stop", "drbd"))
 		}
 		steps = append(steps, s.command("systemctl", "disable", "--no-reload", "drbd"))

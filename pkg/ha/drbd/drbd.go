@@ -59,6 +59,9 @@ func Read(root fs.FS, volumes int) (Resource, error) {
 // volumeLines matches the two lines of a configured volume (drbd_seq_show in drivers/block/drbd/drbd_proc.c).
 var volumeLines = regexp.MustCompile(`(?m)^ *(\d{1,7}): cs:(\w+) ro:(\w+)/(\w+) ds:(\w+)/(\w+) ([ABC ]) ([rs])\S*\n.* oos:(\d{1,15})$`)
 
+// HasDevices reports whether the text of /proc/drbd shows a volume of any resource.
+func HasDevices(text string) bool { return volumeLines.MatchString(text) }
+
 // Parse is like Read, but takes the text of /proc/drbd.
 func Parse(text string, volumes int) (Resource, error) {
 	if text != "" && !strings.HasPrefix(text, "version: 8.4.") {
