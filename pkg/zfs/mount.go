@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
@@ -151,7 +152,7 @@ func (c *Client) SetRoot(ctx context.Context, dir string, r Root) error {
 	}
 	have := Root{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
 	if have == r && r != freshRoot {
-		return syncRoot(dir) // an earlier call may have ended before this step
+		return atomicfile.SyncDir(dir) // an earlier call may have ended before this step
 	}
 	if have == r || !isPartlyApplied(have, r) {
 		return nil
@@ -165,17 +166,8 @@ func (c *Client) SetRoot(ctx context.Context, dir string, r Root) error {
 	if err := failpoint.Do(ctx, failpoint.File, "chmod", func() error { return unix.Chmod(dir, r.Mode) }); err != nil {
 		return err
 	}
-	return syncRoot(dir)
-}
-
-// syncRoot makes the owner and mode survive a power loss. Unlike the changes of zfs(8), they would
-// otherwise wait for the next transaction group.
-func syncRoot(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	// Unlike zfs(8), these system calls do not wait for the disk. A power loss could undo them.
+	return atomicfile.SyncDir(dir)
 }
 
 // isPartlyApplied reports whether a root directory looks as if SetRoot has not finished.

@@ -11,8 +11,13 @@ import (
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
-// A copy of a live pool's disk lacks everything that the kernel had only in memory.
 func TestGuestRootSurvivesAPowerLoss(t *testing.T) {
+	t.Run("first call", func(t *testing.T) { setRootAndLosePower(t, false) })
+	t.Run("retry", func(t *testing.T) { setRootAndLosePower(t, true) })
+}
+
+// setRootAndLosePower imports a copy of a live pool's disk, which lacks everything that was only in memory.
+func setRootAndLosePower(t *testing.T, isRetry bool) {
 	const pool, parameter = "powerloss", "/sys/module/zfs/parameters/zfs_txg_timeout"
 	w, dir := guestWorld(t), t.TempDir()
 	disk, root := filepath.Join(dir, "disk"), filepath.Join(dir, "root")
@@ -24,6 +29,9 @@ func TestGuestRootSurvivesAPowerLoss(t *testing.T) {
 	defer machine.Unmounting(t, "zpool", "destroy", pool)
 	machine.Sh(t, "zpool", "sync", pool)
 
+	if isRetry {
+		w.must(os.Chown(root, 1000, 1001), os.Chmod(root, 0o770))
+	}
 	w.works(w.SetRoot(t.Context(), root, zfs.Root{UID: 1000, GID: 1001, Mode: 0o770}))
 
 	machine.Sh(t, "cp", disk, disk+".copy")

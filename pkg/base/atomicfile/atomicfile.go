@@ -36,7 +36,7 @@ func Replace(path string, content []byte, mode fs.FileMode) error {
 	if err != nil {
 		return errors.Join(err, removeName(unfinished))
 	}
-	return syncDir(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
 // Create writes a new file and syncs it to disk. An existing file is not changed. If several
@@ -62,7 +62,7 @@ func Create(path string, content []byte, mode fs.FileMode) error {
 	if err := os.Link(pending.Name(), path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(dir)
+	return SyncDir(dir)
 }
 
 func write(path string, content []byte, mode fs.FileMode) error {
@@ -84,7 +84,7 @@ func Remove(path string) error {
 	if err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
 // RemoveTempFiles deletes the temporary files that interrupted Replace calls left in dir. A
@@ -114,8 +114,8 @@ func removeName(path string) error {
 	return nil
 }
 
-// syncDir makes changes to the entries of dir durable. A missing directory is not an error.
-func syncDir(dir string) error {
+// SyncDir makes changes to dir and its entries durable. A missing directory is not an error.
+func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
