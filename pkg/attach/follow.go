@@ -13,7 +13,7 @@ type Follower interface {
 // Prober is a Follower that can test a pool's addresses before it directs a new connection there.
 type Prober interface {
 	Follower
-	// SetUnconfirmed turns these tests on or off. Addresses are unconfirmed while no directory reports
-	// them any more, so their host may be dead.
+	// SetUnconfirmed turns these tests on or off. A pool is unconfirmed if its host has stopped
+	// reporting it, and may therefore be dead.
 	SetUnconfirmed(pool string, unconfirmed bool)
 }

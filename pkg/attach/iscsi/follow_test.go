@@ -89,3 +89,34 @@ func TestFollowingSessionUsesTheRedirectorAndWaitsForAMove(t *testing.T) {
 		t.Errorf("after a restart, the redirector gives %v and the timeout is %q", err, w.get(timeout))
 	}
 }
+
+func TestFollowerProbesAnUnconfirmedHost(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	host, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(err)
+	defer func() { must(host.Close()) }()
+	portal := netip.MustParseAddrPort(host.Addr().String())
+	redirects := redirect.New("test", portal.Port(), logrus.New())
+	defer func() { must(redirects.Close()) }()
+	f := NewFollower(newWorld(t).attacher(io.Discard), redirects, time.Hour)
+	must(f.Follow("tank", []netip.AddrPort{portal}))
+	f.SetUnconfirmed("tank", true)
+
+	local, err := redirects.Open("tank")
+	must(err)
+	conn, err := net.Dial("tcp", local.String())
+	must(err)
+	defer func() { must(conn.Close()) }()
+	loginRequest := [48]byte{0x43}
+	_, err = conn.Write(loginRequest[:])
+	must(err)
+	must(host.SetDeadline(time.Now().Add(30 * time.Second)))
+	probe, err := host.Accept()
+	must(err)
+	must(probe.Close())
+}

@@ -13,18 +13,18 @@ func (s *Server) await(ctx context.Context, pool string) netip.AddrPort {
 	defer cancel()
 	for {
 		s.mu.Lock()
-		portals, unconfirmed, current := s.portals[pool], s.unconfirmed[pool], s.current
+		portals, unconfirmed, untilChange := s.portals[pool], s.unconfirmed[pool], s.untilChange
 		s.mu.Unlock()
 		if len(portals) > 0 && !unconfirmed {
 			return choose(ctx, portals)
 		}
 		// After a redirect to a dead host, iscsid waits up to its login timeout and then five more seconds.
 		// A login that waits here continues as soon as another host has the pool.
-		if portal := firstOpen(current, portals); portal.IsValid() {
+		if portal := firstOpen(untilChange, portals); portal.IsValid() {
 			return portal
 		}
 		select {
-		case <-current.Done():
+		case <-untilChange.Done():
 		case <-hold.Done():
 			return netip.AddrPort{}
 		}
@@ -32,7 +32,7 @@ func (s *Server) await(ctx context.Context, pool string) netip.AddrPort {
 }
 
 // choose returns the first portal that accepts a connection, because a redirect can name only
-// one portal. The last portal is returned without a test, which the target would log as a failed login.
+// one portal. The last portal is not probed, because a target logs each probe as a failed login.
 func choose(ctx context.Context, portals []netip.AddrPort) netip.AddrPort {
 	last := len(portals) - 1
 	if portal := firstOpen(ctx, portals[:last]); portal.IsValid() {

@@ -52,17 +52,17 @@ type Server struct {
 	// pools maps each loopback address to its pool.
 	pools     map[netip.Addr]string
 	listeners map[netip.AddrPort]net.Listener
-	// current ends when a location changes. wake then replaces it.
-	current    context.Context
-	endCurrent context.CancelFunc
+	// untilChange is canceled and replaced whenever portals or unconfirmed change.
+	untilChange  context.Context
+	signalChange context.CancelFunc
 }
 
 // New returns a Server that does not listen yet. The instance is the driver's base IQN.
 func New(instance string, port uint16, log logrus.FieldLogger) *Server {
 	ctx, stop := context.WithCancel(context.Background())
-	current, endCurrent := context.WithCancel(context.Background())
+	untilChange, signalChange := context.WithCancel(ctx)
 	return &Server{
-		instance: instance, port: port, log: log, hold: holdTime, ctx: ctx, stop: stop, current: current, endCurrent: endCurrent,
+		instance: instance, port: port, log: log, hold: holdTime, ctx: ctx, stop: stop, untilChange: untilChange, signalChange: signalChange,
 		portals: map[string][]netip.AddrPort{}, unconfirmed: map[string]bool{},
 		pools: map[netip.Addr]string{}, listeners: map[netip.AddrPort]net.Listener{},
 	}
@@ -100,8 +100,8 @@ func (s *Server) SetUnconfirmed(pool string, unconfirmed bool) {
 
 // wake makes the waiting logins choose their portal again. The caller must hold s.mu.
 func (s *Server) wake() {
-	s.endCurrent()
-	s.current, s.endCurrent = context.WithCancel(context.Background())
+	s.signalChange()
+	s.untilChange, s.signalChange = context.WithCancel(s.ctx)
 }
 
 // Open starts to answer the logins of a pool, and returns the portal for new sessions.
