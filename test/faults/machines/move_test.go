@@ -145,7 +145,7 @@ func (m *moveTest) measure(what string, move, repair func()) {
 // lost lock must get an error, because another client could hold the lock by now.
 func (m *moveTest) lockSurvived() bool {
 	m.t.Helper()
-	// Since Linux 6.6, the server can delegate a file to its only writer, which then keeps its locks to itself.
+	// Since Linux 6.6, the server can delegate a file to its only writer, which then handles its locks locally.
 	// Opening the file recalls that delegation (RFC 8881, section 10.4.4).
 	held := strings.Contains(m.storage.sh(": </tank/csi/nfs/lock; cat /proc/locks"), " 0 4095")
 	if result := m.ask("unlock", lockFile); held && result != "ok" || !held && !strings.Contains(result, "input/output error") {

@@ -31,8 +31,8 @@ func (c *cluster) rollingReboot() {
 	})
 }
 
-// changeSetting raises the timeout to its maximum. A host must still rejoin, although corosync then
-// starts later than systemd waits by default.
+// changeSetting raises the timeout to its maximum, and reboots a host. The host must rejoin, although
+// corosync's delay then exceeds systemd's default timeout for SBD.
 func (c *cluster) changeSetting() {
 	c.holdingLock(func() {
 		c.follow(c.standby, "change-a-setting", 0)

@@ -72,8 +72,8 @@ func (c *cluster) powerLoss() (disks, nfs float64) {
 	return disks, nfs
 }
 
-// powerLosses compares some power losses with manual moves, of which one follows every third loss. Like a
-// failover, it then goes to a host that has just booted. Emulated code is much slower when it first runs.
+// powerLosses compares power losses with manual moves. A move follows every third loss, so that it also
+// goes to a host that has just booted. That matters, because emulated code is slow when it first runs.
 func (c *cluster) powerLosses(losses int) {
 	var disks, nfs, manualDisks, manualNFS []float64
 	for i := range losses {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -16,6 +17,18 @@ func TestSlowTimeAppliesOnlyToEmulation(t *testing.T) {
 		}
 		if args := (&guest{options: o}).arguments(test.kvm); slices.Contains(args, "-icount") != test.want {
 			t.Errorf("%+v: qemu gets %q", test, args)
+		}
+	}
+}
+
+func TestCoarseTimeDisablesFineTimers(t *testing.T) {
+	for option, want := range map[string]bool{"--coarse-time": true, "--cached": false} {
+		o, err := parseRun([]string{option, "--", "true"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if args := strings.Join((&guest{options: o}).arguments(false), " "); strings.Contains(args, " highres=off") != want {
+			t.Errorf("%s: qemu gets %s", option, args)
 		}
 	}
 }
