@@ -24,12 +24,10 @@ func handleService(commands *admin.Server, volumes *controller.Service) {
 	})
 }
 
-// IsMounting also covers the resource agent, which starts the NFS server after its import.
-func (h storageHost) IsMounting(ctx context.Context) (bool, error) {
-	if held, err := lock.IsHeld(ha.ArrivalLock); held && err == nil {
-		return true, nil
-	}
-	return h.Client.IsMounting(ctx) // without access to the lock, the daemon only needs a second reconcile
+// isArriving reports whether the resource agent is importing the pool or starting the NFS server.
+func isArriving() bool {
+	held, err := lock.IsHeld(ha.ArrivalLock)
+	return held && err == nil // without access to the lock, the daemon only needs a second reconcile
 }
 
 // PoolClient calls a running controller for the resource agent. It implements agent.Daemon.

@@ -59,6 +59,8 @@ type Config struct {
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
 	Movable    pool.MovableHost
 	StaleAfter time.Duration
+	// IsNFSStarting reports whether a failover is still starting the NFS server. It can be nil.
+	IsNFSStarting func() bool
 	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
 	KMS kms.Clients
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
@@ -128,7 +130,7 @@ func New(cfg Config) (*Service, error) {
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,
 		Events: cfg.Events, KMS: cfg.KMS, Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
-		FinishRollbacks: s.reverter.Finish,
+		FinishRollbacks: s.reverter.Finish, IsNFSStarting: cfg.IsNFSStarting,
 	}, s.pools, s.keys, s.publisher, s.bin, s.reclaimer, s.observer, heartbeat)
 	s.mover = move.New(move.Config{
 		Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log,

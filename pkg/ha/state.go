@@ -9,8 +9,7 @@ import (
 )
 
 // ArrivalLock is held while the resource agent imports the pool and starts the NFS server. The daemon
-// waits for it, so that one reconcile restores all exports. The nodes must learn of the pool before the
-// server's grace period has passed.
+// announces NFS only after its release, because the agent may have to start the server twice.
 const ArrivalLock = lock.HostDir + "/ha-arrival.lock"
 
 // State is what one host's kernel shows about the cluster. Its JSON fields are a stable interface.

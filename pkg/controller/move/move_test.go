@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,6 +102,22 @@ func TestDrainLastsUntilTheNextImport(t *testing.T) {
 	rig.Must(t, m.Reconcile(t.Context()))
 	m.WantServed()
 	m.Start()
+	m.WantServed()
+}
+
+func TestDisksAreAnnouncedWhileTheNFSServerStarts(t *testing.T) {
+	var isStarting atomic.Bool
+	m := rig.NewMovableHost(t, func(c *controller.Config) { c.IsNFSStarting, c.Operation = isStarting.Load, time.Minute })
+	rig.Must(t, m.DrainPool(false))
+	m.CurrentImport.Store("second")
+	isStarting.Store(true)
+	ended := make(chan error)
+	go func() { ended <- m.Reconcile(t.Context()) }()
+	rig.WaitFor(t, func() bool { return m.Mover().Reports(t.Context())[0].State.Healthy() })
+	m.WantStates("online restoring")
+	m.WantOpened("worker-b")
+	isStarting.Store(false)
+	rig.Must(t, <-ended)
 	m.WantServed()
 }
 

@@ -42,9 +42,9 @@ func (rc *Reconciler) isAway(ctx context.Context, p *pool.Pool) (away, stale boo
 	return st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st), st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
 }
 
-// recordRestored records which protocols had their exports restored by a reconcile. before is the
-// pool's state when that reconcile began.
-func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before pool.ImportState, records []*record.Volume, state *round) {
+// recordRestored records which of the running protocols had their exports restored by a reconcile.
+// before is the pool's state when that reconcile began.
+func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before pool.ImportState, running []string, records []*record.Volume, state *round) {
 	if rc.cfg.Movable == nil {
 		return
 	}
@@ -69,8 +69,8 @@ func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before p
 	// Do not announce the pool to the nodes while some exports fail, for up to restoreAttempts
 	// reconciles. If every export fails, as when the KMS is down, wait without limit, because the
 	// nodes would only get errors.
-	ready := slices.DeleteFunc(rc.publisher.Protocols(), func(protocol string) bool {
-		return state.before[protocol].Down != nil || failed[protocol] > 0 && (before.Attempts+1 < restoreAttempts || served[protocol] == 0)
+	ready := slices.DeleteFunc(running, func(protocol string) bool {
+		return failed[protocol] > 0 && (before.Attempts+1 < restoreAttempts || served[protocol] == 0)
 	})
 	for _, protocol := range p.AddRestored(before, ready) {
 		log.WithField("protocol", protocol).WithField("failedVolumes", failed[protocol]).Info("announcing the pool in the directory")

@@ -29,8 +29,37 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error { return rc.reconcile
 // minutes, may still be running then.
 func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 	defer rc.pools.TrackChanges()() // before the exports are read, because a call outdates that reading too
+	isNFSStarting := rc.isNFSStarting()
 	state := newRound(rc.publisher.ReadTables(ctx))
+	state.wasNFSStarting = isNFSStarting
 	rc.heartbeat.Beat()
+	errs := rc.recordServers(state)
+	state.beforeSnapshots = rc.updateListings(ctx)
+	// Each pool lists its snapshots as soon as it is restored, whatever the other pools do.
+	var restoring, indexing sync.WaitGroup
+	restoring.Add(len(rc.pools.All()))
+	for _, p := range rc.pools.All() {
+		indexing.Go(func() { rc.reconcilePool(ctx, p, state, sync.OnceFunc(restoring.Done)) })
+	}
+	restoring.Wait()
+	if state.wasNFSStarting { // otherwise the result would report a server that is down
+		state.before = rc.publisher.ReadTables(ctx)
+		errs = rc.recordServers(state)
+	}
+	rc.finishRestore(ctx, state)
+	restored()
+	indexing.Wait()
+	errs = slices.AppendSeq(append(errs, state.unclaimed...), maps.Values(state.errs))
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
+	err := errors.Join(errs...)
+	rc.storeResult(ctx, state, err)
+	rc.pools.SetAllRead(err == nil)
+	return err
+}
+
+// recordServers returns the errors of the servers that are down, and updates the result of Ready.
+func (rc *Reconciler) recordServers(state *round) []error {
 	var errs []error
 	for _, protocol := range rc.publisher.Protocols() {
 		if err := state.before[protocol].Down; err != nil {
@@ -44,24 +73,7 @@ func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 	rc.mu.Lock()
 	rc.servers = none
 	rc.mu.Unlock()
-	state.beforeSnapshots = rc.updateListings(ctx)
-	// Each pool lists its snapshots as soon as it is restored, whatever the other pools do.
-	var restoring, indexing sync.WaitGroup
-	restoring.Add(len(rc.pools.All()))
-	for _, p := range rc.pools.All() {
-		indexing.Go(func() { rc.reconcilePool(ctx, p, state, sync.OnceFunc(restoring.Done)) })
-	}
-	restoring.Wait()
-	rc.finishRestore(ctx, state)
-	restored()
-	indexing.Wait()
-	errs = slices.AppendSeq(append(errs, state.unclaimed...), maps.Values(state.errs))
-	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
-	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
-	err := errors.Join(errs...)
-	rc.storeResult(ctx, state, err)
-	rc.pools.SetAllRead(err == nil)
-	return err
+	return errs
 }
 
 // finishRestore runs the steps that need the volumes of all pools.
@@ -143,12 +155,9 @@ func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool
 		return index.Listing{}, p.HandleListTimeout(ctx, err)
 	}
 	rc.heartbeat.Beat()
-	err = rc.unlockAndExport(ctx, p, early.others(children.Volumes), state)
-	early.finish(ctx)
-	if err != nil {
+	if err := rc.restoreVolumes(ctx, early, before, children.Volumes); err != nil {
 		return children, err
 	}
-	rc.recordRestored(ctx, p, before, children.Volumes, state)
 	listCtx, cancel = context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
 	all, err := p.AddHidden(listCtx, rc.listings[p], children)

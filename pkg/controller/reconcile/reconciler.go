@@ -33,6 +33,8 @@ type Config struct {
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
 	Movable    pool.MovableHost
 	StaleAfter time.Duration
+	// IsNFSStarting reports whether a failover is still starting the NFS server. It can be nil.
+	IsNFSStarting func() bool
 	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
 	KMS kms.Clients
 	// FinishRollbacks restores the size of those volumes whose rollback was interrupted.

@@ -23,6 +23,8 @@ type round struct {
 	began time.Time
 	// before and after are the kernel's exports at the start and the end of the reconcile.
 	before, after map[string]publish.Table
+	// wasNFSStarting is true if before may describe an NFS server that had not started yet.
+	wasNFSStarting bool
 	// unwanted counts the stray exports that could not be removed, by protocol.
 	unwanted map[string]int
 	// unread is true if the volumes of a pool may be missing from records.
