@@ -44,8 +44,9 @@ func (c *cluster) hasTwoControllers(ctx context.Context) (string, error) {
 func (c *cluster) moveLive(from, to string) act {
 	controller := fmt.Sprintf("kubectl -n tarn exec $(kubectl -n tarn get pods --field-selector spec.nodeName=%s -o name | grep controller) -- /", from)
 	return c.sectionOf(movePage, "Move while pods run",
-		"zgenhostid", fmt.Sprintf("for host in %s %s; do ssh $host test -e /etc/hostid || ssh $host zgenhostid; done", from, to),
-		"zpool import", "ssh "+to+" zpool import",
+		"zgenhostid", "ssh "+to+" zgenhostid -f", // both guests have the ID of their image
+		"zpool import", "ssh "+to+" blockdev --rereadpt /dev/vda; ssh "+to+" zpool import",
+		"tarn check", controller+"tarn check | sed /^OK/d",
 		"zpool", "ssh "+from+" zpool",
 		"tarn", controller+"tarn")
 }
