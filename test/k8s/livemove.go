@@ -46,6 +46,7 @@ func (c *cluster) moveLive(from, to string) act {
 	return c.sectionOf(movePage, "Move while pods run",
 		"zgenhostid", "ssh "+to+" zgenhostid -f", // both guests have the ID of their image
 		"zpool import", "ssh "+to+" blockdev --rereadpt /dev/vda; ssh "+to+" zpool import",
+		"DISK", "virtio-disk0",
 		"tarn check", controller+"tarn check | sed /^OK/d",
 		"zpool", "ssh "+from+" zpool",
 		"tarn", controller+"tarn")
