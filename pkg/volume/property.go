@@ -13,6 +13,9 @@ const PropDriver = "tarn:driver"
 // CHAP master key, if the controller keeps that key in a Secret.
 const PropMasterKey = "tarn:masterkey"
 
+// PropRole is set on the parent dataset of a pool that has been copied to another host. Its value is JSON.
+const PropRole = "tarn:role"
+
 // The properties of a volume.
 const (
 	// PropName stores the name that the orchestrator gave the volume. Its presence marks the
@@ -43,6 +46,14 @@ const (
 	PropDeleted = "tarn:deleted"
 	// PropRollback stores, as JSON, the size and reservation that a zvol must get back after a rollback.
 	PropRollback = "tarn:rollback"
+	// PropFilesystemID stores the ID in the NFS file handles of a volume whose pool has been copied.
+	PropFilesystemID = "tarn:fsid"
+	// PropGeneration is the generation that the pool got when it was last promoted with this volume.
+	PropGeneration = "tarn:generation"
+	// PropMountpoint holds a volume's own mountpoint while its pool is a standby.
+	PropMountpoint = "tarn:mountpoint"
+	// PropReplaces marks a received dataset as complete. Its value is the name that the dataset will get.
+	PropReplaces = "tarn:replaces"
 )
 
 // These properties exist only on snapshots. They are set when the snapshot is created,

@@ -147,9 +147,11 @@ func (c *Client) canResume(ctx context.Context, part, source Dataset, s Spec) (b
 }
 
 // tokenGUID returns the snapshot GUID in the output of `zfs send -nvt`, or "".
-func tokenGUID(out string) string {
+func tokenGUID(out string) string { return tokenNumber(out, "toguid") }
+
+func tokenNumber(out, field string) string {
 	for line := range strings.Lines(out) {
-		if hex, ok := strings.CutPrefix(strings.TrimSpace(line), "toguid = 0x"); ok {
+		if hex, ok := strings.CutPrefix(strings.TrimSpace(line), field+" = 0x"); ok {
 			if guid, err := strconv.ParseUint(hex, 16, 64); err == nil {
 				return strconv.FormatUint(guid, 10)
 			}

@@ -129,6 +129,9 @@ func (c Cmd) line() string { return c.mask(c.Tool + " " + strings.Join(c.Args, "
 
 // input returns the child's stdin. A nil result selects the null device.
 func (c Cmd) input() io.Reader {
+	if c.InputFile != nil {
+		return c.InputFile
+	}
 	if c.Stdin == nil {
 		return nil
 	}

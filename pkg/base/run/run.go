@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -35,6 +36,8 @@ type Cmd struct {
 	Args []string
 	// Stdin is fed to the child; nil means the null device.
 	Stdin []byte
+	// InputFile replaces Stdin, and OutputFile receives the output that Run would return. Both can be nil.
+	InputFile, OutputFile *os.File
 	// Secrets are masked wherever they occur in Args or in the child's stderr.
 	Secrets []string
 	// SecretOptions have the form NAME=VALUE or NAME. Their values are masked, but not their names.
@@ -123,7 +126,11 @@ func (r *Runner) Run(ctx context.Context, c Cmd) ([]byte, error) {
 		return nil, c.startError(err)
 	}
 	var stdout bytes.Buffer
-	k, err := r.start(ctx, c, c.input(), &stdout)
+	var output io.Writer = &stdout
+	if c.OutputFile != nil {
+		output = c.OutputFile
+	}
+	k, err := r.start(ctx, c, c.input(), output)
 	if err != nil {
 		return nil, err
 	}
