@@ -45,6 +45,11 @@ type Report struct {
 	// Import changes whenever the host imports the pool. It shows that a new GUID is the result of
 	// `zpool reguid`. It is empty if the pool is absent, and in the reports of older hosts.
 	Import string `json:"import,omitempty"`
+	Lineage
+	// Successor is the GUID of the pool to which a migration has handed this pool over.
+	Successor string `json:"successor,omitempty"`
+	// IsLeaving makes the nodes reject the report if a staged volume could not follow the pool.
+	IsLeaving bool `json:"leaving,omitempty"`
 	// Host is the name of the storage host.
 	Host string `json:"host"`
 	// HostID is the ZFS hostid, which must differ between the hosts of the pool. It can be empty.
@@ -52,6 +57,15 @@ type Report struct {
 	// Identity holds the settings that must be equal on all hosts of the pool.
 	// Every subscriber can read the values, so they must not be secret.
 	Identity map[string]string `json:"identity,omitempty"`
+}
+
+// Lineage is the history of a pool that has been copied between hosts.
+type Lineage struct {
+	// Generation counts the promotions. Term counts the promotions and the migrations.
+	Generation uint64 `json:"generation,omitempty"`
+	Term       uint64 `json:"term,omitempty"`
+	// GUIDs lists the ZFS pools that have been active.
+	GUIDs []string `json:"guids,omitempty"`
 }
 
 // Subscriber describes one open stream of a directory server.

@@ -5,9 +5,11 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -49,10 +51,17 @@ func Encode(r directory.Report) (*endpoint.ClusterLoadAssignment, error) {
 	for key, value := range r.Identity {
 		identity[key] = value
 	}
-	metadata, err := structpb.NewStruct(map[string]any{
+	fields := map[string]any{
 		"pool": r.Pool, "protocol": r.Protocol, "state": string(r.State), "guid": r.GUID, "host": r.Host, "hostid": r.HostID, "identity": identity,
 		"import": r.Import,
-	})
+	}
+	if len(r.GUIDs) > 0 {
+		maps.Copy(fields, map[string]any{"generation": r.Generation, "term": r.Term, "guids": strings.Join(r.GUIDs, " "), "successor": r.Successor})
+	}
+	if r.IsLeaving {
+		fields["leaving"] = true
+	}
+	metadata, err := structpb.NewStruct(fields)
 	if err != nil {
 		return nil, err
 	}
@@ -132,6 +141,11 @@ func decodeMetadata(fields map[string]*structpb.Value) directory.Report {
 		Host:   fields["host"].GetStringValue(),
 		HostID: fields["hostid"].GetStringValue(),
 	}
+	r.IsLeaving = fields["leaving"].GetBoolValue()
+	if guids := strings.Fields(fields["guids"].GetStringValue()); len(guids) > 0 {
+		r.Lineage = directory.Lineage{Generation: count(fields["generation"]), Term: count(fields["term"]), GUIDs: guids}
+		r.Successor = fields["successor"].GetStringValue()
+	}
 	if identity := fields["identity"].GetStructValue().GetFields(); len(identity) > 0 {
 		r.Identity = map[string]string{}
 		for key, value := range identity {
@@ -139,6 +153,14 @@ func decodeMetadata(fields map[string]*structpb.Value) directory.Report {
 		}
 	}
 	return r
+}
+
+// count returns 0 for a value that is not a small, positive number.
+func count(v *structpb.Value) uint64 {
+	if n := v.GetNumberValue(); n > 0 && n < 1<<32 {
+		return uint64(n)
+	}
+	return 0
 }
 
 func validate(r directory.Report) error {
