@@ -27,6 +27,9 @@ type Volume struct {
 	SizeBytes int64
 	// Portals are the addresses at which the volume is served.
 	Portals []netip.AddrPort
+	// FilesystemID is the ID in the file handles, in the form of a UUID. If it is empty, the server takes
+	// the ID from the filesystem (nfs).
+	FilesystemID string
 	// Squash is the user ID mapping (nfs).
 	Squash Squash
 	// Grants has one entry per node, in any order.

@@ -52,7 +52,7 @@ func (e *Exporter) replaceDenials() error {
 			if answered[answer{domain, dir}] {
 				continue
 			}
-			id, err := filesystemID(dir)
+			id, err := table.handleID(served, dir)
 			if err == nil && slices.Contains(ids, id) {
 				err = e.answerForVolume(handleRequest{client: escapeWord(domain), fsid: id}, served, dir)
 			}

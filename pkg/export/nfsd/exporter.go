@@ -317,7 +317,7 @@ func clients(v export.Volume) []client {
 				continue
 			}
 			seen[a] = true
-			list = append(list, client{addr: a, options: optionsFor(v.Squash, g.ReadOnly)})
+			list = append(list, client{addr: a, options: optionsFor(v.Squash, g.ReadOnly).withFilesystemID(v.FilesystemID)})
 		}
 	}
 	return list

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // options contains the export options that Tarn compares. These are the options that Tarn
@@ -21,6 +22,8 @@ type options struct {
 	// mountpoint is "yes" for the plain "mountpoint" option. For "mountpoint=PATH", it is PATH.
 	mountpoint string
 	sec        string
+	// fsid is the value of the option fsid, or "".
+	fsid string
 	// extra lists options that Tarn never sets, such as crossmnt, insecure and refer.
 	extra string
 }
@@ -48,15 +51,31 @@ func optionsFor(s export.Squash, readOnly bool) options {
 // option gives clients ENOENT instead of access to the underlying directory.
 func (o options) String() string {
 	access, squash := o.words()
-	return fmt.Sprintf("%s,sync,no_subtree_check,mountpoint,sec=%s,%s,anonuid=%s,anongid=%s", access, o.sec, squash, o.anonUID, o.anonGID)
+	return fmt.Sprintf("%s,sync,no_subtree_check,mountpoint,%ssec=%s,%s,anonuid=%s,anongid=%s", access, o.fsidOption(), o.sec, squash, o.anonUID, o.anonGID)
 }
 
 // etabString is like String, but spells the options as exportfs writes them to mountd's table
 // (putexportent in support/nfs/exports.c).
 func (o options) etabString() string {
 	access, squash := o.words()
-	return fmt.Sprintf("%[1]s,sync,wdelay,hide,nocrossmnt,secure,%[2]s,no_subtree_check,secure_locks,acl,no_pnfs,mountpoint,"+
-		"anonuid=%[3]s,anongid=%[4]s,sec=%[5]s,%[1]s,secure,%[2]s", access, squash, o.anonUID, o.anonGID, o.sec)
+	return fmt.Sprintf("%[1]s,sync,wdelay,hide,nocrossmnt,secure,%[2]s,no_subtree_check,secure_locks,acl,no_pnfs,%[6]smountpoint,"+
+		"anonuid=%[3]s,anongid=%[4]s,sec=%[5]s,%[1]s,secure,%[2]s", access, squash, o.anonUID, o.anonGID, o.sec, o.fsidOption())
+}
+
+func (o options) fsidOption() string {
+	if o.fsid == "" {
+		return ""
+	}
+	return "fsid=" + o.fsid + ","
+}
+
+// withFilesystemID sets the option fsid, unless id is empty. Without the hyphens, exportfs could take the
+// ID for a number, which selects another type of file handle (set_version_and_fsid_type in fs/nfsd/nfsfh.c).
+func (o options) withFilesystemID(id string) options {
+	if volume.ValidUUID(id) {
+		o.fsid = strings.Join([]string{id[:8], id[8:12], id[12:16], id[16:20], id[20:]}, "-")
+	}
+	return o
 }
 
 func (o options) words() (access, squash string) {
@@ -76,6 +95,10 @@ func parseOptions(s string) options {
 	o := options{anonUID: defaultAnon, anonGID: defaultAnon}
 	for word := range strings.SplitSeq(s, ",") {
 		key, value, _ := strings.Cut(word, "=")
+		if key == "fsid" && strings.Contains(value, "-") {
+			o.fsid = value
+			continue
+		}
 		switch key {
 		case "rw", "ro":
 			o.write = key == "rw"

@@ -1,6 +1,7 @@
 package nfsd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,11 +108,12 @@ func (e *Exporter) answerOverdue(before map[handleRequest]bool) (map[handleReque
 // the error.
 func (e *Exporter) mountedSources() (map[string]string, error) {
 	paths, err := e.sources()
-	errs := []error{err}
+	table, tableErr := e.table()
+	errs := []error{err, tableErr}
 	sources := map[string]string{}
 	root := e.settings.recent().RootDir
 	for path := range paths {
-		id, err := filesystemID(root.OnHost(path))
+		id, err := table.handleID(path, root.OnHost(path))
 		if errs = append(errs, err); id != "" {
 			sources[id] = root.OnHost(path)
 		}
@@ -119,9 +121,22 @@ func (e *Exporter) mountedSources() (map[string]string, error) {
 	return sources, errors.Join(errs...)
 }
 
-// filesystemID returns the ID of the filesystem that is mounted at dir, in the form of a request.
-// It returns "" if dir is not a mount point.
-func filesystemID(dir string) (string, error) {
+// handleID returns the filesystem ID in the handles of an export, in the form of a request. It returns ""
+// if dir, the export's directory on the host, is not a mount point.
+func (t etab) handleID(served, dir string) (string, error) {
+	id, err := FilesystemID(dir)
+	if id == "" {
+		return "", err
+	}
+	for _, o := range t[served] {
+		id = cmp.Or(strings.ReplaceAll(o.fsid, "-", ""), id)
+	}
+	return `\x` + id, nil
+}
+
+// FilesystemID returns the ID that the server gives the filesystem at dir if its export has no option
+// fsid. It returns "" if dir is not a mount point.
+func FilesystemID(dir string) (string, error) {
 	var st unix.Statfs_t
 	mounted, err := mountinfo.Mounted(dir)
 	if mounted {
@@ -135,7 +150,7 @@ func filesystemID(dir string) (string, error) {
 	}
 	// Compute the ID as mountd does for ZFS: pad the ID from statfs(2) with zeros to 16 bytes
 	// (uuid_by_path in nfs-utils).
-	return fmt.Sprintf(`\x%08x%08x%016x`, uint32(st.Fsid.Val[0]), uint32(st.Fsid.Val[1]), 0), nil
+	return fmt.Sprintf("%08x%08x%016x", uint32(st.Fsid.Val[0]), uint32(st.Fsid.Val[1]), 0), nil
 }
 
 func (e *Exporter) answer(r handleRequest, source string) error {

@@ -39,3 +39,13 @@ func FuzzParseHandleRequests(f *testing.F) {
 		}
 	})
 }
+
+func TestHandlesHaveTheIDOfTheirExport(t *testing.T) {
+	const id = "c1e2b12e001dacc00000000000000000"
+	table := etab{"/served": {"192.0.2.1": options{}.withFilesystemID(id)}}
+	for dir, want := range map[string]string{"/proc": `\x` + id, t.TempDir(): ""} {
+		if got, err := table.handleID("/served", dir); got != want || err != nil {
+			t.Errorf("%s has the ID %q, %v, want %q", dir, got, err, want)
+		}
+	}
+}

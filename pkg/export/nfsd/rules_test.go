@@ -204,6 +204,15 @@ var repairRules = []rule{
 		w.works(w.Ensure(w.Context(), v))
 		w.granted(v.Source, "192.0.2.1")
 	}},
+	{"a filesystem ID survives a reload of the exports", func(w *world) {
+		v := w.volume(uuidA, "192.0.2.1")
+		w.works(w.Ensure(w.Context(), v))
+		v.FilesystemID = "12345678123456780000000000000000"
+		w.works(w.Ensure(w.Context(), v))
+		w.must(w.host.ByHand("-r"))
+		equal(w, "fsid", strings.Contains(w.table(v.Source)["192.0.2.1"], ",fsid=12345678-1234-5678-0000-000000000000,"), true)
+		w.changesNothing(func() error { return w.Ensure(w.Context(), v) })
+	}},
 	{"excess access is revoked", func(w *world) {
 		v := w.volume(uuidA, "ro 192.0.2.1")
 		w.works(w.Ensure(w.Context(), v))
