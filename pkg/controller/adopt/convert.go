@@ -120,6 +120,10 @@ func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, by
 	if err == nil && a.former != nil {
 		kept, err = a.former.Settings(a.name)
 	}
+	if _, stored := a.dataset.Own(volume.PropFilesystemID); stored {
+		// A copy of the former volume may have stored the ID that ZFS gives this dataset.
+		kept = append(kept, record.FilesystemIDSetting(volume.NewUUID(), uuid))
+	}
 	return slices.Concat(list, kept, a.keySettings), err
 }
 

@@ -33,6 +33,8 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	d, above := a.dataset, path.Dir(a.dataset.Name)
 	driver := record.ReadDriverMark(d).Driver
 	switch {
+	case strings.HasPrefix(d.Name, a.p.Dataset(record.DivergedPrefix)):
+		return nil
 	case above == a.p.Parent && record.IsMarked(d) && !record.IsIdleReplica(d):
 		return fault.New(fault.Exists, "%s is a volume already: see `tarn volumes`", d.Name)
 	case above == a.p.Parent || driver == "":

@@ -98,7 +98,7 @@ func (ds *Destroyer) Destroy(ctx context.Context, r *record.Volume) error {
 	released := false
 	var err error
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		err = ds.cfg.ZFS.Destroy(ctx, r.Dataset.Name)
+		err = ds.destroyWithRounds(ctx, r)
 		if !errors.Is(err, zfs.ErrBusy) {
 			return err
 		}

@@ -60,7 +60,7 @@ func (ds *Destroyer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below
 		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	byDataset := map[string][]zfs.Dataset{}
-	for _, d := range list {
+	for _, d := range slices.DeleteFunc(list, record.EndsWithVolume) {
 		dataset, _, _ := zfs.CutSnapshot(d.Name)
 		byDataset[dataset] = append(byDataset[dataset], d)
 	}

@@ -21,9 +21,9 @@ import (
 // before and one from after the volume was read. It returns conditions only if both checks
 // find a problem. This prevents false alarms during a concurrent publish or unpublish.
 func (ob *Observer) ConfirmedConditions(p *pool.Pool, r *record.Volume, obs Observation, before, after map[string]publish.Table) ([]volume.Condition, error) {
-	list, err := ob.conditions(p, r, obs.with(before, r.UUID))
+	list, err := ob.conditions(p, r, obs.with(before, r.ExportID))
 	if err == nil && len(list) > 0 {
-		list, err = ob.conditions(p, r, obs.with(after, r.UUID))
+		list, err = ob.conditions(p, r, obs.with(after, r.ExportID))
 	}
 	return list, err
 }

@@ -53,7 +53,7 @@ func (ob *Observer) Health(ctx context.Context, volumeID string) ([]volume.Condi
 			return nil, err
 		}
 		obs.export = func(protocol string) (export.Status, bool, error) {
-			return ob.cfg.Exporters[protocol].Status(ctx, rec.UUID)
+			return ob.cfg.Exporters[protocol].Status(ctx, rec.ExportID)
 		}
 		obs.ready = func(protocol string) error { return ob.cfg.Exporters[protocol].Ready(ctx) }
 		return ob.conditions(p, rec, obs)

@@ -80,7 +80,7 @@ func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[
 // found.
 func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendants, tables map[string]publish.Table) report.Entry {
 	e := report.Entry{
-		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
+		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, ExportID: r.ExportID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
 	e.Protocol = record.ProtocolOf(r.Dataset)
@@ -103,7 +103,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 	if len(r.Publications) > 0 {
 		e.PublishedTo = append(e.PublishedTo, r.Describe().Nodes...)
 	}
-	st, exists := tables[e.Protocol].ByUUID[r.UUID]
+	st, exists := tables[e.Protocol].ByUUID[r.ExportID]
 	e.Clients = append(e.Clients, st.Clients...)
 	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, exists)
 	return e

@@ -40,6 +40,8 @@ func staleAfter(e zfs.Event, parent string, isOwn func(snapshot string) bool) sc
 		return everything // the event names only one of the datasets that it changes
 	case !strings.HasPrefix(dataset+"/", parent+"/"):
 		return nothing
+	case record.IsRoundSnapshot(e.Dataset) && (e.Operation == "snapshot" || e.Operation == "destroy"):
+		return nothing
 	case isSnapshot:
 		if isOwn(e.Dataset) || record.IsHiddenName(snapshot) || strings.HasPrefix(e.Detail, volume.PropPrefix) ||
 			!slices.Contains([]string{"snapshot", "destroy", "defer_destroy", "set", "inherit"}, e.Operation) {

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,27 +64,36 @@ type DrainResult struct {
 // continues the work.
 func (m *Mover) Drain(ctx context.Context, r DrainRequest, nodes Followers, progress func(string)) (DrainResult, error) {
 	return m.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, pools []*pool.Pool) error {
-		fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })
-		if err := m.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
-			return fmt.Errorf("%w; the pool was not drained", err)
-		}
-		for _, p := range fresh {
-			p.ReadGUID(ctx)
-		}
-		records, err := m.quiesce(ctx, r, found, nodes, progress)
+		records, err := m.pause(ctx, r, found, pools, nodes, progress)
 		if err != nil {
-			if len(fresh) == len(pools) {
-				err = fmt.Errorf("%w; the pool was not drained", err)
-			}
-			return errors.Join(err, m.pools.AdmitCalls(fresh))
+			return err
 		}
-		progress("removing the exports")
 		if err := m.release(ctx, pools, records); err != nil {
 			return fmt.Errorf("%w; the nodes still wait: repeat the command, or run it with --undo", err)
 		}
 		m.cfg.Log.WithField("zpool", found.Zpool).Info("drained the pool")
 		return nil
 	})
+}
+
+// pause runs the steps of a drain that precede the removal of the exports, and returns the volumes.
+func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, pools []*pool.Pool, nodes Followers, progress func(string)) ([]*record.Volume, error) {
+	fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })
+	if err := m.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
+		return nil, fmt.Errorf("%w; the pool was not drained", err)
+	}
+	for _, p := range fresh {
+		p.ReadGUID(ctx)
+	}
+	records, err := m.quiesce(ctx, r, found, nodes, progress)
+	if err != nil {
+		if len(fresh) == len(pools) {
+			err = fmt.Errorf("%w; the pool was not drained", err)
+		}
+		return nil, errors.Join(err, m.pools.AdmitCalls(fresh))
+	}
+	progress("removing the exports")
+	return records, nil
 }
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
@@ -102,11 +112,15 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
 	}
 	var pools []*pool.Pool
+	var standby error
 	for _, p := range m.pools.All() {
 		if zfs.PoolOf(p.Parent) != found.Zpool {
 			continue
 		}
 		switch st := p.Locate(); {
+		case st.Role.IsStandby:
+			standby = st.AwayError(p.Name)
+			continue
 		case st.IsAbsent():
 			return found, st.AwayError(p.Name)
 		case st.ImportID == "":
@@ -116,7 +130,7 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.publisher.UsesCredentials()
 	}
 	if len(pools) == 0 {
-		return found, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(m.pools.Names(), ", "))
+		return found, cmp.Or(standby, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(m.pools.Names(), ", ")))
 	}
 	return found, m.pools.Exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
@@ -217,7 +231,7 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 		// A damaged or unpublished volume can have the same UUID as a volume in another pool. Ignore
 		// such a UUID, so that the other volume keeps its export.
 		if r.Err == nil && len(r.Publications) > 0 {
-			uuids[r.UUID] = true
+			uuids[r.ExportID] = true
 		}
 	}
 	for _, p := range pools {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -27,6 +28,7 @@ func (m *Mover) Reports(ctx context.Context) []directory.Report {
 		zpoolState, err := m.cfg.Host.PoolState(ctx, p.Parent)
 		for _, protocol := range m.publisher.Protocols() {
 			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.GUID, Import: st.ImportID}
+			addRole(&r, st.Role)
 			for _, a := range p.Endpoints(protocol) {
 				r.Addresses = append(r.Addresses, a.String())
 			}
@@ -52,4 +54,15 @@ func (m *Mover) Reports(ctx context.Context) []directory.Report {
 		}
 	}
 	return list
+}
+
+// addRole adds the history of a copied pool to its report. A standby looks like an exported pool, except
+// that a demoted copy names its successor.
+func addRole(r *directory.Report, role record.Role) {
+	if role.IsStandby {
+		r.GUID, r.Successor, r.Import = role.Handover.From, role.Handover.To, ""
+	}
+	if r.GUID != "" {
+		r.Lineage = directory.Lineage{Generation: role.Generation, Term: role.Term, GUIDs: role.GUIDs}
+	}
 }

@@ -32,6 +32,8 @@ func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile
 	if len(pools) == 0 || m.cfg.Movable == nil {
 		return Service{}, fault.New(fault.Precondition, "the daemon has no movable pool in the ZFS pool %q: set pools and directory.address in its configuration", zpool)
 	}
+	// A pair that receives a copy has nothing to announce yet.
+	pools = slices.DeleteFunc(pools, func(p *pool.Pool) bool { return p.ImportState().Role.IsStandby })
 	var s Service
 	tables, reports := m.publisher.ReadTables(ctx), m.Reports(ctx)
 	protocols := m.publisher.Protocols()
@@ -50,7 +52,7 @@ func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile
 			}
 		}
 	}
-	if s.Problem == "" && len(s.Pending) == len(pools)*len(protocols) {
+	if s.Problem == "" && len(pools) > 0 && len(s.Pending) == len(pools)*len(protocols) {
 		s.Problem = fmt.Sprintf("the directory does not announce pool %s: see `zpool status` and the daemon's log", zpool)
 	}
 	return s, nil
@@ -66,7 +68,7 @@ func lostExports(ctx context.Context, p *pool.Pool, protocol string, table publi
 			if seen.Name != p.Name || v.Protocol != protocol || !v.Published() || v.Locked || v.Trouble != "" {
 				continue
 			}
-			if table.ByUUID[v.UUID].Complete {
+			if table.ByUUID[v.ExportID].Complete {
 				return ""
 			}
 			missing = append(missing, v.UUID)

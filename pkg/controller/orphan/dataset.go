@@ -32,7 +32,7 @@ func (f *Finder) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[s
 	found := record.GroupDescendants(list)
 	var all []Orphan
 	for _, d := range found.Datasets {
-		if uuid := record.UUIDOf(d); uuid != "" {
+		if uuid := record.ExportIDOf(d); uuid != "" {
 			uuids[uuid] = true
 		}
 		if o, orphan := classify(p, d, found); orphan {
@@ -83,6 +83,8 @@ func foreignReason(d zfs.Dataset, nested, marked bool) string {
 	switch {
 	case nested:
 		return "a nested dataset, which Tarn never creates"
+	case strings.Contains(d.Name, "/"+record.DivergedPrefix):
+		return "it has data that the active copy of the pool lacked. Destroy it, or make it a volume with `tarn adopt " + d.Name + " --name NAME`"
 	case marked:
 		return "it has the properties of a volume, but its name is not a valid volume name: rename it"
 	}

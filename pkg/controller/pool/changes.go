@@ -56,9 +56,9 @@ func (s *Set) WereAllRead() bool { return s.allRead.Load() }
 // reconcile calls it before it lists the pools.
 func (s *Set) TrackChanges() (stop func()) {
 	s.modified.reset()
-	s.published.beginListing()
+	s.published.BeginListing()
 	return func() {
-		s.published.endListing()
+		s.published.EndListing()
 		s.modified.end()
 	}
 }

@@ -55,8 +55,7 @@ func (s *Set) DatasetExists(ctx context.Context, dataset string) bool {
 
 // CreateContainer creates an unmounted filesystem that only holds other datasets.
 func (s *Set) CreateContainer(ctx context.Context, dataset string) error {
-	spec := zfs.Spec{Name: dataset, Properties: []zfs.Setting{{Name: "mountpoint", Value: "none"}, {Name: "canmount", Value: "off"}}}
-	if err := s.cfg.ZFS.Create(ctx, spec); err != nil && !errors.Is(err, zfs.ErrExists) {
+	if err := s.cfg.ZFS.Create(ctx, record.ContainerSpec(dataset)); err != nil && !errors.Is(err, zfs.ErrExists) {
 		return WrapError(err, "create %s", dataset)
 	}
 	return nil

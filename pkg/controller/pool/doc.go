@@ -3,10 +3,9 @@
 //   - [Set] holds all pools, and is built from their [Config] and the shared [Options].
 //   - [Pool] is one parent dataset. Its direct children are the volumes.
 //   - [ImportState] describes whether a movable pool is on this host, and whether it is drained.
-//   - [Publications] caches the addresses to which each volume is published.
 //   - [ZFS], [Host], [MovableHost] and [Instance] are the controller's access to the host.
 //
-// A Set owns the running operations, the Publications and the set of volumes that have changed
+// A Set owns the running operations, the cache of publications and the set of volumes that have changed
 // during a reconcile. A Pool owns its index, its ImportState, its last error and what it last read
 // from the parent. Outside ZFS, the package stores only lock files and drain marks, in
 // [Options.LockDir].

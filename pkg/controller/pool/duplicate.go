@@ -20,8 +20,8 @@ var ErrDuplicateUUID = errors.New("two volumes have the same UUID")
 // It returns the zero ID if no such volume exists. A cached match is confirmed by reading
 // ZFS, because the dataset may have been renamed by hand.
 func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
-	holder, published := s.published.Holder(r.UUID)
-	if !published || holder == r.ID || len(r.Publications) > 0 {
+	holder, isPublished := s.published.Holder(r.ExportID)
+	if !isPublished || holder == r.ID || len(r.Publications) > 0 {
 		return volume.ID{}, nil
 	}
 	_, other, err := s.Load(ctx, holder, AnyState)

@@ -81,6 +81,9 @@ func (p *Pool) ReadParent(ctx context.Context) (d zfs.Dataset, err error) {
 	if d.Type() != zfs.Filesystem {
 		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.Name, p.Parent)
 	}
+	if err := p.checkRole(d); err != nil {
+		return d, err
+	}
 	if d.KeyMissing() {
 		return d, fault.New(fault.Unavailable, "pool %q: %w", p.Name, record.KeyMissingError(p.Parent))
 	}

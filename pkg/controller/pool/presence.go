@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
 // ImportState is the state of a movable pool on this host during one period. A new period begins
@@ -26,6 +27,8 @@ type ImportState struct {
 	// Restored lists the protocols whose exports are in place.
 	Restored []string
 	Attempts int
+	// Role is the zero value until the parent has been read.
+	Role record.Role
 }
 
 // presence tracks whether a movable pool is on this host. Lock presence.mu before Pool.mu.
@@ -59,12 +62,16 @@ func (p *Pool) AddRestored(before ImportState, protocols []string) (added []stri
 	return added
 }
 
-// IsAbsent reports whether the pool is movable and not imported.
-func (st ImportState) IsAbsent() bool { return st.Epoch > 0 && st.ImportID == "" }
+// IsAbsent reports whether the pool is movable, and is either not imported or a standby.
+func (st ImportState) IsAbsent() bool {
+	return st.Epoch > 0 && (st.ImportID == "" || st.Role.IsStandby)
+}
 
 // AwayError returns an error if the pool is absent or drained.
 func (st ImportState) AwayError(pool string) error {
 	switch {
+	case st.Role.IsStandby:
+		return standbyError(pool)
 	case st.IsAbsent():
 		return fault.New(fault.Unavailable, "pool %q is not imported on this host: use the host that has the pool", pool)
 	case st.Drained:
@@ -115,7 +122,7 @@ func (p *Pool) forgetPool() {
 	p.seen, p.locked = nil, nil
 	p.mu.Unlock()
 	p.Index.Reset()
-	p.set.published.forget(p.Name)
+	p.set.published.Forget(p.Name)
 }
 
 // ReadGUID updates the GUID in a pool's reports. `zpool reguid` can change it at any time, and the

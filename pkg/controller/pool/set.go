@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/published"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -52,7 +53,7 @@ type Set struct {
 	pools map[string]*Pool
 	order []string
 
-	published Publications
+	published published.Cache
 	modified  modifiedIDs
 	logOnce   op.LogOnce
 	// allRead is true if the last reconcile could read every pool.
@@ -166,3 +167,6 @@ func (s *Set) Close() error {
 	}
 	return errors.Join(first, s.cfg.Instance.Close())
 }
+
+// Publications returns the cache of the published volumes of all pools.
+func (s *Set) Publications() *published.Cache { return &s.published }

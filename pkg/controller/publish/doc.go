@@ -7,7 +7,7 @@
 //   - [SecretStore] keeps the CHAP credentials that the orchestrator has sent.
 //
 // The package writes the publications and the content property of volumes, and the master key's
-// fingerprint on each parent. It keeps [pool.Publications] current. In memory, one mutex protects
+// fingerprint on each parent. It keeps the cache of publications current. In memory, one mutex protects
 // the CHAP master key and the result of its comparison with each pool's fingerprint.
 //
 // [Publisher.Publish] and [Publisher.Unpublish] lock the volume, and take the lock of its key to

@@ -74,7 +74,7 @@ func (pb *Publisher) AddCredentials(p *pool.Pool, r *record.Volume, g *export.Gr
 		if err != nil {
 			return false, err
 		}
-		c := chap.Derive(chap.NodeKey(master, g.Node), g.Node, r.UUID)
+		c := chap.Derive(chap.NodeKey(master, g.Node), g.Node, r.ExportID)
 		g.CHAP = &c
 	}
 	return true, nil

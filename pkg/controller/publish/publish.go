@@ -115,6 +115,10 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err != nil {
 		return nil, err
 	}
+	if p.ImportState().Role.IsCopied() && rec.Params.Kind() == volume.Filesystem && rec.FilesystemID == "" && len(rec.Publications) == 0 {
+		rec.FilesystemID = volume.NewUUID() // no node has a file handle yet
+		learned = append(learned, record.FilesystemIDSetting(rec.FilesystemID, rec.UUID))
+	}
 	if rec.Publications[node.Name] != wanted {
 		setting, err := wanted.Setting(node.Name)
 		if err != nil {

@@ -34,7 +34,7 @@ func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error
 	if err != nil {
 		return fmt.Errorf("cannot read the exported dataset: %w", err)
 	}
-	if record.UUIDOf(d) != st.UUID || !record.HasPublications(d) {
+	if record.ExportIDOf(d) != st.UUID || !record.HasPublications(d) {
 		return nil
 	}
 	return fault.New(fault.Precondition, "dataset %s is published but is outside the pools of this daemon: give each daemon its own `instance`, or add the pool to this daemon", name)

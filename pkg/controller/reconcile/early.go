@@ -92,7 +92,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, exists := e.state.before[r.Params.Protocol].ByUUID[r.UUID]; exists || e.ended || e.started[d.Name] {
+	if _, exists := e.state.before[r.Params.Protocol].ByUUID[r.ExportID]; exists || e.ended || e.started[d.Name] {
 		return false
 	}
 	e.started[d.Name] = true

@@ -48,7 +48,7 @@ func (rc *Reconciler) refreshKeys(ctx context.Context, cached map[string]zfs.Key
 	keys := maps.Clone(cached)
 	var unused []string
 	for _, r := range encrypted {
-		name, exported := r.Dataset.Name, state.before[r.Params.Protocol].ByUUID[r.UUID]
+		name, exported := r.Dataset.Name, state.before[r.Params.Protocol].ByUUID[r.ExportID]
 		key, listed := keys[name]
 		if _, mounted := mounts[name]; listed && (mounted || exported.Complete && exported.Source == r.Device()) {
 			keys[name] = zfs.KeyState{Root: key.Root, Loaded: true}

@@ -87,7 +87,7 @@ func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 			state.unclaimed, complete = append(state.unclaimed, err), false
 		}
 		for _, rec := range records {
-			known[rec.UUID], listed[rec.ID] = rec, true
+			known[rec.ExportID], listed[rec.ID] = rec, true
 		}
 		holders = slices.Concat(holders, records, p.Index.ListTombstones())
 	}
@@ -187,10 +187,10 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, records []*record.Vo
 		// Skip a volume without publications, unless the cache says that it is published. In that
 		// case, someone removed the publications by hand, or an RPC is adding one right now.
 		// reconcileVolume locks the volume and handles both cases.
-		holder, _ := rc.pools.Publications().Holder(rec.UUID)
+		holder, _ := rc.pools.Publications().Holder(rec.ExportID)
 		switch _, mounted := mounts[rec.Dataset.Name]; {
 		case len(rec.Publications) == 0 && holder != rec.ID:
-		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].ByUUID[rec.UUID].Complete:
+		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].ByUUID[rec.ExportID].Complete:
 			shared = append(shared, rec)
 		default:
 			alone = append(alone, rec)

@@ -160,7 +160,7 @@ func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Po
 		e.Trouble = err.Error()
 	}
 	if e.Published() {
-		e.Sessions = rc.sessions(ctx, e.Protocol, rec.UUID)
+		e.Sessions = rc.sessions(ctx, e.Protocol, rec.ExportID)
 	}
 	// If an RPC has changed the volume since the pool was listed, or is changing it now, rec
 	// might be outdated. Skip the comparison with the kernel's export, and assume that the
@@ -178,7 +178,7 @@ func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Po
 	}
 	e.Conditions = append(e.Conditions, conditions...)
 	if e.Exported() {
-		before, there := state.before[e.Protocol].ByUUID[rec.UUID]
+		before, there := state.before[e.Protocol].ByUUID[rec.ExportID]
 		if rc.observer.ExportState(p, rec, state.before[e.Protocol], before, there) != report.ExportOpen {
 			state.countRepair(report.RepairedExport)
 		}

@@ -69,7 +69,7 @@ func (rc *Reconciler) wasCorrect(state *round, protocol string) bool {
 			if len(rec.Publications) == 0 || rec.Params.Protocol != protocol {
 				continue
 			}
-			st, exists := table.ByUUID[rec.UUID]
+			st, exists := table.ByUUID[rec.ExportID]
 			if len(st.Clients) != len(rec.Publications) || rc.observer.ExportState(p, rec, table, st, exists) != report.ExportOpen {
 				return false
 			}

@@ -13,10 +13,14 @@ type Descendants struct {
 	Snapshots map[string][]zfs.Dataset
 }
 
-// GroupDescendants sorts a listing into datasets and their snapshots.
+// GroupDescendants sorts a listing into datasets and their snapshots. It omits the snapshots that end
+// with their volume, because they keep nothing.
 func GroupDescendants(list []zfs.Dataset) Descendants {
 	b := Descendants{Datasets: map[string]zfs.Dataset{}, Snapshots: map[string][]zfs.Dataset{}}
 	for _, d := range list {
+		if EndsWithVolume(d) {
+			continue
+		}
 		if dataset, _, isSnapshot := zfs.CutSnapshot(d.Name); isSnapshot {
 			b.Snapshots[dataset] = append(b.Snapshots[dataset], d)
 			continue

@@ -20,7 +20,7 @@ func (h HiddenSnapshot) UUID() string { return h.Name[strings.LastIndexByte(h.Na
 
 // IsHiddenName reports whether name has the prefix of a hidden snapshot.
 func IsHiddenName(name string) bool {
-	for _, mark := range []string{DeletedPrefix, ClonePrefix, CopyPrefix} {
+	for _, mark := range []string{DeletedPrefix, ClonePrefix, CopyPrefix, RoundPrefix} {
 		if strings.HasPrefix(name, mark) {
 			return true
 		}
@@ -32,4 +32,12 @@ func IsHiddenName(name string) bool {
 func IsForeignSnapshot(d zfs.Dataset) bool {
 	_, name, _ := zfs.CutSnapshot(d.Name)
 	return !IsMarked(d) && !IsHiddenName(name)
+}
+
+// IsRoundSnapshot reports whether a full name is that of a round's snapshot.
+func IsRoundSnapshot(full string) bool { return strings.Contains(full, "@"+RoundPrefix) }
+
+// EndsWithVolume reports whether a snapshot is destroyed together with its volume.
+func EndsWithVolume(d zfs.Dataset) bool {
+	return IsRoundSnapshot(d.Name) && len(d.Clones()) == 0 && d.Bytes("userrefs") == 0
 }

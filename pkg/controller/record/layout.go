@@ -101,6 +101,10 @@ const TombstoneDir = ".tombstones"
 // refuses to move the clone into TombstoneDir (dsl_dir_rename_crypt_check).
 const TombstonePrefix = ".tombstone."
 
+// DivergedPrefix starts the name of a child of the parent that has data of a demoted copy. Tarn never
+// destroys such a dataset.
+const DivergedPrefix = ".diverged."
+
 // IncomingDir is the name of a hidden child of the pool's parent dataset. Full copies and
 // encrypted volumes are stored below it until they are finished.
 const IncomingDir = ".incoming"
@@ -119,4 +123,9 @@ func OriginalName(name string) string {
 func CopyName(id volume.ID) string {
 	sum := sha256.Sum256([]byte(id.String()))
 	return CopyPrefix + hex.EncodeToString(sum[:16])
+}
+
+// ContainerSpec describes an unmounted filesystem that only holds other datasets.
+func ContainerSpec(dataset string) zfs.Spec {
+	return zfs.Spec{Name: dataset, Properties: []zfs.Setting{{Name: "mountpoint", Value: "none"}, {Name: "canmount", Value: "off"}}}
 }

@@ -23,6 +23,9 @@ const (
 	ClonePrefix = ".clone."
 	// CopyPrefix marks the temporary source snapshot of a full copy.
 	CopyPrefix = ".copy."
+	// RoundPrefix marks a snapshot that two hosts use to copy a pool. Only rounds and the deletion of
+	// its volume destroy it.
+	RoundPrefix = ".round."
 )
 
 // Snapshot holds the parsed properties of a ZFS snapshot.

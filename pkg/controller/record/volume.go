@@ -29,9 +29,11 @@ type Volume struct {
 	Dataset zfs.Dataset
 	Name    string
 	UUID    string
-	Request Request
-	Params  class.Params
-	Source  Source
+	// ExportID and FilesystemID are the results of ExportIDOf and FilesystemIDOf.
+	ExportID, FilesystemID string
+	Request                Request
+	Params                 class.Params
+	Source                 Source
 	// CreatedBytes is the volume's original size, and SizeBytes is its current size. A repeated
 	// CreateVolume request is compared with the original size.
 	CreatedBytes, SizeBytes int64
@@ -53,6 +55,7 @@ func Read(id volume.ID, d zfs.Dataset) (*Volume, bool) {
 	if r.Name, marked = d.Own(volume.PropName); !marked {
 		return nil, false
 	}
+	r.ExportID, r.FilesystemID = ExportIDOf(d), FilesystemIDOf(d)
 	r.Trash, r.Err = ReadTrashMark(d), r.parse()
 	if r.Rollback = ReadRollbackMark(d); r.Rollback != nil {
 		r.SizeBytes = max(r.SizeBytes, r.Rollback.SizeBytes)

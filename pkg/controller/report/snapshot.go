@@ -44,6 +44,8 @@ const (
 	KindOrigin = "origin"
 	// KindCopy is the source of an unfinished full copy.
 	KindCopy = "copy"
+	// KindRound is the state of a volume that another host has or is receiving.
+	KindRound = "round"
 	// KindBookmark is a bookmark, which only other tools create.
 	KindBookmark = "bookmark"
 )

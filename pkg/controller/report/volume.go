@@ -11,6 +11,8 @@ type Entry struct {
 	ID      string `json:"id"`
 	Dataset string `json:"dataset"`
 	UUID    string `json:"uuid"`
+	// ExportID differs from UUID after a promotion.
+	ExportID string `json:"-"`
 	// Owner is the volume's claim or pod, if the orchestrator provided it.
 	Owner volume.Owner `json:"owner"`
 	// Ephemeral is true if the volume is created and deleted with one pod.

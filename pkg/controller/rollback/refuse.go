@@ -117,7 +117,7 @@ func (rv *Reverter) checkUnpublished(ctx context.Context, s state) (string, erro
 	if exporter == nil {
 		return "", nil
 	}
-	st, exported, err := exporter.Status(ctx, r.UUID)
+	st, exported, err := exporter.Status(ctx, r.ExportID)
 	if err != nil {
 		return "", fmt.Errorf("cannot check whether volume %s is exported: %w", r.ID, err)
 	}

@@ -56,6 +56,7 @@ func (s *Store) poolInventory(ctx context.Context, p *pool.Pool) ([]report.Snaps
 // hiddenKinds maps the prefixes of hidden snapshots to their kinds.
 var hiddenKinds = map[string]string{
 	record.DeletedPrefix: report.KindDeleted, record.ClonePrefix: report.KindOrigin, record.CopyPrefix: report.KindCopy,
+	record.RoundPrefix: report.KindRound,
 }
 
 // EntryOf describes a snapshot or bookmark from ZFS.History. of is the dataset of its volume.

@@ -1,4 +1,4 @@
-package pool
+package published
 
 import (
 	"maps"
@@ -9,13 +9,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Publications records the node addresses to which each volume is published. The driver
+// Cache records the node addresses to which each volume is published. The driver
 // checks the cache before it drops an NFS client's state, because the client might still use
 // another volume.
 //
 // Every reconcile rebuilds the cache. Publish adds an entry before the node can mount the
 // volume.
-type Publications struct {
+type Cache struct {
 	mu     sync.Mutex
 	byUUID map[string]publishedVolume
 	// fresh contains the UUIDs of the entries that were written during the current reconcile. Prune
@@ -23,23 +23,24 @@ type Publications struct {
 	fresh map[string]bool
 }
 
-// publishedVolume is an entry of Publications.
+// publishedVolume is an entry of Cache.
 type publishedVolume struct {
 	volume     volume.ID
+	uuid       string
 	filesystem bool
 	addresses  []netip.Addr
 }
 
-// beginListing must be called before the pools are listed. The listing can miss a volume that is
+// BeginListing must be called before the pools are listed. The listing can miss a volume that is
 // published after this call, so Prune does not remove such a volume.
-func (p *Publications) beginListing() {
+func (p *Cache) BeginListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = map[string]bool{}
 }
 
-// endListing stops tracking new entries.
-func (p *Publications) endListing() {
+// EndListing stops tracking new entries.
+func (p *Cache) EndListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = nil
@@ -48,23 +49,23 @@ func (p *Publications) endListing() {
 // Prune removes the entries of volumes that no longer exist in their pool, and returns their
 // UUIDs. Delete refuses to delete a published volume, so someone must have destroyed or
 // renamed these volumes by hand.
-func (p *Publications) Prune(listed func(volume.ID) bool) map[string]bool {
+func (p *Cache) Prune(listed func(volume.ID) bool) map[string]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	gone := map[string]bool{}
 	for uuid, u := range p.byUUID {
 		if !listed(u.volume) && !p.fresh[uuid] {
 			delete(p.byUUID, uuid)
-			gone[uuid] = true
+			gone[u.uuid] = true
 		}
 	}
 	return gone
 }
 
 // Drop removes the entry of an export that was removed, if the entry belongs to the given volume.
-func (p *Publications) Drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
+func (p *Cache) Drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
 
-func (p *Publications) set(uuid string, u publishedVolume) {
+func (p *Cache) set(uuid string, u publishedVolume) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byUUID == nil {
@@ -82,15 +83,15 @@ func (p *Publications) set(uuid string, u publishedVolume) {
 	}
 }
 
-// forget removes the entries of a pool.
-func (p *Publications) forget(pool string) {
+// Forget removes the entries of a pool.
+func (p *Cache) Forget(pool string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == pool })
 }
 
 // FilesystemClients returns the addresses of all nodes to which a filesystem is published.
-func (p *Publications) FilesystemClients() []netip.Addr {
+func (p *Cache) FilesystemClients() []netip.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	seen := map[netip.Addr]bool{}
@@ -110,7 +111,7 @@ func (p *Publications) FilesystemClients() []netip.Addr {
 }
 
 // Holder returns the ID of the published volume that has the given UUID.
-func (p *Publications) Holder(uuid string) (volume.ID, bool) {
+func (p *Cache) Holder(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u, found := p.byUUID[uuid]
@@ -118,7 +119,7 @@ func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 }
 
 // UUID returns the UUID under which a volume is published.
-func (p *Publications) UUID(id volume.ID) (string, bool) {
+func (p *Cache) UUID(id volume.ID) (string, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for uuid, u := range p.byUUID {
@@ -130,22 +131,19 @@ func (p *Publications) UUID(id volume.ID) (string, bool) {
 }
 
 // Has reports whether a volume has a publication.
-func (p *Publications) Has(uuid string) bool {
+func (p *Cache) Has(uuid string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.byUUID[uuid].addresses) > 0
 }
 
 // Update stores the publications of a volume.
-func (p *Publications) Update(r *record.Volume) {
-	u := publishedVolume{volume: r.ID, filesystem: r.Params.Kind() == volume.Filesystem}
+func (p *Cache) Update(r *record.Volume) {
+	u := publishedVolume{volume: r.ID, uuid: r.UUID, filesystem: r.Params.Kind() == volume.Filesystem}
 	for _, pub := range r.Publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
 			u.addresses = append(u.addresses, node.Addresses...)
 		}
 	}
-	p.set(r.UUID, u)
+	p.set(r.ExportID, u)
 }
-
-// Publications returns the cache of the published volumes of all pools.
-func (s *Set) Publications() *Publications { return &s.published }

@@ -1,0 +1,40 @@
+package move
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+)
+
+// WhileDrained drains one pool, calls fn, and ends the drain. No command can undo the drain meanwhile.
+// The other pools of the ZFS pool stay in service.
+func (m *Mover) WhileDrained(ctx context.Context, r DrainRequest, nodes Followers, progress func(string), fn func(context.Context) error) error {
+	_, err := m.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, _ []*pool.Pool) error {
+		pools := []*pool.Pool{m.pools.Find(r.Pool)}
+		found.Pools = []string{r.Pool}
+		records, err := m.pause(ctx, r, found, pools, nodes, progress)
+		if err == nil {
+			err = m.release(ctx, pools, records)
+		}
+		if err == nil {
+			err = fn(ctx)
+		}
+		return errors.Join(err, m.pools.AdmitCalls(pools))
+	})
+	return err
+}
+
+// Withdraw removes the exports and mounts of a pool that has become a standby. It does not wait for
+// the nodes, because their writes to this copy would be lost.
+func (m *Mover) Withdraw(ctx context.Context, p *pool.Pool) error {
+	pools := []*pool.Pool{p}
+	wait, cancel := context.WithTimeout(ctx, m.pools.ListTimeout(p.Name))
+	defer cancel()
+	late := p.StopCalls(wait)
+	records, err := p.ListVolumes(ctx)
+	if err == nil {
+		err = m.release(ctx, pools, records)
+	}
+	return errors.Join(late, err, m.pools.AdmitCalls(pools))
+}

@@ -1,0 +1,61 @@
+package report
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Replica describes this host's copy of a pool. Its JSON fields must stay compatible.
+type Replica struct {
+	Pool       string `json:"pool"`
+	Role       string `json:"role"`
+	Generation uint64 `json:"generation"`
+	// Host has the standing copy of an active pool, or the pool that a standby follows.
+	Host string `json:"host,omitempty"`
+	// Synced is the time up to which the standby has every volume. It is zero before the first complete round.
+	Synced time.Time `json:"synced,omitzero"`
+	// IntervalSeconds is zero unless this host keeps a standing copy current.
+	IntervalSeconds float64 `json:"intervalSeconds,omitempty"`
+	// HeldBytes is the space that only the snapshots for other hosts use.
+	HeldBytes      int64 `json:"heldBytes"`
+	AvailableBytes int64 `json:"availableBytes"`
+	// Diverged lists the datasets with data that the active copy lacks.
+	Diverged []string `json:"diverged,omitempty"`
+	// Problem is the error of the last round, or describes an unfinished handover.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Values of Replica.Role.
+const (
+	RoleActive  = "active"
+	RoleStandby = "standby"
+	RoleAbsent  = "absent"
+)
+
+// staleGrace is added to two intervals to get the age at which a standing copy is stale. The alert
+// TarnStandbyStale has the same rule.
+const staleGrace = 15 * time.Minute
+
+// Age returns the age of the standby's oldest volume, in words.
+func (r Replica) Age(now time.Time) string {
+	if r.Synced.IsZero() {
+		return "no complete round"
+	}
+	return max(now.Sub(r.Synced), 0).Round(time.Second).String() + " old"
+}
+
+// Warnings returns the conditions that need an administrator.
+func (r Replica) Warnings(now time.Time) (list []string) {
+	if r.Problem != "" {
+		list = append(list, r.Problem)
+	}
+	if r.IntervalSeconds > 0 && now.Sub(r.Synced).Seconds() > 2*r.IntervalSeconds+staleGrace.Seconds() {
+		list = append(list, fmt.Sprintf("the standby on %s is stale (%s)", r.Host, r.Age(now)))
+	}
+	if r.Role == RoleActive && r.HeldBytes > r.AvailableBytes/4 {
+		list = append(list, fmt.Sprintf("the snapshots for other hosts hold %s: update their copies, or run `tarn pool forget %s`", volume.Size(r.HeldBytes).Rounded(), r.Pool))
+	}
+	return list
+}
