@@ -45,6 +45,7 @@ func newFollowing(c config.Config, n *node.Config) *following {
 		followers[protocol], f.loops = follower, append(f.loops, loop)
 	}
 	f.table = follow.Open(path, followers, f.log)
+	n.Generations = f.table.Generations
 	if len(f.servers) > 0 {
 		n.Directory = f.table
 	}
@@ -73,17 +74,17 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 			waker.Update(ctx, f.table.Locations())
 			// The client sends an error to the directory as a rejection (an xDS NACK). This stops a
 			// drain before it disconnects a volume that cannot follow its pool.
-			return errors.Join(err, n.CheckMovable(update, unservedPools(f.table.Locations())))
+			return errors.Join(err, n.Staged().SeverOutdated(update), n.CheckMovable(update, movingPools(f.table.Locations())))
 		})
 		return nil
 	})
 }
 
-// unservedPools returns the pools that no host serves, as during a move.
-func unservedPools(locations directory.Locations) []string {
+// movingPools returns the pools that no host serves, and those that are about to migrate.
+func movingPools(locations directory.Locations) []string {
 	var pools []string
 	for key, location := range locations {
-		if location.Status == directory.Nowhere && !slices.Contains(pools, key.Pool) {
+		if (location.Status == directory.Nowhere || location.Report.IsLeaving) && !slices.Contains(pools, key.Pool) {
 			pools = append(pools, key.Pool)
 		}
 	}

@@ -1,6 +1,9 @@
 package attach
 
-import "net/netip"
+import (
+	"context"
+	"net/netip"
+)
 
 // Follower directs the connections of one protocol to the current host of each pool.
 type Follower interface {
@@ -16,4 +19,10 @@ type Prober interface {
 	// SetUnconfirmed turns these tests on or off. A pool is unconfirmed if its host has stopped
 	// reporting it, and may therefore be dead.
 	SetUnconfirmed(pool string, unconfirmed bool)
+}
+
+// Severer is an Attacher that can disconnect a disk that is in use.
+type Severer interface {
+	// Sever ends the sessions with a target. All waiting and later I/O fails. Sever is idempotent.
+	Sever(ctx context.Context, t Target) error
 }

@@ -172,6 +172,7 @@ func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n de
 		VolumeID: volumeID, StagingPath: stagingPath, Type: volume.Mount.String(),
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
+	rec.Generation = s.generationOf(rec.Pool())
 	if s.recoverNFS(rec, i) {
 		return rec, s.checkUnclaimed(rec, i)
 	}

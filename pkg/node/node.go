@@ -95,6 +95,9 @@ type Config struct {
 	Host        Host
 	// Directory is nil unless volumes follow their pools to other hosts.
 	Directory Directory
+	// Generations returns the generation of a pool, and the oldest generation whose stages are usable. It is
+	// nil if the node has never used a directory.
+	Generations func(pool string) (current, oldest uint64)
 	// NFSOptions adds defaults to the user's NFS mount options. It may be nil.
 	NFSOptions func(userFlags []string) []string
 	// NFSForwarder is needed only if Directory is set. If NFSForwarder is nil, NFS volumes are
@@ -125,8 +128,9 @@ type Service struct {
 	nfsOptions  func(userFlags []string) []string
 	tune        func(tune.Device)
 	// directory and forwarder are nil unless volumes follow their pools.
-	directory Directory
-	forwarder NFSForwarder
+	directory   Directory
+	generations func(pool string) (current, oldest uint64)
+	forwarder   NFSForwarder
 
 	records    record.Store
 	sweeper    *sweep.Sweeper
@@ -182,7 +186,7 @@ func New(cfg Config) (*Service, error) {
 	s := &Service{
 		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource,
 		attachers: cfg.Attachers, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
-		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, forwarder: cfg.NFSForwarder,
+		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, generations: cfg.Generations, forwarder: cfg.NFSForwarder,
 		records: rs, operations: cfg.Operations, log: cfg.Log,
 		boot: boot, stopping: stopping, stop: stop,
 	}

@@ -123,6 +123,9 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkGeneration(ctx, staged); err != nil {
+		return nil, err
+	}
 	pub.staged = staged
 	fsType := req.Capability.FSType
 	switch {

@@ -52,6 +52,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	stage.Target.Pool, stage.located = id.Pool, true
+	stage.Generation = s.generationOf(id.Pool)
 	if stage.Kind() == volume.Filesystem {
 		stage.Target.Server = current[0].Addr().String()
 		return nil

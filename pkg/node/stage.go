@@ -49,6 +49,9 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkGeneration(ctx, found); err != nil {
+		return err
+	}
 	state, err := s.observePath(ctx, stage, found)
 	for err == nil {
 		var plan pathPlan

@@ -75,6 +75,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 		Type:           capability.Type.String(),
 		WriteProtected: c.ReadOnly,
 	}}
+	stage.Generation = s.generationOf(stage.Pool())
 	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
 		return nil, c, err
 	}

@@ -17,6 +17,7 @@ import (
 // pins. It returns an error if it cannot determine whether a pool is in use. The caller must
 // hold t.mu.
 func (t *Table) decide(ctx context.Context, answers []directory.Answer) error {
+	answers = t.withoutSuperseded(answers)
 	refused, err := t.findRefused(ctx, answers)
 	last := maps.Clone(t.Locations())
 	for _, others := range refused {
@@ -58,6 +59,10 @@ func (t *Table) findRefused(ctx context.Context, answers []directory.Answer) (re
 	refused = map[string][]hostReport{}
 	for pool, p := range t.pins {
 		p = p.learn(reports[pool], servers)
+		known := p.GUID
+		if p = p.advance(reports[pool]); p.GUID != known {
+			t.leave(pool)
+		}
 		t.pins[pool] = p
 		others := slices.DeleteFunc(slices.Clone(reports[pool]), func(r hostReport) bool { return !r.State.Healthy() || p.admits(r.Report) })
 		if len(others) == 0 {

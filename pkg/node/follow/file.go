@@ -39,7 +39,9 @@ func (t *Table) load() error {
 // version was waiting for the pool, because the entry then identifies no pool.
 func (e entry) impliedPin() pin {
 	if e.isReported() {
-		return pin{}.moveTo(e.Location)
+		p := pin{}.moveTo(e.Location)
+		p.Lineage = nil // that version did not store the generation
+		return p
 	}
 	return pin{Addresses: hostsOfPorts(e.Published)}
 }

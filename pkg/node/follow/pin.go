@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -22,6 +21,10 @@ type pin struct {
 	// Server is the directory of the latest host. It is empty once that host has exported the pool
 	// or has left the configuration.
 	Server string `json:"server,omitempty"`
+	// Lineage is nil in the pin of an older version, until a host reports the pool.
+	Lineage *directory.Lineage `json:"lineage,omitempty"`
+	// MinGeneration is the generation of the last promotion that the node has followed. Older stages are unusable.
+	MinGeneration uint64 `json:"minGeneration,omitempty"`
 }
 
 // hostReport is a report and the directory that sent it.
@@ -66,8 +69,8 @@ func (p pin) admits(r directory.Report) bool {
 	return r.GUID == p.GUID || p.isSameImport(r)
 }
 
-// learn returns the pin with the GUID that the reports give to the pinned pool. This is the only
-// way in which the GUID of a pool in use can change, as it does with `zpool reguid`.
+// learn returns the pin with the GUID that the reports give to the pinned pool. That GUID changes
+// with `zpool reguid`.
 func (p pin) learn(reports []hostReport, servers []string) pin {
 	if !slices.Contains(servers, p.Server) {
 		p.Server = ""
@@ -85,7 +88,11 @@ func (p pin) learn(reports []hostReport, servers []string) pin {
 
 // moveTo returns the pin of a pool that the node has located.
 func (p pin) moveTo(l directory.Location) pin {
-	return pin{GUID: cmp.Or(l.Report.GUID, p.GUID), Host: l.Report.Host, Import: l.Report.Import, Addresses: hostsOf(l.Report.Addresses), Server: l.Server}
+	if l.Report.GUID != "" {
+		p.GUID, p.Lineage = l.Report.GUID, &l.Report.Lineage
+	}
+	p.Host, p.Import, p.Addresses, p.Server = l.Report.Host, l.Report.Import, hostsOf(l.Report.Addresses), l.Server
+	return p
 }
 
 // mayReturn reports whether a host can still have the pinned pool. A node without volumes then

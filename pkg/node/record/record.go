@@ -36,6 +36,8 @@ type Stage struct {
 	// MarksFormatted is true if the driver that wrote this record tracks formatted disks in
 	// FormattedDir. Older versions of the driver did not.
 	MarksFormatted bool `json:"marksFormatted,omitempty"`
+	// Generation is the generation that the pool had when the volume was attached.
+	Generation uint64 `json:"generation,omitempty"`
 	// Source is the source of an NFS volume as it appears in the mount table.
 	Source string `json:"source,omitempty"`
 	// Major and Minor identify the attached block device. They are valid only while Boot is the

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// countingSeverer counts the calls of Sever.
+type countingSeverer struct {
+	attach.DiskAttacher
+	calls int
+}
+
+func (c *countingSeverer) Sever(context.Context, attach.Target) error {
+	c.calls++
+	return nil
+}
+
+func TestPromotionEndsOnlyOlderStages(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		var generation uint64
+		disks := &countingSeverer{DiskAttacher: e.s.attachers[volume.ISCSI].(attach.DiskAttacher)}
+		e.s.attachers[volume.ISCSI] = disks
+		e.s.generations = func(string) (uint64, uint64) { return generation, generation }
+		target := filepath.Join(filepath.Dir(v.staging), "target")
+		must(t, e.stage(v.stageRequest()))
+		must(t, e.s.Staged().SeverOutdated(t.Context()))
+
+		generation++
+		wantKind(t, e.stage(v.stageRequest()), fault.Precondition, "was promoted")
+		wantKind(t, e.publish(v.publishRequest(target)), fault.Precondition, "was promoted")
+		must(t, e.s.Staged().SeverOutdated(t.Context()))
+
+		must(t, e.unstage(v, v.staging))
+		must(t, e.stage(v.stageRequest()))
+		must(t, e.s.Staged().SeverOutdated(t.Context()))
+		must(t, e.publish(v.publishRequest(target)))
+		if isDisk := v.lun != nil; disks.calls > 1 || isDisk != (disks.calls == 1) {
+			t.Errorf("the volume was severed %d times", disks.calls)
+		}
+	})
+}
