@@ -32,7 +32,9 @@ var layers = [][]string{
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/pacemaker", "proto/csi/v0"},
 
 	// Services, which hold the policy.
-	{"pkg/ephemeral"},
+	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
+	{"pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
+	{"pkg/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
 	{"pkg/node/reconnect", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
 	{"pkg/node/record"},
@@ -45,7 +47,7 @@ var layers = [][]string{
 	{"pkg/controller/destroy", "pkg/controller/publish"},
 	{"pkg/controller/keyring", "pkg/controller/regrow"},
 	{"pkg/controller/meter", "pkg/controller/pool"},
-	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
+	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/published", "pkg/controller/report"},
 	{"pkg/controller/record"},
 	{"pkg/controller/class"},
 

@@ -93,6 +93,16 @@ func (s *Source) Server() *tls.Config {
 	}
 }
 
+// HostServer is like Server, but accepts only the certificate of a storage host.
+func (s *Source) HostServer() *tls.Config {
+	config := s.Server()
+	verify := config.VerifyConnection
+	config.VerifyConnection = func(c tls.ConnectionState) error {
+		return errors.Join(verify(c), checkServerUsage(c.PeerCertificates[0]))
+	}
+	return config
+}
+
 // Client returns the configuration for a connection to the server at HOST or HOST:PORT. The
 // server's certificate must name that host or ServerName.
 func (s *Source) Client(server string) *tls.Config {

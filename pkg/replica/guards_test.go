@@ -1,0 +1,281 @@
+package replica_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+func TestIdleRoundsCostTheSameForAnyNumberOfVolumes(t *testing.T) {
+	commands := func(volumes int) int64 {
+		a, b := newFakeHosts(t)
+		for i := range volumes {
+			a.create(fmt.Sprint("share-", i))
+		}
+		a.sync()
+		var count atomic.Int64
+		a.losePowerAt(0, func() { count.Add(1) })
+		b.losePowerAt(0, func() { count.Add(1) })
+		a.sync()
+		a.wantStreams(0, 0, 0)
+		return count.Load()
+	}
+	if few, many := commands(20), commands(200); few != many {
+		t.Errorf("20 volumes need %d commands, but 200 need %d", few, many)
+	}
+}
+
+func TestMigrationsSendOnlyTheChanges(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share", "disk")
+	a.set("share", "mountpoint=/srv/adopted")
+	for i := range 3 {
+		a.write("disk", fmt.Sprint(i))
+		a.must(a.migrate(t.Context(), time.Hour))
+		if a.wantEqual(); i > 0 {
+			a.wantStreams(0, 1, 0)
+		}
+		var got []string
+		for _, h := range []*host{b, a} {
+			parent, _ := h.fake().Peek(h.parent).Own("mountpoint")
+			own, _ := h.get("share").Own("mountpoint")
+			got = append(got, parent, own)
+		}
+		if want := []string{"/tank/csi", "/srv/adopted", "none", ""}; !slices.Equal(got, want) {
+			t.Errorf("the mount points are %q, want %q", got, want)
+		}
+		a, b = b, a
+	}
+}
+
+func TestMigrationIsCalledOff(t *testing.T) {
+	for reason, prepare := range map[string]func(a, b *host, cancel func()){
+		"context canceled":         func(a, _ *host, cancel func()) { a.whileDrained = cancel },
+		"the KMS is down":          func(a, b *host, _ func()) { a.whileDrained = func() { b.hasNoKMS.Store(true) } },
+		"no room for its snapshot": func(a, _ *host, _ func()) { a.whileDrained = func() { a.fake().NoRoom = a.child("share") } },
+		"the pool is drained":      func(a, _ *host, _ func()) { a.whileDrained = func() { a.set("secret", publication) } },
+		"has changed since its final snapshot": func(a, _ *host, _ func()) {
+			a.losePowerAt(0, func() { a.write("share", "written on the storage host") })
+		},
+		"do not know the target: node-1": func(a, b *host, _ func()) { a.whileDrained = func() { b.nodes = nil } },
+		"tank/share (shop/db) is direct": func(a, _ *host, _ func()) { a.objections = []string{"tank/share is direct"} },
+		"vault/old is mounted":           func(_, b *host, _ func()) { b.fake().Mounted = map[string]string{"vault/old": "/tank/csi"} },
+		"its master key is":              func(_, b *host, _ func()) { b.masterKey = "another" },
+		"cannot send the encrypted":      func(a, _ *host, _ func()) { a.fake().Unsafe = errors.New("too old") },
+		"cannot receive an encrypted":    func(_, b *host, _ func()) { b.fake().Unsafe = errors.New("too old") },
+		"the target has room for":        func(a, _ *host, _ func()) { a.set("share", "refreservation=2000000000") },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			a, b := newFakeHosts(t)
+			a.create("share", "secret")
+			a.must(a.SetAll(t.Context(), a.child("share"), append(settings(publication), record.OwnerSettings(volume.Owner{Namespace: "shop", Claim: "db"})...)))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			prepare(a, b, cancel)
+			if wantError(t, a.migrate(ctx, time.Hour), reason); !a.serves() || b.serves() {
+				t.Error("the pool has moved")
+			}
+		})
+	}
+}
+
+func TestRoundsThatDoNotShrinkNeverDrain(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	a.onDrain = func() { t.Error("the pool was drained") }
+	wantError(t, a.migrate(t.Context(), time.Nanosecond), "the rounds do not shrink")
+}
+
+func TestDryRunOnlyReads(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.snapshot("share@foreign")
+	a.must(a.Create(t.Context(), zfs.Spec{Name: a.child("mine")}))
+	for _, h := range []*host{a, b} {
+		h.fake().SetAround(func(command string, do func() error) error {
+			if !strings.HasPrefix(command, "get ") && !strings.HasPrefix(command, "list ") {
+				t.Errorf("the dry run runs %s", command)
+			}
+			return do()
+		})
+	}
+	s, err := a.pool.Migrate(t.Context(), replica.MigrateRequest{To: " 192.0.2.3", DryRun: true}, func(replica.Progress) {})
+	want := replica.Survey{Volumes: 1, DataBytes: 5, LeftBehind: []string{"the dataset tank/csi/mine, which is not a volume", "the snapshots of other tools (1)"}}
+	if err != nil || !reflect.DeepEqual(s, want) {
+		t.Errorf("got %+v, %v, want %+v", s, err, want)
+	}
+}
+
+func TestOnlyTheActiveCopyOverwritesAStandby(t *testing.T) {
+	// replace gives a host a new, empty parent.
+	replace := func(h *host, properties map[string]string) {
+		h.parent += "-new"
+		h.must(h.Create(h.t.Context(), zfs.Spec{Name: h.parent, Properties: settings("tarn:role=" + cmp.Or(properties["role"], "{}"))}))
+		h.start()
+	}
+	for reason, prepare := range map[string]func(a, b *host){
+		"has another pool":  func(a, _ *host) { replace(a, nil) },
+		"a restored backup": func(a, _ *host) { replace(a, a.fake().Peek(a.parent).LocalPrefix("tarn:")) },
+		"is not empty":      func(_, b *host) { replace(b, nil); b.create("share") },
+		"both hosts have an active copy": func(_, b *host) {
+			b.must(b.SetAll(b.t.Context(), b.parent, []zfs.Setting{record.DriverSetting(rig.Driver)}))
+		},
+		"does not have the active copy": func(a, b *host) {
+			a.isOff.Store(true)
+			b.must(b.pool.Promote(b.t.Context()))
+			a.isOff.Store(false)
+		},
+		"a later generation": func(a, b *host) { // the promotion comes between the first calls and the manifest
+			a.fake().SetAround(func(command string, do func() error) error {
+				if command == "program snapshot" {
+					a.isOff.Store(true)
+					b.must(b.pool.Promote(b.t.Context()))
+					a.isOff.Store(false)
+				}
+				return do()
+			})
+		},
+		"host certificate": func(a, _ *host) { a.certs = filepath.Join(a.certs, "..", certs.NodeDir); a.start() },
+		"lacks serverAuth": func(_, b *host) { b.certs = filepath.Join(b.certs, "..", certs.NodeDir); b.start() },
+		"UUID is damaged":  func(a, _ *host) { a.set("share", "tarn:uuid=damaged") },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			a, b := newFakeHosts(t)
+			a.create("share")
+			a.sync()
+			a.write("share", "must not arrive")
+			prepare(a, b)
+			wantError(t, a.pool.Sync(t.Context()), reason)
+			b.wantData("share", "share")
+		})
+	}
+}
+
+func TestStandbyKeepsTheSnapshotsOfOtherTools(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	b.snapshot("share@foreign")
+	a.remove("share")
+	a.sync()
+	b.wantDiverged("share")
+}
+
+func TestVolumeThatAListingMissesIsNotDeleted(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	a.fake().SetAround(func(command string, do func() error) error {
+		if command == "program snapshot" {
+			a.must(a.Rename(t.Context(), a.child("share"), "tank/elsewhere"))
+		}
+		return do()
+	})
+	wantError(t, a.pool.Sync(t.Context()), "at the start of the round")
+	b.wantData("share", "share")
+}
+
+func TestPromotionNeedsASilentHost(t *testing.T) {
+	a, b := newFakeHosts(t)
+	wantError(t, b.pool.Promote(t.Context()), "has no standby")
+	a.create("share")
+	a.snapshot("share@s")
+	a.sync()
+	wantError(t, b.pool.Promote(t.Context()), "still serves")
+	a.stop()
+	wantError(t, b.pool.Promote(t.Context()), "is running")
+	a.isOff.Store(true)
+	c, err := b.pool.PlanPromotion(t.Context())
+	if err != nil || b.serves() || c.Synced.IsZero() || len(c.Volumes) != 1 || !slices.Equal(c.Snapshots, []string{"tank/share@s"}) {
+		t.Fatalf("got %+v, %v", c, err)
+	}
+	b.promote()
+	if a.promote(); a.pool.Status().Generation != 2 {
+		t.Errorf("the second promotion gives %+v", a.pool.Status())
+	}
+}
+
+func TestFailingRoundsDoNotFillThePool(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	synced := a.pool.Status().Synced
+	for range 5 {
+		a.write("share", noise())
+		a.failRound(cutShort)
+	}
+	b.isOff.Store(true)
+	wantError(t, a.pool.Sync(t.Context()), "does not answer")
+	a.must(a.pool.Measure(t.Context()))
+	if s := a.pool.Status(); !s.Synced.Equal(synced) || !b.pool.Status().Synced.Equal(synced) || s.HeldBytes == 0 || len(s.Warnings(time.Now().Add(time.Hour))) != 2 {
+		t.Errorf("the status is %+v", s)
+	}
+	// The base, the interrupted stream and the last round each have a snapshot.
+	if count, err := a.pool.Forget(t.Context()); err != nil || count != 3 {
+		t.Errorf("%d snapshots were kept: %v", count, err)
+	}
+	b.start()
+	a.sync()
+}
+
+func TestBandwidthIsLimited(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.bytesPerSecond = 1 << 20
+	a.start()
+	a.create("share")
+	a.write("share", noise())
+	began := time.Now()
+	if a.sync(); time.Since(began) < 700*time.Millisecond {
+		t.Errorf("1 MiB took only %s", time.Since(began))
+	}
+}
+
+func TestRunAsksTheOtherHostFirstAndThenKeepsItCurrent(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	a.isOff.Store(true)
+	b.must(b.pool.Promote(t.Context()))
+	a.start()
+	var daemons sync.WaitGroup
+	t.Cleanup(daemons.Wait)
+	served := make(chan bool)
+	daemons.Go(func() { a.service.Run(t.Context(), func() { served <- a.serves() }) })
+	if <-served {
+		t.Error("the old host would serve the pool")
+	}
+	daemons.Go(func() { b.service.Run(t.Context(), func() {}) })
+	for _, data := range []string{"first", "second"} {
+		b.write("share", data)
+		rig.WaitFor(t, func() bool { return a.Read(a.child("share")) == data })
+	}
+}
+
+func TestFirstCopyContinuesAfterItsNewestSnapshotIsDeleted(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	a.snapshot("share@kept")
+	a.write("share", "later")
+	a.snapshot("share@deleted")
+	a.write("share", noise())
+	a.failRound(cutShort)
+	a.must(a.Destroy(t.Context(), a.child("share@deleted")))
+	a.sync()
+	a.wantStreams(0, 1, 0)
+}

@@ -1,0 +1,47 @@
+//go:build guest && long
+
+package replica_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+func TestScenariosOnZFS(t *testing.T) {
+	for _, name := range []string{"Interruptions", "Rollbacks", "WayBack", "Keys"} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newRealHosts(t)
+			scenarios[name](t, a, b)
+		})
+	}
+}
+
+func TestFullPoolsOnZFS(t *testing.T) {
+	a, b := newRealHosts(t)
+	limit := func(h *host, room int64) {
+		machine.Sh(t, "zpool", "sync")
+		parent, err := h.Get(t.Context(), h.parent)
+		h.must(errors.Join(err, h.SetAll(t.Context(), h.parent, settings(fmt.Sprint("quota=", parent.Bytes("used")+room)))))
+	}
+	a.create("disk", "share")
+	a.sync()
+	a.set("disk", "refreservation=auto")
+	a.write("disk", strings.Repeat(noise(), 7))
+	a.write("share", "copied although the disk has no room")
+	limit(a, 4<<20)
+	wantError(t, a.migrate(t.Context(), time.Hour), "the thick volume disk needs")
+	wantError(t, a.pool.Sync(t.Context()), "no room for its snapshot")
+	b.wantData("share", "copied although the disk has no room")
+
+	limit(a, 100<<20)
+	limit(b, 1<<20)
+	wantError(t, a.pool.Sync(t.Context()), "on the receiver is full")
+	b.wantData("disk", "disk")
+	limit(b, 100<<20)
+	a.sync()
+}

@@ -1,0 +1,75 @@
+package manifest
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// inheritable lists the native properties that a copy gets, apart from those in Resets. It omits those that
+// act outside the dataset, such as mountpoint and sharenfs, and those that a stream carries.
+var inheritable = []string{
+	"aclinherit", "aclmode", "acltype", "atime", "checksum", "compression", "copies", "dedup", "devices", "dnodesize", "exec",
+	"logbias", "primarycache", "readonly", "recordsize", "redundant_metadata", "relatime", "secondarycache", "setuid", "snapdev",
+	"snapdir", "special_small_blocks", "sync", "volmode", "xattr",
+}
+
+// Resets holds the defaults of the copied properties that zfs-inherit(8) cannot clear.
+var Resets = map[string]string{"quota": "none", "refquota": "none", "reservation": "none", "refreservation": "none", "canmount": "on"}
+
+var userPattern = regexp.MustCompile(`^[a-z0-9_.][a-z0-9_.-]*:[a-z0-9_.:-]*$`)
+
+func isUserProperty(name string) bool { return userPattern.MatchString(name) }
+
+func isParentProperty(name string) bool {
+	return name == volume.PropMasterKey || slices.Contains(inheritable, name)
+}
+
+// IsCopied reports whether a round copies a property of a volume.
+func IsCopied(name string) bool {
+	return isUserProperty(name) && name != volume.PropReplaces || slices.Contains(inheritable, name) || Resets[name] != ""
+}
+
+// PropertiesOf returns the properties that the copy of a dataset or snapshot must have.
+//
+// The copy's properties are all local. PropertiesOf therefore omits those that count only if they are local.
+func PropertiesOf(d zfs.Dataset) map[string]string {
+	properties := map[string]string{}
+	_, hasContent := record.StoredContent(d)
+	for _, name := range d.OwnPropertyNames("") {
+		value, _ := d.Own(name)
+		mustBeLocal := strings.HasPrefix(name, volume.PropNode) || name == volume.PropFilesystemID || name == volume.PropContent && !hasContent
+		isReset := Resets[name] != "" && (value == Resets[name] || value == "0")
+		if IsCopied(name) && !isReset && !(mustBeLocal && d.IsReceived(name)) && (!d.Snapshot() || isUserProperty(name)) {
+			properties[name] = value
+		}
+	}
+	if dir, own := d.Own("mountpoint"); own {
+		properties[volume.PropMountpoint] = dir
+	}
+	return properties
+}
+
+// ParentPropertiesOf returns the properties that the copy of a parent must have, including inherited ones.
+func ParentPropertiesOf(parent zfs.Dataset) map[string]string {
+	properties := map[string]string{}
+	for _, name := range append(slices.Clone(inheritable), volume.PropMasterKey) {
+		if value, ok := parent.Value(name); ok && !parent.IsDefault(name) {
+			properties[name] = value
+		}
+	}
+	return properties
+}
+
+// Dataset returns the volume as it would be below a parent.
+func (v Volume) Dataset(parent string) zfs.Dataset {
+	properties := map[string]zfs.Property{}
+	for name, value := range v.Properties {
+		properties[name] = zfs.Property{Value: value, Source: "local"}
+	}
+	return zfs.NewDataset(parent+"/"+v.Name, properties)
+}

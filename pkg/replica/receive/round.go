@@ -1,0 +1,175 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Round is a round between Prepare and Commit.
+type Round struct {
+	Copy
+	Manifest manifest.Manifest
+	Plan     manifest.Plan
+
+	// wanted holds the volumes of the manifest by UUID.
+	wanted map[string]manifest.Volume
+
+	mu sync.Mutex
+	// pending holds the streams that have yet to arrive, by UUID.
+	pending  map[string][]stream
+	problems []manifest.Problem
+}
+
+// stream is a planned transfer with its destination.
+type stream struct {
+	zfs.ReceiveSpec
+	isResumed bool
+	// keyHolder is an existing dataset that has the key of the destination, or "".
+	keyHolder string
+}
+
+func (s stream) dataset() string {
+	name, _, _ := zfs.CutSnapshot(s.Snapshot)
+	return name
+}
+
+// Prepare begins a round. The manifest must be valid.
+func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
+	r := &Round{Copy: c, Manifest: m, wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}}
+	for _, v := range m.Volumes {
+		r.wanted[v.UUID] = v
+		r.fail(v, c.CheckEncryption(parent, v.Encryption))
+	}
+	if err := c.setParent(ctx, parent, m.Parent); err != nil {
+		return nil, err
+	}
+	l, err := c.apply(ctx, c.createContainers, c.finishPartials, r.abortStale, r.shortenPartials, r.removeUnwanted, r.renameVolumes, r.rewind)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.plan(ctx, l)
+}
+
+// CheckEncryption returns an error if the copy cannot receive a volume safely.
+func (c Copy) CheckEncryption(parent zfs.Dataset, e manifest.Encryption) error {
+	switch {
+	case e == manifest.ParentKey && parent.EncryptionRoot() == "":
+		return fmt.Errorf("it inherits its encryption, but %s is not encrypted: put the copy below an encrypted dataset", c.Parent)
+	case e != "" || parent.EncryptionRoot() != "":
+		return c.ZFS.CheckEncryptedStreams()
+	}
+	return nil
+}
+
+// fail records a problem of a volume, unless err is nil. The round then skips that volume.
+func (r *Round) fail(v manifest.Volume, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.problems = append(r.problems, v.Problem(err))
+	}
+}
+
+// intact returns the volumes that have neither a problem nor a pending stream.
+func (r *Round) intact() []manifest.Volume {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	failed := map[string]bool{}
+	for _, p := range r.problems {
+		failed[p.UUID] = true
+	}
+	return slices.DeleteFunc(slices.Clone(r.Manifest.Volumes), func(v manifest.Volume) bool { return failed[v.UUID] || len(r.pending[v.UUID]) > 0 })
+}
+
+// eachIntact is a step that changes the intact volumes, and records their failures.
+func (r *Round) eachIntact(ctx context.Context, change func(manifest.Volume) (changed bool, err error)) (bool, error) {
+	var hasChanged atomic.Bool
+	err := forEach(r.intact(), func(v manifest.Volume) error {
+		changed, err := change(v)
+		if r.fail(v, err); changed {
+			hasChanged.Store(true)
+		}
+		return ctx.Err()
+	})
+	return hasChanged.Load(), err
+}
+
+// Receive stores the next planned stream of a volume.
+func (r *Round) Receive(ctx context.Context, header manifest.Stream, data io.Reader) error {
+	r.mu.Lock()
+	pending := r.pending[header.UUID]
+	r.mu.Unlock()
+	if len(pending) == 0 || pending[0].GUID != header.To {
+		return fault.New(fault.Invalid, "the round has no such stream")
+	}
+	s := pending[0]
+	if err := r.withKey(ctx, s, header.Key, func() error { return r.receive(ctx, s, data) }); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pending[header.UUID] = pending[1:]
+	return nil
+}
+
+func (r *Round) receive(ctx context.Context, s stream, data io.Reader) error {
+	switch err := r.ZFS.Receive(ctx, s.ReceiveSpec, data); {
+	case errors.Is(err, zfs.ErrNoSpace):
+		return fault.New(fault.Exhausted, "%s on the receiver is full: free up space there: %w", r.Parent, err)
+	case err != nil && s.isResumed && !errors.Is(err, zfs.ErrBadStream) && ctx.Err() == nil:
+		return errors.Join(err, r.ZFS.AbortReceive(ctx, s.dataset())) // the next round would fail in the same way
+	default:
+		return err
+	}
+}
+
+// Commit completes the volumes whose streams have all arrived, and reads them back.
+func (r *Round) Commit(ctx context.Context) (manifest.Outcome, error) {
+	l, err := r.apply(ctx, r.completePartials, r.finishPartials, r.removeUnwanted, r.updateVolumes)
+	if err != nil {
+		return manifest.Outcome{}, err
+	}
+	newest := map[string]string{}
+	for _, v := range r.intact() {
+		if guid, err := readBack(v, l.volumes[v.UUID]); err != nil {
+			r.fail(v, err)
+		} else {
+			newest[v.UUID] = guid
+		}
+	}
+	return manifest.Outcome{Newest: newest, Problems: r.problems}, nil
+}
+
+// IsComplete reports whether the round has given the copy the state of every volume.
+func (r *Round) IsComplete(o manifest.Outcome) bool {
+	return len(r.Manifest.Skipped) == 0 && len(o.Newest) == len(r.Manifest.Volumes)
+}
+
+// readBack returns the GUID of the snapshot that a volume equals, or an error if it differs from the manifest.
+func readBack(v manifest.Volume, e *manifest.Entry) (string, error) {
+	if e == nil || e.Path != v.Name {
+		return "", errors.New("another dataset of the copy has its name")
+	}
+	base := commonBase(v, e.Snapshots)
+	if !v.IsCurrentAt(base) || hasChangedSince(e, base) {
+		return "", errors.New("the copy has other data")
+	}
+	if set, cleared := difference(e.Dataset, v.Properties); len(set)+len(cleared) > 0 {
+		return "", errors.New("ZFS has not stored its properties")
+	}
+	for _, s := range v.Snapshots {
+		if s.IsRequired && manifest.ShortName(e.Snapshots[e.Index(s.GUID)]) != s.Name {
+			return "", fmt.Errorf("its snapshot %s has another name", s.Name)
+		}
+	}
+	return base, nil
+}

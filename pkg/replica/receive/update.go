@@ -1,0 +1,151 @@
+package receive
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// difference returns the changes that give a dataset the wanted properties. It ignores the key record,
+// which must change only with a stream.
+func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cleared []string) {
+	isKey := func(name string) bool { return strings.HasPrefix(name+".", volume.PropKey+".") }
+	have := manifest.PropertiesOf(d)
+	if name, isMarked := d.Own(volume.PropReplaces); isMarked {
+		have[volume.PropReplaces] = name
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if value, ok := have[name]; (!ok || value != wanted[name]) && !isKey(name) {
+			set = append(set, zfs.Setting{Name: name, Value: wanted[name]})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		switch _, isWanted := wanted[name]; {
+		case isWanted || isKey(name):
+		case manifest.Resets[name] != "":
+			set = append(set, zfs.Setting{Name: name, Value: manifest.Resets[name]})
+		default:
+			cleared = append(cleared, name)
+		}
+	}
+	return set, cleared
+}
+
+func (c Copy) setProperties(ctx context.Context, d zfs.Dataset, wanted map[string]string) (changed bool, err error) {
+	set, cleared := difference(d, wanted)
+	for _, name := range cleared {
+		if err := c.ZFS.Inherit(ctx, d.Name, name); err != nil {
+			return true, err
+		}
+	}
+	if len(set) > 0 {
+		return true, c.ZFS.SetAll(ctx, d.Name, set)
+	}
+	return len(cleared) > 0, nil
+}
+
+func withoutPublications(d zfs.Dataset) map[string]string {
+	properties := manifest.PropertiesOf(d)
+	maps.DeleteFunc(properties, func(name, _ string) bool { return strings.HasPrefix(name, volume.PropNode) })
+	return properties
+}
+
+// setParent sets the inherited properties that differ.
+func (c Copy) setParent(ctx context.Context, parent zfs.Dataset, wanted map[string]string) error {
+	var list []zfs.Setting
+	for name, value := range wanted {
+		if have, _ := parent.Value(name); have != value {
+			list = append(list, zfs.Setting{Name: name, Value: value})
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return c.ZFS.SetAll(ctx, c.Parent, list)
+}
+
+// raiseQuotas follows an expansion before the streams, which could otherwise exceed the old size.
+func (c Copy) raiseQuotas(ctx context.Context, v manifest.Volume, e *manifest.Entry) error {
+	set, _ := difference(e.Dataset, v.Properties)
+	set = slices.DeleteFunc(set, func(s zfs.Setting) bool {
+		bytes := v.Dataset(c.Parent).Bytes(s.Name)
+		return !strings.HasSuffix(s.Name, "quota") || e.Bytes(s.Name) == 0 || bytes > 0 && bytes < e.Bytes(s.Name)
+	})
+	if len(set) == 0 {
+		return nil
+	}
+	return c.ZFS.SetAll(ctx, e.Name, set)
+}
+
+// updateVolumes gives the received volumes their snapshots and properties.
+func (r *Round) updateVolumes(ctx context.Context, l listing) (bool, error) {
+	var stale []zfs.Dataset
+	for _, v := range r.intact() {
+		if e := l.volumes[v.UUID]; e != nil {
+			stale = append(stale, staleSnapshots(v, e)...)
+		}
+	}
+	if err := r.destroySnapshots(ctx, slices.DeleteFunc(stale, isPinned)); err != nil {
+		return false, err
+	}
+	return r.eachIntact(ctx, func(v manifest.Volume) (bool, error) {
+		e := l.volumes[v.UUID]
+		if e == nil || !v.IsCurrentAt(commonBase(v, e.Snapshots)) {
+			return false, nil // readBack reports it
+		}
+		renamed, err := r.updateSnapshots(ctx, v, e)
+		if err != nil {
+			return true, err
+		}
+		changed, err := r.setProperties(ctx, e.Dataset, v.Properties)
+		return renamed || changed, err
+	})
+}
+
+// staleSnapshots returns the snapshots of Tarn that a current volume no longer needs.
+func staleSnapshots(v manifest.Volume, e *manifest.Entry) []zfs.Dataset {
+	base := commonBase(v, e.Snapshots)
+	if !v.IsCurrentAt(base) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(e.Snapshots[:e.Index(base)]), func(d zfs.Dataset) bool {
+		i := v.Index(manifest.GUID(d))
+		return record.IsForeignSnapshot(d) || i >= 0 && (v.Snapshots[i].IsRequired || v.Snapshots[i].IsOrigin)
+	})
+}
+
+// updateSnapshots goes from the oldest snapshot to the newest, because a newer one can have the name of a deleted one.
+func (r *Round) updateSnapshots(ctx context.Context, v manifest.Volume, e *manifest.Entry) (changed bool, err error) {
+	for _, d := range e.Snapshots {
+		// A deleted snapshot that a hold or a retired dataset needs gets a hidden name.
+		wanted := manifest.Snapshot{Name: r.Manifest.Prefix() + manifest.GUID(d)}
+		if i := v.Index(manifest.GUID(d)); i >= 0 && hasOwnName(v.Snapshots[i]) {
+			wanted = v.Snapshots[i]
+		} else if !isPinned(d) || record.IsForeignSnapshot(d) || record.IsRoundSnapshot(d.Name) {
+			continue
+		}
+		isSet, err := r.setProperties(ctx, d, wanted.Properties)
+		name := e.Name + "@" + wanted.Name
+		if changed = changed || isSet || name != d.Name; err == nil && name != d.Name {
+			err = r.ZFS.Rename(ctx, d.Name, name)
+		}
+		if deferred, _ := d.Value("defer_destroy"); err == nil && wanted.IsDeferred && deferred != "on" && len(d.Clones()) > 0 {
+			err = r.ZFS.DestroyDeferred(ctx, name)
+		}
+		if err != nil {
+			return true, err
+		}
+	}
+	return changed, nil
+}
+
+// hasOwnName reports whether the controller finds a snapshot by its name.
+func hasOwnName(s manifest.Snapshot) bool {
+	return s.IsRequired || record.IsHiddenName(s.Name) && !s.IsRound()
+}

@@ -1,0 +1,112 @@
+package send
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// snapshotAll takes the snapshots of a round, and builds its manifest.
+func (r *round) snapshotAll(ctx context.Context) error {
+	list, err := r.ZFS.Descendants(ctx, r.Parent)
+	if err != nil {
+		return err
+	}
+	before := manifest.NewTree(r.Parent, list).Volumes()
+	var names []string
+	for _, e := range before {
+		names = append(names, e.Name+"@"+r.manifest.Round)
+	}
+	unidentified := r.storeFilesystemIDs(ctx, before)
+	r.manifest.Taken = time.Now().UTC()
+	failures, err := r.ZFS.SnapshotEach(ctx, names)
+	if err != nil {
+		return fmt.Errorf("cannot snapshot the volumes: %w", err)
+	}
+	if list, err = r.ZFS.Tree(ctx, r.Parent); err != nil {
+		return err
+	}
+	r.tree = manifest.NewTree(r.Parent, list).Volumes()
+	uses, isOrigin := map[string]int{}, map[string]bool{}
+	for _, e := range r.tree {
+		uses[e.UUID()]++
+		isOrigin[e.OriginGUID] = true
+	}
+	for _, e := range r.tree {
+		v, hasSnapshot := r.describe(e, isOrigin)
+		var err error
+		switch failure := failures[e.Name+"@"+r.manifest.Round]; {
+		case !volume.ValidUUID(v.UUID) || uses[v.UUID] > 1:
+			err = errors.New("its UUID is damaged or not unique: see `tarn volumes`")
+		case errors.Is(failure, zfs.ErrNoSpace):
+			err = errors.New("the pool has no room for its snapshot: free up space")
+		case !hasSnapshot:
+			err = cmp.Or(failure, errChanged)
+		case lacksFilesystemID(e):
+			err = cmp.Or(unidentified[e.Name], errChanged)
+		case v.Encryption != "":
+			err = r.ZFS.CheckEncryptedStreams()
+		}
+		if err != nil {
+			r.manifest.Skipped = append(r.manifest.Skipped, v.Problem(err))
+		} else {
+			r.manifest.Volumes = append(r.manifest.Volumes, v)
+		}
+	}
+	// A listing can miss a volume that is being renamed. The copy must not take that for a deletion.
+	for _, e := range before {
+		if uses[e.UUID()] == 0 {
+			r.manifest.Skipped = append(r.manifest.Skipped, manifest.Problem{UUID: e.UUID(), Name: e.Path, Text: errChanged.Error()})
+		}
+	}
+	return nil
+}
+
+var errChanged = errors.New("it was created, changed or deleted at the start of the round")
+
+// lacksFilesystemID reports whether nodes have file handles that a copy could not serve.
+func lacksFilesystemID(e *manifest.Entry) bool {
+	return e.Type() == zfs.Filesystem && record.HasPublications(e.Dataset) && record.FilesystemIDOf(e.Dataset) == ""
+}
+
+// storeFilesystemIDs returns its failures by dataset.
+func (r *round) storeFilesystemIDs(ctx context.Context, volumes manifest.Tree) map[string]error {
+	failures := map[string]error{}
+	for _, e := range volumes {
+		if lacksFilesystemID(e) {
+			failures[e.Name] = r.StoreFilesystemID(ctx, e.Path)
+		}
+	}
+	return failures
+}
+
+// describe returns false if the volume lacks the snapshot of the round.
+func (r *round) describe(e *manifest.Entry, isOrigin map[string]bool) (manifest.Volume, bool) {
+	v := manifest.Volume{
+		UUID: e.UUID(), Name: e.Path, IsDisk: e.Type() == zfs.Volume, Encryption: e.Encryption(),
+		Properties: manifest.PropertiesOf(e.Dataset), Origin: e.OriginGUID,
+	}
+	var written int64
+	for _, d := range e.Snapshots {
+		written += d.Bytes("written")
+		deferred, _ := d.Value("defer_destroy")
+		s := manifest.Snapshot{GUID: manifest.GUID(d), Name: manifest.ShortName(d), WrittenBytes: written, DataBytes: d.Bytes("referenced"), IsDeferred: deferred == "on"}
+		s.IsRequired, s.IsOrigin = record.IsMarked(d) && !record.IsHiddenName(s.Name), isOrigin[s.GUID]
+		if s.IsRequired || s.IsOrigin || strings.HasPrefix(s.Name, r.manifest.Prefix()) {
+			s.Properties = manifest.PropertiesOf(d)
+			v.Snapshots, written = append(v.Snapshots, s), 0
+		}
+		if s.Name == r.manifest.Round {
+			return v, true
+		}
+	}
+	return v, false
+}

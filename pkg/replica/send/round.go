@@ -1,0 +1,139 @@
+// Package send runs the active host's side of a round: it snapshots all volumes, and sends the streams that
+// the receiver requests. It does not decide which host is active.
+package send
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// cleanupTimeout limits the removal of snapshots after a round that was canceled.
+const cleanupTimeout = time.Minute
+
+// ZFS is the part of zfs.Client that a round needs.
+type ZFS interface {
+	Get(ctx context.Context, name string) (zfs.Dataset, error)
+	Descendants(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	Tree(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader) error) error
+	CheckEncryptedStreams() error
+}
+
+// Receiver is the host with the copy. Package receive documents the steps.
+type Receiver interface {
+	Prepare(ctx context.Context, m manifest.Manifest) (manifest.Plan, error)
+	Receive(ctx context.Context, s manifest.Stream, data io.Reader) error
+	Commit(ctx context.Context, round string) (manifest.Outcome, error)
+}
+
+// Sender sends the volumes below one parent dataset. Only one of its rounds may run at a time.
+type Sender struct {
+	ZFS    ZFS
+	Parent string
+	// StoreFilesystemID stores the ID in the file handles of a published volume.
+	StoreFilesystemID func(ctx context.Context, component string) error
+	// ShareKey keeps an encryption key from changing until release is called.
+	ShareKey func(ctx context.Context, id string) (release func(), err error)
+	// Limiter limits the bytes per second of all streams. It can be nil.
+	Limiter *rate.Limiter
+}
+
+// Result describes a round that has reached its end.
+type Result struct {
+	Round     string
+	Taken     time.Time
+	SentBytes int64
+	// Newest has the GUID of the newest snapshot of the copy, by UUID.
+	Newest map[string]string
+	// Problems is empty only if the copy has the round's state of every volume.
+	Problems []manifest.Problem
+}
+
+type round struct {
+	Sender
+	to       Receiver
+	manifest manifest.Manifest
+	tree     manifest.Tree
+	progress *Progress
+}
+
+// Round brings a copy up to date. prefix is the manifest.PairPrefix of both parents. The failure of one
+// volume does not stop the others.
+func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, prefix string, progress *Progress) (Result, error) {
+	r := &round{Sender: s, to: to, progress: progress, manifest: manifest.Manifest{
+		Round:  prefix + time.Now().UTC().Format("20060102-150405-") + volume.NewUUID()[:8],
+		Parent: manifest.ParentPropertiesOf(parent), Volumes: []manifest.Volume{},
+	}}
+	if err := r.snapshotAll(ctx); err != nil {
+		return Result{}, err
+	}
+	plan, err := to.Prepare(ctx, r.manifest)
+	if err != nil {
+		return Result{}, errors.Join(err, r.destroy(ctx, r.tree.RoundSnapshots(r.manifest.Round)))
+	}
+	// Prune before the streams too, because rounds that keep failing would otherwise fill the pool.
+	kept, err := r.pruneUnplanned(ctx, plan)
+	if err != nil {
+		return Result{}, err
+	}
+	failed := r.transferAll(ctx, plan.Transfers)
+	outcome, err := to.Commit(ctx, r.manifest.Round)
+	if err != nil {
+		return Result{}, err
+	}
+	result := Result{r.manifest.Round, r.manifest.Taken, progress.sent.Load(), outcome.Newest, slices.Concat(r.manifest.Skipped, failed, outcome.Problems)}
+	current := map[string]string{}
+	for _, v := range r.manifest.Volumes {
+		if newest := outcome.Newest[v.UUID]; v.IsCurrentAt(newest) {
+			current[r.Parent+"/"+v.Name] = newest
+		} else {
+			result.Problems = append(result.Problems, v.Problem(errors.New("the copy lacks its latest snapshot")))
+		}
+	}
+	return result, r.destroy(ctx, slices.DeleteFunc(kept, func(d zfs.Dataset) bool {
+		of, _, _ := zfs.CutSnapshot(d.Name)
+		return current[of] == "" || current[of] == manifest.GUID(d)
+	}))
+}
+
+// pruneUnplanned destroys the snapshots of rounds that the copy neither has nor requests, and returns the others.
+func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []zfs.Dataset, err error) {
+	needed := map[string]bool{}
+	for _, guid := range plan.Held {
+		needed[guid] = true
+	}
+	for _, t := range plan.Transfers {
+		needed[t.From], needed[t.To] = true, true
+	}
+	var unneeded []zfs.Dataset
+	for _, d := range r.tree.RoundSnapshots(r.manifest.Prefix()) {
+		if needed[manifest.GUID(d)] {
+			kept = append(kept, d)
+		} else {
+			unneeded = append(unneeded, d)
+		}
+	}
+	return kept, r.destroy(ctx, unneeded)
+}
+
+func (r *round) destroy(ctx context.Context, snapshots []zfs.Dataset) error {
+	if ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		defer cancel()
+	}
+	// A single snapshot can be renamed or in use. The next round finds it again.
+	_, err := r.ZFS.DestroyEach(ctx, manifest.Names(snapshots))
+	return err
+}

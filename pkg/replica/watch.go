@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+)
+
+const (
+	// startTimeout is the longest time for which other hosts delay the start of this one.
+	startTimeout = 20 * time.Second
+	// askTimeout limits the wait for the state of another host.
+	askTimeout = time.Minute
+	// checkInterval is how often an active copy looks for a promotion, and how soon a failed round is repeated.
+	checkInterval = time.Minute
+	// measureInterval is how often the space of the snapshots is read.
+	measureInterval = 15 * time.Minute
+)
+
+// watch calls Check regularly, and after each import. It calls checked after each Check.
+func (p *Pool) watch(ctx context.Context, checked func()) {
+	var lastCheck, lastMeasure time.Time
+	var lastImport string
+	op.Every(ctx, time.Second, func() bool {
+		if id, err := p.Served.ImportID(ctx); err == nil && id != lastImport || time.Since(lastCheck) >= checkInterval {
+			err = p.Check(ctx)
+			checked()
+			if lastImport, lastCheck = id, time.Now(); err == nil && time.Since(lastMeasure) >= measureInterval {
+				lastMeasure, err = time.Now(), p.Measure(ctx)
+			}
+			if ctx.Err() == nil && p.logOnce.IsNewError("check", err) {
+				p.log.WithError(err).Error("cannot check the role of the pool")
+			}
+		}
+		return true
+	})
+}
+
+// Check reads the pool's role, and demotes an active copy that another host has superseded.
+func (p *Pool) Check(ctx context.Context) error {
+	if !p.changing.TryAcquire(exclusive) {
+		return nil // a waiting call would block the streams of a round, and the holder keeps the role current
+	}
+	l, err := p.refresh(ctx)
+	p.changing.Release(exclusive)
+	if err != nil || !l.isActive() || l.role.ID == "" {
+		return err
+	}
+	for _, a := range p.askAll(ctx) {
+		if a.err == nil { // a host that is down must not stop this one
+			err = errors.Join(err, p.yieldTo(ctx, a.state))
+		}
+	}
+	return err
+}
+
+func (p *Pool) refresh(ctx context.Context) (local, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	l, err := p.read(ctx)
+	if err != nil {
+		return l, err
+	}
+	p.show(l)
+	return l, p.park(ctx, &l)
+}
+
+// answer is the state of another host.
+type answer struct {
+	host netip.AddrPort
+	state
+	err error
+}
+
+func (p *Pool) ask(ctx context.Context, host netip.AddrPort) answer {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	s, err := call(ctx, p, host, getState, none{})
+	return answer{host, s, err}
+}
+
+func (p *Pool) askAll(ctx context.Context) []answer {
+	answers := make([]answer, len(p.cfg.Hosts))
+	var calls sync.WaitGroup
+	for i, host := range p.cfg.Hosts {
+		calls.Go(func() { answers[i] = p.ask(ctx, host) })
+	}
+	calls.Wait()
+	return answers
+}
+
+func (p *Pool) compareWith(ctx context.Context, host netip.AddrPort) error {
+	a := p.ask(ctx, host)
+	if a.err != nil {
+		return a.err
+	}
+	return p.yieldTo(ctx, a.state)
+}
+
+// yieldTo demotes the active copy if another copy has a later state. The demoted copy keeps its own
+// generation, so that the first round from the new active copy finds it diverged.
+func (p *Pool) yieldTo(ctx context.Context, other state) error {
+	return p.change(ctx, func(ctx context.Context, l *local) error {
+		if !l.isActive() || l.role.ID == "" || !other.Role.Supersedes(l.role.Lineage) {
+			return nil
+		}
+		p.log.WithField("generation", other.Role.Generation).Warn("another copy of the pool was promoted; demoting this one")
+		role := demoted(*l, l.role.Lineage)
+		role.Later = other.Role.Lineage
+		if err := p.store(ctx, l, role); err != nil {
+			// Stop serving even if a full pool cannot store that. The next check tries again.
+			role.Revision++
+			p.Served.SetRole(role)
+			return errors.Join(err, p.Served.Withdraw(ctx))
+		}
+		return p.park(ctx, l)
+	})
+}
+
+// keepStandby runs a round every Interval while this host has the active copy.
+func (p *Pool) keepStandby(ctx context.Context) {
+	for {
+		began, pause := time.Now(), min(p.Interval, checkInterval)
+		isDue, err := p.hasVolumesToCopy(ctx)
+		if isDue {
+			if err = p.Sync(ctx); err == nil {
+				pause = p.Interval - time.Since(began)
+			}
+		}
+		if ctx.Err() == nil && p.logOnce.IsNewError("round", err) {
+			p.log.WithError(err).WithField("host", p.Standby.String()).Warn("cannot update the standby, will retry")
+		}
+		if !retry.Sleep(ctx, max(pause, time.Second)) {
+			return
+		}
+	}
+}
+
+// hasVolumesToCopy is false for a new, empty pool. That may be the place for the other host's copy.
+func (p *Pool) hasVolumesToCopy(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	l, err := p.read(ctx)
+	if err != nil || !l.isActive() || l.role.ID != "" {
+		return err == nil && l.isActive(), err
+	}
+	list, err := p.cfg.ZFS.Descendants(ctx, p.Parent)
+	return slices.ContainsFunc(list, record.IsMarked), err
+}
