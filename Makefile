@@ -13,9 +13,10 @@ MAX_BINARY_BYTES := 35000000
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
 
+# The tag omits the validators of Envoy's messages, which Tarn never calls.
 .PHONY: build
 build: ## Build the static binary bin/tarn
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/tarn ./cmd/tarn
+	CGO_ENABLED=0 $(GO) build -trimpath -tags disable_pgv -ldflags '$(LDFLAGS)' -o bin/tarn ./cmd/tarn
 
 .PHONY: release
 release: ## Build binaries, packages, chart and image into build/release; VERSION=1.2.0 overrides the git tag
@@ -76,6 +77,16 @@ failover: build ## Set up two hosts with DRBD or shared disks, and break them wh
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(or $(DISKS),DRBD|SharedDisks))$$/($(SCENARIOS)|Records)' ./test/faults/machines
 
+.PHONY: migrate
+migrate: build bin/tarn-0.2.0 ## Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
+	$(if $(SCENARIOS),,hack/guest-tests --long ./pkg/replica)
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
+
+bin/tarn-0.2.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive 45f0f24 | tar -x -C "$$source"; \
+	CGO_ENABLED=0 $(GO) build -C "$$source" -trimpath -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
+
 .PHONY: bare
 bare: build ## Test nodes without shell tools: conformance, mount options and a pool move
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
@@ -93,7 +104,7 @@ faults: build unit-steps ## Run all fault injection tests; set TARN_SEED to repr
 	TARN_LONG=1 $(GO) test -race -count 1 -v -timeout 1h -run '^Test(Soak|Storm)$$' ./test/inprocess
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/cases ./test/faults/steps
 	TARN_TEST_FLAGS='-test.v -test.run=^TestC[0-9]' hack/guest-tests --long ./test/e2e
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move$$|Failover)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move$$|Failover|Migrate)' ./test/faults/machines
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long
@@ -170,6 +181,10 @@ k8s-manifests: build ## Apply every overlay and the chart to a real API server (
 .PHONY: k8s-move
 k8s-move: build ## Move a pool between two nodes of a real cluster while pods write
 	hack/k8s/run move
+
+.PHONY: k8s-promote
+k8s-promote: build ## Lose a storage host of a real cluster, and restart StatefulSets on its standby
+	hack/k8s/run promote
 
 .PHONY: k8s-e2e
 k8s-e2e: build ## Run Kubernetes' External Storage suite over NFS and iSCSI (takes hours; a second run resumes)

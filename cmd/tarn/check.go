@@ -61,6 +61,11 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 	checker := check.New(cfg, run.New(log))
 	findings := append(checker.Keys(), check.Configuration(app.CompareWithDaemon(ctx, cfg)))
 	findings = append(findings, checker.Directories(app.QueryDirectories(ctx, cfg, log))...)
+	if cfg.Replicates() {
+		limited, cancel := context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
+		findings = append(findings, check.Replication(app.Replicas(limited, cfg, false))...)
+	}
 	return func(ctx context.Context) []check.Finding {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()

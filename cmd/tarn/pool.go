@@ -17,11 +17,11 @@ import (
 func poolCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "pool",
-		Short:   "Move a pool to another storage host",
-		Long:    "Move a pool to another storage host while pods keep running.",
+		Short:   "Move or copy a pool to another storage host",
+		Long:    "Move a pool to another storage host while pods keep running, or keep a standby there.",
 		Example: "  tarn pool drain tank",
 	}
-	c.AddCommand(drainCommand())
+	c.AddCommand(drainCommand(), migrateCommand(), poolStatusCommand(), syncCommand(), verifyStandbyCommand(), promoteCommand(), forgetCommand())
 	return c
 }
 
@@ -84,5 +84,6 @@ func nextSteps(found move.DrainResult, stateDir string) string {
 		text += fmt.Sprintf("First copy the files in %s to the other host, or the nodes cannot log in there.\n", filepath.Join(stateDir, "chap"))
 	}
 	return text + fmt.Sprintf("  On this host:       zpool export %[1]s\n  On the other host:  zpool import %[1]s\n  To stay here:       tarn pool drain --undo %[2]s\n",
-		found.Zpool, found.Pools[0])
+		found.Zpool, found.Pools[0]) +
+		"On a host that is also a node, import with -d DEVICE for each disk. A search would hang on the paused volumes.\n"
 }

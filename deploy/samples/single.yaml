@@ -150,6 +150,24 @@ directory:
   # general iscsiOutage is longer, that value applies.
   iscsiOutage: 1h
 
+# Copies pools to other storage hosts, for a migration or a standby. It needs the directory.
+replication:
+  # The IP addresses of the hosts that may send and receive pools, such as
+  # [192.0.2.10, 192.0.2.11]. Without this list, replication is off.
+  hosts:
+  # The port on which all these hosts listen.
+  port: 9803
+  # The bytes per second that this host sends, such as 50Mi. 0 means no limit.
+  bandwidthBytes: 0
+  # A copy that Tarn keeps current.
+  standby:
+    # The IP address of the host that keeps the copy. An empty value disables it.
+    host: ""
+    # The pools to copy. Without this list, all pools are copied.
+    pools:
+    # The time between two rounds: 10s to 7d.
+    interval: 5m
+
 # debug, info, warning or error. Secrets are never logged.
 logLevel: info
 

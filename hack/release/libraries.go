@@ -31,7 +31,7 @@ type library struct {
 func (r *release) findLibraries() error {
 	byPath := map[string]*library{}
 	for _, arch := range r.arches {
-		list, err := goFor("linux", arch, "list", "-buildvcs=false", "-deps", "-json=Dir,Module", "./cmd/tarn")
+		list, err := goFor("linux", arch, "list", "-buildvcs=false", "-tags=disable_pgv", "-deps", "-json=Dir,Module", "./cmd/tarn")
 		if err != nil {
 			return err
 		}

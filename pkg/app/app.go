@@ -63,6 +63,10 @@ type daemon struct {
 	// volumes and node are nil if the mode lacks their service.
 	volumes *controller.Service
 	node    *csi.Node
+	// cluster is nil outside Kubernetes.
+	cluster *cluster
+	// mayServe is closed when the controller may open its pools.
+	mayServe chan struct{}
 
 	// work runs the background loops, which end when stop is called.
 	work errgroup.Group
@@ -116,11 +120,12 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	defer stop()
 	d := &daemon{
 		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
+		cluster: k8s, mayServe: make(chan struct{}),
 		identity: &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
 	if c.Mode != config.Node {
-		if err := d.startController(background, k8s); err != nil {
+		if err := d.startController(background); err != nil {
 			return err
 		}
 	}
@@ -140,8 +145,9 @@ func (d *daemon) cleanUp() {
 	}
 }
 
-// startController builds the controller service and starts its loops. k8s is nil outside a cluster.
-func (d *daemon) startController(background context.Context, k8s *cluster) error {
+// startController builds the controller service and starts its loops.
+func (d *daemon) startController(background context.Context) error {
+	k8s := d.cluster
 	volumes, err := daemonVolumes(d.cfg, d.keys.master, d.runner, d.log)
 	if err != nil {
 		return err
@@ -155,7 +161,14 @@ func (d *daemon) startController(background context.Context, k8s *cluster) error
 	if err := d.mon.addController(background, d.cfg, volumes, d.runner); err != nil {
 		return err
 	}
-	d.work.Go(func() error { volumes.Run(background); return nil })
+	d.work.Go(func() error {
+		select {
+		case <-d.mayServe:
+			volumes.Run(background)
+		case <-background.Done():
+		}
+		return nil
+	})
 	if k8s != nil {
 		d.mon.sources.CSIDriver = k8s.watcher.Fields
 		d.work.Go(func() error { k8s.run(background, d.cfg, volumes.Reconciler().Last, d.mon.metrics); return nil })
@@ -215,6 +228,10 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	replicas, err := d.startReplication(background, hosted)
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer
@@ -230,6 +247,9 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		handleRollback(&commands, volumes)
 		handleDrains(&commands, volumes, hosted)
 		handleService(&commands, volumes)
+		if replicas != nil {
+			handleReplication(&commands, replicas, d.cluster, c.DriverName)
+		}
 		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
 	}
 	d.work.Go(func() error { d.serveSummary(background); return nil })

@@ -27,6 +27,8 @@ const (
 	reportInterval = 250 * time.Millisecond
 	// ackInterval is how often a drain checks whether the nodes have acknowledged it.
 	ackInterval = 20 * time.Millisecond
+	// reconnectTime is how long a node may need to subscribe to a directory that has just started.
+	reconnectTime = 5 * time.Second
 	// staleAfter is how long a host keeps the exports of a pool that is not imported. While an
 	// export file exists, NFS clients wait instead of getting ESTALE. After the host boots, the
 	// delay lets the nodes reconnect to the directory and learn that the pool is absent.
@@ -50,6 +52,8 @@ type hostDirectory struct {
 	// mu serializes the calls of publish, so that older reports cannot overwrite newer ones.
 	mu      sync.Mutex
 	reports []directory.Report
+	// leaving counts the running calls of Objections by pool.
+	leaving map[string]int
 }
 
 // listenDirectory opens the port of the directory. It returns nil if the directory is off.
@@ -61,7 +65,7 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 	if err != nil {
 		return nil, err
 	}
-	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log}
+	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
 	if d.listener, err = net.Listen("tcp", c.Directory.Address); err != nil {
 		return nil, fmt.Errorf("cannot listen on --directory-address: %w", err)
 	}
@@ -107,6 +111,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	d.reports = d.volumes.Mover().Reports(ctx)
 	for i, r := range d.reports {
 		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
+		d.reports[i].IsLeaving = d.leaving[r.Pool] > 0
 	}
 	return d.server.Publish(d.reports)
 }
@@ -148,6 +153,39 @@ func (d *hostDirectory) Await(ctx context.Context, pools, nodes []string) error 
 		return fmt.Errorf("these nodes did not acknowledge the drain in time: %s", volume.ShortList(late))
 	}
 	return nil
+}
+
+// Subscribers implements served.Directory.
+func (d *hostDirectory) Subscribers() (nodes []string) {
+	for _, s := range d.server.Subscribers() {
+		nodes = append(nodes, s.Node)
+	}
+	return nodes
+}
+
+// Objections implements served.Directory.
+func (d *hostDirectory) Objections(ctx context.Context, pool string, nodes []string) (list []string) {
+	count := func(n int) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.leaving[pool] += n
+	}
+	count(1)
+	defer count(-1)
+	if err := d.publish(ctx); err != nil {
+		return []string{err.Error()}
+	}
+	began := time.Now()
+	op.Every(ctx, ackInterval, func() bool {
+		subscribers := d.server.Subscribers()
+		list = laggards(subscribers, []string{pool}, nodes)
+		isUndecided := func(s directory.Subscriber) bool { return slices.Contains(s.Pending, pool) && s.Error == "" }
+		return slices.ContainsFunc(subscribers, isUndecided) || len(list) > 0 && time.Since(began) < reconnectTime
+	})
+	for i := range list {
+		list[i] = "a node cannot follow the pool: " + list[i]
+	}
+	return list
 }
 
 func unsubscribed(subscribers []directory.Subscriber, nodes []string) []string {

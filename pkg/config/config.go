@@ -73,6 +73,8 @@ type Config struct {
 	PortalHints []string `yaml:"portalHints"`
 	// Directory lets mounted volumes follow a pool to another storage host.
 	Directory Directory `yaml:"directory"`
+	// Replication copies pools to other storage hosts.
+	Replication Replication `yaml:"replication"`
 
 	// IQNPrefix and Instance form the start of every iSCSI name. They must be the same on the
 	// storage host and the nodes.
@@ -176,6 +178,7 @@ func Default() Config {
 		Ephemeral:         Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
 		KeyService:        KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node"},
 		Directory:         defaultDirectory(),
+		Replication:       Replication{Port: DefaultReplicationPort, Standby: Standby{Interval: 5 * time.Minute}},
 		StateDir:          "/var/lib/tarn",
 		RunDir:            "/run/tarn",
 		OperationTimeout:  2 * time.Minute,
@@ -297,6 +300,9 @@ func (c *Config) Complete() error {
 		return err
 	}
 	if err := c.completeDirectory(); err != nil {
+		return err
+	}
+	if err := c.completeReplication(); err != nil {
 		return err
 	}
 	return c.completeNode()

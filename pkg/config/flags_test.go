@@ -148,10 +148,11 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		IQNPrefix: "iqn.1999-01.com.example", Instance: "file", MasterKeyFile: "/file/m", NodeKeyFile: "/file/n", HostRoot: "/file",
 		StateDir: "/file/s", RunDir: "/file/r", DeleteForeignSnapshots: true, OperationTimeout: 9 * time.Minute, ReconcileInterval: 8 * time.Minute, ISCSIOutage: 7 * time.Minute,
 		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"},
-		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
-		Directory:  Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
-		Ephemeral:  Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
-		LogLevel:   "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
+		KeyService:  KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
+		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
+		Replication: Default().Replication,
+		Ephemeral:   Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
+		LogLevel:    "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
 	}
 	if diff := cmp.Diff(want, c); diff != "" {
 		t.Error(diff)

@@ -33,6 +33,7 @@ func (c *Config) normalize() {
 		c.HTTPAddress = "127.0.0.1:" + port
 	}
 	c.Directory.normalize()
+	c.Replication.normalize()
 	c.Protocols = NormalizeProtocols(c.Protocols)
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)

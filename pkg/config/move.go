@@ -24,6 +24,9 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 		"driverName": c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix,
 		"protocols": sorted(c.Protocols), "kms": sorted(kms), "parent": p.Parent, "chap": string(p.CHAP),
 	}
+	if c.Replicates() {
+		delete(id, "parent") // a copy can be in any ZFS pool
+	}
 	if p.CHAP == chap.Derived && master != nil {
 		id["master key"] = master.Fingerprint()
 	}
@@ -54,12 +57,7 @@ func (c *Config) keepOwnAddresses(interfaces func() ([]net.Addr, error)) error {
 	if err != nil {
 		return err
 	}
-	isForeign := func(address string) bool {
-		return !slices.ContainsFunc(own, func(a net.Addr) bool {
-			n, ok := a.(*net.IPNet)
-			return ok && n.IP.Equal(net.ParseIP(address))
-		})
-	}
+	isForeign := func(address string) bool { return !hasAddress(own, address) }
 	for i, p := range c.Pools {
 		for _, a := range p.Addresses {
 			if !slices.Contains(c.Directory.AllHosts, a) {
@@ -71,4 +69,11 @@ func (c *Config) keepOwnAddresses(interfaces func() ([]net.Addr, error)) error {
 		}
 	}
 	return nil
+}
+
+func hasAddress(interfaces []net.Addr, address string) bool {
+	return slices.ContainsFunc(interfaces, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(net.ParseIP(address))
+	})
 }

@@ -62,7 +62,10 @@ func host() Sources {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
 		Failover: func() (ha.State, error) { return redundant(), nil },
-		Trims:    func() trim.Stats { return trim.Stats{Trimmed: 5, Failed: 2, Bytes: 4096} },
+		Replicas: func() []report.Replica {
+			return []report.Replica{{Pool: "tank", Role: report.RoleActive, Host: "192.0.2.11", Synced: time.Now(), IntervalSeconds: 300}}
+		},
+		Trims: func() trim.Stats { return trim.Stats{Trimmed: 5, Failed: 2, Bytes: 4096} },
 		NodeStats: func() sweep.Stats {
 			return sweep.Stats{Ended: time.Unix(1_700_000_001, 0), Sweeps: 8, Failed: 1, Removed: 6, Staged: map[string]int{volume.NFS: 11}, Sessions: 3, Lost: 1, Orphans: 2, Direct: map[string]int{"tank": 4}}
 		},
@@ -191,7 +194,7 @@ func TestStateMetrics(t *testing.T) {
 
 func TestANodeHasNoPools(t *testing.T) {
 	s := host()
-	s.LastReconcile, s.DirectoryServer, s.Failover = nil, nil, nil
+	s.LastReconcile, s.DirectoryServer, s.Failover, s.Replicas = nil, nil, nil, nil
 	m := NewMetrics("")
 	m.Register(s)
 	for name := range samples(t, m) {

@@ -49,6 +49,7 @@ func (s Sources) problems(v pageView) []problem {
 	if err := s.Ready(); err != nil {
 		l.add(bad, "not ready", err)
 	}
+	l.addReplicas(v.Replicas)
 	if v.Failover != nil {
 		l.addFailover(v.Failover)
 	}

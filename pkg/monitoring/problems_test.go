@@ -68,6 +68,9 @@ func TestTheHeaderShowsTheWorstState(t *testing.T) {
 		{fair, "pool tank not redundant", failover(ha.State{Pool: "tank", Copies: []ha.Copy{{Current: true}, {}}}, nil)},
 		{bad, "pool tank waits", failover(ha.State{Pool: "tank", Waiting: "the cause"}, nil)},
 		{fair, "failover state unknown", failover(ha.State{}, cause)},
+		{fair, "replication of pool tank", func(h hostState) {
+			h.Replicas = func() []report.Replica { return []report.Replica{{Pool: "tank", Problem: "the cause"}} }
+		}},
 		{fair, "CSIDriver differs", func(h hostState) { h.CSIDriver = host().CSIDriver }},
 		{bad, "1 volume inaccessible and 1 more problem", func(h hostState) {
 			h.pool.State, h.data.Conditions = "DEGRADED", condition(volume.Inaccessible)

@@ -48,6 +48,8 @@ type Sources struct {
 	DirectoryServer func() directory.Answer
 	// Failover returns the state of the two hosts. It is nil without high availability.
 	Failover func() (ha.State, error)
+	// Replicas returns the role of each pool. It is nil without replication.
+	Replicas func() []report.Replica
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
 	// CSIDriver returns the fields of the cluster's CSIDriver object.

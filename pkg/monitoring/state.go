@@ -124,6 +124,9 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	if s.DirectoryServer != nil {
 		out.directoryServer(s.DirectoryServer())
 	}
+	if s.Replicas != nil {
+		out.replicas(s.Replicas())
+	}
 	if s.Failover != nil {
 		out.failover(s.Failover())
 	}

@@ -69,6 +69,7 @@ type pageView struct {
 	Problems []problem
 
 	Failover *failoverView
+	Replicas []replicaView
 	Storage  *storageView
 	Sweeps   *sweep.Stats
 	// Operations and Children list the running operations and child processes, up to maxRunning
@@ -166,6 +167,9 @@ func (s Sources) view(query url.Values, usage report.Usage) pageView {
 		if s.KMS != nil {
 			v.Storage.KMS = newKMSRows(s.KMS(), v.Storage.Pools)
 		}
+	}
+	if s.Replicas != nil {
+		v.Replicas = replicaViews(s.Replicas())
 	}
 	if s.Failover != nil {
 		state, err := s.Failover()

@@ -50,6 +50,23 @@ tests:
             exp_annotations:
               summary: Pool fast on a will be full within four days
               description: 1.045GiB are free. `tarn top --sort written` shows who writes, and `tarn volumes --sort used` shows the largest volumes.
+  - name: a standby that is away raises alerts
+    interval: 1m
+    input_series:
+      - {series: 'tarn_replication_synced_timestamp_seconds{instance="a", pool="away"}', values: 1+0x50}
+      - {series: 'tarn_replication_synced_timestamp_seconds{instance="a", pool="current"}', values: 1+60x50}
+      - {series: 'tarn_replication_interval_seconds{instance="a", pool="away"}', values: 300+0x50}
+      - {series: 'tarn_replication_interval_seconds{instance="a", pool="current"}', values: 300+0x50}
+      - {series: 'tarn_replication_held_bytes{instance="a", pool="away"}', values: 30+0x50}
+      - {series: 'tarn_replication_held_bytes{instance="a", pool="current"}', values: 20+0x50}
+      - {series: 'tarn_pool_available_bytes{instance="a", pool="away"}', values: 100+0x50}
+      - {series: 'tarn_pool_available_bytes{instance="a", pool="current"}', values: 100+0x50}
+    promql_expr_test:
+      - expr: count by (alertname, pool) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="TarnStandbyStale", pool="away"}', value: 1}
+          - {labels: '{alertname="TarnStandbyHoldsSpace", pool="away"}', value: 1}
   - name: a short resynchronization raises no alert
     interval: 1m
     input_series:

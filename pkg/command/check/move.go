@@ -125,6 +125,8 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 	switch value, err := client.PoolProperty(ctx, p.Parent, "multihost"); {
 	case err != nil:
 		add(fail(what, "see `zpool get multihost "+zpoolOf(p)+"`", "%v", err))
+	case value != "on" && c.cfg.Replicates() && cluster == nil:
+		add(ok(what, "%s, which is safe unless another host can reach the same disks", value))
 	case value != "on":
 		add(warn(what, "zpool set multihost=on "+zpoolOf(p), "%s, so two hosts can import the pool at once and destroy it", value))
 	default:

@@ -31,6 +31,10 @@ func (c *Checker) pool(ctx context.Context, p config.Pool, add func(...Finding))
 		return
 	}
 	parent, err := c.readParent(ctx, client, p.Parent)
+	if finding, isStandby := c.standbyParent(p, parent, err); isStandby {
+		add(finding)
+		return
+	}
 	add(c.parent(p, parent, err))
 	if err != nil {
 		return

@@ -176,6 +176,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} knows of fewer than two current copies of pool {{ $labels.zpool }}'
           description: The pool cannot fail over. Run `tarn ha status`, and do not stop the active host.
+      - alert: TarnStandbyStale
+        expr: time() - tarn_replication_synced_timestamp_seconds > 2 * tarn_replication_interval_seconds + 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby of pool {{ $labels.pool }} has missed its rounds
+          description: A promotion would lose more writes than planned. `tarn pool status` shows the cause.
+      - alert: TarnStandbyHoldsSpace
+        expr: tarn_replication_held_bytes > on (instance, pool) tarn_pool_available_bytes / 4
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The snapshots for other hosts are filling pool {{ $labels.pool }}
+          description: Update the copy on the other host, or free the space with `tarn pool forget`.
       - alert: TarnPoolNotReported
         # The second metric exists only for pools that the node uses.
         expr: max by (instance, pool) (tarn_node_pool_location{status="unknown"}) > 0 and on (instance, pool) tarn_node_volumes_direct

@@ -14,6 +14,9 @@ spec:
   ingress:
   - ports:
     - {protocol: TCP, port: {{ .Values.ports.keyService }} }
+    {{- with (.Values.controllerConfig | default dict).replication }}
+    - {protocol: TCP, port: {{ .port | default 9803 | int }} }
+    {{- end }}
     {{- if .Values.directory.servers }}
     - {protocol: TCP, port: {{ .Values.ports.directory }} }
     {{- end }}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func poolStatusCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "status",
+		Short:   "Show the role of each pool and the age of its standby",
+		Long:    "Show whether this host has the active copy of each pool, how old the standby is,\nand which diverged datasets this host has kept.",
+		Example: "  tarn pool status",
+		Args:    cobra.NoArgs,
+	}
+	flags := config.Bind(c.Flags())
+	out := bindOutput(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		list, err := app.Replicas(c.Context(), cfg, true)
+		if err != nil {
+			return err
+		}
+		return printAs(out, list, printReplicas)
+	}
+	return c
+}
+
+func printReplicas(w io.Writer, list []report.Replica) error {
+	rows := [][]string{{"POOL", "ROLE", "GENERATION", "OTHER HOST", "STANDBY", "HELD"}}
+	var notes string
+	for _, r := range list {
+		age := "-"
+		if r.Host != "" {
+			age = r.Age(time.Now())
+		}
+		rows = append(rows, []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()})
+		notes += bulletList("Problems of pool "+r.Pool, r.Warnings(time.Now())) +
+			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+r.Pool, r.Diverged)
+	}
+	if err := printRows(w, rows); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(w, notes)
+	return err
+}
+
+func syncCommand() *cobra.Command {
+	return replicationCommand(&cobra.Command{
+		Use:     "sync POOL",
+		Short:   "Update the standby of a pool now",
+		Long:    "Run a round to the host of replication.standby.host, and wait for its end.",
+		Example: "  tarn pool sync tank",
+	}, func(c *cobra.Command, socket, name string) error {
+		r, err := app.SyncPool.Call(c.Context(), socket, name, nil)
+		if err == nil {
+			_, err = fmt.Fprintf(c.OutOrStdout(), "The standby on %s is %s.\n", r.Host, r.Age(time.Now()))
+		}
+		return err
+	})
+}
+
+func verifyStandbyCommand() *cobra.Command {
+	return replicationCommand(&cobra.Command{
+		Use:   "verify POOL",
+		Short: "Check that this host could serve its standby",
+		Long: `Read all volumes of a standby, unwrap their keys, and check the servers of this host.
+The command changes nothing. The exit status is 1 if it finds a fault.`,
+		Example: "  tarn pool verify tank",
+	}, func(c *cobra.Command, socket, name string) error {
+		s, err := app.VerifyStandby.Call(c.Context(), socket, name, nil)
+		if err != nil {
+			return err
+		}
+		if _, err = fmt.Fprint(c.OutOrStdout(), describeStandby(s)); err == nil && (len(s.Faults) > 0 || s.Synced.IsZero()) {
+			return exitCode(1)
+		}
+		return err
+	})
+}
+
+func describeStandby(s app.Standby) string {
+	text := fmt.Sprintf("Standby of pool %s: %s. Volumes: %d, snapshots: %d, faults: %d.\n", s.Pool, s.Age(time.Now()), len(s.Volumes), len(s.Snapshots), len(s.Faults)) +
+		bulletList("Faults", s.Faults) + bulletList("Differences from the cluster", s.Missing)
+	if s.NotCompared != "" {
+		text += "Claims and snapshots were not compared: " + volume.EscapeLine(s.NotCompared) + ".\n"
+	}
+	return text
+}
+
+const stepsAfterPromotion = `Pool %s is served on this host, in generation %d. Volumes that are still mounted now fail.
+The PersistentVolumes stay. For each workload of the pool:
+  1. Stop its pods:       kubectl scale --replicas 0 KIND/NAME
+  2. Wait until its volumes are gone from:  kubectl get volumeattachments
+  3. Start its pods:      kubectl scale --replicas COUNT KIND/NAME
+`
+
+func promoteCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "promote POOL",
+		Short: "Serve the standby of a pool whose host is lost",
+		Long: `Make this host's standby the active copy. The writes since the last round are lost,
+and all pods of the pool must restart. The command refuses while the active host
+answers. It shows the age of the copy, and asks before it changes anything.`,
+		Example: "  tarn pool promote tank",
+	}
+	yes := c.Flags().Bool("yes", false, "do not ask for confirmation")
+	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
+		s, err := app.PlanPromotion.Call(c.Context(), socket, name, nil)
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Fprint(c.OutOrStdout(), describeStandby(s)); err != nil {
+			return err
+		}
+		if !*yes {
+			c.PrintErr("All later writes are lost, and the pods must restart. Type yes to promote this copy: ")
+			if !readsYes(c.Context(), c.InOrStdin()) {
+				return errors.New("the copy was not promoted: answer yes, or pass --yes")
+			}
+		}
+		r, err := app.PromotePool.Call(c.Context(), socket, name, nil)
+		if err == nil {
+			_, err = fmt.Fprintf(c.OutOrStdout(), stepsAfterPromotion, r.Pool, r.Generation)
+		}
+		return err
+	})
+}
