@@ -59,6 +59,9 @@ func judge(t *testing.T, text string) error {
 		_, err := ha.Parse(text)
 		return err
 	}
+	if strings.HasPrefix(text, "replication:") { // an addition to the configuration of two hosts
+		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}"
+	}
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		return err
