@@ -40,9 +40,14 @@ func (c *cluster) hasTwoControllers(ctx context.Context) (string, error) {
 	return hosts, err
 }
 
+// inController returns the start of a command that runs in the controller's pod on a host.
+func inController(host string) string {
+	return fmt.Sprintf("kubectl -n tarn exec $(kubectl -n tarn get pods --field-selector spec.nodeName=%s -o name | grep controller) -- /", host)
+}
+
 // moveLive returns a step that runs each command of the manual where the page says.
 func (c *cluster) moveLive(from, to string) act {
-	controller := fmt.Sprintf("kubectl -n tarn exec $(kubectl -n tarn get pods --field-selector spec.nodeName=%s -o name | grep controller) -- /", from)
+	controller := inController(from)
 	return c.sectionOf(movePage, "Move while pods run",
 		"zgenhostid", "ssh "+to+" zgenhostid -f", // both guests have the ID of their image
 		"zpool import", "ssh "+to+" blockdev --rereadpt /dev/vda; ssh "+to+" zpool import",

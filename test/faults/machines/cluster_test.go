@@ -125,7 +125,7 @@ func (c *cluster) lines(section string, n int) []string {
 	c.t.Helper()
 	blocks := slices.DeleteFunc(slices.Clone(c.page.Blocks), func(b markdown.Block) bool { return c.page.Headings[b.Section-1] != section })
 	if n >= len(blocks) {
-		c.t.Fatalf("%s#%s has only %d blocks", failoverPage, section, len(blocks))
+		c.t.Fatalf("the section %s has only %d blocks", section, len(blocks))
 	}
 	return strings.Split(c.names.Replace(strings.TrimSpace(blocks[n].Text)), "\n")
 }
@@ -227,6 +227,15 @@ type scenario struct {
 
 // play sets up the cluster on the machines that install prepares, starts the writers, and runs the scenarios.
 func (c *cluster) play(install func(), scenarios []scenario) {
+	c.playScenarios(func() {
+		install()
+		c.setUp()
+		c.connectNode()
+		c.useVolumes()
+	}, scenarios)
+}
+
+func (c *cluster) playScenarios(setUp func(), scenarios []scenario) {
 	t := c.t
 	inspect := func(t *testing.T) {
 		if t.Failed() {
@@ -236,10 +245,7 @@ func (c *cluster) play(install func(), scenarios []scenario) {
 	}
 	func() {
 		defer inspect(t)
-		install()
-		c.setUp()
-		c.connectNode()
-		c.useVolumes()
+		setUp()
 	}()
 	for _, part := range scenarios {
 		if !t.Run(part.name, func(t *testing.T) {

@@ -116,7 +116,12 @@ hack/vm/services start nfs lio`)
 // startDaemon starts Tarn and waits until it answers.
 func startDaemon(g *guest, flags ...string) {
 	g.t.Helper()
-	g.start(append([]string{"bash", "-c", `echo $$ >/run/tarn.pid; exec bin/tarn serve "$@"`, "bash"}, flags...)...)
+	startProgram(g, "bin/tarn", flags...)
+}
+
+func startProgram(g *guest, tarn string, flags ...string) {
+	g.t.Helper()
+	g.start(append([]string{"bash", "-c", `echo $$ >/run/tarn.pid; exec "$0" serve "$@"`, tarn}, flags...)...)
 	g.call("csi.v1.Identity/GetPluginInfo", "{}")
 }
 
@@ -203,11 +208,17 @@ func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 		on.sh("disk=/dev/zvol/" + pool + "/csi/" + name + `; until [ -e $disk ]; do sleep 0.2; done
 TEST_DIR=1 TEST_DEV=1 QA_CHECK_FS=1 mkfs.xfs -q -K -m rmapbt=0 -l size=16m $disk`)
 	}
-	v.info = field(m.t, on.call("csi.v1.Controller/ControllerPublishVolume", fmt.Sprintf(
-		`{"volume_id":%q,"node_id":%q,"volume_capability":%s}`, v.id, m.nodeID, v.capability)), "publish_context")
-	m.mount(v)
+	m.attach(v)
 	m.ask("start", v.path)
 	return v
+}
+
+// attach publishes a volume to the node, and mounts it.
+func (m *trio) attach(v usedVolume) {
+	m.t.Helper()
+	v.info = field(m.t, v.on.call("csi.v1.Controller/ControllerPublishVolume", fmt.Sprintf(
+		`{"volume_id":%q,"node_id":%q,"volume_capability":%s}`, v.id, m.nodeID, v.capability)), "publish_context")
+	m.mount(v)
 }
 
 // mount stages and publishes a volume with its first publish context, as Kubernetes does.
