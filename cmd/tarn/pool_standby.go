@@ -118,6 +118,7 @@ answers. It shows the age of the copy, and asks before it changes anything.`,
 	}
 	yes := c.Flags().Bool("yes", false, "do not ask for confirmation")
 	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
+		c.PrintErrln("checking that no other host serves the pool, which can take two minutes")
 		s, err := app.PlanPromotion.Call(c.Context(), socket, name, nil)
 		if err != nil {
 			return err

@@ -41,8 +41,8 @@ func (p *Pool) admit(ctx context.Context, l local, sender state) error {
 	case theirs.Supersedes(own.Lineage):
 	case l.isActive():
 		return refuse("both hosts have an active copy of pool %s: stop the pods, and remove one of the copies", p.Name)
-	case own.Source != sender.ParentGUID:
-		return refuse("its copy of pool %s comes from another dataset, so the sender may be a restored backup: promote that copy, or remove it", p.Name)
+	case own.Source != sender.ParentGUID || own.SourceRevision > theirs.Revision:
+		return refuse("its copy of pool %s may be newer, because the sender is a restored backup: switch the sender off and promote that copy, or remove the copy", p.Name)
 	}
 	identity := p.Served.Identity()
 	for _, name := range slices.Sorted(maps.Keys(identity)) {
@@ -70,7 +70,7 @@ func following(l local, sender state, host netip.Addr) record.Role {
 		role.Handover = record.Handover{From: role.Handover.From, To: sender.PoolGUID}
 	}
 	role.IsStandby, role.Lineage, role.FinalRound = true, sender.Role.Lineage, ""
-	role.Source, role.Host, role.Mountpoint = sender.ParentGUID, host.String(), sender.Mountpoint
+	role.Source, role.SourceRevision, role.Host, role.Mountpoint = sender.ParentGUID, sender.Role.Revision, host.String(), sender.Mountpoint
 	return role
 }
 

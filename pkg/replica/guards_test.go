@@ -132,7 +132,11 @@ func TestOnlyTheActiveCopyOverwritesAStandby(t *testing.T) {
 	for reason, prepare := range map[string]func(a, b *host){
 		"has another pool":  func(a, _ *host) { replace(a, nil) },
 		"a restored backup": func(a, _ *host) { replace(a, a.fake().Peek(a.parent).LocalPrefix("tarn:")) },
-		"is not empty":      func(_, b *host) { replace(b, nil); b.create("share") },
+		"may be newer": func(a, _ *host) { // the host starts from an image of its disks
+			role, _ := a.fake().Peek(a.parent).Own(volume.PropRole)
+			a.must(a.SetAll(a.t.Context(), a.parent, settings("tarn:role="+strings.Replace(role, `"revision":2`, `"revision":0`, 1))))
+		},
+		"is not empty": func(_, b *host) { replace(b, nil); b.create("share") },
 		"both hosts have an active copy": func(_, b *host) {
 			b.must(b.SetAll(b.t.Context(), b.parent, []zfs.Setting{record.DriverSetting(rig.Driver)}))
 		},
@@ -278,4 +282,59 @@ func TestFirstCopyContinuesAfterItsNewestSnapshotIsDeleted(t *testing.T) {
 	a.must(a.Destroy(t.Context(), a.child("share@deleted")))
 	a.sync()
 	a.wantStreams(0, 1, 0)
+}
+
+func TestPromotionNoticesAHostBehindAFirewall(t *testing.T) {
+	a, b := newFakeHosts(t)
+	b.silence = 3 * time.Second
+	b.start()
+	a.sync()
+	a.isFiltered.Store(true)
+	a.must(a.pool.Check(t.Context()))
+	result := make(chan error, 1)
+	go func() { result <- b.pool.Promote(t.Context()) }()
+	rig.WaitFor(t, func() bool { return a.pool.Check(t.Context()) != nil || len(result) > 0 })
+	wantError(t, <-result, "still calls")
+}
+
+func TestFullPoolStaysDemoted(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.sync()
+	a.isFiltered.Store(true)
+	b.must(b.pool.Promote(t.Context()))
+	a.fake().SetAround(func(command string, do func() error) error {
+		if strings.HasPrefix(command, "set ") {
+			return zfs.ErrNoSpace
+		}
+		return do()
+	})
+	for range 2 {
+		if wantError(t, a.pool.Check(t.Context()), "out of space"); !a.isWithdrawn.Load() {
+			t.Fatal("the old host serves the pool")
+		}
+		b.isOff.Store(true)
+	}
+}
+
+func TestDeletedVolumeStaysUntilItsSuccessorHasArrived(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("old")
+	a.sync()
+	a.create("new")
+	a.write("new", noise())
+	a.remove("old")
+	a.failRound(cutShort)
+	b.wantData("old", "old")
+	a.sync()
+}
+
+func TestWayBackKeepsTheSnapshotOfAnIdleVolume(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	a.snapshot("share@late")
+	b.promote()
+	b.write("share", "new")
+	b.sync()
+	a.wantDiverged("share")
 }

@@ -56,6 +56,9 @@ type host struct {
 	isOff, isDrained, isWithdrawn, hasNoKMS atomic.Bool
 	// onDrain runs before a drain, and whileDrained before the final round.
 	onDrain, whileDrained func()
+	silence               time.Duration
+	// isFiltered makes the host silent, but lets it call the other.
+	isFiltered atomic.Bool
 	// alter changes the streams that the host sends.
 	alter             func(zfs.SendSpec, io.Reader) io.Reader
 	masterKey         string
@@ -97,7 +100,7 @@ func (h *host) start() {
 	files, err := certs.Open(h.certs, quiet.Logger())
 	h.must(err)
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		if h.other.isOff.Load() || h.isOff.Load() {
+		if h.other.isOff.Load() || h.other.isFiltered.Load() || h.isOff.Load() {
 			return nil, unix.EHOSTUNREACH
 		}
 		if address := h.other.listener.Load().(string); address != "" {
@@ -106,7 +109,7 @@ func (h *host) start() {
 		return nil, unix.ECONNREFUSED
 	}
 	service := replica.New(replica.Config{
-		Driver: rig.Driver, ZFS: h, Keys: h, Hosts: []netip.AddrPort{h.other.address}, BytesPerSecond: h.bytesPerSecond, Log: quiet.Logger(),
+		Driver: rig.Driver, ZFS: h, Keys: h, Hosts: []netip.AddrPort{h.other.address}, BytesPerSecond: h.bytesPerSecond, Silence: h.silence, Log: quiet.Logger(),
 		Connect: func(to netip.AddrPort) peer.Client {
 			return peer.Client{Address: to.String(), TLS: files.Client(to.String()), Dial: dial}
 		},

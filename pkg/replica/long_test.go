@@ -29,7 +29,13 @@ func TestFullPoolsOnZFS(t *testing.T) {
 		h.must(errors.Join(err, h.SetAll(t.Context(), h.parent, settings(fmt.Sprint("quota=", parent.Bytes("used")+room)))))
 	}
 	a.create("disk", "share")
-	a.sync()
+	machine.Sh(t, "zfs", "set", "sync=disabled", "copies=3", "receiver")
+	a.write("share", noise())
+	a.set("share", "refquota=2097152 xattr=sa") // the copy needs more than that
+	a.must(a.pool.Sync(t.Context()))
+	if value, _ := b.get("disk").Value("sync"); value != "standard" {
+		t.Errorf("the copy has sync=%s", value)
+	}
 	a.set("disk", "refreservation=auto")
 	a.write("disk", strings.Repeat(noise(), 7))
 	a.write("share", "copied although the disk has no room")

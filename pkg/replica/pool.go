@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -43,6 +44,10 @@ type Pool struct {
 	changing *semaphore.Weighted
 	// isParked is true if this process has parked the standby. It is protected by changing.
 	isParked bool
+	// later is the lineage of the last copy that has superseded this one. It is protected by changing.
+	later record.Lineage
+	// lastAsked is the time at which another host last read the state of this one, or nil.
+	lastAsked atomic.Pointer[time.Time]
 
 	mu       sync.Mutex
 	incoming *incomingRound

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
@@ -105,6 +107,9 @@ func (p *Pool) whileAlone(ctx context.Context, fn func(context.Context, *local, 
 		return p.notStandbyError()
 	}
 	next, err := p.nextLineage(before.role, p.askAll(ctx))
+	if err == nil {
+		err = p.awaitSilence(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -115,6 +120,18 @@ func (p *Pool) whileAlone(ctx context.Context, fn func(context.Context, *local, 
 		}
 		return fn(ctx, l, next)
 	})
+}
+
+// awaitSilence detects an active host whose firewall drops the calls of this one.
+func (p *Pool) awaitSilence(ctx context.Context) error {
+	last := p.lastAsked.Load()
+	if last != nil && !retry.Sleep(ctx, p.cfg.Silence-time.Since(*last)) {
+		return ctx.Err()
+	}
+	if p.lastAsked.Load() != last {
+		return fault.New(fault.Precondition, "another host still calls this one, and may serve pool %s: switch it off, or open replication.port in its firewall", p.Name)
+	}
+	return nil
 }
 
 // nextLineage returns a lineage that supersedes all known copies.

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -83,6 +84,7 @@ type handover struct {
 func (s *Service) Handle(server *peer.Server) {
 	getState.Handle(server, func(ctx context.Context, c peer.Call[envelope[none]]) (state, error) {
 		if p, _ := s.Pool(c.Request.Pool); p != nil {
+			p.lastAsked.Store(new(time.Now()))
 			return p.currentState(ctx)
 		}
 		return state{}, nil // hosts need not have the same pools

@@ -79,8 +79,10 @@ type Config struct {
 	Connect func(netip.AddrPort) peer.Client
 	// BytesPerSecond limits the sum of all streams that this host sends. Zero means no limit.
 	BytesPerSecond int64
-	Pools          []PoolConfig
-	Log            logrus.FieldLogger
+	// Silence is the time without a call of the active host that a promotion waits for. Use DefaultSilence.
+	Silence time.Duration
+	Pools   []PoolConfig
+	Log     logrus.FieldLogger
 }
 
 // PoolConfig describes one pool.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 )
 
 // Status returns the last known state of the pool. It runs no command.
@@ -64,14 +65,30 @@ func (p *Pool) Measure(ctx context.Context) error {
 	}
 	p.updateStatus(func(s *report.Replica) {
 		s.HeldBytes, s.Diverged = 0, nil
-		for _, d := range tree.RoundSnapshots(record.RoundPrefix) {
-			s.HeldBytes += d.Bytes("used")
-		}
 		for _, e := range tree {
+			s.HeldBytes += heldBytes(e)
 			if strings.HasPrefix(e.Path, record.DivergedPrefix) {
 				s.Diverged = append(s.Diverged, e.Name)
 			}
 		}
 	})
 	return nil
+}
+
+// heldBytes returns the space that the snapshots of rounds hold in a dataset. A snapshot's used space omits shared
+// blocks, so the result for several of them is an upper bound.
+func heldBytes(e *manifest.Entry) int64 {
+	var own, others int64
+	count := 0
+	for _, s := range e.Snapshots {
+		if record.EndsWithVolume(s) {
+			own, count = own+s.Bytes("used"), count+1
+		} else {
+			others += s.Bytes("used")
+		}
+	}
+	if count < 2 {
+		return own
+	}
+	return max(own, e.Bytes("usedbysnapshots")-others)
 }

@@ -20,6 +20,8 @@ const (
 	askTimeout = time.Minute
 	// checkInterval is how often an active copy looks for a promotion, and how soon a failed round is repeated.
 	checkInterval = time.Minute
+	// DefaultSilence is longer than the time between two calls of an active host.
+	DefaultSilence = checkInterval + 15*time.Second
 	// measureInterval is how often the space of the snapshots is read.
 	measureInterval = 15 * time.Minute
 )
@@ -65,11 +67,10 @@ func (p *Pool) refresh(ctx context.Context) (local, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	l, err := p.read(ctx)
-	if err != nil {
-		return l, err
+	if err == nil {
+		err = p.settle(ctx, &l)
 	}
-	p.show(l)
-	return l, p.park(ctx, &l)
+	return l, err
 }
 
 // answer is the state of another host.
@@ -108,20 +109,28 @@ func (p *Pool) compareWith(ctx context.Context, host netip.AddrPort) error {
 // generation, so that the first round from the new active copy finds it diverged.
 func (p *Pool) yieldTo(ctx context.Context, other state) error {
 	return p.change(ctx, func(ctx context.Context, l *local) error {
-		if !l.isActive() || l.role.ID == "" || !other.Role.Supersedes(l.role.Lineage) {
-			return nil
+		if l.role.IsCopied() && other.Role.Supersedes(l.role.Lineage) {
+			p.later = other.Role.Lineage
 		}
-		p.log.WithField("generation", other.Role.Generation).Warn("another copy of the pool was promoted; demoting this one")
+		return p.settle(ctx, l)
+	})
+}
+
+// settle demotes a superseded copy, and makes the host follow the role. The caller must hold p.changing.
+func (p *Pool) settle(ctx context.Context, l *local) error {
+	if l.isActive() && p.later.Supersedes(l.role.Lineage) {
+		p.log.WithField("generation", p.later.Generation).Warn("another copy of the pool was promoted; demoting this one")
 		role := demoted(*l, l.role.Lineage)
-		role.Later = other.Role.Lineage
+		role.Later = p.later
 		if err := p.store(ctx, l, role); err != nil {
 			// Stop serving even if a full pool cannot store that. The next check tries again.
 			role.Revision++
 			p.Served.SetRole(role)
 			return errors.Join(err, p.Served.Withdraw(ctx))
 		}
-		return p.park(ctx, l)
-	})
+	}
+	p.show(*l)
+	return p.park(ctx, l)
 }
 
 // keepStandby runs a round every Interval while this host has the active copy.

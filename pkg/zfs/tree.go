@@ -9,7 +9,7 @@ import (
 )
 
 // treeProperties are the properties that Tree reads whatever their source.
-const treeProperties = "guid,createtxg,written,used,referenced,origin,clones,userrefs,defer_destroy,encryptionroot,keystatus," + resumeToken + "," + volume.PropUUID
+const treeProperties = "guid,createtxg,written,used,usedbysnapshots,referenced,origin,clones,userrefs,defer_destroy,encryptionroot,keystatus," + resumeToken + "," + volume.PropUUID
 
 // Descendants is like Children, but lists the filesystems and zvols at any depth.
 func (c *Client) Descendants(ctx context.Context, parent string) ([]Dataset, error) {

@@ -29,6 +29,8 @@ type Role struct {
 	// Source is the GUID of the parent dataset that a standby follows. Host is the other host of the last round.
 	Source string `json:"source,omitempty"`
 	Host   string `json:"host,omitempty"`
+	// SourceRevision is the last known Revision of the Source. It grows with each round to a standing copy.
+	SourceRevision uint64 `json:"sourceRevision,omitempty"`
 	// Mountpoint is the mount point that a standby gets when it becomes active.
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Synced is the start of the last complete round. An active pool counts only the rounds to its standing copy.

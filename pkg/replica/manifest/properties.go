@@ -18,6 +18,10 @@ var inheritable = []string{
 	"snapdir", "special_small_blocks", "sync", "volmode", "xattr",
 }
 
+// behaviour lists the properties that applications depend on. A copy gets even their defaults, because its own
+// ZFS pool may have other values, such as sync=disabled.
+var behaviour = []string{"aclinherit", "aclmode", "acltype", "atime", "exec", "readonly", "setuid", "sync", "xattr"}
+
 // Resets holds the defaults of the copied properties that zfs-inherit(8) cannot clear.
 var Resets = map[string]string{"quota": "none", "refquota": "none", "reservation": "none", "refreservation": "none", "canmount": "on"}
 
@@ -58,7 +62,7 @@ func PropertiesOf(d zfs.Dataset) map[string]string {
 func ParentPropertiesOf(parent zfs.Dataset) map[string]string {
 	properties := map[string]string{}
 	for _, name := range append(slices.Clone(inheritable), volume.PropMasterKey) {
-		if value, ok := parent.Value(name); ok && !parent.IsDefault(name) {
+		if value, ok := parent.Value(name); ok && (!parent.IsDefault(name) || slices.Contains(behaviour, name)) {
 			properties[name] = value
 		}
 	}

@@ -22,6 +22,8 @@ type Round struct {
 
 	// wanted holds the volumes of the manifest by UUID.
 	wanted map[string]manifest.Volume
+	// availableBytes is the free space at the start of the round.
+	availableBytes int64
 
 	mu sync.Mutex
 	// pending holds the streams that have yet to arrive, by UUID.
@@ -44,7 +46,7 @@ func (s stream) dataset() string {
 
 // Prepare begins a round. The manifest must be valid.
 func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
-	r := &Round{Copy: c, Manifest: m, wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}}
+	r := &Round{Copy: c, Manifest: m, wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}, availableBytes: parent.Bytes("available")}
 	for _, v := range m.Volumes {
 		r.wanted[v.UUID] = v
 		r.fail(v, c.CheckEncryption(parent, v.Encryption))

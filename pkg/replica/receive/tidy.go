@@ -66,14 +66,23 @@ func (r *Round) shortenPartials(ctx context.Context, l listing) (bool, error) {
 	})
 }
 
-// removeUnwanted removes the deleted volumes, and the datasets that cannot become a volume.
+// removeUnwanted removes the deleted volumes, and the datasets that cannot become a volume. A new volume may be the
+// successor of a deleted one. Deleted volumes therefore stay until the new ones have arrived, if there is room.
 func (r *Round) removeUnwanted(ctx context.Context, l listing) (bool, error) {
+	var missingBytes int64
+	isNameNeeded := map[string]bool{}
+	for _, v := range r.Manifest.Volumes {
+		if isNameNeeded[v.Name] = true; l.volumes[v.UUID] == nil {
+			missingBytes += max(v.Snapshots[len(v.Snapshots)-1].DataBytes, 1)
+		}
+	}
+	canWait := missingBytes > 0 && missingBytes < r.availableBytes
 	return r.remove(ctx, l, func(e *manifest.Entry) bool {
 		if uuid := strings.TrimPrefix(e.Path, partialPrefix); l.partials[uuid] == e {
 			return e.ResumeToken() == "" && !canExtend(r.wanted[uuid], e) && !r.isSkipped(uuid, "")
 		}
 		_, isWanted := r.wanted[e.UUID()]
-		return e.IsVolume() && !isWanted && !r.isSkipped(e.UUID(), e.Path)
+		return e.IsVolume() && !isWanted && !r.isSkipped(e.UUID(), e.Path) && (!canWait || isNameNeeded[e.Path])
 	})
 }
 
@@ -105,7 +114,9 @@ func (r *Round) rewind(ctx context.Context, l listing) (bool, error) {
 		}
 		base := e.Index(commonBase(v, e.Snapshots))
 		newer := e.Snapshots[base+1:]
-		mustStay := func(s zfs.Dataset) bool { return isWritten(s) || isPinned(s) }
+		mustStay := func(s zfs.Dataset) bool {
+			return isWritten(s) || isPinned(s) || r.HasDiverged && !record.IsRoundSnapshot(s.Name)
+		}
 		if base < 0 || slices.ContainsFunc(newer, mustStay) || r.HasDiverged && isWritten(e.Dataset) {
 			return false, nil
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -21,8 +22,9 @@ func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cle
 		have[volume.PropReplaces] = name
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if value, ok := have[name]; (!ok || value != wanted[name]) && !isKey(name) {
-			set = append(set, zfs.Setting{Name: name, Value: wanted[name]})
+		value, ok := have[name]
+		if s := settable(d, name, wanted[name]); (!ok || value != wanted[name] && !isSame(s, value)) && !isKey(name) {
+			set = append(set, s)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
@@ -35,6 +37,22 @@ func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cle
 		}
 	}
 	return set, cleared
+}
+
+// settable returns the setting that ZFS accepts for a wanted value. It refuses a refquota below the referenced
+// space. A full volume can exceed its quota, and another layout of disks can need more space for the same data.
+func settable(d zfs.Dataset, name, value string) zfs.Setting {
+	if bytes, err := strconv.ParseInt(value, 10, 64); name == "refquota" && err == nil {
+		value = strconv.FormatInt(max(bytes, d.Bytes("referenced")), 10)
+	}
+	return zfs.Setting{Name: name, Value: value}
+}
+
+// isSame reports whether a value that ZFS prints is the result of a setting. Depending on its version, ZFS prints
+// xattr=on for dir or for sa.
+func isSame(s zfs.Setting, printed string) bool {
+	both := []string{s.Value, printed}
+	return s.Value == printed || s.Name == "xattr" && slices.Contains(both, "on") && !slices.Contains(both, "off")
 }
 
 func (c Copy) setProperties(ctx context.Context, d zfs.Dataset, wanted map[string]string) (changed bool, err error) {
@@ -60,8 +78,9 @@ func withoutPublications(d zfs.Dataset) map[string]string {
 func (c Copy) setParent(ctx context.Context, parent zfs.Dataset, wanted map[string]string) error {
 	var list []zfs.Setting
 	for name, value := range wanted {
-		if have, _ := parent.Value(name); have != value {
-			list = append(list, zfs.Setting{Name: name, Value: value})
+		s := zfs.Setting{Name: name, Value: value}
+		if have, _ := parent.Value(name); !isSame(s, have) {
+			list = append(list, s)
 		}
 	}
 	if len(list) == 0 {
