@@ -179,12 +179,8 @@ k8s-manifests: build ## Apply every overlay and the chart to a real API server (
 	hack/k8s/run manifests
 
 .PHONY: k8s-move
-k8s-move: build ## Move a pool between two nodes of a real cluster while pods write
+k8s-move: build ## Move a pool between two nodes of a real cluster while pods write, and promote a standby
 	hack/k8s/run move
-
-.PHONY: k8s-promote
-k8s-promote: build ## Lose a storage host of a real cluster, and restart StatefulSets on its standby
-	hack/k8s/run promote
 
 .PHONY: k8s-e2e
 k8s-e2e: build ## Run Kubernetes' External Storage suite over NFS and iSCSI (takes hours; a second run resumes)

@@ -39,17 +39,29 @@ func (p realPool) open(dataset string, mountFlags uintptr, fn func(path string))
 		fn(machine.Device(p.t, strings.ReplaceAll(dataset, " ", "+")))
 		return
 	}
+	if mountFlags == unix.MS_RDONLY {
+		dataset = p.equalSnapshot(dataset)
+	}
 	dir := p.t.TempDir()
 	rig.Must(p.t, unix.Mount(dataset, dir, "zfs", mountFlags, ""))
 	defer unix.Unmount(dir, 0)
 	fn(filepath.Join(dir, "data"))
 }
 
+// equalSnapshot returns the snapshot that a filesystem equals, or else the filesystem. Even a read-only mount of
+// a filesystem counts as a change.
+func (p realPool) equalSnapshot(dataset string) string {
+	out := machine.Sh(p.t, "zfs", "list", "-Hp", "-t", "all", "-d", "1", "-o", "written,name", dataset)
+	if !strings.HasPrefix(out, "0\t") {
+		return dataset
+	}
+	return strings.TrimSpace(out[strings.LastIndexByte(out, '\t'):])
+}
+
 func (p realPool) Write(dataset, data string) {
 	p.open(dataset, 0, func(path string) {
 		rig.Must(p.t, os.WriteFile(path, fmt.Appendf(nil, "%d\n%s", len(data), data), 0o600))
 	})
-	p.open(dataset, unix.MS_RDONLY, func(string) {}) // the next mount frees the intent log, which would count as a change
 }
 
 func (p realPool) Read(dataset string) string {

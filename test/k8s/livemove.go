@@ -20,12 +20,15 @@ func (c *cluster) movesUnderPods(ctx context.Context) error {
 		act{"pods write a file", c.write},
 		c.moveLive(lateNode, nodeName),
 		act{"the pods continue", c.keepWriting},
-		act{"pods are deleted, volumes detached", c.deletePods},
-		act{"recreated pods find the file", c.read},
+		c.script("the later pods are deleted, and their volumes detached", deleteLaterPods, ""),
 		act{"every acknowledged record is there", c.lostNoRecord},
 		act{"nothing was forbidden", c.checkPods},
 	)
 }
+
+// deleteLaterPods is a script that leaves only the writers.
+const deleteLaterPods = `kubectl delete pods --selector '!writer'
+until [ "$(kubectl get volumeattachments -o name | wc -l)" = "$(kubectl get pods -o name | wc -l)" ]; do sleep 2; done`
 
 func (c *cluster) hasTwoControllers(ctx context.Context) (string, error) {
 	for _, workload := range []string{"statefulset/tarn-controller", "daemonset/tarn-node"} {
@@ -49,8 +52,9 @@ func inController(host string) string {
 func (c *cluster) moveLive(from, to string) act {
 	controller := inController(from)
 	return c.sectionOf(movePage, "Move while pods run",
-		"zgenhostid", "ssh "+to+" zgenhostid -f", // both guests have the ID of their image
-		"zpool import", "ssh "+to+" blockdev --rereadpt /dev/vda; ssh "+to+" zpool import",
+		// Both guests have the ID of their image, and one has booted before the pool existed.
+		"zgenhostid", fmt.Sprintf("ssh %[1]s zgenhostid -f; ssh %[1]s blockdev --rereadpt /dev/disk/by-id/virtio-disk0; ssh %[1]s udevadm settle", to),
+		"zpool import", "ssh "+to+" zpool import",
 		"DISK", "virtio-disk0",
 		"tarn check", controller+"tarn check | sed /^OK/d",
 		"zpool", "ssh "+from+" zpool",

@@ -57,10 +57,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode)
 	case "move":
 		c.slowTime = true
-		return c.run(ctx, c.startsTwoNodes, c.movesUnderPods)
-	case "promote":
-		c.slowTime = true
-		return c.run(ctx, c.startsTwoNodes, c.returnsOnStandby)
+		return c.run(ctx, c.startsTwoNodes, c.movesUnderPods, c.returnsOnStandby)
 	case "e2e":
 		if s.jobs < 1 {
 			return fmt.Errorf("the number of jobs is %d: set TARN_E2E_JOBS to 1 or more", s.jobs)
@@ -72,7 +69,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, move, promote, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, move, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

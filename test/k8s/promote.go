@@ -9,27 +9,27 @@ import (
 )
 
 // returnsOnStandby keeps a standby on the second host, loses the first host, and follows the steps that
-// `tarn pool promote` prints.
+// `tarn pool promote` prints. It needs the hosts and the writers of movesUnderPods.
 func (c *cluster) returnsOnStandby(ctx context.Context) error {
 	// copied holds the journals from before the last round, by protocol.
 	copied := map[string]string{}
 	const replication = " --set 'controllerConfig.replication.hosts={192.0.2.10},controllerConfig.replication.standby.host=192.0.2.11,controllerConfig.replication.standby.interval=1h'"
 	err := c.acts(ctx,
 		c.script("the second host gets its own pool", fmt.Sprintf("ssh %[1]s truncate -s 8G /run/standby.img; ssh %[1]s zpool create tank /run/standby.img", lateNode), ""),
-		c.sectionOf(movePage, "Set up the directory"),
-		c.sectionOf(movePage, "Hosts in the cluster", "--reset-then-reuse-values", "--reset-then-reuse-values"+replication),
+		c.script("the chart gets the settings", "helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values"+replication, ""),
 		act{"both hosts run a controller", c.hasTwoControllers},
-		act{"pods write records on the second node", c.startWriters},
-		act{"their journals are saved", func(ctx context.Context) (_ string, err error) {
+		act{"the writers' journals are saved", func(ctx context.Context) (_ string, err error) {
 			for i := 0; i < len(stories) && err == nil; i++ {
 				copied[stories[i].protocol], err = c.journal(ctx, lateNode, stories[i])
 			}
 			return "", err
 		}},
 		c.script("a round copies the volumes", inController(nodeName)+"tarn pool sync tank", "The standby"),
-		act{"later claims are bound", c.claim},
+		act{"later claims are bound", func(ctx context.Context) (string, error) {
+			return "", c.each(ctx, "pvc", "-late", bound, strings.Replace(claimYAML, "PROTOCOL", "PROTOCOL-late", 1))
+		}},
 		act{"the first host dies", func(context.Context) (string, error) { return "", c.signalMachine(nodeName, syscall.SIGSTOP) }},
-		c.script("the promotion lists these claims", "kubectl cordon "+nodeName+"\n"+inController(lateNode)+"tarn pool promote tank --yes", "is missing"),
+		c.script("the promotion lists these claims", "kubectl cordon "+nodeName+"\n"+inController(lateNode)+"tarn pool promote tank --yes", "claim default/nfs-late is missing"),
 		act{"the old mounts fail", func(ctx context.Context) (string, error) { return c.awaitRecords(ctx, lateNode, "failed") }},
 		c.script("the pods restart by the printed steps", `attachments=$(kubectl get volumeattachments -o name)
 kubectl scale --replicas 0 statefulsets --all
