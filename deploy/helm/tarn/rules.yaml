@@ -123,6 +123,18 @@ config: &config
         nfsNetwork: {form: network, want: an unused network such as 198.18.0.0/16}
         nfsNetwork6: {form: network, want: 'an unused network such as 2001:2::/64'}
         iscsiOutage: {form: duration, min: 1, max: 86400, whole: true, want: whole seconds from 1s to 24h}
+    replication:
+      form: map
+      keys:
+        hosts: *addresses
+        port: {form: int, min: 1, max: 65535, want: a port from 1 to 65535}
+        bandwidthBytes: {form: size, min: 0, max: 1125899906842624, want: 'the bytes per second, such as 50Mi, or 0 for no limit'}
+        standby:
+          form: map
+          keys:
+            host: {form: address, optional: true, want: an address such as 192.0.2.11}
+            pools: *poolNames
+            interval: {form: duration, min: 10, max: 604800, want: a duration from 10s to 7d}
     hostRoot: *optionalPath
     stateDir: *path
     runDir: *path

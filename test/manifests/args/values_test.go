@@ -111,6 +111,7 @@ var settings = map[string]forms{
 
 	"directory: {%s}": {`address: 9806|servers: "192.0.2.10, nas:1"|iscsiOutage: 2 hours|nfsNetwork: 10.9.0.0/16`,
 		`certDir: a|redirectPort: 0|nfsNetwork6: lan|port: 1`},
+	"replication: {%s}": {`port: 9000|bandwidthBytes: 50Mi|standby: {interval: 1h}`, `hosts: nas|port: 0|standby: {interval: 1s}`},
 	"kms: %s": {`{name: " Vault", endpoint: /a}|[{name: a, endpoint: "unix:///a", timeout: 100ms}, {name: b, endpoint: /b, timeout: 5}]`,
 		`a|{name: a}|{endpoint: /a}|{name: a b, endpoint: /a}|{name: a, endpoint: "unix:///@a"}|{name: a, endpoint: /a, timeout: 99ms}|` +
 			`[{name: a, endpoint: /a}, {name: A, endpoint: /b}]`},
