@@ -40,6 +40,11 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 			return err
 		}
 	}
+	if len(sessions) == 0 {
+		if err := a.removeEmptyMap(ctx, t); err != nil {
+			return err
+		}
+	}
 	if err := a.deleteRecords(ctx, t.IQN); err != nil {
 		return err
 	}

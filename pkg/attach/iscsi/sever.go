@@ -3,9 +3,11 @@ package iscsi
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 var _ attach.Severer = (*Attacher)(nil)
@@ -22,7 +24,6 @@ func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 }
 
 // stopQueueing makes the multipath maps of a session fail their I/O once the session has ended.
-// The kernel removes each map when its last user has closed it.
 func (a *Attacher) stopQueueing(ctx context.Context, s session) error {
 	disks, err := s.disks()
 	if err != nil {
@@ -32,12 +33,31 @@ func (a *Attacher) stopQueueing(ctx context.Context, s session) error {
 		m, ok, err := a.multipathOf(d.name)
 		if err == nil && ok {
 			_, err = a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{"disablequeueing", "map", m.name}})
-			_, removal := a.run.Run(ctx, run.Cmd{Tool: "dmsetup", Args: []string{"remove", "--deferred", m.name}})
-			err = errors.Join(err, removal)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// removeEmptyMap removes the multipath map that has outlived the sessions of a target. Its WWID has the
+// first 25 digits of the serial (spc_gen_naa_6h_vendor_specific in drivers/target/target_core_spc.c).
+func (a *Attacher) removeEmptyMap(ctx context.Context, t attach.Target) error {
+	devices, err := filepath.Glob(filepath.Join(a.sys, "block", "dm-*"))
+	if err != nil || !volume.ValidUUID(t.Serial) {
+		return err
+	}
+	for _, dir := range devices {
+		uuid, _ := attribute(dir, "dm/uuid") // any other device can vanish meanwhile
+		if uuid != "mpath-36001405"+t.Serial[:25] {
+			continue
+		}
+		paths, err := a.listDir(filepath.Join(dir, "slaves"))
+		if name, _ := attribute(dir, "dm/name"); err == nil && len(paths) == 0 && name != "" {
+			err = a.flushMap(ctx, multipath{dm: filepath.Base(dir), name: name})
+		}
+		return err
 	}
 	return nil
 }

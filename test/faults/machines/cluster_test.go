@@ -329,7 +329,7 @@ func (c *cluster) rejoin(g *guest) {
 // diagnose logs the state of all machines after a failure.
 func (c *cluster) diagnose() {
 	for _, g := range c.guests() {
-		out, err := g.try("set +e; cat /proc/drbd; crm_mon -1rf; journalctl --no-pager -n 80; true")
+		out, err := g.try("set +e; cat /proc/drbd; crm_mon -1rf; journalctl --no-pager -n 80; [ -d /run/systemd/system ] || dmesg | tail -n 30; true")
 		c.t.Logf("--- %s: %v\n%s", g.name, err, out)
 	}
 }

@@ -170,7 +170,11 @@ func (c *copies) hasMoved() {
 	c.standby.sh(exportsNothing)
 }
 
-const exportsNothing = "! { ls /etc/exports.d /sys/kernel/config/target/iscsi; cat /proc/mounts; } | grep -E 'tarn-.*exports|^iqn|/tank/csi' >&2"
+// These are scripts for a host.
+const (
+	cutReplication = "nft 'table inet cut { chain o { type filter hook output priority 0; tcp dport 9803 drop; }; }'"
+	exportsNothing = "! { ls /etc/exports.d /sys/kernel/config/target/iscsi; cat /proc/mounts; } | grep -E 'tarn-.*exports|^iqn|/tank/csi' >&2"
+)
 
 // thereAndBack changes the pool before each migration. Afterwards, it uses what the other host has created.
 func (c *copies) thereAndBack(trips int) {
@@ -191,7 +195,7 @@ func (c *copies) thereAndBack(trips int) {
 		c.continues(clone)
 		clone.on = c.storage
 		c.finish(clone)
-		c.storage.sh("tarn snapshots | grep ' s .*tarn'")
+		c.storage.sh("tarn snapshots --json | grep -F " + quote(`"`+v.id+`@s"`))
 		c.storage.call("csi.v1.Controller/DeleteSnapshot", fmt.Sprintf(`{"snapshot_id":"%s@s"}`, v.id))
 		c.storage.sh("! zfs list -t all | grep -E 'restored|@s |deleted' >&2")
 	}
@@ -212,18 +216,19 @@ func (c *copies) restore(of usedVolume, size string) usedVolume {
 // interruptAt starts a migration, and runs a script on its host as soon as it has printed a text.
 func (c *copies) interruptAt(text, script string) {
 	c.t.Helper()
-	c.storage.sh(fmt.Sprintf(": >/run/migration; setsid %s >>/run/migration 2>&1 </dev/null & grep -q -m 1 %s <(tail -f -s 0.1 --pid $! /run/migration 2>&1) || { cat /run/migration >&2; exit 1; }; %s",
+	c.storage.sh(fmt.Sprintf(": >/run/migration; setsid %s >>/run/migration 2>&1 </dev/null & pid=$!; grep -q -m 1 %s <(tail -f -s 0.1 --pid $pid /run/migration 2>&1) || { cat /run/migration >&2; exit 1; }; %s",
 		c.migration(), quote(text), script))
 }
 
 // interruptions ends one migration in three ways. The tests of pkg/replica cut the power at each command.
 func (c *copies) interruptions() {
-	c.interruptAt("removing the exports", "kill -TERM $!")
+	c.interruptAt("removing the exports", "kill -TERM $pid")
 	c.undisturbed()
 	c.interruptAt("removing the exports", "kill -KILL $(</run/tarn.pid)")
 	startDaemon(c.storage)
 	// The target cannot be reached, so the old host loses power while no copy is active.
-	c.interruptAt("final round", "nft 'table inet cut { chain o { type filter hook output priority 0; tcp dport 9803 drop; }; }'")
+	c.storage.sh(cutReplication + "; nft flush table inet cut") // loading the modules would take too long later
+	c.interruptAt("final round", cutReplication)
 	c.eventually(c.storage, "grep 'this copy is demoted' /run/migration")
 	c.storage.stop("--kill")
 	c.bootAgain(c.storage)

@@ -59,7 +59,7 @@ func (c *copies) promotion() {
 	}
 	// The old host returns, and serves its copy because it cannot reach the new one.
 	c.bootAgain(c.first)
-	c.first.sh("nft 'table inet cut { chain o { type filter hook output priority 0; tcp dport 9803 drop; }; }'")
+	c.first.sh(cutReplication)
 	startDaemon(c.first)
 	waitReady(c.t, c.first, "")
 	c.restartNode(followingNode)
@@ -90,5 +90,6 @@ func (c *copies) wayBack() {
 		c.detach(v)
 		c.fsck(v)
 	}
+	c.node.sh("! dmsetup table | grep multipath >&2")
 	c.follow(c.first, "migrate", 2)
 }
