@@ -185,6 +185,8 @@ func (c *copies) thereAndBack(trips int) {
 		c.storage.call("csi.v1.Controller/CreateSnapshot", fmt.Sprintf(`{"source_volume_id":%q,"name":"s"}`, v.id))
 		clone := c.restore(v, size)
 		c.ask("start", clone.path)
+		withoutClone := c.identity
+		c.identity = c.mountsAndDisks()
 		if i == 0 {
 			c.follow(c.first, "migrate", 0)
 			c.hasMoved()
@@ -195,6 +197,7 @@ func (c *copies) thereAndBack(trips int) {
 		c.continues(clone)
 		clone.on = c.storage
 		c.finish(clone)
+		c.identity = withoutClone
 		c.storage.sh("tarn snapshots --json | grep -F " + quote(`"`+v.id+`@s"`))
 		c.storage.call("csi.v1.Controller/DeleteSnapshot", fmt.Sprintf(`{"snapshot_id":"%s@s"}`, v.id))
 		c.storage.sh("! zfs list -t all | grep -E 'restored|@s |deleted' >&2")
