@@ -338,3 +338,23 @@ func TestWayBackKeepsTheSnapshotOfAnIdleVolume(t *testing.T) {
 	b.sync()
 	a.wantDiverged("share")
 }
+
+func TestLateHandoverDoesNotActivateAHalfPromotedCopy(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.losePowerAt(0, func() { b.isFiltered.Store(!a.serves()) })
+	wantError(t, a.migrate(t.Context(), time.Hour), "this copy is demoted")
+	a.reboot()
+	b.isFiltered.Store(false)
+	wantError(t, b.pool.Promote(t.Context()), "is handing pool tank over")
+
+	a.isFiltered.Store(true)
+	b.losePowerAt(0, func() {
+		_, isRenewed := b.fake().Peek(b.child("share")).Own(volume.PropGeneration)
+		b.isOff.Store(isRenewed)
+	})
+	wantError(t, b.pool.Promote(t.Context()), "lost power")
+	b.reboot()
+	wantError(t, a.migrate(t.Context(), time.Hour), "does not have the final round")
+	b.must(b.pool.Promote(t.Context()))
+}
