@@ -32,7 +32,7 @@ func TestMissingFrom(t *testing.T) {
 		volumes:           `{"metadata":{"continue":"a&b"},"items":[` + claim("tarn", "tank/same") + "," + claim("tarn", "tank/new") + `]}`,
 		volumes + "a%26b": `{"items":[` + claim("tarn", "tank/grown") + "," + claim("tarn", "tank2/x") + "," + claim("other", "tank/y") + `]}`,
 	}
-	want := []string{"claim shop/new is missing", "claim shop/grown has 1 GiB instead of 2 GiB"}
+	want := []string{"claim shop/new is missing", "claim shop/grown has 1Gi instead of 2Gi"}
 	for range 2 {
 		got, err := MissingFrom(t.Context(), api, "tarn", "tank", map[string]int64{"tank/same": 2 << 30, "tank/grown": 1 << 30}, []string{"tank/same@old"})
 		if err != nil || !slices.Equal(got, want) {
