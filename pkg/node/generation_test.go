@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
@@ -40,7 +41,7 @@ func TestPromotionEndsOnlyOlderStages(t *testing.T) {
 		must(t, e.stage(v.stageRequest()))
 		must(t, e.s.Staged().SeverOutdated(t.Context()))
 		must(t, e.publish(v.publishRequest(target)))
-		if isDisk := v.lun != nil; disks.calls > 1 || isDisk != (disks.calls == 1) {
+		if isISCSI := strings.HasPrefix(v.key, "iqn."); disks.calls > 1 || isISCSI != (disks.calls == 1) {
 			t.Errorf("the volume was severed %d times", disks.calls)
 		}
 	})
