@@ -85,6 +85,8 @@ func HostDevice(path string) (_ Device, err error) {
 	return Device{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev), SizeBytes: int64(size), handle: descriptor(fd)}, nil
 }
 
+var errStaleLink = errors.New("the link still points to another zvol")
+
 // checkZvol verifies that fd refers to the expected zvol. name is the zvol's path relative to
 // /dev/zvol. In such paths, udev replaces spaces with plus signs.
 func checkZvol(fd int, name string) error {
@@ -93,7 +95,7 @@ func checkZvol(fd int, name string) error {
 		return fmt.Errorf("not a zvol: %w", err)
 	}
 	if zvol := unix.ByteSliceToString(buf[:]); strings.ReplaceAll(zvol, " ", "+") != name {
-		return errors.New("the link still points to another zvol")
+		return errStaleLink
 	}
 	return nil
 }
@@ -176,8 +178,13 @@ func (e *Exporter) withDevice(ctx context.Context, path string, sizeBytes int64,
 		is, err := served()
 		return is || err != nil
 	})
+	relinkAfter := e.triggerAfter
 	err = poll(waiting, func() error {
 		d, err := e.openInTurn(waiting, path, wasServed)
+		if since := time.Since(began); errors.Is(err, errStaleLink) && since > relinkAfter && e.udevIdle() {
+			relinkAfter = 2 * since
+			recreateErr = errors.Join(recreateErr, relink(waiting, path))
+		}
 		if errors.Is(err, fs.ErrNotExist) {
 			recreateErr = errors.Join(recreateErr, recoverDevice(waiting, time.Since(began)))
 		}

@@ -99,6 +99,24 @@ func TestGuestC13LinkIsNotMade(t *testing.T) {
 	i.remove(t, v)
 }
 
+// udev has missed a rename, so the link points to another zvol.
+func TestGuestStaleLinkIsCorrected(t *testing.T) {
+	h := guestHost(t)
+	i := h.instance(t, "fresh")
+	v, other := grants(h.volume(t, 1), chapA), h.zvol(t)
+	i.waitDevice(t, v.Source)
+	i.waitDevice(t, other)
+	sh(t, "udevadm", "settle", "--timeout=60")
+	wrong, err := os.Readlink(other)
+	must(t, err)
+	must(t, os.Remove(v.Source), os.Symlink(wrong, v.Source))
+	if _, err := HostDevice(v.Source); !errors.Is(err, errStaleLink) {
+		t.Fatalf("the link is not stale: %v", err)
+	}
+	i.ensure(t, v)
+	i.remove(t, v)
+}
+
 func TestGuestHostDevice(t *testing.T) {
 	h := guestHost(t)
 	i := h.instance(t, "fresh")

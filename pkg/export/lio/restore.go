@@ -35,9 +35,28 @@ func (r DeviceRestorer) Restore(ctx context.Context, link string) error {
 	}
 	if len(users) > 0 {
 		return errors.Join(fmt.Errorf("%s is in use by %s", device, strings.Join(users, ", ")),
-			triggerUevent(filepath.Join("/sys/block", filepath.Base(device), "uevent")))
+			announce(device))
 	}
 	return r.Recreate(ctx, link)
+}
+
+// relink makes udev correct a link that points to another zvol. udev can miss the rename of
+// an encrypted zvol. The link then stays with the zvol that had the name before.
+func relink(ctx context.Context, link string) error {
+	wrong, err := filepath.EvalSymlinks(link)
+	if err != nil {
+		return err
+	}
+	right, err := findZvol(ctx, strings.TrimPrefix(link, zvolDir))
+	if right != "" {
+		err = announce(right)
+	}
+	return errors.Join(err, announce(wrong))
+}
+
+// announce makes udev read the name of a zvol again.
+func announce(device string) error {
+	return triggerUevent(filepath.Join("/sys/block", filepath.Base(device), "uevent"))
 }
 
 // findZvol returns the device node of a zvol without relying on udev, or "" if the
