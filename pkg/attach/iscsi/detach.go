@@ -71,6 +71,11 @@ func (a *Attacher) closeSession(ctx context.Context, s session) error {
 
 // removeMaps flushes and removes the multipath maps that contain the session's disks.
 func (a *Attacher) removeMaps(ctx context.Context, s session) error {
+	return a.forEachMap(s, func(m multipath) error { return a.flushMap(ctx, m) })
+}
+
+// forEachMap calls fn for the multipath map of each disk of a session, and stops at the first error.
+func (a *Attacher) forEachMap(s session, fn func(multipath) error) error {
 	disks, err := s.disks()
 	if err != nil {
 		return err
@@ -78,7 +83,7 @@ func (a *Attacher) removeMaps(ctx context.Context, s session) error {
 	for _, d := range disks {
 		m, ok, err := a.multipathOf(d.name)
 		if err == nil && ok {
-			err = a.flushMap(ctx, m)
+			err = fn(m)
 		}
 		if err != nil {
 			return err

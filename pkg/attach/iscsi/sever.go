@@ -25,20 +25,10 @@ func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 
 // stopQueueing makes the multipath maps of a session fail their I/O once the session has ended.
 func (a *Attacher) stopQueueing(ctx context.Context, s session) error {
-	disks, err := s.disks()
-	if err != nil {
+	return a.forEachMap(s, func(m multipath) error {
+		_, err := a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{"disablequeueing", "map", m.name}})
 		return err
-	}
-	for _, d := range disks {
-		m, ok, err := a.multipathOf(d.name)
-		if err == nil && ok {
-			_, err = a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{"disablequeueing", "map", m.name}})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	})
 }
 
 // removeEmptyMap removes the multipath map that has outlived the sessions of a target. Its WWID has the
