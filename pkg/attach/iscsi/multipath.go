@@ -201,7 +201,12 @@ func (a *Attacher) flushMap(ctx context.Context, m multipath) error {
 
 // resizeMap resizes a multipath map to match the disks in the map.
 func (a *Attacher) resizeMap(ctx context.Context, m multipath) error {
-	out, err := a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{"resize", "map", m.name}})
+	return a.changeMap(ctx, m, "resize", "resize")
+}
+
+// changeMap runs a multipathd command on a map. purpose describes the command in errors.
+func (a *Attacher) changeMap(ctx context.Context, m multipath, command, purpose string) error {
+	out, err := a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{command, "map", m.name}})
 	if isContextError(err) {
 		return err
 	}
@@ -209,9 +214,9 @@ func (a *Attacher) resizeMap(ctx context.Context, m multipath) error {
 	// after a failure.
 	switch answer := strings.TrimSpace(string(out)); {
 	case err != nil:
-		return fault.New(fault.Unavailable, "cannot resize multipath map %s: %s: %w", m.name, answer, err)
+		return fault.New(fault.Unavailable, "cannot %s multipath map %s: %s: %w", purpose, m.name, answer, err)
 	case strings.Contains(answer, "fail"):
-		return fault.New(fault.Unavailable, "cannot resize multipath map %s: multipathd answered %q", m.name, answer)
+		return fault.New(fault.Unavailable, "cannot %s multipath map %s: multipathd answered %q", purpose, m.name, answer)
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -26,8 +25,7 @@ func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 // stopQueueing makes the multipath maps of a session fail their I/O once the session has ended.
 func (a *Attacher) stopQueueing(ctx context.Context, s session) error {
 	return a.forEachMap(s, func(m multipath) error {
-		_, err := a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{"disablequeueing", "map", m.name}})
-		return err
+		return a.changeMap(ctx, m, "disablequeueing", "stop the queueing of")
 	})
 }
 
