@@ -134,6 +134,28 @@ func TestStandbyCanBePromotedAfterAPowerLossAtEachStep(t *testing.T) {
 	})
 }
 
+// A volume must not stay on the standby without its snapshots.
+func TestRemovalSurvivesAPowerLossAtEachStep(t *testing.T) {
+	t.Parallel()
+	for n, wasHit := int64(1), true; wasHit; n++ {
+		a, b := newFakeHosts(t)
+		a.create("disk")
+		a.create("share")
+		a.sync()
+		before := len(b.tree())
+		a.remove("share")
+		b.losePowerAt(n, func() {})
+		err := a.pool.Sync(t.Context())
+		if wasHit = b.reboot(); !wasHit {
+			a.must(err)
+		}
+		b.wantUsable()
+		if a.sync(); len(b.tree()) != before-1 {
+			t.Errorf("a dataset is left after a power loss at command %d", n)
+		}
+	}
+}
+
 // change applies a random change, and ignores those that ZFS would refuse.
 func (h *host) change(random *rand.Rand) {
 	names := []string{"disk", "share", "clone", "secret"}

@@ -198,19 +198,9 @@ func (h *host) wantData(name, want string) {
 // wantUsable expects that a standby can read and unlock all its volumes.
 func (h *host) wantUsable() {
 	h.t.Helper()
-	c, err := h.pool.Verify(h.t.Context())
-	if faults := slices.DeleteFunc(c.Faults, h.isInterruptedRemoval); err != nil || len(faults) > 0 {
-		h.t.Fatalf("the standby is not usable: %v %q", err, faults)
+	if c, err := h.pool.Verify(h.t.Context()); err != nil || len(c.Faults) > 0 {
+		h.t.Fatalf("the standby is not usable: %v %q", err, c.Faults)
 	}
-}
-
-// isInterruptedRemoval reports whether a fault is about the rest of a volume that the primary has destroyed.
-func (h *host) isInterruptedRemoval(text string) bool {
-	name, _, ok := strings.Cut(text, ": no round has copied it")
-	return ok && slices.ContainsFunc(h.tree().Volumes(), func(own *manifest.Entry) bool {
-		return own.Path == name &&
-			!slices.ContainsFunc(h.other.tree().Volumes(), func(e *manifest.Entry) bool { return e.UUID() == own.UUID() })
-	})
 }
 
 // wantDiverged expects the data of the kept datasets, in sorted order.

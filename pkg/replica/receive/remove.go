@@ -73,15 +73,29 @@ func (c Copy) retire(ctx context.Context, l listing, e *manifest.Entry) error {
 	return c.ZFS.Rename(ctx, e.Name, c.child(prefix+manifest.GUID(e.Dataset)))
 }
 
+// destroy renames a volume first, so that a crash cannot leave a volume without its snapshots. A full pool
+// refuses the rename, but must still get its space back.
 func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
-	err := c.destroySnapshots(ctx, e.Snapshots)
+	name, snapshots := e.Name, slices.Clone(e.Snapshots)
+	if e.IsVolume() {
+		obsolete := c.child(obsoletePrefix + manifest.GUID(e.Dataset))
+		if err := c.ZFS.Rename(ctx, name, obsolete); err == nil {
+			name = obsolete
+		} else if !errors.Is(err, zfs.ErrNoSpace) {
+			return err
+		}
+	}
+	for i, s := range snapshots {
+		snapshots[i].Name = name + strings.TrimPrefix(s.Name, e.Name)
+	}
+	err := c.destroySnapshots(ctx, snapshots)
 	if err != nil {
 		return err
 	}
 	wait, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err = c.ZFS.Destroy(ctx, e.Name); !errors.Is(err, zfs.ErrBusy) {
+		if err = c.ZFS.Destroy(ctx, name); !errors.Is(err, zfs.ErrBusy) {
 			break
 		}
 	}

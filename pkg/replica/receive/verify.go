@@ -44,7 +44,7 @@ func (c Copy) readData(ctx context.Context, e *manifest.Entry) error {
 		return r.Err
 	}
 	if len(e.Snapshots) == 0 {
-		return errors.New("no round has copied it, or its removal was interrupted: run `tarn pool sync` on the primary")
+		return errors.New("no round has copied it")
 	}
 	spec := zfs.SendSpec{Snapshot: e.Snapshots[len(e.Snapshots)-1].Name, IsRaw: e.Encryption() != ""}
 	return c.ZFS.Send(ctx, spec, func(stream io.Reader) error {
