@@ -16,8 +16,8 @@ func certCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cert [ADDRESS...]",
 		Short: "Create the certificates with which nodes follow a pool to another host",
-		Long: `Create a certificate authority, a certificate for the storage hosts, and a
-certificate for the nodes. Run the command on one machine and copy the results.
+		Long: `Create a certificate authority, and certificates for the storage hosts, the nodes
+and the routers. Run the command on one machine and copy the results.
 
 The command is safe to repeat. It keeps existing certificates, and renews those
 that expire within a year.
@@ -38,8 +38,8 @@ so that such a program can verify the host.`,
 		if err := certs.Create(*dir, args); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(c.OutOrStdout(), "copy to each storage host: %s\ncopy to each node:         %s\nkeep secret, for renewals: %s\n",
-			filepath.Join(*dir, certs.HostDir), filepath.Join(*dir, certs.NodeDir), filepath.Join(*dir, certs.AuthorityFile))
+		_, err := fmt.Fprintf(c.OutOrStdout(), "copy to each storage host: %s\ncopy to each node:         %s\nkeep secret, for renewals: %s\nkeep secret, for a router: %s\n",
+			filepath.Join(*dir, certs.HostDir), filepath.Join(*dir, certs.NodeDir), filepath.Join(*dir, certs.AuthorityFile), filepath.Join(*dir, certs.RouterDir))
 		return err
 	}
 	return c

@@ -18,8 +18,8 @@ import (
 // AdminSocket returns the path of the socket on which the configured controller accepts calls
 // from commands. The path includes HostRoot, so use it before EnterHostRoot.
 func AdminSocket(c config.Config) (string, error) {
-	if c.Mode == config.Node {
-		return "", nodeModeError()
+	if !c.HasPools() {
+		return "", noPoolsError(c)
 	}
 	path, err := adminSocketOnHost(c)
 	return filepath.Join(c.HostRoot, path), err

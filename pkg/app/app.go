@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -26,6 +27,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
 )
 
 // drainTimeout is how long shutdown waits for running calls.
@@ -63,6 +65,10 @@ type daemon struct {
 	// volumes and node are nil if the mode lacks their service.
 	volumes *controller.Service
 	node    *csi.Node
+	// hosts is nil unless this process is a router.
+	hosts *hosts.Set
+	// servers answer CSI calls.
+	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
 	cluster *cluster
 	// mayServe is closed when the controller may open its pools.
@@ -124,12 +130,17 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		identity: &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
-	if c.Mode != config.Node {
+	if c.Mode == config.Router {
+		if err := d.startRouter(background); err != nil {
+			return err
+		}
+	}
+	if c.HasPools() {
 		if err := d.startController(background); err != nil {
 			return err
 		}
 	}
-	if c.Mode != config.Controller {
+	if c.HasNode() {
 		if err := d.startNode(background); err != nil {
 			return err
 		}
@@ -232,6 +243,9 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	if err := d.listenForRouters(); err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer
@@ -264,7 +278,8 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		})
 		log.WithField("address", httpListener.Addr().String()).Info("listening for metrics, health and status page requests")
 	}
-	server := grpc.NewServer(append(limit.SocketOptions(), d.tracer.Server(), grpc.ChainUnaryInterceptor(mon.metrics.Unary, d.tracer.Unary, csi.Interceptor(log, c.OperationTimeout)))...)
+	server := grpc.NewServer(append(limit.SocketOptions(), d.callOptions()...)...)
+	d.servers = append(d.servers, server)
 	csi.Register(server, d.identity, ctrl, d.node)
 	mon.metrics.InitCalls(server.GetServiceInfo())
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": Version}).Info("serving")
@@ -273,13 +288,27 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	go func() { served <- server.Serve(listener) }()
 	select {
 	case err = <-served:
+		d.stopServers()
 	case <-ctx.Done():
 		log.Info("shutting down")
-		stopServer(server)
+		d.stopServers()
 		err = <-served
 	}
 	d.stop()
 	return errors.Join(err, d.work.Wait())
+}
+
+// callOptions returns the options of a server for CSI calls.
+func (d *daemon) callOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{d.tracer.Server(), grpc.ChainUnaryInterceptor(d.mon.metrics.Unary, d.tracer.Unary, csi.Interceptor(d.log, d.cfg.OperationTimeout))}
+}
+
+func (d *daemon) stopServers() {
+	var all sync.WaitGroup
+	for _, server := range d.servers {
+		all.Go(func() { stopServer(server) })
+	}
+	all.Wait()
 }
 
 // stopServer stops the server gracefully, or by force after drainTimeout.

@@ -12,12 +12,15 @@ import (
 // because the files are mounted in the container.
 func openCerts(c config.Config, log logrus.FieldLogger) (*certs.Source, error) {
 	serves := c.HasMovablePools()
-	if !serves && len(c.Directory.Servers) == 0 {
+	if !serves && c.Mode != config.Router && len(c.Directory.Servers) == 0 {
 		return nil, nil
 	}
 	files, err := certs.Open(c.Directory.CertDir, log)
 	if err == nil && serves {
 		err = files.CheckServer()
+	}
+	if err == nil && c.Mode == config.Router {
+		err = files.CheckRouter()
 	}
 	return files, err
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -111,7 +112,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 	d.reports = d.volumes.Mover().Reports(ctx)
 	for i, r := range d.reports {
 		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
-		d.reports[i].IsLeaving = d.leaving[r.Pool] > 0
+		d.reports[i].IsLeaving, d.reports[i].RouterPort = d.leaving[r.Pool] > 0, d.config.Routing.Port
 	}
 	return d.server.Publish(d.reports)
 }
@@ -134,9 +135,14 @@ func (d *hostDirectory) answer() directory.Answer {
 	return directory.Answer{Reports: d.reports, Subscribers: d.server.Subscribers()}
 }
 
+// followers returns the subscribers other than routers. A router carries no I/O, so a move does not wait for it.
+func (d *hostDirectory) followers() []directory.Subscriber {
+	return slices.DeleteFunc(d.server.Subscribers(), func(s directory.Subscriber) bool { return strings.HasPrefix(s.Node, directory.RouterPrefix) })
+}
+
 // Missing implements controller.Followers.
 func (d *hostDirectory) Missing(nodes []string) []string {
-	return unsubscribed(d.server.Subscribers(), nodes)
+	return unsubscribed(d.followers(), nodes)
 }
 
 // Await implements controller.Followers.
@@ -146,7 +152,7 @@ func (d *hostDirectory) Await(ctx context.Context, pools, nodes []string) error 
 	}
 	var late []string
 	op.Every(ctx, ackInterval, func() bool {
-		late = laggards(d.server.Subscribers(), pools, nodes)
+		late = laggards(d.followers(), pools, nodes)
 		return len(late) > 0
 	})
 	if len(late) > 0 {
@@ -157,7 +163,7 @@ func (d *hostDirectory) Await(ctx context.Context, pools, nodes []string) error 
 
 // Subscribers implements served.Directory.
 func (d *hostDirectory) Subscribers() (nodes []string) {
-	for _, s := range d.server.Subscribers() {
+	for _, s := range d.followers() {
 		nodes = append(nodes, s.Node)
 	}
 	return nodes
@@ -177,7 +183,7 @@ func (d *hostDirectory) Objections(ctx context.Context, pool string, nodes []str
 	}
 	began := time.Now()
 	op.Every(ctx, ackInterval, func() bool {
-		subscribers := d.server.Subscribers()
+		subscribers := d.followers()
 		list = laggards(subscribers, []string{pool}, nodes)
 		isUndecided := func(s directory.Subscriber) bool { return slices.Contains(s.Pending, pool) && s.Error == "" }
 		return slices.ContainsFunc(subscribers, isUndecided) || len(list) > 0 && time.Since(began) < reconnectTime

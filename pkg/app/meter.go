@@ -20,8 +20,8 @@ import (
 // OpenMeter chroots into the host's root directory and returns a meter for a command. The meter
 // lists the pools through the ZFS module until ctx ends, so it normally starts no process.
 func OpenMeter(ctx context.Context, c config.Config, log logrus.FieldLogger) (*meter.Meter, error) {
-	if c.Mode == config.Node {
-		return nil, nodeModeError()
+	if !c.HasPools() {
+		return nil, noPoolsError(c)
 	}
 	if err := EnterHostRoot(c.HostRoot); err != nil {
 		return nil, err

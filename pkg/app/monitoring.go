@@ -30,7 +30,7 @@ func newMonitor(c config.Config, log logrus.FieldLogger) *monitor {
 		Driver: c.DriverName, Version: Version, Mode: c.Mode, Metrics: o.metrics.Handler(),
 		Operations: map[string]func() []op.Running{}, Stuck: o.checkLoops, Log: log,
 	}
-	if c.Mode != config.Controller {
+	if c.HasNode() {
 		o.sources.Node = c.NodeName
 	}
 	return o

@@ -27,8 +27,8 @@ type Passive struct {
 
 // OpenPassive chroots into the host's root directory and returns a passive controller.
 func OpenPassive(c config.Config, log logrus.FieldLogger) (*Passive, error) {
-	if c.Mode == config.Node {
-		return nil, nodeModeError()
+	if !c.HasPools() {
+		return nil, noPoolsError(c)
 	}
 	if err := EnterHostRoot(c.HostRoot); err != nil {
 		return nil, err
@@ -75,6 +75,6 @@ func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, wha
 	return c.FSType, c.Description, err
 }
 
-func nodeModeError() error {
-	return fault.New(fault.Invalid, "this command is not available in node mode: run this command on the storage host")
+func noPoolsError(c config.Config) error {
+	return fault.New(fault.Invalid, "this command is not available in %s mode: run this command on the storage host", c.Mode)
 }

@@ -34,7 +34,7 @@ type Standby struct {
 
 // ReplicationSocket is like AdminSocket, but refuses a configuration without replication.
 func ReplicationSocket(c config.Config) (string, error) {
-	if c.Mode != config.Node && !c.Replicates() {
+	if c.HasPools() && !c.Replicates() {
 		return "", fault.New(fault.Precondition, "replication is off: list the storage hosts in replication.hosts on each of them, and restart Tarn")
 	}
 	return AdminSocket(c)

@@ -32,8 +32,8 @@ func handleFind(commands *admin.Server, volumes *controller.Service) {
 //
 // The error is fault.NotFound if the volume does not exist or is not published to the node.
 func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, name, node string) (string, error) {
-	if c.Mode == config.Node {
-		return "", nodeModeError()
+	if !c.HasPools() {
+		return "", noPoolsError(c)
 	}
 	p, err := openPublisher(ctx, c, log)
 	if err != nil {

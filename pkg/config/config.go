@@ -32,14 +32,22 @@ const (
 	All        = "all"
 	Controller = "controller"
 	Node       = "node"
+	// Router forwards the controller's calls to several storage hosts.
+	Router = "router"
 )
+
+// HasPools reports whether this process is the controller of a storage host.
+func (c Config) HasPools() bool { return c.Mode != Node && c.Mode != Router }
+
+// HasNode reports whether this process runs the node service.
+func (c Config) HasNode() bool { return c.Mode != Controller && c.Mode != Router }
 
 // Config holds all settings. The zero value is invalid: start from Default and call
 // Complete.
 type Config struct {
 	// Endpoint is the socket: unix:///path or a plain path.
 	Endpoint string `yaml:"endpoint"`
-	// Mode is all, controller or node.
+	// Mode is all, controller, node or router.
 	Mode       string   `yaml:"mode"`
 	DriverName string   `yaml:"driverName"`
 	Protocols  []string `yaml:"protocols"`
@@ -75,6 +83,8 @@ type Config struct {
 	Directory Directory `yaml:"directory"`
 	// Replication copies pools to other storage hosts.
 	Replication Replication `yaml:"replication"`
+	// Routing puts several storage hosts behind one driver.
+	Routing Routing `yaml:"router"`
 
 	// IQNPrefix and Instance form the start of every iSCSI name. They must be the same on the
 	// storage host and the nodes.
@@ -192,8 +202,8 @@ const maxParent = 80
 // configuration. An error includes the invalid setting, its value and the allowed values.
 func (c *Config) Complete() error {
 	c.warnOfMistakes()
-	if !slices.Contains([]string{All, Controller, Node}, c.Mode) {
-		return invalidSetting("mode", c.Mode, "all, controller or node")
+	if !slices.Contains([]string{All, Controller, Node, Router}, c.Mode) {
+		return invalidSetting("mode", c.Mode, "all, controller, node or router")
 	}
 	// csi.v0 requires a letter at both ends, and Kubernetes requires lower case.
 	if len(c.DriverName) > 63 || !domain.MatchString(c.DriverName) || !letterAtEnds.MatchString(c.DriverName) {
@@ -291,6 +301,9 @@ func (c *Config) Complete() error {
 	if err := c.completeReplication(); err != nil {
 		return err
 	}
+	if err := c.checkRouting(); err != nil {
+		return err
+	}
 	return c.completeNode()
 }
 
@@ -340,7 +353,7 @@ func (c *Config) completeHTTP() error {
 const addressAdvice = "write an address such as 192.0.2.10 or 2001:db8::10, without a port or prefix length"
 
 func (c *Config) completeNode() error {
-	if c.Mode == Controller {
+	if !c.HasNode() {
 		return nil
 	}
 	if c.NodeName == "" {

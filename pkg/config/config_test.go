@@ -106,7 +106,7 @@ func TestErrorsNameSettingAndAllowedValues(t *testing.T) {
 		change func(*Config)
 		parts  []string // expected in the error
 	}{
-		{func(c *Config) { c.Mode = "both" }, []string{"mode", "both", "all, controller or node"}},
+		{func(c *Config) { c.Mode = "both" }, []string{"mode", "both", "all, controller, node or router"}},
 		{func(c *Config) { c.DriverName = "tarn" }, []string{"driverName", `"tarn"`, "63"}},
 		{func(c *Config) { c.Protocols = nil }, []string{"protocols", "nfs, iscsi or both"}},
 		{func(c *Config) { c.Protocols = []string{"nfs", "smb"} }, []string{"protocols", `"smb"`, "nfs, iscsi or both"}},

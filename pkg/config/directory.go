@@ -102,15 +102,16 @@ func (c *Config) completeDirectory() error {
 	if host, ok := hostOf(d.Address); d.Address != "" && (!ok || host != "" && !isIP(host)) {
 		return invalidSetting("directory.address", d.Address, "a port such as 9806, an IP address of this host, or ADDRESS:PORT")
 	}
-	for _, server := range d.Servers {
-		if host, ok := hostOf(server); !ok || !isIP(host) && !isHostName(host) {
-			return invalidSetting("directory.servers", server, "the address or name of a storage host with an optional port, such as 192.0.2.10:9806")
-		}
+	if err := checkServers("directory.servers", d.Servers); err != nil {
+		return err
 	}
 	if d.CertDir == "" {
 		role := certs.HostDir
-		if c.Mode == Node {
+		switch c.Mode {
+		case Node:
 			role = certs.NodeDir
+		case Router:
+			role = certs.RouterDir
 		}
 		d.CertDir = filepath.Join(c.StateDir, "certs", role)
 	}
@@ -125,6 +126,15 @@ func (c *Config) completeDirectory() error {
 		return invalidSetting("directory.nfsNetwork6", d.NFSNetwork6, "an unused IPv6 network of at least 256 addresses, such as "+localNetworkLike(d.NFSNetwork6, defaultDirectory().NFSNetwork6, 128))
 	}
 	return checkOutage("directory.iscsiOutage", d.ISCSIOutage)
+}
+
+func checkServers(setting string, servers []string) error {
+	for _, server := range servers {
+		if host, ok := hostOf(server); !ok || !isIP(host) && !isHostName(host) {
+			return invalidSetting(setting, server, "the address or name of a storage host with an optional port, such as 192.0.2.10:9806")
+		}
+	}
+	return nil
 }
 
 // isLocalNetwork reports whether s is valid as NFSNetwork (bits is 32) or NFSNetwork6 (bits is

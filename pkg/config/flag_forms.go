@@ -17,7 +17,7 @@ func AcceptForms(set *pflag.FlagSet) {
 			return
 		}
 		switch f.Value.Type() {
-		case "bool", "int64", "duration":
+		case "bool", "int64", "uint16", "duration":
 			f.Value = &typedFlag{Value: f.Value, name: f.Name}
 		}
 	})

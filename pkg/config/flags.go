@@ -35,7 +35,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	v := &f.values
 	set.StringVar(&f.file, "config", "", "configuration file (default: "+DefaultFile+", unless --pool or --mode node is given)")
 	set.StringVar(&v.Endpoint, "endpoint", v.Endpoint, "CSI socket of the daemon; can also be set with $"+endpointVariable)
-	set.StringVar(&v.Mode, "mode", v.Mode, "CSI services to run: controller (on the storage host), node, or all for both")
+	set.StringVar(&v.Mode, "mode", v.Mode, "CSI services to run: controller (on the storage host), node, all for both, or router (for many storage hosts)")
 	set.StringVar(&v.DriverName, "driver-name", v.DriverName, "CSI driver name; also marks the owner of the parent datasets")
 	set.StringSliceVar(&v.Protocols, "protocols", v.Protocols, "protocols to enable: "+ProtocolChoices())
 	set.StringVar(&v.NodeName, "node-name", v.NodeName, "name of this node (default: the host name)")
@@ -55,7 +55,8 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringSliceVar(&f.kms, "kms", nil, "KMS v2 plugin for encrypted volumes, as NAME=ENDPOINT (such as local=unix:///run/tarn/kms.sock); repeatable")
 	set.StringVar(&v.Directory.Address, "directory-address", "", "PORT or ADDRESS:PORT on which the storage host tells nodes where its pools are, such as 9806 (default: disabled)")
 	set.StringSliceVar(&v.Directory.Servers, "directory-server", nil, "HOST or HOST:PORT of a storage host to ask where its pools are; repeat for each host that a pool can move to")
-	set.StringVar(&v.Directory.CertDir, "directory-cert-dir", "", "location of ca.crt, tls.crt and tls.key (default: certs/host or certs/node in the state directory)")
+	set.StringVar(&v.Directory.CertDir, "directory-cert-dir", "", "location of ca.crt, tls.crt and tls.key (default: certs/host, certs/node or certs/router in the state directory)")
+	set.Uint16Var(&v.Routing.Port, "router-port", 0, "port on which the storage host accepts the calls of routers, such as 9802 (default: disabled)")
 	set.StringVar(&v.IQNPrefix, "iqn-prefix", v.IQNPrefix, "prefix of iSCSI names (default: iqn.2026-01.DRIVER-NAME)")
 	set.StringVar(&v.Instance, "instance", v.Instance, "name that distinguishes this Tarn installation from others (default: tarn)")
 	set.StringVar(&v.MasterKeyFile, "master-key-file", v.MasterKeyFile, "file of the CHAP master key (default: master.key in the state directory)")
@@ -137,6 +138,7 @@ func (f *Flags) overlay(c *Config) error {
 		"directory-address":        func() { c.Directory.Address = v.Directory.Address },
 		"directory-server":         func() { c.Directory.Servers = v.Directory.Servers },
 		"directory-cert-dir":       func() { c.Directory.CertDir = v.Directory.CertDir },
+		"router-port":              func() { c.Routing.Port = v.Routing.Port },
 		"iqn-prefix":               func() { c.IQNPrefix = v.IQNPrefix },
 		"instance":                 func() { c.Instance = v.Instance },
 		"master-key-file":          func() { c.MasterKeyFile = v.MasterKeyFile },

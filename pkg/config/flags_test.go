@@ -46,6 +46,7 @@ var given = map[string]struct{ args, field string }{
 	"key-service-config-map": {"c", "KeyService.ConfigMap"}, "key-service-node-account": {"n", "KeyService.NodeAccount"},
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
 	"retired-pool":          {"old", "RetiredPools"},
+	"router-port":           {"9802", "Routing.Port"},
 	"log-level":             {"debug", "LogLevel"}, "log-format": {"json", "LogFormat"}, "address": {"192.0.2.10", "PortalHints"},
 }
 
@@ -85,6 +86,7 @@ controllerEndpoint: /run/other.sock
 ephemeral: {pool: fast, defaultBytes: 1048576, maxBytes: 1073741824, maxVolumes: 9}
 portalHints: [192.0.2.98]
 retiredPools: [file]
+router: {port: 3}
 `
 
 func TestEveryFlagWinsOverTheFile(t *testing.T) {

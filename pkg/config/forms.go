@@ -34,6 +34,7 @@ func (c *Config) normalize() {
 	}
 	c.Directory.normalize()
 	c.Replication.normalize()
+	c.Routing.normalize()
 	c.Protocols = NormalizeProtocols(c.Protocols)
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)

@@ -10,7 +10,14 @@ import (
 
 // HasMovablePools reports whether this process serves pools that can move to another host.
 // This is true for a controller that has a directory address.
-func (c Config) HasMovablePools() bool { return c.Mode != Node && c.Directory.Address != "" }
+func (c Config) HasMovablePools() bool { return c.HasPools() && c.Directory.Address != "" }
+
+// A router reads these keys of Identity.
+const (
+	IdentityDriver    = "driverName"
+	IdentityKMS       = "kms"
+	IdentityMasterKey = "master key"
+)
 
 // Identity returns the settings that must be equal on all hosts of a pool. No value is
 // secret.
@@ -21,14 +28,14 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 	}
 	sorted := func(list []string) string { return strings.Join(slices.Sorted(slices.Values(list)), ",") }
 	id := map[string]string{
-		"driverName": c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix,
-		"protocols": sorted(c.Protocols), "kms": sorted(kms), "parent": p.Parent, "chap": string(p.CHAP),
+		IdentityDriver: c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix,
+		"protocols": sorted(c.Protocols), IdentityKMS: sorted(kms), "parent": p.Parent, "chap": string(p.CHAP),
 	}
 	if c.Replicates() {
 		delete(id, "parent") // a copy can be in any ZFS pool
 	}
 	if p.CHAP == chap.Derived && master != nil {
-		id["master key"] = master.Fingerprint()
+		id[IdentityMasterKey] = master.Fingerprint()
 	}
 	return id
 }
@@ -36,6 +43,9 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 // DirectoryServers returns the addresses of the directories that commands query. If
 // directory.servers is empty, a storage host queries only its own directory.
 func (c Config) DirectoryServers() []string {
+	if c.Mode == Router {
+		return c.Routing.Servers()
+	}
 	host, port, err := net.SplitHostPort(c.Directory.Address)
 	if len(c.Directory.Servers) > 0 || c.Mode == Node || err != nil {
 		return c.Directory.Servers

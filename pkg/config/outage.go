@@ -16,7 +16,7 @@ func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	if len(c.Directory.Servers) > 0 {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
-	return outage, c.Mode != Controller && c.Serves(volume.ISCSI)
+	return outage, c.HasNode() && c.Serves(volume.ISCSI)
 }
 
 // HasShortISCSIOutage reports whether this node's iSCSI disks wait no longer than by default.

@@ -37,7 +37,7 @@ func (c *Config) checkRetiredPools() error {
 }
 
 func (c *Config) completePools() error {
-	if c.Mode != Node && len(c.Pools) == 0 {
+	if c.HasPools() && len(c.Pools) == 0 {
 		return fault.New(fault.Invalid, "no pool is configured: pass --config FILE, or --pool NAME=PARENT and --address")
 	}
 	for i := range c.Pools {

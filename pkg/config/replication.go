@@ -44,7 +44,7 @@ func (r *Replication) normalize() {
 }
 
 // Replicates reports whether this process sends or receives pools.
-func (c Config) Replicates() bool { return c.Mode != Node && len(c.Replication.Hosts) > 0 }
+func (c Config) Replicates() bool { return c.HasPools() && len(c.Replication.Hosts) > 0 }
 
 func (c *Config) completeReplication() error {
 	r := &c.Replication
@@ -57,7 +57,7 @@ func (c *Config) completeReplication() error {
 		}
 	}
 	for _, name := range r.Standby.Pools {
-		if c.Mode != Node && !slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.Name == name }) {
+		if c.HasPools() && !slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.Name == name }) {
 			return invalidSetting("replication.standby.pools", name, "the name of a configured pool")
 		}
 	}

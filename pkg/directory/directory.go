@@ -3,7 +3,10 @@
 // reports is called the host's directory.
 package directory
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Key identifies a pool and a protocol over which the pool is served.
 type Key struct {
@@ -54,6 +57,8 @@ type Report struct {
 	Host string `json:"host"`
 	// HostID is the ZFS hostid, which must differ between the hosts of the pool. It can be empty.
 	HostID string `json:"hostId,omitempty"`
+	// RouterPort is where the host accepts the calls of routers, or zero.
+	RouterPort uint16 `json:"routerPort,omitempty"`
 	// Identity holds the settings that must be equal on all hosts of the pool.
 	// Every subscriber can read the values, so they must not be secret.
 	Identity map[string]string `json:"identity,omitempty"`
@@ -67,6 +72,14 @@ type Lineage struct {
 	// GUIDs lists the ZFS pools that have been active.
 	GUIDs []string `json:"guids,omitempty"`
 }
+
+// Supersedes reports whether the lineage has a later generation of the pool in r.
+func (l Lineage) Supersedes(r Report) bool {
+	return l.Generation > r.Generation && slices.Contains(l.GUIDs, r.GUID)
+}
+
+// RouterPrefix starts the name under which a router subscribes. The name of a node has no slash.
+const RouterPrefix = "router/"
 
 // Subscriber describes one open stream of a directory server.
 type Subscriber struct {

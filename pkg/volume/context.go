@@ -9,3 +9,6 @@ const (
 	// ContextEphemeral is "true" for a volume that lives only as long as its pod.
 	ContextEphemeral = "csi.storage.k8s.io/ephemeral"
 )
+
+// ZoneKey is the topology key of zones, and the label of a Kubernetes Node that holds its zone.
+const ZoneKey = "topology.kubernetes.io/zone"

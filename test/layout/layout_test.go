@@ -25,6 +25,10 @@ var layers = [][]string{
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
 	{"pkg/app", "pkg/command/bugreport", "pkg/command/check", "pkg/command/hastatus"},
 
+	// The router.
+	{"pkg/router/hosts"},
+	{"pkg/router/link"},
+
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/ha/agent", "pkg/monitoring"},
 	{"pkg/ha", "pkg/ha/fence"},
@@ -61,7 +65,7 @@ var layers = [][]string{
 	{"pkg/kstat", "pkg/mount/diskio", "pkg/mount/kernel/child"},
 
 	// Shared types and helpers.
-	{"pkg/auth/certs"},
+	{"pkg/auth/certs", "pkg/auth/grpctls", "pkg/router/label"},
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
@@ -29,6 +30,9 @@ const (
 
 // ServerName is a DNS name that makes a server certificate valid for every storage host.
 const ServerName = "tarn-directory"
+
+// RouterName is the DNS name that marks the certificate of a router.
+const RouterName = "tarn-router"
 
 const maxFileBytes = 1 << 20
 
@@ -94,11 +98,16 @@ func (s *Source) Server() *tls.Config {
 }
 
 // HostServer is like Server, but accepts only the certificate of a storage host.
-func (s *Source) HostServer() *tls.Config {
+func (s *Source) HostServer() *tls.Config { return s.serverFor(checkServerUsage) }
+
+// RouterServer is like Server, but accepts only the certificate of a router.
+func (s *Source) RouterServer() *tls.Config { return s.serverFor(checkRouter) }
+
+func (s *Source) serverFor(checkRole func(*x509.Certificate) error) *tls.Config {
 	config := s.Server()
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(c tls.ConnectionState) error {
-		return errors.Join(verify(c), checkServerUsage(c.PeerCertificates[0]))
+		return errors.Join(verify(c), checkRole(c.PeerCertificates[0]))
 	}
 	return config
 }
@@ -127,6 +136,26 @@ func (s *Source) Client(server string) *tls.Config {
 func (s *Source) CheckServer() error {
 	if err := checkServerUsage(s.current().cert.Leaf); err != nil {
 		return fmt.Errorf("cannot serve with %s: %w", filepath.Join(s.dir.Name(), CertFile), err)
+	}
+	return nil
+}
+
+// CheckRouter returns an error if hosts would refuse the certificate for a router.
+func (s *Source) CheckRouter() error {
+	leaf := s.current().cert.Leaf
+	err := checkRouter(leaf)
+	if err == nil && time.Now().After(leaf.NotAfter) {
+		err = fmt.Errorf("the certificate expired on %s: renew it with `tarn cert`", leaf.NotAfter.Format(time.DateOnly))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot route with %s: %w", filepath.Join(s.dir.Name(), CertFile), err)
+	}
+	return nil
+}
+
+func checkRouter(leaf *x509.Certificate) error {
+	if !slices.Contains(leaf.DNSNames, RouterName) {
+		return fmt.Errorf("the certificate is not valid for a router, because it lacks the name %s: install the router certificate that `tarn cert` creates", RouterName)
 	}
 	return nil
 }

@@ -32,6 +32,8 @@ const (
 	HostDir = "host"
 	// NodeDir is the certificate directory for nodes, which are only clients.
 	NodeDir = "node"
+	// RouterDir is the certificate directory for routers, which may create and delete volumes on every host.
+	RouterDir = "router"
 )
 
 const (
@@ -43,7 +45,7 @@ const (
 	clockSkew = 24 * time.Hour
 )
 
-// Create makes a CA and the certificates for storage hosts and nodes in dir. The host
+// Create makes a CA and the certificates for storage hosts, nodes and routers in dir. The host
 // certificate names ServerName and the given addresses or DNS names.
 //
 // Create never replaces the CA, or a certificate from another CA. It replaces a certificate
@@ -65,7 +67,10 @@ func Create(dir string, addresses []string) error {
 	if err := ensureLeaf(filepath.Join(dir, HostDir), ca, names, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth); err != nil {
 		return err
 	}
-	return ensureLeaf(filepath.Join(dir, NodeDir), ca, nil, x509.ExtKeyUsageClientAuth)
+	if err := ensureLeaf(filepath.Join(dir, NodeDir), ca, nil, x509.ExtKeyUsageClientAuth); err != nil {
+		return err
+	}
+	return ensureLeaf(filepath.Join(dir, RouterDir), ca, []string{RouterName}, x509.ExtKeyUsageClientAuth)
 }
 
 func ensureAuthority(dir string) (*tls.Certificate, error) {
@@ -83,7 +88,7 @@ func ensureAuthority(dir string) (*tls.Certificate, error) {
 }
 
 func createAuthority(dir string) error {
-	for _, role := range []string{HostDir, NodeDir} {
+	for _, role := range []string{HostDir, NodeDir, RouterDir} {
 		if _, err := os.Lstat(filepath.Join(dir, role, CertFile)); err == nil {
 			return fmt.Errorf("%s already has a certificate: run the command on the machine that has %s, or choose an empty directory", filepath.Join(dir, role), AuthorityFile)
 		}

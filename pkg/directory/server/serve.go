@@ -14,12 +14,12 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
 )
@@ -56,7 +56,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 		grpc.WaitForHandlers(true),
 	}
 	if config != nil {
-		options = append(options, grpc.Creds(checkedTLS{credentials.NewTLS(config), config.VerifyConnection, &s.warnings}))
+		options = append(options, grpc.Creds(grpctls.Server("the directory", config, s.warnings.print)))
 	}
 	server := grpc.NewServer(options...)
 	for _, version := range []string{"v2", "v3"} {

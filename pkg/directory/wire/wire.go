@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -57,6 +58,9 @@ func Encode(r directory.Report) (*endpoint.ClusterLoadAssignment, error) {
 	}
 	if len(r.GUIDs) > 0 {
 		maps.Copy(fields, map[string]any{"generation": r.Generation, "term": r.Term, "guids": strings.Join(r.GUIDs, " "), "successor": r.Successor})
+	}
+	if r.RouterPort != 0 {
+		fields["routerPort"] = r.RouterPort
 	}
 	if r.IsLeaving {
 		fields["leaving"] = true
@@ -140,6 +144,9 @@ func decodeMetadata(fields map[string]*structpb.Value) directory.Report {
 		Import: fields["import"].GetStringValue(),
 		Host:   fields["host"].GetStringValue(),
 		HostID: fields["hostid"].GetStringValue(),
+	}
+	if port := count(fields["routerPort"]); port <= math.MaxUint16 {
+		r.RouterPort = uint16(port)
 	}
 	r.IsLeaving = fields["leaving"].GetBoolValue()
 	if guids := strings.Fields(fields["guids"].GetStringValue()); len(guids) > 0 {

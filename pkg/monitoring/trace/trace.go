@@ -76,6 +76,14 @@ func (t *Tracer) Server() grpc.ServerOption {
 		otelgrpc.WithFilter(func(info *stats.RPCTagInfo) bool { return path.Base(info.FullMethodName) != "Probe" })))
 }
 
+// Client returns an option that continues the trace of a call on the host to which a router forwards it.
+func (t *Tracer) Client() grpc.DialOption {
+	if t == nil {
+		return grpc.EmptyDialOption{}
+	}
+	return grpc.WithStatsHandler(otelgrpc.NewClientHandler(otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{})))
+}
+
 // Unary is an interceptor that adds the request's volume, snapshot and node IDs to the span.
 func (t *Tracer) Unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	span := trace.SpanFromContext(ctx)

@@ -10,11 +10,6 @@ import (
 // This file lets a pin pass to a copy of its pool. A migration names a copy that has every write, so
 // mounted volumes continue. A promotion activates an older copy, so mounted volumes must fail.
 
-// supersedes reports whether a lineage has a later generation of the pool in r.
-func supersedes(l directory.Lineage, r directory.Report) bool {
-	return l.Generation > r.Generation && slices.Contains(l.GUIDs, r.GUID)
-}
-
 // withoutSuperseded returns the answers, with each pool of an earlier generation reported as exported.
 func (t *Table) withoutSuperseded(answers []directory.Answer) []directory.Answer {
 	known := map[string][]directory.Lineage{}
@@ -30,7 +25,7 @@ func (t *Table) withoutSuperseded(answers []directory.Answer) []directory.Answer
 	for i, a := range answers {
 		answers[i].Reports = slices.Clone(a.Reports)
 		for j, r := range a.Reports {
-			if slices.ContainsFunc(known[r.Pool], func(l directory.Lineage) bool { return supersedes(l, r) }) {
+			if slices.ContainsFunc(known[r.Pool], func(l directory.Lineage) bool { return l.Supersedes(r) }) {
 				answers[i].Reports[j] = directory.Report{Key: r.Key, State: directory.Exported, Host: r.Host, Addresses: r.Addresses}
 			}
 		}
@@ -53,7 +48,7 @@ func (p pin) advance(reports []hostReport) pin {
 		p.Lineage = &directory.Lineage{Generation: reports[i].Generation, GUIDs: reports[i].GUIDs}
 	}
 	for _, r := range reports {
-		isPromoted := supersedes(r.Lineage, directory.Report{GUID: p.GUID, Lineage: p.lineage()})
+		isPromoted := r.Supersedes(directory.Report{GUID: p.GUID, Lineage: p.lineage()})
 		if isPromoted {
 			p = pin{GUID: r.GUID, Addresses: hostsOf(r.Addresses), Server: r.server, Lineage: &r.Lineage, MinGeneration: r.Generation}
 		}

@@ -1,4 +1,5 @@
-package server
+// Package grpctls adapts a TLS configuration to a gRPC server whose connections last long.
+package grpctls
 
 import (
 	"context"
@@ -18,13 +19,18 @@ import (
 // recheckInterval is the time between two checks of a connected client's certificate.
 const recheckInterval = time.Minute
 
-// checkedTLS logs failed handshakes, which gRPC would hide. It also closes a connection whose
-// certificate is no longer trusted, because a stream can last for months.
+// Server returns credentials that pass failed handshakes to warn, because gRPC would hide them. They also
+// close a connection whose certificate is no longer trusted. name is the subject of the messages.
+func Server(name string, config *tls.Config, warn func(message string, fields logrus.Fields)) credentials.TransportCredentials {
+	return checkedTLS{credentials.NewTLS(config), config.VerifyConnection, name, warn}
+}
+
 type checkedTLS struct {
 	credentials.TransportCredentials
 	// verify is the configuration's VerifyConnection. It can be nil.
-	verify   func(tls.ConnectionState) error
-	warnings *warnings
+	verify func(tls.ConnectionState) error
+	name   string
+	log    func(string, logrus.Fields)
 }
 
 func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -32,7 +38,7 @@ func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	conn, info, err := t.TransportCredentials.ServerHandshake(lingering)
 	if err != nil {
 		if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // A TCP health check ends with EOF.
-			t.warn("the directory cannot complete a TLS handshake; if the error is about a certificate, give both sides certificates from the same CA", raw, err)
+			t.warn("cannot complete a TLS handshake; if the error is about a certificate, give both sides certificates from the same CA", raw, err)
 		}
 		return nil, nil, err
 	}
@@ -49,14 +55,14 @@ func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 func (t checkedTLS) recheck(ctx context.Context, raw net.Conn, state tls.ConnectionState) {
 	for retry.Sleep(ctx, recheckInterval) {
 		if err := t.verify(state); err != nil {
-			t.warn("the directory closed a connection whose certificate is no longer trusted", raw, errors.Join(err, raw.Close()))
+			t.warn("closed a connection whose certificate is no longer trusted", raw, errors.Join(err, raw.Close()))
 			return
 		}
 	}
 }
 
 func (t checkedTLS) warn(message string, raw net.Conn, err error) {
-	t.warnings.print(message, logrus.Fields{"address": raw.RemoteAddr().String(), logrus.ErrorKey: err.Error()})
+	t.log(t.name+" "+message, logrus.Fields{"address": raw.RemoteAddr().String(), logrus.ErrorKey: err.Error()})
 }
 
 // lingeringConn stays open for a moment after a failed handshake. A TLS 1.3 client writes
