@@ -36,6 +36,10 @@ pools:
 # The maximum number of volumes per node. With 0, the orchestrator decides.
 maxVolumesPerNode: 0
 
+# Report the label topology.kubernetes.io/zone of the Kubernetes Node as this node's
+# zone. The node gets the label from the key service.
+zoneFromLabel: false
+
 # Ephemeral volumes are declared inline in a pod and are created and destroyed with
 # it. The pod must run on the storage host.
 ephemeral:
@@ -74,6 +78,9 @@ kubeconfig: ""
 keyService:
   # The controller's TCP port. 0 disables the service.
   port: 0
+  # The IP addresses at which nodes reach that port. Without this list, they use the
+  # addresses of the pools. A router needs the address of its Service.
+  addresses:
   # The ConfigMap in which the controller publishes its addresses and certificate.
   configMap: tarn-key-service
   # The service account of the node pods.
@@ -134,8 +141,12 @@ directory:
   # ADDRESS:PORT. An empty value disables the server.
   address: ""
   # The directories of all storage hosts, such as [192.0.2.10, 192.0.2.11]. The
-  # default port is 9806. Without this list, the node's volumes do not follow.
+  # default port is 9806. The node always subscribes to all of them.
   servers:
+  # Replaces servers if there are many hosts. It lists the hosts of each pool that has
+  # several, such as {tank: [192.0.2.10, 192.0.2.11]}. The node subscribes to them
+  # while it uses the pool. Without either setting, a pool's volumes do not follow.
+  pools:
   # The location of ca.crt, tls.crt and tls.key, which `tarn cert` creates. In node
   # mode the default is /var/lib/tarn/certs/node. Changed files need no restart.
   certDir: /var/lib/tarn/certs/host

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"math"
 	"path/filepath"
 	"strconv"
@@ -16,6 +17,8 @@ import (
 type KeyService struct {
 	// Port is the TCP port on which the controller serves the keys. Zero disables the service.
 	Port int64 `yaml:"port"`
+	// Addresses are the IP addresses at which nodes reach Port. The default is those of the pools.
+	Addresses []string `yaml:"addresses"`
 	// ConfigMap is the object in which the controller publishes its addresses and certificate.
 	ConfigMap string `yaml:"configMap"`
 	// NodeAccount is the service account of the node pods.
@@ -33,6 +36,7 @@ func (c *Config) bindCluster(set *pflag.FlagSet) {
 	set.StringVar(&c.MasterKeySecret, "master-key-secret", "", "with --mode controller: name of the Kubernetes Secret that holds the master key if --master-key-file does not exist; a missing Secret is created")
 	k := &c.KeyService
 	set.Int64Var(&k.Port, "key-service-port", 0, "port of the key service, through which the controller gives nodes their iSCSI (CHAP) keys (default: disabled)")
+	set.StringSliceVar(&k.Addresses, "key-service-address", nil, "IP address at which nodes reach the key service, such as that of the router's Service; repeatable (default: the addresses of the pools)")
 	set.StringVar(&k.ConfigMap, "key-service-config-map", k.ConfigMap, "ConfigMap in which the controller publishes the addresses and certificate that nodes need to fetch their iSCSI keys")
 	set.StringVar(&k.NodeAccount, "key-service-node-account", k.NodeAccount, "service account of the pods that may fetch their node's iSCSI key from the controller")
 	set.StringVar(&k.Dir, "key-service-dir", "", "path at which a node pod mounts its token and the --key-service-config-map, to fetch its iSCSI key from the controller")
@@ -42,6 +46,11 @@ func (c *Config) completeCluster() error {
 	k := &c.KeyService
 	if k.Port < 0 || k.Port > math.MaxUint16 {
 		return invalidSetting("keyService.port", strconv.FormatInt(k.Port, 10), "a port from 1 to 65535, or 0 to disable the service")
+	}
+	for _, a := range k.Addresses {
+		if _, err := volume.ParseAddress(a); err != nil {
+			return fmt.Errorf("keyService.addresses: %w: %s", err, addressAdvice)
+		}
 	}
 	const name, path = "the name of a Kubernetes object", "an absolute path"
 	for _, s := range []struct {

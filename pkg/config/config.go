@@ -63,6 +63,8 @@ type Config struct {
 	// Topology contains the node's topology segments, such as zone=a. On a controller, a
 	// non-empty map enables topology support.
 	Topology map[string]string `yaml:"topology"`
+	// ZoneFromLabel adds the zone label of the Kubernetes Node to Topology. The key service supplies it.
+	ZoneFromLabel bool `yaml:"zoneFromLabel"`
 
 	// Ephemeral configures the inline volumes of pods. The node service on the storage host
 	// creates these volumes. If the controller is a separate process, the node service calls it
@@ -278,6 +280,9 @@ func (c *Config) Complete() error {
 		return invalidSetting("volumeMetricsLimit", strconv.FormatInt(c.VolumeMetricsLimit, 10), "a number of volumes, or 0 to disable their metrics")
 	}
 	if err := checkTopology(c.Topology); err != nil {
+		return err
+	}
+	if err := c.checkZoneFromLabel(); err != nil {
 		return err
 	}
 	if err := c.completePools(); err != nil {

@@ -21,9 +21,11 @@ const DefaultDirectoryPort = 9806
 type Directory struct {
 	// Address is where a storage host serves its directory. An empty value disables the server.
 	Address string `yaml:"address"`
-	// Servers lists the directories of all storage hosts, as HOST:PORT. If the list is empty,
-	// the node's volumes do not follow their pools.
+	// Servers lists the directories of all storage hosts, as HOST:PORT. A node always subscribes to them.
 	Servers []string `yaml:"servers"`
+	// Pools lists the directories of each pool's hosts. A node subscribes to them while it uses the
+	// pool. Without Servers, the volumes of all other pools do not follow.
+	Pools map[string][]string `yaml:"pools"`
 	// CertDir holds the files ca.crt, tls.crt and tls.key.
 	CertDir string `yaml:"certDir"`
 	// RedirectPort is the loopback port on which a node redirects iSCSI logins.
@@ -63,6 +65,7 @@ func (d *Directory) normalize() {
 		d.Address = "127.0.0.1:" + port
 	}
 	d.Servers = normalizeList(d.Servers, normalizeHostPort)
+	d.normalizePools()
 	d.NFSNetwork, d.NFSNetwork6 = input.Word(d.NFSNetwork), input.Word(d.NFSNetwork6)
 }
 
@@ -103,6 +106,9 @@ func (c *Config) completeDirectory() error {
 		return invalidSetting("directory.address", d.Address, "a port such as 9806, an IP address of this host, or ADDRESS:PORT")
 	}
 	if err := checkServers("directory.servers", d.Servers); err != nil {
+		return err
+	}
+	if err := c.checkDirectoryPools(); err != nil {
 		return err
 	}
 	if d.CertDir == "" {

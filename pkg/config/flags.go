@@ -146,6 +146,7 @@ func (f *Flags) overlay(c *Config) error {
 		"kubeconfig":               func() { c.Kubeconfig = v.Kubeconfig },
 		"master-key-secret":        func() { c.MasterKeySecret = v.MasterKeySecret },
 		"key-service-port":         func() { c.KeyService.Port = v.KeyService.Port },
+		"key-service-address":      func() { c.KeyService.Addresses = v.KeyService.Addresses },
 		"key-service-config-map":   func() { c.KeyService.ConfigMap = v.KeyService.ConfigMap },
 		"key-service-node-account": func() { c.KeyService.NodeAccount = v.KeyService.NodeAccount },
 		"key-service-dir":          func() { c.KeyService.Dir = v.KeyService.Dir },

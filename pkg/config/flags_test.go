@@ -44,6 +44,7 @@ var given = map[string]struct{ args, field string }{
 	"kubeconfig": {"/k", "Kubeconfig"}, "master-key-secret": {"m", "MasterKeySecret"},
 	"key-service-port": {"19806", "KeyService.Port"}, "key-service-dir": {"/d", "KeyService.Dir"},
 	"key-service-config-map": {"c", "KeyService.ConfigMap"}, "key-service-node-account": {"n", "KeyService.NodeAccount"},
+	"key-service-address":   {"192.0.2.5", "KeyService.Addresses"},
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
 	"retired-pool":          {"old", "RetiredPools"},
 	"router-port":           {"9802", "Routing.Port"},

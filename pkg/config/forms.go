@@ -38,6 +38,7 @@ func (c *Config) normalize() {
 	c.Protocols = NormalizeProtocols(c.Protocols)
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)
+	c.KeyService.Addresses = normalizeList(c.KeyService.Addresses, normalizeAddress)
 	c.NodeNetworks = normalizeList(c.NodeNetworks, input.Word)
 	c.RetiredPools = normalizeList(c.RetiredPools, input.Word)
 	for key, value := range c.Topology {

@@ -41,14 +41,14 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 }
 
 // DirectoryServers returns the addresses of the directories that commands query. If
-// directory.servers is empty, a storage host queries only its own directory.
+// none are configured, a storage host queries only its own directory.
 func (c Config) DirectoryServers() []string {
 	if c.Mode == Router {
 		return c.Routing.Servers()
 	}
 	host, port, err := net.SplitHostPort(c.Directory.Address)
-	if len(c.Directory.Servers) > 0 || c.Mode == Node || err != nil {
-		return c.Directory.Servers
+	if servers := c.Directory.Followed(); len(servers) > 0 || c.Mode == Node || err != nil {
+		return servers
 	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"

@@ -44,3 +44,13 @@ func checkTopology(topology map[string]string) error {
 	}
 	return nil
 }
+
+// checkZoneFromLabel refuses a topology that would be invalid together with the zone.
+func (c *Config) checkZoneFromLabel() error {
+	all := map[string]string{volume.ZoneKey: "a"}
+	maps.Copy(all, c.Topology)
+	if err := checkTopology(all); c.ZoneFromLabel && err != nil {
+		return fmt.Errorf("zoneFromLabel adds the key %s: %w", volume.ZoneKey, err)
+	}
+	return nil
+}
