@@ -7,6 +7,7 @@
 #   unclear   a pattern for ambiguous spellings of a duration; `zero` is a pattern for words that mean 0
 #   both      the items of a list that the word "both" stands for; `meansOn` is another word for a switch's "on"
 #   quoted    refuses a number or boolean from a values file, because YAML may have changed its spelling
+#   names     the rule for the keys of a map
 #   protocol  the only protocol that takes a parameter; `mutable` allows it in a VolumeAttributesClass
 common:
 - &bool {form: bool, want: true or false}
@@ -48,6 +49,25 @@ common:
       addresses: {<<: *addresses, required: true, want: the addresses at which the pool is served}
       iscsiPort: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}
       chap: {form: word, optional: true, words: [derived, secrets, none], want: 'derived, secrets or none'}
+- &servers
+  form: list
+  split: true
+  required: true
+  want: the address of each host that can have the pool
+  item: {form: server, min: 1, max: 65535, want: 'the address or name of a storage host with an optional port, such as 192.0.2.10:9806'}
+- &segment {form: text, match: '[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_" and ".", such as zone-a'}
+- &label {form: text, quoted: true, match: '[A-Za-z0-9]([\w./-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_", "." and "/", with a letter or digit at both ends'}
+- &routedPools
+  form: list
+  item:
+    form: map
+    needs: [name, hosts]
+    keys:
+      name: *poolName
+      hosts: *servers
+      labels: {form: map, names: *label, others: *label}
+      zone: {<<: *segment, optional: true, quoted: true}
+      cordoned: *bool
 - &kmsName {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', length: 30, want: 'at most 30 letters, digits, "-" and "_", such as vault'}
 - &kms
   form: list
@@ -79,7 +99,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS|HTTP_ADDRESS|NODE_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS|HTTP_ADDRESS|ROUTER_PORT|NODE_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}
@@ -89,7 +109,7 @@ config: &config
   keys:
     endpoint: *socket
     controllerEndpoint: *socket
-    mode: {form: word, words: [all, controller, node], want: 'all, controller or node'}
+    mode: {form: word, words: [all, controller, node, router], want: 'all, controller, node or router'}
     driverName: *driverName
     protocols: *protocols
     nodeName: {form: text, optional: true, match: '(?i)[a-z0-9]([a-z0-9.-]*[a-z0-9])?', never: '\.[.-]|-\.', length: 253, want: a host name}
@@ -99,7 +119,9 @@ config: &config
     maxVolumesPerNode: {form: int, min: 0, want: 'a number of volumes, or 0 for no limit'}
     topology:
       form: topology
-      others: {form: text, match: '[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_" and ".", such as zone-a'}
+      others: *segment
+    zoneFromLabel: *bool
+    router: {form: map, keys: {port: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}, pools: *routedPools}}
     ephemeral: *ephemeral
     pools: *pools
     retiredPools: *poolNames
@@ -112,12 +134,13 @@ config: &config
     kubeconfig: *optionalPath
     keyService:
       form: map
-      keys: {port: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}, configMap: *name, nodeAccount: *name, dir: *optionalPath}
+      keys: {port: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}, addresses: *addresses, configMap: *name, nodeAccount: *name, dir: *optionalPath}
     directory:
       form: map
       keys:
         address: *text
         servers: {form: list, split: true, item: *text}
+        pools: {form: map, names: *poolName, others: *servers}
         certDir: *optionalPath
         redirectPort: {form: int, min: 1, max: 65535, want: a port from 1 to 65535}
         nfsNetwork: {form: network, want: an unused network such as 198.18.0.0/16}
@@ -153,6 +176,7 @@ config: &config
 
 parameters: &parameters
   pool: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a pool}
+  poolSelector: {form: poolSelector, label: *label, quoted: true, length: 1024, want: 'terms such as "media=ssd,rack!=b", or "*" for all pools'}
   protocol: *protocol
   fsType: {form: word, words: [ext4, ext3, xfs, nfs, nfs4], want: 'ext4, ext3, xfs or nfs'}
   thin: *bool
@@ -212,6 +236,7 @@ values:
     directory: {form: map, keys: {servers: *addresses, hostSecret: *name, nodeSecret: *name}}
     controllerConfig: *config
     nodeConfig: *config
+    routerConfig: *config
     image:
       form: map
       keys:
@@ -237,6 +262,22 @@ values:
       others: *any
       keys: {enabled: *bool, nodeName: *optionalName, legacyStorageHostLabel: *bool, nodeSelector: *selector, priorityClassName: *optionalName,
         podLabels: *selector, podAnnotations: *annotations, extraEnv: *env, podDisruptionBudget: {form: map, keys: {enabled: *bool}}}
+    router:
+      form: map
+      others: *any
+      keys:
+        enabled: *bool
+        pools: *routedPools
+        certSecret: *name
+        replicas: {form: int, min: 0, want: a number of pods such as 2}
+        hostNetwork: *bool
+        keyServiceAddresses: *addresses
+        nodeSelector: *selector
+        priorityClassName: *optionalName
+        podLabels: *selector
+        podAnnotations: *annotations
+        extraEnv: *env
+        podDisruptionBudget: {form: map, keys: {enabled: *bool}}
     node:
       form: map
       others: *any

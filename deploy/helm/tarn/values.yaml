@@ -24,15 +24,17 @@ pools: []
 retiredPools: []
 # The networks that node addresses must belong to.
 nodeNetworks: []
-# Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses.
+# Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses,
+# and then the other hosts of router.pools that are in nodeNetworks.
 portalHints: []
 # Additional settings for the configuration files.
 controllerConfig: {}
 nodeConfig: {}
+routerConfig: {}
 
 # Labels for all objects and pods. They do not become part of a selector.
 commonLabels: {}
-# Additional variables for the container tarn in all pods. controller.extraEnv and node.extraEnv take precedence.
+# Additional variables for the container tarn in all pods. The extraEnv of controller, router and node take precedence.
 #   extraEnv:
 #   - {name: GOMAXPROCS, value: "2"}
 extraEnv: []
@@ -64,8 +66,8 @@ sidecars:
 sidecarArgs: {}
 
 controller:
-  # Set to false if the storage host is outside the cluster (deploy/systemd). The chart then creates a token for its
-  # sidecars.
+  # Set to false if the storage host is outside the cluster (deploy/systemd). Without a router, the chart then creates a
+  # token for its sidecars.
   enabled: true
   # The controller receives the master key, so it selects the storage host by something that a kubelet cannot change:
   # a label with the prefix node-restriction.kubernetes.io/, or nodeName.
@@ -89,6 +91,47 @@ controller:
   podDisruptionBudget: {enabled: true}
   priorityClassName: system-cluster-critical
   # There is no memory limit, because it would also apply to zfs and fsck.
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+  sidecarResources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+
+# Puts several storage hosts behind one driver (docs/many-hosts.md). The sidecars, the key service and the events move to the router.
+# In an existing installation, enable the router with the present pools. Add hosts in a later upgrade.
+router:
+  enabled: false
+  # The pools of all hosts, including those in `pools`. The first is the default pool. A host is HOST or HOST:PORT of its directory.
+  # Before the first zone of an existing installation, upgrade with nodeConfig.zoneFromLabel=true.
+  #   pools:
+  #   - {name: tank, hosts: [192.0.2.10], labels: {media: ssd}, zone: a, cordoned: false}
+  #   - {name: pair, hosts: [192.0.2.11, 192.0.2.12]}
+  pools: []
+  # A Secret with ca.crt, tls.crt and tls.key of the router, from `tarn cert`. The controller also needs directory.hostSecret.
+  # The nodes need directory.nodeSecret if a pool has several hosts.
+  certSecret: tarn-directory-router
+  replicas: 2
+  # Set to true if the pod network cannot reach the storage hosts. A node can then run only one router.
+  hostNetwork: false
+  # The addresses at which nodes reach the routers' key service. Empty: the address of the Service router-keys.
+  keyServiceAddresses: []
+  # The router's certificate can delete every volume, so one label must have the prefix node-restriction.kubernetes.io/.
+  nodeSelector:
+    kubernetes.io/os: linux
+    node-restriction.kubernetes.io/tarn-router: "true"
+  # Do not tolerate all taints, or a router stays on a failed node.
+  tolerations:
+  - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+  affinity: {}
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
+  # Empty: a RollingUpdate of one pod at a time.
+  updateStrategy: {}
+  # Lets a drain evict only one router at a time.
+  podDisruptionBudget: {enabled: true}
+  priorityClassName: system-cluster-critical
+  # There is no memory limit, because it would also apply to commands such as `tarn volumes`.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
   sidecarResources:
@@ -121,12 +164,17 @@ ports:
   controller: 19807
   node: 19808
   registrar: 19809
-  # Nodes fetch their CHAP keys from this port of the storage host.
+  # Nodes fetch their CHAP keys from this port of the storage host, or of the router.
   keyService: 19806
-  # Nodes subscribe to this port of each host in directory.servers.
+  # Nodes subscribe to this port of each host in directory.servers. It is also the default port in router.pools.
   directory: 9806
+  # The controller accepts the calls of routers on this port.
+  router: 9802
   controllerMetrics: 19804
   nodeMetrics: 19805
+  # These ports are on a host only with router.hostNetwork.
+  routerMetrics: 19802
+  routerProbe: 19803
 
 metrics:
   # Serve metrics and the status page on all addresses, without authentication. The port is named "metrics".
@@ -174,7 +222,7 @@ kmsProvider:
     parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4, encryption: "on", kms: local}
     fallbackParameters: {mode: "0777", zfs.compression: lz4}
 
-# Report problems as events on claims and on the controller's pod.
+# Report problems as events on claims and on the pod of the controller or router.
 events: true
 
 # Run csi-snapshotter. snapshotClasses are created only if the cluster has the snapshot CRDs.

@@ -6,18 +6,27 @@
 {{- $controller := include "tarn.controllerConfig" . | fromYaml }}
 {{- include "tarn.checkConfig" $controller }}
 {{- $pools := list }}
-{{- if .Values.controller.enabled }}{{ range $controller.pools }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
+{{- $routed := .Values.router.enabled }}
+{{- if $routed }}{{ include "tarn.router.check" . }}{{ end }}
+{{- if or $routed .Values.controller.enabled }}{{ range ternary .Values.router.pools $controller.pools $routed }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
 {{- range get $controller "retiredPools" | default list }}
-  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in pools: remove one of the entries" .) }}{{ end }}
+  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary "router.pools" "pools" $routed)) }}{{ end }}
 {{- end }}
 {{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
 {{- range get $controller "kms" | default list }}{{ $kms = append $kms (lower .name) }}{{ end }}
 {{- range $i, $class := .Values.storageClasses }}
-  {{- if and $class.enabled $.Values.controller.enabled }}
+  {{- if $class.enabled }}
     {{- $pool := include "tarn.parameter" (list $class "pool") }}
     {{- if and $pool $pools (not (has $pool $pools)) }}
       {{- fail (printf "storageClasses[%d].parameters.pool is %q; it must be one of %s" $i $pool (join ", " $pools)) }}
     {{- end }}
+    {{- if include "tarn.parameter" (list $class "poolSelector") }}
+      {{- if not $routed }}{{ fail (printf "the class %s has poolSelector, which needs a router: set router.enabled=true, or use pool" $class.name) }}{{ end }}
+      {{- if $pool }}{{ fail (printf "the class %s has both pool and poolSelector: remove one" $class.name) }}{{ end }}
+    {{- end }}
+  {{- end }}
+  {{- /* The plugins of hosts outside the cluster are unknown here. */}}
+  {{- if and $class.enabled $.Values.controller.enabled (eq (len $pools) (len $controller.pools)) }}
     {{- $named := include "tarn.parameter" (list $class "kms") }}
     {{- if and (include "tarn.classes.encrypted" $class) (not $kms) }}
       {{- fail (printf "the class %s has encryption on, but there is no KMS: set kmsProvider.enabled=true, or add a plugin to kms" $class.name) }}

@@ -54,12 +54,14 @@ or nothing if each claim decides. It fails if the parameters contradict each oth
 {{/*
 tarn.classes.addParameters takes a class, parameters, the class's protocol and the rules for parameters. It adds each parameter
 that the class lacks and can use. The order is alphabetical, so encryption is known before kms and relock.
+A class with pool or poolSelector gets neither.
 */}}
 {{- define "tarn.classes.addParameters" -}}
 {{- $class := first . }}
 {{- $protocol := index . 2 }}
 {{- $rules := last . }}
 {{- $given := index . 1 }}
+{{- $placed := or (include "tarn.parameter" (list $class "pool")) (include "tarn.parameter" (list $class "poolSelector")) }}
 {{- $spellings := dict }}
 {{- range keys $given | sortAlpha }}{{ $_ := set $spellings (include "tarn.foldKey" .) . }}{{ end }}
 {{- range $folded, $name := $spellings }}
@@ -68,7 +70,7 @@ that the class lacks and can use. The order is alphabetical, so encryption is kn
     {{- fail (printf "the parameter %s is only for protocol %s, and the class %s has no protocol: set its parameter protocol" $name $only $class.name) }}
   {{- end }}
   {{- $needless := and (has $folded (list "kms" "relock")) (not (include "tarn.classes.encrypted" $class)) }}
-  {{- $wanted := and (eq $only $protocol) (not $needless) }}
+  {{- $wanted := and (eq $only $protocol) (not $needless) (not (and $placed (has $folded (list "pool" "poolselector")))) }}
   {{- range keys $class.parameters }}{{ if eq (include "tarn.foldKey" .) $folded }}{{ $wanted = false }}{{ end }}{{ end }}
   {{- if $wanted }}{{ $_ := set $class.parameters $name (get $given $name) }}{{ end }}
 {{- end }}

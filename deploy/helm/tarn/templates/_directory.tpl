@@ -4,7 +4,7 @@
 directory:
   servers:
   {{- range . }}
-  - {{ printf (ternary "[%s]:%v" "%s:%v" (contains ":" .)) . $.Values.ports.directory | quote }}
+  - {{ include "tarn.directory.server" (list $ .) | quote }}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -16,4 +16,21 @@ directory:
   {{- fail "controller.nodeName selects one host, but directory.servers lists several: remove controller.nodeName, and label each storage host" }}
 {{- end }}
 {{- $hosts }}
+{{- end }}
+
+{{/* tarn.directory.host prints the host of HOST or HOST:PORT, without brackets. */}}
+{{- define "tarn.directory.host" }}{{ regexReplaceAll `^(?:\[(.*)\]|([^:]*))(?::\d+)?$` . "${1}${2}" }}{{ end }}
+
+{{/* tarn.directory.port prints the port of HOST:PORT, or nothing. */}}
+{{- define "tarn.directory.port" }}{{ regexFind `^(\[.*\]|[^:]*):\d+$` . | regexFind `\d+$` }}{{ end }}
+
+{{/* tarn.directory.server takes the root and HOST or HOST:PORT. It prints HOST:PORT. */}}
+{{- define "tarn.directory.server" -}}
+{{- $host := include "tarn.directory.host" (last .) }}
+{{- printf (ternary "[%s]:%v" "%s:%v" (contains ":" $host)) $host (include "tarn.directory.port" (last .) | default (first .).Values.ports.directory) }}
+{{- end }}
+
+{{/* tarn.directory.onNodes prints "true" if the nodes follow a pool, for which they need their certificate. */}}
+{{- define "tarn.directory.onNodes" -}}
+{{- if or .Values.directory.servers (dig "directory" "pools" dict (include "tarn.nodeConfig" . | fromYaml)) }}true{{ end }}
 {{- end }}

@@ -77,7 +77,9 @@ runDir: /run/tarn{{ . }}
 {{- $hints := .Values.portalHints }}
 {{- if not $hints }}{{ range .Values.pools }}{{ $hints = concat $hints .addresses }}{{ end }}{{ end }}
 {{- $config := dict "protocols" .Values.protocols "portalHints" (uniq $hints) }}
-{{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) .Values.nodeConfig) }}
+{{- $config = mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) }}
+{{- if .Values.router.enabled }}{{ include "tarn.router.nodeConfig" (list . $config) }}{{ end }}
+{{- toYaml (mergeOverwrite $config .Values.nodeConfig) }}
 {{- end }}
 
 {{/* tarn.unprivileged takes .Values and prints a securityContext without privileges. The user is root because root owns the sockets. */}}
@@ -90,17 +92,4 @@ seccompProfile: {type: RuntimeDefault}
 {{- with get . "seLinuxOptions" }}
 seLinuxOptions: {{ toJson . }}
 {{- end }}
-{{- end }}
-
-{{/* tarn.sidecar renders a controller sidecar. It takes a list of .Values, name, key in `sidecars` and flags. */}}
-{{- define "tarn.sidecar" -}}
-- name: {{ index . 1 }}
-  image: {{ include "tarn.sidecarImage" (list (first .) (index . 2)) }}
-  args:
-  - --csi-address=/csi/csi.sock
-  {{- concat (index . 3) (get (first .).sidecarArgs (index . 2) | default list) | toYaml | nindent 2 }}
-  securityContext: {{- include "tarn.unprivileged" (first .) | nindent 4 }}
-  resources: {{- toYaml (index . 0).controller.sidecarResources | nindent 4 }}
-  volumeMounts:
-  - {name: socket, mountPath: /csi}
 {{- end }}

@@ -7,14 +7,13 @@
   {{- $selector = omit $selector $label $legacy }}
 {{- else if get .Values.controller "legacyStorageHostLabel" }}
   {{- $selector = merge (omit $selector $label) (dict $legacy "true") }}
-{{- else }}
-  {{- $protected := false }}
-  {{- range keys $selector }}
-    {{- if regexMatch `^([^/]+\.)?node-restriction\.kubernetes\.io/` . }}{{ $protected = true }}{{ end }}
-  {{- end }}
-  {{- if not $protected }}
-    {{- fail (printf "controller.nodeSelector has only labels that any node can set on itself to obtain the master key: add %s, or set controller.nodeName. An upgrade can keep the old label with controller.legacyStorageHostLabel=true" $label) }}
-  {{- end }}
+{{- else if not (include "tarn.isProtected" $selector) }}
+  {{- fail (printf "controller.nodeSelector has only labels that any node can set on itself to obtain the master key: add %s, or set controller.nodeName. An upgrade can keep the old label with controller.legacyStorageHostLabel=true" $label) }}
 {{- end }}
 {{- toYaml $selector }}
+{{- end }}
+
+{{/* tarn.isProtected takes a nodeSelector. It prints text if a kubelet cannot set one of the labels on its own node. */}}
+{{- define "tarn.isProtected" -}}
+{{- range keys . }}{{ regexFind `^([^/]+\.)?node-restriction\.kubernetes\.io/` . }}{{ end }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{/* tarn.completeValues adds the defaults that are absent if `helm upgrade --reuse-values` keeps the values of an older chart. */}}
 {{- define "tarn.completeValues" -}}
-{{- $_ := merge .Values.ports (dict "controllerMetrics" 19804 "nodeMetrics" 19805 "keyService" 19806 "directory" 9806) }}
+{{- $_ := merge .Values.ports (dict "controllerMetrics" 19804 "nodeMetrics" 19805 "keyService" 19806 "directory" 9806 "router" 9802 "routerMetrics" 19802 "routerProbe" 19803) }}
 {{- $directory := dict "servers" list "hostSecret" "tarn-directory-host" "nodeSecret" "tarn-directory-node" }}
 {{- $_ := set .Values "directory" (merge (get .Values "directory" | default dict) $directory) }}
 {{- $_ := set .Values "sidecarArgs" (get .Values "sidecarArgs" | default dict) }}

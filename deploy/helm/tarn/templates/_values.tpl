@@ -11,6 +11,7 @@
   {{- $rules := .Files.Get "rules.yaml" | fromYaml }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
+  {{- include "tarn.router.complete" . }}
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
   {{- include "tarn.checkTogether" . }}
@@ -66,6 +67,7 @@
 {{- $rules := get .rule "keys" | default dict }}
 {{- range $name, $value := .value }}
   {{- $entry := dict "key" (print $.key "." $name | trimPrefix ".") "value" $value "rule" (get $rules $name | default (get $.rule "others")) }}
+  {{- with get $.rule "names" }}{{ include "tarn.read" (dict "key" (print "a key of " $.key) "value" $name "rule" .) }}{{ end }}
   {{- if not $entry.rule }}
     {{- fail (printf "%s is unknown: use %s" $entry.key (include "tarn.knownKey" (list $name $rules) | default (keys $rules | sortAlpha | join ", " | print "one of "))) }}
   {{- else if kindIs "invalid" $value }}

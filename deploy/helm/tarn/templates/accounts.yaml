@@ -1,4 +1,5 @@
 {{- if include "tarn.enabled" . -}}
+{{- if or .Values.controller.enabled (not .Values.router.enabled) -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,6 +7,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tarn.labels" . | nindent 4 }}
 ---
+{{- end }}
 # Node pods do not use the API server, so this account has no role and no token for the API.
 apiVersion: v1
 kind: ServiceAccount
@@ -14,7 +16,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tarn.labels" . | nindent 4 }}
 automountServiceAccountToken: false
-{{- if not .Values.controller.enabled }}
+{{- if not (or .Values.controller.enabled .Values.router.enabled) }}
 ---
 # The API token for the sidecars on the storage host. It grants the role tarn-controller. Delete this Secret to revoke
 # it.

@@ -4,6 +4,7 @@
 {{- fail "pools is empty: add at least one pool, such as {name: tank, parent: tank/csi, addresses: [192.0.2.10]}" }}
 {{- end }}
 {{- include "tarn.checkStorageHostLabel" . }}
+{{- $directory := or .Values.directory.servers .Values.router.enabled }}
 # The controller runs on the storage host. A StatefulSet never runs two copies of a pod, so no leader election is
 # needed. With several hosts, the sidecars of a host wait until that host has a pool.
 apiVersion: apps/v1
@@ -56,7 +57,7 @@ spec:
         - --ephemeral-pool={{ . }}
         {{- end }}
         env:
-        {{- if .Values.directory.servers }}
+        {{- if $directory }}
         - {name: TARN_DIRECTORY_ADDRESS, value: ":{{ .Values.ports.directory }}"}
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
@@ -83,21 +84,26 @@ spec:
           value: {{ .Values.chap.masterKeySecret | quote }}
         - name: TARN_ENDPOINT
           value: unix:///run/tarn{{ .Values.nameSuffix }}/csi.sock
+        {{- if .Values.router.enabled }}
+        - {name: TARN_ROUTER_PORT, value: "{{ .Values.ports.router }}"}
+        - {name: TARN_EVENTS, value: "false"}
+        {{- else }}
         - name: TARN_KEY_SERVICE_PORT
           value: "{{ .Values.ports.keyService }}"
         - name: TARN_KEY_SERVICE_CONFIG_MAP
           value: tarn-key-service{{ .Values.nameSuffix }}
         - name: TARN_KEY_SERVICE_NODE_ACCOUNT
           value: tarn-node{{ .Values.nameSuffix }}
+        {{- end }}
         {{- if .Values.metrics.enabled }}
         - name: TARN_HTTP_ADDRESS
           value: ":{{ .Values.ports.controllerMetrics }}"
         {{- end }}
         {{- include "tarn.extraEnv" (list .Values "controller") | nindent 8 }}
-        {{- if or .Values.metrics.enabled .Values.directory.servers }}
+        {{- if or .Values.metrics.enabled $directory }}
         ports:
         {{- end }}
-        {{- if .Values.directory.servers }}
+        {{- if $directory }}
         # The host port keeps the pods on different hosts.
         - {name: directory, containerPort: {{ .Values.ports.directory }}, hostPort: {{ .Values.ports.directory }}, protocol: TCP}
         {{- end }}
@@ -112,7 +118,7 @@ spec:
         # Ready means that volumes can be served. There is no liveness probe: a restart cannot fix a suspended pool, and
         # commands stuck in the kernel would keep the old container from exiting.
         readinessProbe:
-          {{- if .Values.directory.servers }}
+          {{- if $directory }}
           # A host without pools must count as ready, or a rolling update would stop there.
           tcpSocket: {host: 127.0.0.1, port: {{ .Values.ports.directory }} }
           {{- else }}
@@ -124,36 +130,16 @@ spec:
           failureThreshold: 3
         resources: {{- toYaml .Values.controller.resources | nindent 10 }}
         volumeMounts:
-        {{- if .Values.directory.servers }}
+        {{- if $directory }}
         - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
         {{- end }}
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
         - {name: key, mountPath: /etc/tarn/key, readOnly: true}
-      # Longer than tarn's operationTimeout (2 min), so that the sidecar waits for the result instead of retrying.
-      {{- $provision := list "--timeout=150s" "--worker-threads=16" "--retry-interval-max=1m" "--extra-create-metadata" "--controller-publish-readonly" }}
-      {{- if .Values.csiDriver.storageCapacity }}
-      {{- $provision = concat $provision (list "--enable-capacity" "--capacity-ownerref-level=1") }}
-      {{- end }}
-      {{- $often := list "--timeout=150s" "--retry-interval-max=1m" }}
-      {{- include "tarn.sidecar" (list .Values "csi-provisioner" "provisioner" $provision) | nindent 6 }}
-        {{- if .Values.csiDriver.storageCapacity }}
-        env:
-        - name: NAMESPACE
-          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}
-        - name: POD_NAME
-          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
-        {{- end }}
-      {{- include "tarn.sidecar" (list .Values "csi-attacher" "attacher" (append $often "--max-entries=500")) | nindent 6 }}
-      {{- /* Tarn expands volumes online, so the resizer need not watch pods. */}}
-      {{- include "tarn.sidecar" (list .Values "csi-resizer" "resizer" (append $often "--handle-volume-inuse-error=false")) | nindent 6 }}
-      {{- if .Values.snapshots }}
-      {{- include "tarn.sidecar" (list .Values "csi-snapshotter" "snapshotter" (append $often "--extra-create-metadata")) | nindent 6 }}
-      {{- end }}
-      {{- include "tarn.sidecar" (list .Values "liveness-probe" "livenessProbe" (list (printf "--http-endpoint=127.0.0.1:%v" .Values.ports.controller) "--probe-timeout=4s")) | nindent 6 }}
+      {{- if not .Values.router.enabled }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
       {{- include "tarn.kms.container" . | nindent 6 }}
       volumes:
-      {{- if .Values.directory.servers }}
+      {{- if $directory }}
       - name: certs
         secret: {secretName: {{ .Values.directory.hostSecret | quote }}, defaultMode: 0400}
       {{- end }}

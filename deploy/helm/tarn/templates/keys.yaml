@@ -6,7 +6,9 @@ metadata:
   name: tarn-key-service{{ .Values.nameSuffix }}
   labels: {{- include "tarn.labels" . | nindent 4 }}
   namespace: {{ .Release.Namespace | quote }}
-{{- if has "iscsi" (include "tarn.controllerConfig" . | fromYaml).protocols }}
+{{- $iscsi := has "iscsi" (include "tarn.controllerConfig" . | fromYaml).protocols }}
+{{- $hostServes := and $iscsi (not .Values.router.enabled) }}
+{{- if or $hostServes (and $iscsi .Values.controller.enabled) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -15,10 +17,12 @@ metadata:
   labels: {{- include "tarn.labels" . | nindent 4 }}
   namespace: {{ .Release.Namespace | quote }}
 rules:
+{{- if $hostServes }}
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [tarn-key-service{{ .Values.nameSuffix }}]
   verbs: [get, patch]
+{{- end }}
 {{- if .Values.controller.enabled }}
 # The controller creates the master key once. Kubernetes cannot limit `create` to one name.
 - apiGroups: [""]
@@ -29,7 +33,7 @@ rules:
   resourceNames: [{{ .Values.chap.masterKeySecret | quote }}]
   verbs: [get]
 {{- end }}
-{{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
+{{- if and $hostServes (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version) }}
 # Before Kubernetes 1.30, a token names its pod but not its node.
 - apiGroups: [""]
   resources: [pods]
@@ -45,6 +49,8 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tarn-keys{{ .Values.nameSuffix }} }
 subjects:
 - {kind: ServiceAccount, name: tarn-controller{{ .Values.nameSuffix }}, namespace: {{ .Release.Namespace | quote }} }
+{{- end }}
+{{- if or $hostServes (include "tarn.router.servesKeys" .) }}
 ---
 # A review tells the controller on which node the pod runs that asks for a key.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -64,6 +70,6 @@ metadata:
   labels: {{- include "tarn.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tarn-token-review{{ .Values.nameSuffix }} }
 subjects:
-- {kind: ServiceAccount, name: tarn-controller{{ .Values.nameSuffix }}, namespace: {{ .Release.Namespace | quote }} }
+- {kind: ServiceAccount, name: {{ include "tarn.sidecars.account" . }}, namespace: {{ .Release.Namespace | quote }} }
 {{- end }}
 {{- end }}

@@ -12,9 +12,14 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "tarn.selector" . | nindent 6 }}
+    {{- if .Values.router.enabled }}
+    # A router relays the metrics of all hosts, so the controller's alerts would fire twice.
+    matchExpressions:
+    - {key: app.kubernetes.io/component, operator: NotIn, values: [controller]}
+    {{- end }}
   podMetricsEndpoints:
   - port: metrics
-    {{- if get .Values.controllerConfig "volumeMetricsLimit" }}
+    {{- if or (get .Values.controllerConfig "volumeMetricsLimit") (get (get .Values "routerConfig" | default dict) "volumeMetricsLimit") }}
     # Otherwise Tarn's own namespace replaces that of each claim.
     honorLabels: true
     {{- end }}

@@ -17,11 +17,17 @@ spec:
     {{- with (.Values.controllerConfig | default dict).replication }}
     - {protocol: TCP, port: {{ .port | default 9803 | int }} }
     {{- end }}
-    {{- if .Values.directory.servers }}
+    {{- if or .Values.directory.servers .Values.router.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.directory }} }
+    {{- end }}
+    {{- if .Values.router.enabled }}
+    - {protocol: TCP, port: {{ .Values.ports.router }} }
     {{- end }}
     {{- if .Values.metrics.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.controllerMetrics }} }
     - {protocol: TCP, port: {{ .Values.ports.nodeMetrics }} }
+    {{- if .Values.router.enabled }}
+    - {protocol: TCP, port: {{ .Values.ports.routerMetrics }} }
+    {{- end }}
     {{- end }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $driver := include "tarn.driver" . }}
 {{- include "tarn.checkEphemeral" . }}
 {{- $socket := printf "%s/plugins/%s" .Values.node.kubeletDir $driver }}
+{{- $directory := include "tarn.directory.onNodes" . }}
 # The node plugin runs wherever pods use volumes. Replacing it does not disrupt them, because mounts, iSCSI sessions and
 # stage records all live on the host.
 apiVersion: apps/v1
@@ -64,7 +65,7 @@ spec:
         {{- end }}
         {{- end }}
         env:
-        {{- if .Values.directory.servers }}
+        {{- if $directory }}
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
         - name: DRIVER_NAME
@@ -114,7 +115,7 @@ spec:
         # There is no memory limit, because it would also apply to fsck of a large disk.
         resources: {{- toYaml .Values.node.resources | nindent 10 }}
         volumeMounts:
-        {{- if .Values.directory.servers }}
+        {{- if $directory }}
         - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
         {{- end }}
         # Includes the kubelet's directory.
@@ -162,7 +163,7 @@ spec:
         volumeMounts:
         - {name: socket, mountPath: /csi}
       volumes:
-      {{- if .Values.directory.servers }}
+      {{- if $directory }}
       - name: certs
         secret: {secretName: {{ .Values.directory.nodeSecret | quote }}, defaultMode: 0400}
       {{- end }}

@@ -1,6 +1,6 @@
 {{- if include "tarn.enabled" . -}}
 # The minimal permissions of the controller and its sidecars. A single controller needs no leases, and online expansion
-# needs no access to pods. Only chap.secretsNamespace and keys.yaml grant access to Secrets.
+# needs no access to pods. Only chap.secretsNamespace, keys.yaml and router-rbac.yaml grant access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -58,7 +58,7 @@ roleRef:
   name: tarn-controller{{ .Values.nameSuffix }}
 subjects:
 - kind: ServiceAccount
-  name: tarn-controller{{ .Values.nameSuffix }}
+  name: {{ include "tarn.sidecars.account" . }}
   namespace: {{ .Release.Namespace | quote }}
 {{- if .Values.snapshots }}
 ---
@@ -103,10 +103,10 @@ roleRef:
   name: tarn-snapshots{{ .Values.nameSuffix }}
 subjects:
 - kind: ServiceAccount
-  name: tarn-controller{{ .Values.nameSuffix }}
+  name: {{ include "tarn.sidecars.account" . }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
-{{- if .Values.csiDriver.storageCapacity }}
+{{- if and .Values.csiDriver.storageCapacity (not .Values.router.enabled) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -135,7 +135,7 @@ roleRef:
   name: tarn-capacity{{ .Values.nameSuffix }}
 subjects:
 - kind: ServiceAccount
-  name: tarn-controller{{ .Values.nameSuffix }}
+  name: {{ include "tarn.sidecars.account" . }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
 {{- if .Values.chap.secretsNamespace }}
@@ -163,7 +163,7 @@ roleRef:
   name: tarn-chap{{ .Values.nameSuffix }}
 subjects:
 - kind: ServiceAccount
-  name: tarn-controller{{ .Values.nameSuffix }}
+  name: {{ include "tarn.sidecars.account" . }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
 {{- end }}
