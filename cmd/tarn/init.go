@@ -26,7 +26,10 @@ refuses a parent dataset that holds other data.`,
 		Example: `  tarn init
 
   # Set up a storage host for a cluster, without questions
-  tarn init --mode controller --pool tank --address 192.0.2.10`,
+  tarn init --mode controller --pool tank --address 192.0.2.10
+
+  # Name the pool, because each host behind a router needs its own names
+  tarn init --mode controller --pool vault=tank --address 192.0.2.11`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if c.Flags().Changed("fix-manage-gids") {

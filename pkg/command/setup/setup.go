@@ -131,7 +131,7 @@ func (s *setup) run(ctx context.Context) error {
 func nextStep(cfg config.Config) string {
 	switch cfg.Mode {
 	case config.Controller:
-		return "install the chart with controller.enabled=false, then connect this host with `tarn join`."
+		return "install the chart with controller.enabled=false, then connect this host with `tarn join`. If the cluster has a router, run only `tarn join --router`."
 	case config.Node:
 		return "point your orchestrator at " + cfg.Endpoint + "."
 	}
