@@ -1,5 +1,6 @@
 // Package join connects a storage host outside a Kubernetes cluster to that cluster. It
-// stores the controller's credentials, and installs and starts the CSI sidecars.
+// stores the controller's credentials, and installs and starts the CSI sidecars. For a cluster
+// with a router, it stores a certificate and the master key instead.
 package join
 
 import (
@@ -23,6 +24,14 @@ import (
 )
 
 const maxSecretBytes = 1 << 20
+
+// The files of a join, in the directory of the configuration.
+const (
+	kubeconfigFile = "kubeconfig"
+	tokenFile      = "cluster-token"
+	authorityFile  = "cluster-ca.crt"
+	variablesFile  = "tarn.env"
+)
 
 // kubeconfigFormat is a format string whose arguments are the server's URL and the namespace.
 // The paths in it are relative to the kubeconfig file.
@@ -66,8 +75,8 @@ func Read(server string, input io.Reader) (Credentials, error) {
 		return Credentials{}, errors.New("the input contains no token: pipe `kubectl -n tarn get secret tarn-controller-token -o yaml` into this command")
 	}
 	return Credentials{suffix: suffix, files: map[string]string{
-		"cluster-token": string(token), "cluster-ca.crt": string(authority),
-		"kubeconfig": fmt.Sprintf(kubeconfigFormat, "https://"+address, secret.Metadata.Namespace),
+		tokenFile: string(token), authorityFile: string(authority),
+		kubeconfigFile: fmt.Sprintf(kubeconfigFormat, "https://"+address, secret.Metadata.Namespace),
 	}}, nil
 }
 
@@ -88,10 +97,12 @@ func (c Credentials) Store(ctx context.Context, dir string, port int64) error {
 	if err := c.write(dir); err != nil {
 		return err
 	}
-	return setVariables(filepath.Join(dir, "tarn.env"), [][2]string{
-		{"kubeconfig", filepath.Join(dir, "kubeconfig")}, {"key-service-port", fmt.Sprint(port)},
-		{"key-service-config-map", service.ConfigMap + c.suffix}, {"key-service-node-account", service.NodeAccount + c.suffix},
-	})
+	return setVariables(filepath.Join(dir, variablesFile),
+		clusterFlags(filepath.Join(dir, kubeconfigFile), fmt.Sprint(port), service.ConfigMap+c.suffix, service.NodeAccount+c.suffix))
+}
+
+func clusterFlags(kubeconfig, port, configMap, account string) [][2]string {
+	return [][2]string{{"kubeconfig", kubeconfig}, {"key-service-port", port}, {"key-service-config-map", configMap}, {"key-service-node-account", account}}
 }
 
 func (c Credentials) write(dir string) error {
@@ -109,7 +120,7 @@ func (c Credentials) try(ctx context.Context, dir string) error {
 	if err := c.write(dir); err != nil {
 		return err
 	}
-	account, err := kube.OpenKubeconfig(filepath.Join(dir, "kubeconfig"))
+	account, err := kube.OpenKubeconfig(filepath.Join(dir, kubeconfigFile))
 	if err != nil {
 		return err
 	}
@@ -122,7 +133,7 @@ func (c Credentials) try(ctx context.Context, dir string) error {
 }
 
 // setVariables updates a systemd environment file. For each pair of flag name and value, it
-// sets the flag's TARN_ variable. It keeps the file's other lines.
+// sets the flag's TARN_ variable, or removes it for an empty value. It keeps the file's other lines.
 func setVariables(path string, flags [][2]string) error {
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -135,7 +146,9 @@ func setVariables(path string, flags [][2]string) error {
 	for _, flag := range flags {
 		prefix := config.Variable(flag[0]) + "="
 		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, prefix) })
-		lines = append(lines, prefix+flag[1])
+		if flag[1] != "" {
+			lines = append(lines, prefix+flag[1])
+		}
 	}
 	return atomicfile.Replace(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
 }
