@@ -90,7 +90,7 @@ func createNetwork(t *testing.T) {
 		must(t, inside(node, func() error { return os.WriteFile("/proc/sys/net/"+setting, []byte("1"), 0o600) }))
 	}
 	machine.Sh(t, "ip", "netns", "exec", node, "nft", "-f", script(t, networkPlugin))
-	for _, port := range []string{":2049", ":3260", ":443"} {
+	for _, port := range []string{":2049", ":3260", ":443", ":9802", ":9806"} {
 		must(t, inside(storage, func() error {
 			listener, err := net.Listen("tcp", port)
 			if err == nil {
@@ -134,6 +134,7 @@ func TestRulesBlockPodsAndAllowTheNode(t *testing.T) {
 	}
 	reaches(node, servers...)
 	reaches(pod, "192.0.2.10:443", "[2001:db8::10]:443", "192.0.2.11:2049")
+	reaches(pod, "192.0.2.10:9802", "192.0.2.10:9806") // as Tarn's router does
 
 	rules := machine.Sh(t, "ip", "netns", "exec", node, "nft", "list", "table", "inet", "tarn")
 	if strings.Count(rules, " drop") != 2 || strings.Contains(rules, "packets 0 ") {
