@@ -223,6 +223,9 @@ func TestEveryCommandIsKnown(t *testing.T) {
 	for _, d := range pages(t) {
 		r := newReader(t)
 		for _, b := range d.Blocks {
+			if first, _, _ := strings.Cut(b.Text, "\n"); b.Language == "yaml" && strings.HasPrefix(first, "# ") {
+				r.written[first[2:]] = true // the comment names the block's file
+			}
 			switch b.Language {
 			case "", "text", "yaml", "mermaid": // what a command prints, pictures; see TestEveryYAMLBlockIsValid
 				continue
@@ -243,6 +246,7 @@ func TestEveryCommandIsKnown(t *testing.T) {
 					r.written[file] = true
 				}
 				if dir, ok := strings.CutPrefix(strings.Join(c.Argv, " "), "tarn cert --dir "); ok {
+					r.written[dir+"/router"] = true
 					r.written[dir+"/host"], r.written[dir+"/node"] = true, true
 				}
 				if c.Argv[0] == "scp" && len(c.Argv) == 4 { // scp -r HOST:DIRECTORY TARGET

@@ -116,7 +116,8 @@ type claim struct {
 type pod struct {
 	head `yaml:",inline"`
 	Spec struct {
-		Containers []struct {
+		RestartPolicy string `yaml:"restartPolicy"`
+		Containers    []struct {
 			Name         string   `yaml:"name"`
 			Image        string   `yaml:"image"`
 			Command      []string `yaml:"command"`
@@ -131,6 +132,9 @@ type pod struct {
 			Claim *struct {
 				Name string `yaml:"claimName"`
 			} `yaml:"persistentVolumeClaim"`
+			Ephemeral *struct {
+				Template claim `yaml:"volumeClaimTemplate"`
+			} `yaml:"ephemeral"`
 			CSI *struct {
 				Driver     string `yaml:"driver"`
 				FSType     string `yaml:"fsType"`

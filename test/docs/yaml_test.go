@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/router/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -61,6 +62,9 @@ func judge(t *testing.T, text string) error {
 	}
 	if strings.HasPrefix(text, "replication:") { // an addition to the configuration of two hosts
 		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}"
+	}
+	if strings.HasPrefix(text, "# pools.yaml") { // values that the chart passes to the router
+		text += "\nmode: router"
 	}
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -140,6 +144,12 @@ func parameters(m map[string]string) error {
 		if strings.HasPrefix(key, "csi.storage.k8s.io/") && !slices.Contains(known, key) {
 			return fmt.Errorf("the provisioner knows no parameter %s", key)
 		}
+	}
+	if selector, found := m["poolSelector"]; found { // only the router reads it
+		if _, err := label.Parse(selector); err != nil {
+			return err
+		}
+		delete(m, "poolSelector")
 	}
 	s, err := asked()
 	if err != nil {
