@@ -182,6 +182,10 @@ k8s-manifests: build ## Apply every overlay and the chart to a real API server (
 k8s-move: build ## Move a pool between two nodes of a real cluster while pods write, and promote a standby
 	hack/k8s/run move
 
+.PHONY: k8s-router
+k8s-router: build ## Upgrade a real cluster to a router with two storage hosts, and let a router and a host fail
+	hack/k8s/run router
+
 .PHONY: k8s-e2e
 k8s-e2e: build ## Run Kubernetes' External Storage suite over NFS and iSCSI (takes hours; a second run resumes)
 	hack/k8s/run e2e

@@ -71,7 +71,7 @@ func commands(t *testing.T, page string) map[string][]string {
 	doc := markdown.Parse(read(t, filepath.Join(root, page)))
 	sections := map[string][]string{}
 	for _, b := range doc.Blocks {
-		if b.Language != "yaml" && b.Language != "text" {
+		if b.Language != "yaml" && b.Language != "text" && b.Language != "mermaid" {
 			anchor := doc.Headings[b.Section-1]
 			sections[anchor] = append(sections[anchor], strings.Split(strings.TrimSpace(strings.ReplaceAll(b.Text, "\\\n", "")), "\n")...)
 		}
@@ -97,6 +97,17 @@ func TestEveryCommandOfTheGuideHasATest(t *testing.T) {
 
 func TestEveryCommandOfTheUpgradeHasATest(t *testing.T) {
 	wantTested(t, upgrade, "upgradePage", commands(t, upgrade))
+}
+
+func TestEveryCommandForManyHostsHasATest(t *testing.T) {
+	steps := read(t, "../k8s/router.go")
+	untested := commands(t, "docs/many-hosts.md")
+	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(routerPage, "(.+?)"`).FindAllStringSubmatch(steps, -1) {
+		delete(untested, markdown.Parse("# " + call[1]).Headings[0])
+	}
+	for anchor, lines := range untested {
+		t.Errorf("no test runs %q: add the section %s to test/k8s/router.go", lines, anchor)
+	}
 }
 
 // wantTested fails for each section that neither the story nor the Kubernetes test runs. constant

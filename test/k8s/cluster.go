@@ -13,6 +13,8 @@ type cluster struct {
 	start           time.Time
 	limit           time.Duration     // of the whole run
 	slowTime        bool              // keeps the periodic work of a kubelet from taking most of an emulated CPU
+	pause           bool              // keeps the cluster after a failed step
+	writersNode     string            // where the writers have started
 	tokens          map[string]string // by user
 	keyID           string            // of the newest key of the KMS provider
 	manualOffset    int               // where the last executed section of the manual starts

@@ -59,7 +59,7 @@ var controllers = []string{
 	"serviceaccount-controller", "serviceaccount-token-controller", "root-ca-certificate-publisher-controller",
 	"namespace-controller", "garbage-collector-controller", "pod-garbage-collector-controller",
 	"node-lifecycle-controller", "taint-eviction-controller",
-	"statefulset-controller", "daemonset-controller", "disruption-controller",
+	"statefulset-controller", "daemonset-controller", "deployment-controller", "replicaset-controller", "disruption-controller",
 	"persistentvolume-binder-controller", "persistentvolume-attach-detach-controller", "persistentvolume-expander-controller",
 	"persistentvolumeclaim-protection-controller", "persistentvolume-protection-controller",
 	"volumeattributesclass-protection-controller", "ephemeral-volume-controller",

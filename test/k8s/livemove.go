@@ -65,12 +65,12 @@ func (c *cluster) moveLive(from, to string) act {
 func (c *cluster) keepWriting(ctx context.Context) (string, error) {
 	var found []string
 	for _, s := range stories {
-		journal, err := c.journal(ctx, lateNode, s)
+		journal, err := c.journal(ctx, c.writersNode, s)
 		if err != nil {
 			return "", err
 		}
 		wanted := len(recordsWith("written", journal)) + enoughRecords
-		if journal, err = c.awaitJournal(ctx, lateNode, s, "written", wanted); err != nil {
+		if journal, err = c.awaitJournal(ctx, c.writersNode, s, "written", wanted); err != nil {
 			return "", err
 		}
 		if failed := recordsWith("failed", journal); len(failed) > 0 {
@@ -85,7 +85,7 @@ func (c *cluster) keepWriting(ctx context.Context) (string, error) {
 func (c *cluster) lostNoRecord(ctx context.Context) (string, error) {
 	var found []string
 	for _, s := range stories {
-		journal, err := c.journal(ctx, lateNode, s)
+		journal, err := c.journal(ctx, c.writersNode, s)
 		if err != nil {
 			return "", err
 		}
@@ -96,7 +96,7 @@ func (c *cluster) lostNoRecord(ctx context.Context) (string, error) {
 		if err := checkAcknowledged(file, journal); err != nil {
 			return "", fmt.Errorf("%s: %w", s.protocol, err)
 		}
-		if starts := strings.Count(journal, " "+lateNode+" 1\n"); starts != 1 {
+		if starts := strings.Count(journal, " "+c.writersNode+" 1\n"); starts != 1 {
 			return "", fmt.Errorf("the writer over %s has started %d times", s.protocol, starts)
 		}
 		found = append(found, fmt.Sprintf("%s: %d", s.protocol, len(recordsWith("written", journal))))

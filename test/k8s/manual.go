@@ -18,11 +18,13 @@ const (
 	encryptionPage = "docs/encryption.md"
 	movePage       = "docs/move-a-pool.md"
 	operationsPage = "docs/operations.md"
+	routerPage     = "docs/many-hosts.md"
 	upgradePage    = "docs/upgrade.md"
 )
 
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^ *```(console|yaml)\n(.*?)^ *```")
+	namedYAML   = regexp.MustCompile(`^# (\w+\.yaml)\n`)
 	remoteCRDs  = regexp.MustCompile(`-k "https://\S+/crd\?\S+`)
 	remoteRoles = regexp.MustCompile(`-k "https://\S+/snapshot-controller\?\S+`)
 )
@@ -62,7 +64,7 @@ func (c *cluster) section(title string) act {
 }
 
 // sectionOf returns a step that runs the commands below a heading of a page. A YAML block becomes
-// the standard input. edits are pairs of old and new text for the commands.
+// the standard input, or the file that its first line names. edits are pairs of old and new text for the commands.
 func (c *cluster) sectionOf(path, title string, edits ...string) act {
 	return act{path + ": " + title, func(ctx context.Context) (string, error) {
 		page, err := os.ReadFile(path)
@@ -86,6 +88,12 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		script = remoteCRDs.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("crd")))
 		script = remoteRoles.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("rbac-snapshot-controller.yaml")))
 		input := strings.Replace(blocks["yaml"], "  containers:", "  hostNetwork: true\n  containers:", 1)
+		if name := namedYAML.FindStringSubmatch(input); name != nil {
+			if err := os.WriteFile(c.userFile(name[1]), []byte(input), 0o644); err != nil {
+				return "", err
+			}
+			input = ""
+		}
 		out, err := c.asUser(ctx, strings.NewReplacer(edits...).Replace(script), input)
 		if err != nil {
 			return "", err

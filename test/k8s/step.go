@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"os"
 	"time"
 )
 
@@ -18,11 +20,31 @@ type act struct {
 // acts runs steps in order and stops at the first failure.
 func (c *cluster) acts(ctx context.Context, list ...act) error {
 	for _, a := range list {
-		if err := c.step(ctx, a.title, a.do); err != nil {
+		err := c.step(ctx, a.title, a.do)
+		for err != nil && c.pause && ctx.Err() == nil && asksToRepeat(ctx, err) {
+			err = c.step(ctx, a.title, a.do)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// asksToRepeat prints a failure, and reports whether the user has pressed Enter.
+func asksToRepeat(ctx context.Context, failure error) bool {
+	fmt.Printf("%v\nk8s: paused: press Enter to repeat the step, or Ctrl-C to stop\n", failure)
+	repeat := make(chan bool, 1)
+	go func() {
+		_, err := bufio.NewReader(os.Stdin).ReadString('\n')
+		repeat <- err == nil
+	}()
+	select {
+	case answer := <-repeat:
+		return answer
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // step runs one step and prints its end time, duration and result. If a daemon's exit caused

@@ -17,13 +17,20 @@ func (c *cluster) startWriters(ctx context.Context) (string, error) {
 	if _, err := c.kubectl(ctx, "cordon", nodeName); err != nil {
 		return "", err
 	}
+	found, err := c.startWritersOn(ctx, lateNode)
+	if err == nil {
+		_, err = c.kubectl(ctx, "uncordon", nodeName)
+	}
+	return found, err
+}
+
+// startWritersOn expects that no other node accepts pods.
+func (c *cluster) startWritersOn(ctx context.Context, node string) (string, error) {
+	c.writersNode = node
 	if err := c.each(ctx, "statefulset", "-writer", "jsonpath={.status.readyReplicas}=1", writerYAML); err != nil {
 		return "", err
 	}
-	if _, err := c.kubectl(ctx, "uncordon", nodeName); err != nil {
-		return "", err
-	}
-	return c.awaitRecords(ctx, lateNode, "written")
+	return c.awaitRecords(ctx, node, "written")
 }
 
 func (c *cluster) journal(ctx context.Context, node string, s story) (string, error) {

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// outsideHost has systemd and no kubelet. It takes the name and the address of the second node.
+const outsideHost = lateNode
+
+// upgradesToRouter follows the manual from one storage host to a router with two, while pods write records.
+func (c *cluster) upgradesToRouter(ctx context.Context) error {
+	return c.acts(ctx,
+		act{"kube-scheduler", c.startScheduler},
+		c.release(firstVersion),
+		act{"images of the sidecars", c.writeImages},
+		act{"the second host boots", c.createOutsideHost},
+		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
+		c.routerStep("prepare the machines"),
+		act{"snapshot-controller", c.startSnapshotController},
+		c.sectionOf(manual, "In a cluster", "--create-namespace", "--create-namespace --set csiDriver.storageCapacity=true"),
+		act{"pods write records", func(ctx context.Context) (string, error) { return c.startWritersOn(ctx, nodeName) }},
+		c.routerStep("record the volumes and pods"),
+		c.sectionOf(routerPage, "Prepare the cluster", "worker-1 worker-2", nodeName),
+		c.sectionOf(routerPage, "With a host in the cluster"),
+		c.routerStep("the node loses its key"),
+		c.sectionOf(routerPage, "Add a host", "'./tarn_*_amd64.deb'", "/root/tarn.deb"),
+		c.routerStep("the node gets its key from the router"),
+		act{"the pods continue", c.keepWriting},
+		act{"every acknowledged record is there", c.lostNoRecord},
+		c.routerStep("no volume or pod has changed"),
+		act{"the writers are deleted", c.deleteWriters},
+	)
+}
+
+// servesTwoHosts uses the volumes of both hosts, and lets a router and a host fail.
+func (c *cluster) servesTwoHosts(ctx context.Context) error {
+	return c.acts(ctx,
+		c.routerStep("claims of one class land on both hosts"),
+		c.sectionOf(routerPage, "Choose pools"),
+		c.routerStep("the capacity covers both hosts"),
+		c.routerStep("a pod writes to both hosts"),
+		c.routerStep("snapshots are restored on each host"),
+		c.routerStep("claims grow on each host"),
+		c.sectionOf(routerPage, "See all hosts", " -it ", " "),
+		c.routerStep("the commands list both hosts"),
+		c.routerStep("join keeps a key that is in use"),
+		c.routerStep("the leader is killed during 50 creations"),
+		c.routerStep("each claim has exactly one volume"),
+		act{"the second host loses power", c.cutPower},
+		c.routerStep("claims bind on the remaining host"),
+		act{"the second host boots again", c.bootOutsideHost},
+		c.routerStep("its claims continue"),
+		c.routerStep("each claim has exactly one volume"),
+		c.routerStep("the routers were refused nothing"),
+		c.routerStep("a cordoned pool gets no volume"),
+		c.routerStep("the empty pool is retired"),
+	)
+}
+
+// upgradesOutsideHost installs Tarn again with sidecars on the second host, and follows the manual to a router.
+func (c *cluster) upgradesOutsideHost(ctx context.Context) error {
+	return c.acts(ctx,
+		c.routerStep("the second host runs its own sidecars"),
+		c.sectionOf(routerPage, "With a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault"),
+		c.routerStep("the router has replaced the sidecars"),
+	)
+}
+
+// routerStep returns a step that calls the function of router.sh with that title. Its last line of output is the result.
+func (c *cluster) routerStep(title string) act {
+	return act{title, func(ctx context.Context) (string, error) {
+		steps, err := filepath.Abs("test/k8s/router.sh")
+		if err != nil {
+			return "", err
+		}
+		out, err := c.asUser(ctx, fmt.Sprintf(". %q\n%s", steps, strings.ReplaceAll(title, " ", "-")), "")
+		out = strings.TrimSpace(out)
+		return out[strings.LastIndex(out, "\n")+1:], err
+	}}
+}
+
+func (c *cluster) createOutsideHost(ctx context.Context) (string, error) {
+	root, err := c.output(ctx, "hack/vm/systemd-root")
+	if err != nil {
+		return "", err
+	}
+	if _, err := c.output(ctx, "cp", "--sparse=always", strings.TrimSpace(root), c.path("outside-root.img")); err != nil {
+		return "", err
+	}
+	return c.bootOutsideHost(ctx)
+}
+
+// bootOutsideHost does not wait for the boot.
+func (c *cluster) bootOutsideHost(context.Context) (string, error) {
+	return "", c.daemon(outsideHost, "hack/vm/run", "--name", "k8s-"+outsideHost, "--net", c.dir+":2", "--net", "host", "--cpus", "1",
+		"--slow-time", "--cached", "--timeout", fmt.Sprint(c.limit.Seconds()), "--root", c.path("outside-root.img"), "--disk", c.path("outside-pool.img")+":32G",
+		"--share", c.programs, "--share", filepath.Join(c.built, "release-"+firstVersion), "--", "sleep", "infinity")
+}
+
+func (c *cluster) cutPower(ctx context.Context) (string, error) {
+	machine := c.daemons[slices.IndexFunc(c.daemons, func(d daemon) bool { return d.name == outsideHost })]
+	machine.stopping.Store(true)
+	_, err := c.output(ctx, "hack/vm/stop", "--kill", "k8s-"+outsideHost)
+	return "", err
+}
