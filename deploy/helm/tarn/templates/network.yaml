@@ -14,8 +14,8 @@ spec:
   ingress:
   - ports:
     - {protocol: TCP, port: {{ .Values.ports.keyService }} }
-    {{- with (.Values.controllerConfig | default dict).replication }}
-    - {protocol: TCP, port: {{ .port | default 9803 | int }} }
+    {{- with get (.Values.controllerConfig | default dict) "replication" }}
+    - {protocol: TCP, port: {{ get . "port" | default 9803 | int }} }
     {{- end }}
     {{- if or .Values.directory.servers .Values.router.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.directory }} }
