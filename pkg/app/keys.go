@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +17,8 @@ type keys struct {
 	master, node chap.Key
 	// fetcher is nil unless the node gets its key from the controller.
 	fetcher *keyservice.Fetcher
+	// zone is nil unless the node gets its zone from the key service.
+	zone func(context.Context) (string, error)
 }
 
 // readKeys reads the CHAP keys for the configured mode. Call it before EnterHostRoot,
@@ -29,6 +32,11 @@ func readKeys(c config.Config) (keys, error) {
 		k.node, err = chap.ReadKey(c.NodeKeyFile)
 		if errors.Is(err, fs.ErrNotExist) {
 			return k, nil
+		}
+	case c.Mode == config.Router && c.UsesCredentials():
+		k.master, err = chap.ReadKey(c.MasterKeyFile)
+		if errors.Is(err, fs.ErrNotExist) {
+			return k, nil // the key is in a Secret, or no pool needs it
 		}
 	case c.NeedsCHAPKey():
 		k.master, err = chap.ReadKey(c.MasterKeyFile)

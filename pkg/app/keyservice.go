@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/sirupsen/logrus"
@@ -30,32 +31,44 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		}
 		return nil
 	}
-	k.keeper = &keyservice.Keeper{
-		API: k.client, Pools: volumes.Publisher(), Master: master, Secret: c.MasterKeySecret,
-		ConfigMap: c.KeyService.ConfigMap, NodeAccount: c.KeyService.NodeAccount, Log: log,
-	}
-	if port := c.KeyService.Port; port != 0 {
-		// Listen on all addresses, because a pool's address can appear after the start.
-		k.keeper.Listen = func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", port)) }
-	}
-	// Every host of a movable pool overwrites the same ConfigMap. Each host must therefore list
-	// the addresses of all hosts.
-	k.keeper.Hosts = slices.Clone(c.Directory.AllHosts)
-	for _, p := range c.Pools {
-		for _, a := range p.Addresses {
-			if !slices.Contains(k.keeper.Hosts, a) {
-				k.keeper.Hosts = append(k.keeper.Hosts, a)
-			}
-		}
-	}
+	k.keeper = k.newKeeper(c, master, volumes.Publisher())
 	return nil
 }
 
-// openFetcher sets k.fetcher if this node gets its key from the controller. Call it before
+func (k *cluster) newKeeper(c config.Config, master chap.Key, pools keyservice.Pools) *keyservice.Keeper {
+	keeper := &keyservice.Keeper{
+		API: k.client, Pools: pools, Master: master, Secret: c.MasterKeySecret,
+		ConfigMap: c.KeyService.ConfigMap, NodeAccount: c.KeyService.NodeAccount, Log: k.log,
+	}
+	if port := c.KeyService.Port; port != 0 {
+		// Listen on all addresses, because a pool's address can appear after the start.
+		keeper.Listen = func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", port)) }
+	}
+	if keeper.Hosts = c.KeyService.Addresses; len(keeper.Hosts) > 0 {
+		return keeper
+	}
+	// Every host of a movable pool overwrites the same ConfigMap. Each host must therefore list
+	// the addresses of all hosts.
+	keeper.Hosts = slices.Clone(c.Directory.AllHosts)
+	for _, p := range c.Pools {
+		for _, a := range p.Addresses {
+			if !slices.Contains(keeper.Hosts, a) {
+				keeper.Hosts = append(keeper.Hosts, a)
+			}
+		}
+	}
+	return keeper
+}
+
+// openFetcher sets k.fetcher and k.zone if this node uses the key service for them. Call it before
 // EnterHostRoot. It keeps KeyService.Dir open, so that the files there remain readable after
 // the chroot.
 func (k *keys) openFetcher(c config.Config, log logrus.FieldLogger) error {
-	if c.Mode != config.Node || c.KeyService.Dir == "" || !c.UsesCredentials() {
+	needsKey, needsZone := c.Mode == config.Node && c.UsesCredentials(), c.HasNode() && c.ZoneFromLabel
+	if needsZone && c.KeyService.Dir == "" {
+		return fault.New(fault.Invalid, "zoneFromLabel needs the key service: set --key-service-dir, or give the zone with --topology")
+	}
+	if c.KeyService.Dir == "" || !needsKey && !needsZone {
 		return nil
 	}
 	name, err := volume.NodeName(c.NodeName)
@@ -66,7 +79,12 @@ func (k *keys) openFetcher(c config.Config, log logrus.FieldLogger) error {
 	if err != nil {
 		return fmt.Errorf("cannot open --key-service-dir: %w", err)
 	}
-	k.fetcher = &keyservice.Fetcher{Dir: dir.FS(), Node: name, CacheFile: c.FetchedKeyFile(), Fallback: k.node, Log: log}
+	if needsKey {
+		k.fetcher = &keyservice.Fetcher{Dir: dir.FS(), Node: name, CacheFile: c.FetchedKeyFile(), Fallback: k.node, Log: log}
+	}
+	if needsZone {
+		k.zone = (&keyservice.ZoneFetcher{Dir: dir.FS(), Node: name, CacheFile: filepath.Join(c.StateDir, "fetched-zone.json"), Log: log}).Zone
+	}
 	return nil
 }
 

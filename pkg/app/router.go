@@ -18,6 +18,9 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 		return err
 	}
 	d.atExit(d.hosts.Close)
+	if err := d.keepRouterKeys(background); err != nil {
+		return err
+	}
 	d.work.Go(func() error { d.hosts.Follow(background); return nil })
 	return nil
 }

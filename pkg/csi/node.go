@@ -2,11 +2,13 @@ package csi
 
 import (
 	"context"
+	"maps"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Node serves the csi.v1 Node service.
@@ -19,13 +21,26 @@ type Node struct {
 	MaxVolumes int64
 	// Topology holds the node's topology segments.
 	Topology map[string]string
+	// Zone returns the segment for volume.ZoneKey, or "" for none. It can be nil.
+	Zone func(context.Context) (string, error)
 }
 
 // NodeGetInfo returns the node's ID, topology and volume limit.
-func (s *Node) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
+func (s *Node) NodeGetInfo(ctx context.Context, _ *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
 	r := &csi.NodeGetInfoResponse{NodeId: s.Node.ID(), MaxVolumesPerNode: s.MaxVolumes}
-	if len(s.Topology) > 0 {
-		r.AccessibleTopology = &csi.Topology{Segments: s.Topology}
+	segments := map[string]string{}
+	maps.Copy(segments, s.Topology)
+	if s.Zone != nil {
+		zone, err := s.Zone(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if zone != "" {
+			segments[volume.ZoneKey] = zone
+		}
+	}
+	if len(segments) > 0 {
+		r.AccessibleTopology = &csi.Topology{Segments: segments}
 	}
 	return r, nil
 }

@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"context"
 	"maps"
 	"net/netip"
 	"testing"
@@ -33,6 +34,17 @@ func TestNodeInfo(t *testing.T) {
 	got, err = n.NodeGetInfo(t.Context(), nil)
 	if err != nil || got.GetMaxVolumesPerNode() != 40 || !maps.Equal(got.GetAccessibleTopology().GetSegments(), n.Topology) {
 		t.Errorf("%v, %v", got, err)
+	}
+	n.Topology = nil
+	for zone, want := range map[string]map[string]string{"": nil, "a": {volume.ZoneKey: "a"}} {
+		n.Zone = func(context.Context) (string, error) { return zone, nil }
+		if got, err = n.NodeGetInfo(t.Context(), nil); err != nil || !maps.Equal(got.GetAccessibleTopology().GetSegments(), want) {
+			t.Errorf("zone %q: %v, %v", zone, got, err)
+		}
+	}
+	n.Zone = func(context.Context) (string, error) { return "", context.DeadlineExceeded }
+	if got, err = n.NodeGetInfo(t.Context(), nil); err == nil {
+		t.Errorf("the node registers as %v although its zone is unknown", got)
 	}
 }
 

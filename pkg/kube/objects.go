@@ -3,10 +3,20 @@ package kube
 import (
 	"context"
 	"maps"
+	"net/url"
 )
 
 func (c *Client) collection(resource string) string {
 	return "/api/v1/namespaces/" + c.account.Namespace + "/" + resource
+}
+
+// NodeLabels returns the labels of a Node.
+func (c *Client) NodeLabels(ctx context.Context, name string) (map[string]string, error) {
+	var node struct {
+		Metadata struct{ Labels map[string]string }
+	}
+	err := c.Get(ctx, "/api/v1/nodes/"+url.PathEscape(name), &node)
+	return node.Metadata.Labels, err
 }
 
 // ReadSecret returns the data of a Secret in the account's namespace.

@@ -2,17 +2,8 @@ package keyservice
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/sirupsen/logrus"
@@ -22,14 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 )
-
-var errNotPublished = errors.New("the controller has not published its key service: wait two minutes, then read the controller's events or log")
-
-// cacheRecord is a fetched key with the certificate of the service that sent it.
-type cacheRecord struct {
-	grant
-	Certificate string `json:"certificate"`
-}
 
 // Fetcher keeps a node's key up to date.
 type Fetcher struct {
@@ -42,6 +25,9 @@ type Fetcher struct {
 	// Fallback is a key that an administrator created. It can be nil.
 	Fallback chap.Key
 	Log      logrus.FieldLogger
+
+	// keyless is the certificate of a service without a master key.
+	keyless string
 
 	mu  sync.Mutex
 	err error // the result of the last attempt
@@ -93,86 +79,28 @@ func (f *Fetcher) Run(ctx context.Context) {
 		f.mu.Lock()
 		f.err = err
 		f.mu.Unlock()
-		// Do not log errNotPublished. It is normal if no pool has `chap: derived`, because the
-		// controller then runs no key service.
+		// Do not log errNotPublished and errNoMaster. They are normal if no pool has `chap: derived`.
 		if isNew := once.IsNewError("fetch", err); err == nil {
 			f.Log.Info("fetched this node's CHAP key")
-		} else if isNew && ctx.Err() == nil && !errors.Is(err, errNotPublished) {
+		} else if isNew && ctx.Err() == nil && !errors.Is(err, errNotPublished) && !errors.Is(err, errNoMaster) {
 			f.Log.WithError(err).Warn("cannot fetch this node's CHAP key, will retry")
 		}
 	}
 }
 
 func (f *Fetcher) refresh(ctx context.Context) error {
-	files := map[string]string{}
-	for _, name := range []string{certificateFile, addressesFile, tokenFile} {
-		raw, err := fs.ReadFile(f.Dir, name)
-		if errors.Is(err, fs.ErrNotExist) && name != tokenFile {
-			return errNotPublished
-		}
-		if err != nil {
-			return fmt.Errorf("cannot read --key-service-dir: %w", err)
-		}
-		files[name] = string(raw)
+	if published, err := fs.ReadFile(f.Dir, certificateFile); err == nil && f.keyless != "" && string(published) == f.keyless {
+		return errNoMaster
 	}
-	trusted := x509.NewCertPool()
-	addresses := strings.Fields(files[addressesFile])
-	if !trusted.AppendCertsFromPEM([]byte(files[certificateFile])) || len(addresses) == 0 {
-		return errNotPublished
-	}
-	var errs []error
-	for _, address := range addresses {
-		g, err := f.request(ctx, address, strings.TrimSpace(files[tokenFile]), trusted)
-		if err == nil {
-			return f.store(cacheRecord{g, files[certificateFile]})
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-func (f *Fetcher) request(ctx context.Context, address, token string, trusted *x509.CertPool) (g grant, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+keyPath, nil)
-	if err != nil {
-		return g, err
-	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	transport := &http.Transport{
-		TLSClientConfig:     &tls.Config{RootCAs: trusted, ServerName: serverName, MinVersion: tls.VersionTLS13},
-		TLSHandshakeTimeout: requestTimeout,
-	}
-	defer transport.CloseIdleConnections()
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return g, fmt.Errorf("cannot reach the controller at %s: %w: start the controller and open this port to the nodes", address, err)
-	}
-	defer resp.Body.Close() //nolint:errcheck // the body is only read
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes))
-	if resp.StatusCode != http.StatusOK {
-		return g, fmt.Errorf("the controller returned %s: %s", resp.Status, strings.TrimSpace(string(body)))
-	}
-	if err := errors.Join(err, json.Unmarshal(body, &g)); err != nil {
-		return g, fmt.Errorf("cannot read the controller's response: %w", err)
-	}
-	if g.Node != f.Node {
-		return g, fmt.Errorf("this pod runs on node %s, but --node-name is %s: use the name of the Node object", g.Node, f.Node)
-	}
-	_, err = chap.ParseKey(g.Key)
-	return g, err
-}
-
-func (f *Fetcher) store(r cacheRecord) error {
-	raw, err := atomicfile.EncodeRecord(r)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(f.CacheFile), 0o700)
-	}
-	if err == nil {
-		err = atomicfile.Replace(f.CacheFile, raw, 0o600)
+	r, err := ask(ctx, f.Dir, f.Node, keyPath)
+	if errors.Is(err, errNoMaster) {
+		f.keyless = r.Certificate
 	}
 	if err != nil {
-		return fmt.Errorf("cannot store the key: %w", err)
+		return err
 	}
-	return nil
+	if _, err := chap.ParseKey(r.Key); err != nil {
+		return err
+	}
+	return store(f.CacheFile, r)
 }

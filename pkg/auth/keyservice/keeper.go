@@ -3,6 +3,7 @@ package keyservice
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -41,6 +42,8 @@ type Pools interface {
 type Keeper struct {
 	API   *kube.Client
 	Pools Pools
+	// Router is nil on a storage host.
+	Router Router
 	// Master is the key from the key file. If Master is nil, Run reads or creates the Kubernetes
 	// Secret named by Secret, and passes its key to Pools.
 	Master chap.Key
@@ -52,6 +55,7 @@ type Keeper struct {
 	ConfigMap, NodeAccount string
 	Log                    logrus.FieldLogger
 
+	// mu also guards Master against the handlers, because only Run changes it.
 	mu       sync.Mutex
 	problems map[string]string
 }
@@ -60,20 +64,38 @@ type Keeper struct {
 // retries after each failure.
 func (k *Keeper) Run(ctx context.Context) {
 	for range backoff.Attempts(ctx) {
-		if k.Master == nil {
-			master, err := k.obtainMaster(ctx)
-			k.report(ctx, ReasonMasterKeyMissing, err)
-			if err != nil {
-				continue
-			}
-			k.Master = master
-			k.Pools.SetMasterKey(master)
-		}
-		if k.Listen == nil {
+		switch identity := k.identity(ctx); {
+		case identity != nil && k.Listen != nil:
+			k.report(ctx, ReasonKeyServiceUnavailable, k.serve(ctx, identity))
+		case k.Master != nil:
 			return
 		}
-		k.report(ctx, ReasonKeyServiceUnavailable, k.serve(ctx))
 	}
+}
+
+// identity returns the secret from which the service's certificate derives, or nil after a failure.
+// It obtains the master key if necessary.
+func (k *Keeper) identity(ctx context.Context) chap.Key {
+	if k.Master != nil {
+		return k.Master
+	}
+	master, err := k.obtainMaster(ctx)
+	if errors.Is(err, errNoMaster) {
+		k.report(ctx, ReasonMasterKeyMissing, k.checkUnneeded(ctx))
+		shared, err := k.Router.SharedSecret()
+		if err != nil {
+			k.report(ctx, ReasonKeyServiceUnavailable, err)
+		}
+		return shared
+	}
+	if k.report(ctx, ReasonMasterKeyMissing, err); err != nil {
+		return nil
+	}
+	k.Pools.SetMasterKey(master)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.Master = master
+	return master
 }
 
 // Problems returns a message for each event reason. An empty message means that the problem
@@ -107,8 +129,14 @@ func (k *Keeper) report(ctx context.Context, reason string, err error) {
 }
 
 func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
+	if k.Router != nil && k.Secret == "" {
+		return nil, errNoMaster
+	}
 	data, err := k.API.ReadSecret(ctx, k.Secret)
 	if kube.StatusCode(err) == http.StatusNotFound {
+		if k.Router != nil {
+			return nil, errNoMaster
+		}
 		return k.createMaster(ctx)
 	}
 	if err != nil {

@@ -27,12 +27,14 @@ import (
 
 // world is a fake API server and a fake controller service.
 type world struct {
-	mu         sync.Mutex
-	secret     []byte
-	published  chan map[string]string
-	user       string
-	unreadable error
-	refusal    error
+	mu           sync.Mutex
+	secret       []byte
+	published    chan map[string]string
+	user         string
+	unreadable   error
+	refusal      error
+	zone         string
+	nodeFailures int
 }
 
 func (w *world) EarlierKeyUser(context.Context) (string, error) { return w.user, w.unreadable }
@@ -67,6 +69,8 @@ func (w *world) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		}
 	case "POST tokenreviews":
 		answer = fmt.Sprintf(`{"status": %s}`, object.Spec.Token)
+	case "GET worker-1":
+		answer = w.serveNode()
 	case "GET pod":
 		answer = `{"metadata": {"uid": "uid-1"}, "spec": {"nodeName": "worker-1"}}`
 	}
@@ -216,6 +220,7 @@ func TestRefusedMasterKeyReachesNoNode(t *testing.T) {
 	k := (&world{refusal: errors.New("another key")}).keeper(t)
 	request, response := httptest.NewRequest(http.MethodGet, keyPath, nil), httptest.NewRecorder()
 	request.Header.Set("Authorization", "Bearer "+validToken)
+	k.Master = chap.Key("wrong")
 	k.answer(response, request)
 	if response.Code != http.StatusServiceUnavailable || k.Problems()[ReasonMasterKeyRefused] != "another key" {
 		t.Errorf("got %d, with the problems %v", response.Code, k.Problems())

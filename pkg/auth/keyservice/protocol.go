@@ -3,6 +3,7 @@
 // The controller's [Keeper] reads or creates the master key's Secret and serves node keys over
 // TLS. It publishes its addresses and certificate in a ConfigMap. A node's [Fetcher] presents
 // its pod's token, receives the key of that pod's node, and caches the key on the host.
+// A [ZoneFetcher] gets the node's zone in the same way.
 package keyservice
 
 import (
@@ -11,6 +12,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"time"
@@ -23,6 +25,7 @@ const (
 	audience   = "tarn-key-service"
 	serverName = "tarn-key-service"
 	keyPath    = "/v1/node-key"
+	zonePath   = "/v1/node-zone"
 
 	// These files are in a node pod's projected volume. The first two are keys of the ConfigMap.
 	certificateFile = "ca.crt"
@@ -35,10 +38,14 @@ const (
 	maxMessageBytes = 16 << 10
 )
 
-// grant is the response of the service.
+// errNoMaster is sent as the status 410. It lasts until the service's certificate changes.
+var errNoMaster = errors.New("the router has no master key: read the router's events or log")
+
+// grant is the response of the service. It has a key or a zone, depending on the path.
 type grant struct {
 	Node string `json:"node"`
-	Key  string `json:"key"`
+	Key  string `json:"key,omitempty"`
+	Zone string `json:"zone,omitempty"`
 }
 
 // certificate returns the service's self-signed certificate and its PEM form. The result

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
@@ -30,9 +31,18 @@ const maxReviews = 64
 // serve answers nodes until ctx ends or the listener fails. Meanwhile it regularly restores
 // the addresses and the certificate in the ConfigMap, because a deployment tool can erase
 // them.
-func (k *Keeper) serve(ctx context.Context) error {
-	identity, text, err := certificate(k.Master)
-	if err != nil {
+func (k *Keeper) serve(ctx context.Context, identity chap.Key) error {
+	var current atomic.Pointer[tls.Certificate]
+	var published string
+	present := func(identity chap.Key) error {
+		cert, text, err := certificate(identity)
+		if err == nil {
+			current.Store(&cert)
+			published = text
+		}
+		return err
+	}
+	if err := present(identity); err != nil {
 		return err
 	}
 	l, err := k.Listen()
@@ -45,7 +55,7 @@ func (k *Keeper) serve(ctx context.Context) error {
 	}
 	mux := http.NewServeMux()
 	reviews := semaphore.NewWeighted(maxReviews)
-	mux.HandleFunc("GET "+keyPath, func(w http.ResponseWriter, r *http.Request) {
+	handle := func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 		defer cancel()
 		if reviews.Acquire(ctx, 1) != nil {
@@ -54,7 +64,9 @@ func (k *Keeper) serve(ctx context.Context) error {
 		}
 		defer reviews.Release(1)
 		k.answer(w, r.WithContext(ctx))
-	})
+	}
+	mux.HandleFunc("GET "+keyPath, handle)
+	mux.HandleFunc("GET "+zonePath, handle)
 	server := &http.Server{
 		Handler: mux, ReadTimeout: limit.HandshakeTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: maxMessageBytes, ConnState: limit.TrackHTTP,
 		ErrorLog: log.New(io.Discard, "", 0), // a node logs its own failed handshakes
@@ -64,44 +76,84 @@ func (k *Keeper) serve(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() {
 		defer cancel()
-		served <- server.Serve(tls.NewListener(connections.Listener(l, k.Log), &tls.Config{Certificates: []tls.Certificate{identity}, MinVersion: tls.VersionTLS13}))
+		served <- server.Serve(tls.NewListener(connections.Listener(l, k.Log), &tls.Config{
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return current.Load(), nil }, MinVersion: tls.VersionTLS13,
+		}))
 	}()
 	for range backoff.Attempts(ctx) {
-		err := k.API.FillConfigMap(ctx, k.ConfigMap, map[string]string{certificateFile: text, addressesFile: strings.Join(addresses, " ")})
+		if identity = k.identity(ctx); identity == nil { // it changes when a router gets its master key
+			continue
+		}
+		if err := present(identity); err != nil {
+			return errors.Join(err, server.Close(), <-served)
+		}
+		err := k.API.FillConfigMap(ctx, k.ConfigMap, map[string]string{certificateFile: published, addressesFile: strings.Join(addresses, " ")})
 		k.report(ctx, ReasonKeyServiceUnavailable, apiError("update the ConfigMap "+k.ConfigMap, err))
 	}
 	return errors.Join(server.Close(), <-served)
 }
 
-// answer sends the caller the key of its node. The node is determined only from the token.
+// answer sends the caller the key or the zone of its node. The node is determined only from the token.
 func (k *Keeper) answer(w http.ResponseWriter, r *http.Request) {
 	token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !ok {
 		http.Error(w, "the request has no token", http.StatusUnauthorized)
 		return
 	}
-	node, err := k.API.NodeOfToken(r.Context(), token, audience, k.NodeAccount)
+	var g grant
+	object, err := k.API.NodeOfToken(r.Context(), token, audience, k.NodeAccount)
 	if err = apiError("identify the node", err); err == nil {
-		node, err = volume.NodeName(node)
+		g.Node, err = volume.NodeName(object)
 	}
-	if err == nil {
-		// Send no key while a pool rejects the master key. The node would replace its working
-		// key with a wrong one.
-		err = k.Pools.MasterKeyError()
+	subject := "CHAP key"
+	if err == nil && r.URL.Path == zonePath {
+		subject = "zone"
+		g.Zone, err = k.zoneOf(r.Context(), object)
+	} else if err == nil {
+		g.Key, err = k.keyOf(g.Node)
 	}
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	entry := k.Log.WithField("node", g.Node).WithField("address", r.RemoteAddr)
+	w.Header().Set("Content-Type", "application/json")
+	if err := json.NewEncoder(w).Encode(g); err != nil {
+		entry.WithError(err).Warn("cannot send a node its " + subject)
+		return
+	}
+	entry.Info("sent a node its " + subject)
+}
+
+func statusOf(err error) int {
 	switch {
 	case errors.Is(err, kube.ErrTokenRefused):
-		http.Error(w, err.Error(), http.StatusForbidden)
-		return
-	case err != nil:
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
+		return http.StatusForbidden
+	case errors.Is(err, errNoMaster):
+		return http.StatusGone
 	}
-	entry := k.Log.WithField("node", node).WithField("address", r.RemoteAddr)
-	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(grant{Node: node, Key: chap.NodeKey(k.Master, node).Hex()}); err != nil {
-		entry.WithError(err).Warn("cannot send a node its CHAP key")
-		return
+	return http.StatusServiceUnavailable
+}
+
+// keyOf fails while the pools reject the master key. The node would replace its working key with a wrong one.
+func (k *Keeper) keyOf(node string) (string, error) {
+	k.mu.Lock()
+	master := k.Master
+	k.mu.Unlock()
+	if master == nil {
+		return "", errNoMaster
 	}
-	entry.Info("sent a node its CHAP key")
+	check := k.Pools.MasterKeyError
+	if k.Router != nil {
+		check = k.Router.CheckKey
+	}
+	if err := check(); err != nil {
+		return "", err
+	}
+	return chap.NodeKey(master, node).Hex(), nil
+}
+
+func (k *Keeper) zoneOf(ctx context.Context, object string) (string, error) {
+	labels, err := k.API.NodeLabels(ctx, object)
+	return labels[volume.ZoneKey], apiError("read the Node "+object, err)
 }
