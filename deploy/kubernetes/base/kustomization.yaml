@@ -12,7 +12,7 @@ resources:
 - network.yaml
 labels:
 - pairs: {app.kubernetes.io/name: tarn}
-# Every image and its version, in one place.
+# The images of these objects, with their versions.
 images:
 - {name: tarn, newName: ghcr.io/tarn-csi/tarn, newTag: dev}
 - {name: csi-provisioner, newName: registry.k8s.io/sig-storage/csi-provisioner, newTag: v6.4.0}
