@@ -17,13 +17,17 @@ import (
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
-// pod is the pod template of a StatefulSet or DaemonSet, with its ConfigMaps.
+// pod is the pod template of a workload, with its ConfigMaps.
 type pod struct {
 	kind   string
 	spec   map[string]any
 	driver string // the expected driver name
 	files  map[string]map[string]any
+	links  []any // the variables that the kubelet sets for Services
 }
+
+// serviceAddress stands for the cluster IP of every Service.
+const serviceAddress = "10.96.0.7"
 
 func pods(t *testing.T, overlay string, components ...string) []pod {
 	t.Helper()
@@ -33,19 +37,24 @@ func pods(t *testing.T, overlay string, components ...string) []pod {
 func podsOf(t *testing.T, objects []render.Object) (list []pod) {
 	t.Helper()
 	files := map[string]map[string]any{}
+	var links []any
 	for _, o := range objects {
+		if o.Text("kind") == "Service" {
+			name := strings.ToUpper(strings.ReplaceAll(o.Text("metadata", "name"), "-", "_"))
+			links = append(links, map[string]any{"name": name + "_SERVICE_HOST", "value": serviceAddress})
+		}
 		if o.Text("kind") == "ConfigMap" {
 			files[o.Text("metadata", "name")], _ = o["data"].(map[string]any)
 		}
 	}
 	for _, o := range objects {
-		if o.Text("kind") == "StatefulSet" || o.Text("kind") == "DaemonSet" {
+		if slices.Contains([]string{"StatefulSet", "DaemonSet", "Deployment"}, o.Text("kind")) {
 			_, suffix, _ := strings.Cut(strings.TrimPrefix(o.Text("metadata", "name"), "tarn-"), "-")
 			if suffix != "" {
 				suffix = "-" + suffix
 			}
 			spec := o["spec"].(map[string]any)["template"].(map[string]any)["spec"].(map[string]any)
-			list = append(list, pod{kind: o.Text("kind"), spec: spec, driver: config.DefaultDriverName + suffix, files: files})
+			list = append(list, pod{kind: o.Text("kind"), spec: spec, driver: config.DefaultDriverName + suffix, files: files, links: links})
 		}
 	}
 	if len(list) == 0 {
@@ -117,7 +126,8 @@ func load(t *testing.T, p pod) config.Config {
 func given(t *testing.T, p pod) []string {
 	t.Helper()
 	tarn := named(t, items(p.spec, "containers"), "tarn")
-	args := arguments(t, tarn)
+	env, _ := tarn["env"].([]any)
+	args := arguments(t, map[string]any{"args": tarn["args"], "env": slices.Concat(p.links, env)})
 	if args[0] != "serve" {
 		t.Errorf("it starts tarn %s", args[0])
 	}

@@ -111,6 +111,13 @@ var settings = map[string]forms{
 
 	"directory: {%s}": {`address: 9806|servers: "192.0.2.10, nas:1"|iscsiOutage: 2 hours|nfsNetwork: 10.9.0.0/16`,
 		`certDir: a|redirectPort: 0|nfsNetwork6: lan|port: 1`},
+	"directory: {pools: %s}": {`{a: [192.0.2.10, "nas:1"]}`, `{a: "nas:0"}|{a/b: nas}`},
+	"zoneFromLabel: %s":      booleans,
+	"router: {%s}":           {`port: 0|pools: {name: a, hosts: nas}`, `port: 99999|pools: [{name: a}]|pools: [{name: A, hosts: nas}]`},
+	"router: {pools: [{name: a, hosts: %s}]}": {`"192.0.2.1:1, NAS.lan."|"2001:db8::1"|"[2001:db8::1]:9806"`,
+		`[]|9806|192.0.2.256|"nas:0"|"nas:65536"|"nas:"|"https://nas"|a..b`},
+	"router: {pools: [{name: a, hosts: nas, %s}]}": {`labels: {a.b/c: "010"}|zone: " a"|zone: ""|cordoned: "yes"`,
+		`labels: {a b: c}|labels: {a: ""}|labels: a|zone: a/b|cordoned: 2|parent: a/b`},
 	"replication: {%s}": {`port: 9000|bandwidthBytes: 50Mi|standby: {interval: 1h}`, `hosts: nas|port: 0|standby: {interval: 1s}`},
 	"kms: %s": {`{name: " Vault", endpoint: /a}|[{name: a, endpoint: "unix:///a", timeout: 100ms}, {name: b, endpoint: /b, timeout: 5}]`,
 		`a|{name: a}|{endpoint: /a}|{name: a b, endpoint: /a}|{name: a, endpoint: "unix:///@a"}|{name: a, endpoint: /a, timeout: 99ms}|` +
@@ -124,7 +131,7 @@ var settings = map[string]forms{
 	"masterKeyFile: %s":          paths,
 	"kubeconfig: %s":             paths,
 	"masterKeySecret: %s":        {`a|" a "|""`, `A|a/b`},
-	"keyService: {%s}":           {`port: "19806"|port: 0|configMap: a, nodeAccount: b|dir: /a`, `port: 99999|configMap: ""|nodeAccount: a b|dir: a`},
+	"keyService: {%s}":           {`port: "19806"|port: 0|configMap: a, nodeAccount: b|dir: /a|addresses: 192.0.2.1`, `port: 99999|configMap: ""|nodeAccount: a b|dir: a|addresses: a/b`},
 	"nodeKeyFile: %s":            paths,
 	"deleteForeignSnapshots: %s": booleans,
 	"mode: %s":                   {`Controller`, `both`},

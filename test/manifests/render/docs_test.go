@@ -49,6 +49,22 @@ func commands(t *testing.T, tool string, use func(where string, argv []string)) 
 // savedValues is the file that `helm get values` writes in the manual.
 const savedValues = "tarn-values.yaml"
 
+// valuesFile returns the first block of a page that starts with the comment "# NAME", or else the repository's file NAME.
+func valuesFile(page, name string) ([]byte, error) {
+	raw, err := os.ReadFile(filepath.Join(Root(), page))
+	if err != nil {
+		return nil, err
+	}
+	if _, rest, found := strings.Cut(string(raw), "```yaml\n# "+name+"\n"); found {
+		block, _, _ := strings.Cut(rest, "```")
+		return []byte(block), nil
+	}
+	return os.ReadFile(filepath.Join(Root(), name))
+}
+
+// longOutage matches a configuration in which iSCSI disks outlast a reboot. With directory.servers, they wait an hour.
+var longOutage = regexp.MustCompile(`iscsiOutage: 30m|servers:`)
+
 // The chart renders with every documented set of values.
 func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 	found := 0
@@ -70,7 +86,7 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 					continue
 				}
 				var raw []byte
-				if raw, err = os.ReadFile(filepath.Join(Root(), argv[i+1])); err == nil {
+				if raw, err = valuesFile(where, argv[i+1]); err == nil {
 					err = yaml.Unmarshal(raw, &values)
 				}
 			}
@@ -83,7 +99,7 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %q: %v", where, argv, err)
 		}
-		if argv[0] == "install" && slices.Contains(argv, "--namespace") && !strings.Contains(fmt.Sprintf("%#v", objects), "iscsiOutage: 30m") {
+		if argv[0] == "install" && slices.Contains(argv, "--namespace") && !longOutage.MatchString(fmt.Sprintf("%#v", objects)) {
 			t.Errorf("%s: %q keeps the short default of iscsiOutage", where, argv)
 		}
 	})
@@ -99,7 +115,7 @@ var ofPod = regexp.MustCompile(`-(0|abcde)$`)
 // or a node label.
 func TestKubectlIsAskedForWhatThereIs(t *testing.T) {
 	var names, labels []string
-	components := map[string][]string{"combined": {"two-hosts"}} // this component mounts more Secrets
+	components := map[string][]string{"combined": {"two-hosts", "router"}} // these components add Secrets and labels
 	for _, overlay := range Overlays {
 		objects, err := Kustomize(overlay, components[overlay]...)
 		if err != nil {

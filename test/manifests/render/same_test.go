@@ -26,6 +26,7 @@ var releases = []struct {
 		extra: map[string]any{"kmsProvider": map[string]any{"enabled": true}}},
 	{overlay: "split", kubernetes: Newest, values: []string{"split-nfs", "split-iscsi"}},
 	{overlay: "appliance", kubernetes: Newest, values: []string{"appliance"}},
+	{overlay: "combined", components: []string{"router"}, kubernetes: Newest, values: []string{"router"}},
 	{overlay: "combined", components: []string{"storage-capacity"}, kubernetes: Newest, values: []string{"combined"},
 		extra: map[string]any{"csiDriver": map[string]any{"storageCapacity": true}}},
 	{overlay: "combined", components: []string{"chap-secrets"}, kubernetes: Newest, values: []string{"combined"},
@@ -158,7 +159,7 @@ func plain(t *testing.T, m map[string]any) {
 }
 
 func TestHelmLint(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router"} {
 		for _, m := range Lint(read(t, name)) {
 			if m.Severity > support.InfoSev {
 				t.Errorf("%s: %v", name, m)

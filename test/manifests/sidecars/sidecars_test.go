@@ -53,13 +53,13 @@ type sidecar struct {
 // go.mod.
 func controllers(t *testing.T) (list []sidecar) {
 	t.Helper()
-	for _, with := range [][]string{{"combined"}, {"combined", "storage-capacity"}, {"split"}} {
+	for _, with := range [][]string{{"combined"}, {"combined", "storage-capacity"}, {"combined", "router"}, {"split"}} {
 		objects, err := render.Kustomize(with[0], with[1:]...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, o := range objects {
-			if o.Text("kind") != "StatefulSet" {
+			if kind := o.Text("kind"); kind != "StatefulSet" && kind != "Deployment" {
 				continue
 			}
 			spec := o["spec"].(map[string]any)["template"].(map[string]any)["spec"].(map[string]any)
@@ -135,7 +135,7 @@ func TestSidecarsHaveTheirFlags(t *testing.T) {
 		wantFlags(t, c.overlay+": "+c.name, known(t, c.name), c.args)
 	}
 	for name := range modules {
-		if found[name] != 4 {
+		if found[name] != 5 {
 			t.Errorf("%d controllers have a %s", found[name], name)
 		}
 	}

@@ -100,6 +100,10 @@ func byHand(o runtime.Object) field.ErrorList {
 		return corevalidation.ValidatePodCreate(v, pod.GetValidationOptionsFromPodSpecAndMeta(&v.Spec, nil, &v.ObjectMeta, nil))
 	case *apps.StatefulSet:
 		return append(priority(v.Spec.Template), appsvalidation.ValidateStatefulSet(v, appsvalidation.StatefulSetValidationOptions{}, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
+	case *apps.Deployment:
+		return append(priority(v.Spec.Template), appsvalidation.ValidateDeployment(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
+	case *core.Service:
+		return corevalidation.ValidateServiceCreate(v)
 	case *apps.DaemonSet:
 		return append(priority(v.Spec.Template), appsvalidation.ValidateDaemonSet(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *rbac.ClusterRole:
@@ -143,10 +147,15 @@ func TestKubernetesTakesTheOverlays(t *testing.T) {
 		check(t, overlay, func() ([]render.Object, error) { return render.Kustomize(overlay) })
 		check(t, overlay+" with components", func() ([]render.Object, error) { return render.Kustomize(overlay, render.For(overlay)...) })
 	}
+	for _, overlay := range []string{"combined-1.29", "encrypted", "appliance"} {
+		check(t, overlay+" with a router", func() ([]render.Object, error) {
+			return render.Kustomize(overlay, append(render.For(overlay), "router")...)
+		})
+	}
 }
 
 func TestKubernetesTakesTheChart(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router"} {
 		check(t, name, func() ([]render.Object, error) {
 			values, err := render.Values(name)
 			if err != nil {
