@@ -25,8 +25,9 @@ func directoryCommand() *cobra.Command {
 on each storage host that tells nodes where its pools are. Nodes subscribe to it so
 that they can follow a pool to another host. The command also lists these nodes.
 
-The command asks each host in the setting directory.servers (--directory-server). A
-storage host without that setting asks only itself. The command works on nodes too.
+The command asks each host in the settings directory.servers (--directory-server)
+and directory.pools. A storage host without them asks only itself. The command
+works on nodes too.
 
 Without --watch, the exit status is 1 if a server does not answer or if several
 hosts claim one pool.`,

@@ -12,7 +12,7 @@ import (
 // because the files are mounted in the container.
 func openCerts(c config.Config, log logrus.FieldLogger) (*certs.Source, error) {
 	serves := c.HasMovablePools()
-	if !serves && c.Mode != config.Router && len(c.Directory.Servers) == 0 {
+	if !serves && c.Mode != config.Router && len(c.Directory.Followed()) == 0 {
 		return nil, nil
 	}
 	files, err := certs.Open(c.Directory.CertDir, log)

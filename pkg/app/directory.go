@@ -135,24 +135,30 @@ func (d *hostDirectory) answer() directory.Answer {
 	return directory.Answer{Reports: d.reports, Subscribers: d.server.Subscribers()}
 }
 
-// followers returns the subscribers other than routers. A router carries no I/O, so a move does not wait for it.
-func (d *hostDirectory) followers() []directory.Subscriber {
-	return slices.DeleteFunc(d.server.Subscribers(), func(s directory.Subscriber) bool { return strings.HasPrefix(s.Node, directory.RouterPrefix) })
+// followers returns the subscribers of a pool other than routers. A router carries no I/O, so a move does not wait for it.
+func (d *hostDirectory) followers(pool string) []directory.Subscriber {
+	return slices.DeleteFunc(d.server.Subscribers(), func(s directory.Subscriber) bool {
+		return strings.HasPrefix(s.Node, directory.RouterPrefix) || slices.Contains(s.Ignored, pool)
+	})
 }
 
 // Missing implements controller.Followers.
-func (d *hostDirectory) Missing(nodes []string) []string {
-	return unsubscribed(d.followers(), nodes)
+func (d *hostDirectory) Missing(ctx context.Context, pool string, nodes []string) (missing []string) {
+	op.Every(ctx, ackInterval, func() bool {
+		missing = unsubscribed(d.followers(pool), nodes)
+		return len(missing) > 0
+	})
+	return missing
 }
 
 // Await implements controller.Followers.
-func (d *hostDirectory) Await(ctx context.Context, pools, nodes []string) error {
+func (d *hostDirectory) Await(ctx context.Context, pool string, nodes []string) error {
 	if err := d.publish(ctx); err != nil {
 		return err
 	}
 	var late []string
 	op.Every(ctx, ackInterval, func() bool {
-		late = laggards(d.followers(), pools, nodes)
+		late = laggards(d.followers(pool), pool, nodes)
 		return len(late) > 0
 	})
 	if len(late) > 0 {
@@ -162,8 +168,8 @@ func (d *hostDirectory) Await(ctx context.Context, pools, nodes []string) error 
 }
 
 // Subscribers implements served.Directory.
-func (d *hostDirectory) Subscribers() (nodes []string) {
-	for _, s := range d.followers() {
+func (d *hostDirectory) Subscribers(pool string) (nodes []string) {
+	for _, s := range d.followers(pool) {
 		nodes = append(nodes, s.Node)
 	}
 	return nodes
@@ -183,8 +189,8 @@ func (d *hostDirectory) Objections(ctx context.Context, pool string, nodes []str
 	}
 	began := time.Now()
 	op.Every(ctx, ackInterval, func() bool {
-		subscribers := d.followers()
-		list = laggards(subscribers, []string{pool}, nodes)
+		subscribers := d.followers(pool)
+		list = laggards(subscribers, pool, nodes)
 		isUndecided := func(s directory.Subscriber) bool { return slices.Contains(s.Pending, pool) && s.Error == "" }
 		return slices.ContainsFunc(subscribers, isUndecided) || len(list) > 0 && time.Since(began) < reconnectTime
 	})
@@ -201,13 +207,13 @@ func unsubscribed(subscribers []directory.Subscriber, nodes []string) []string {
 }
 
 // laggards lists the nodes that a drain must still wait for. These are the subscribers that
-// have not acknowledged the state of the pools, and the given nodes that are not subscribed. A
+// have not acknowledged the state of the pool, and the given nodes that are not subscribed. A
 // node without a subscription would not pause its I/O.
-func laggards(subscribers []directory.Subscriber, pools, nodes []string) []string {
+func laggards(subscribers []directory.Subscriber, pool string, nodes []string) []string {
 	var late []string
 	for _, s := range subscribers {
 		switch {
-		case !slices.ContainsFunc(s.Pending, func(p string) bool { return slices.Contains(pools, p) }):
+		case !slices.Contains(s.Pending, pool):
 		case s.Error != "":
 			late = append(late, s.Node+" ("+s.Error+")")
 		default:

@@ -14,7 +14,7 @@ func TestLaggardsIncludeDisconnectedNodes(t *testing.T) {
 		{Node: "done", LastACK: now, Pending: []string{"other"}},
 		{Node: "slow", LastACK: now, Pending: []string{"tank"}},
 		{Node: "broken", Pending: []string{"tank"}, Error: "no nftables"},
-	}, []string{"tank"}, []string{"done", "slow", "gone"})
+	}, "tank", []string{"done", "slow", "gone"})
 	if want := []string{"slow", "broken (no nftables)", "gone (not subscribed)"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/follow"
 	"github.com/tarn-csi/tarn/pkg/node/reconnect"
+	"github.com/tarn-csi/tarn/pkg/node/subscribe"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // following keeps a node's volumes connected when their pool moves to another storage host.
@@ -26,6 +28,8 @@ type following struct {
 	nodeName string
 	servers  []string
 	table    *follow.Table
+	// onDemand is nil if the node always subscribes to all servers.
+	onDemand *subscribe.Pools
 	loops    []func(context.Context) error
 	log      logrus.FieldLogger
 }
@@ -34,7 +38,7 @@ type following struct {
 // if the node has never used a directory. If the node used one that is no longer configured,
 // staged volumes keep their last addresses, and new volumes connect directly to their host.
 func newFollowing(c config.Config, n *node.Config) *following {
-	f := &following{nodeName: n.NodeID.Name, servers: c.Directory.Servers, log: n.Log}
+	f := &following{nodeName: n.NodeID.Name, servers: c.Directory.Followed(), log: n.Log}
 	path := filepath.Join(c.StateDir, "locations.json")
 	if _, err := os.Stat(path); err != nil && len(f.servers) == 0 {
 		return nil
@@ -46,8 +50,11 @@ func newFollowing(c config.Config, n *node.Config) *following {
 	}
 	f.table = follow.Open(path, followers, f.log)
 	n.Generations = f.table.Generations
-	if len(f.servers) > 0 {
+	if len(c.Directory.Servers) > 0 {
 		n.Directory = f.table
+	} else if len(f.servers) > 0 {
+		f.onDemand = subscribe.New(c.Directory.MovablePools(), f.table, f.log)
+		n.Directory = f.onDemand
 	}
 	return f
 }
@@ -63,20 +70,43 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 	if len(f.servers) == 0 {
 		return
 	}
-	mon.sources.Locations = f.table.Locations
 	f.table.IsStaged = n.IsStaged
-	options := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
+	all := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
+	if f.onDemand == nil {
+		mon.sources.Locations = f.table.Locations
+		work.Go(func() error { f.follow(ctx, n, follow.AllPools, all, func() {}); return nil })
+		return
+	}
+	mon.sources.Locations = f.onDemand.Locations
 	work.Go(func() error {
-		waker := reconnect.New(n.Staged().ContactNFS, f.log)
-		defer waker.Wait()
-		client.Follow(ctx, options, func(update context.Context, answers []directory.Answer) error {
-			err := f.table.Apply(update, answers)
-			waker.Update(ctx, f.table.Locations())
-			// The client sends an error to the directory as a rejection (an xDS NACK). This stops a
-			// drain before it disconnects a volume that cannot follow its pool.
-			return errors.Join(err, n.Staged().SeverOutdated(update), n.CheckMovable(update, movingPools(f.table.Locations())))
+		f.onDemand.Run(ctx, n.Staged().Stages, func(ctx context.Context, pool string, hosts []string, updated func()) {
+			options := all
+			options.Servers, options.Log = hosts, f.log.WithField("pool", pool)
+			for _, protocol := range volume.Protocols() {
+				options.Names = append(options.Names, directory.Key{Pool: pool, Protocol: protocol}.Name())
+			}
+			f.follow(ctx, n, follow.Scope(pool), options, updated)
 		})
 		return nil
+	})
+}
+
+// follow runs one subscription until ctx ends. It calls updated after each update of the table.
+func (f *following) follow(ctx context.Context, n *node.Service, scope follow.Scope, options client.Options, updated func()) {
+	waker := reconnect.New(n.Staged().ContactNFS, f.log)
+	defer waker.Wait()
+	client.Follow(ctx, options, func(update context.Context, answers []directory.Answer) error {
+		err := f.table.Apply(update, scope, answers)
+		updated()
+		locations := scope.Of(f.table.Locations())
+		waker.Update(ctx, locations)
+		err = errors.Join(err, n.Staged().SeverOutdated(update, scope.Has))
+		// The client sends an error to the directory as a rejection (an xDS NACK). This stops a
+		// drain before it disconnects a volume that cannot follow its pool.
+		for _, pool := range movingPools(locations) {
+			err = errors.Join(err, directory.PoolError(pool, n.CheckMovable(update, pool)))
+		}
+		return err
 	})
 }
 
@@ -88,5 +118,6 @@ func movingPools(locations directory.Locations) []string {
 			pools = append(pools, key.Pool)
 		}
 	}
+	slices.Sort(pools)
 	return pools
 }

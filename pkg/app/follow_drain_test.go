@@ -100,7 +100,7 @@ func (f *followingNode) wantAnswer(text string) {
 	f.t.Helper()
 	var late []string
 	for range (retry.Backoff{First: time.Millisecond, Max: 20 * time.Millisecond}).Attempts(f.ctx) {
-		late = laggards(f.host.Subscribers(), []string{"tank"}, []string{"w"})
+		late = laggards(f.host.Subscribers(), "tank", []string{"w"})
 		if text == "" && len(late) == 0 || text != "" && slices.ContainsFunc(late, func(s string) bool { return strings.Contains(s, text) }) {
 			return
 		}

@@ -1,16 +1,24 @@
 package app
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/test/fake/fakekube"
 )
 
 func TestFirstPoolWithAKeyConfirmsTheRoutersKey(t *testing.T) {
@@ -48,5 +56,41 @@ func TestOnlyRoutersShareTheirSecret(t *testing.T) {
 	}
 	if secrets[0] != secrets[1] || secrets[0] == secrets[2] {
 		t.Errorf("two routers and a node have the secrets %q", secrets)
+	}
+}
+
+func TestRouterPublishesTheAddressOfItsService(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	published := make(chan string, 1)
+	account, accountErr := kube.OpenAccount(fakekube.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var patch struct{ Data map[string]string }
+		if json.NewDecoder(r.Body).Decode(&patch) == nil {
+			published <- patch.Data["addresses"]
+			cancel()
+		}
+		fmt.Fprint(w, "{}")
+	})))
+	c := config.Default()
+	c.Mode, c.MasterKeyFile = config.Router, t.TempDir()+"/master.key"
+	_, missingErr := readKeys(c)
+	master, createErr := chap.CreateKey(c.MasterKeyFile)
+	found, readErr := readKeys(c)
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err := errors.Join(accountErr, missingErr, createErr, readErr, err); err != nil || found.master.Hex() != master.Hex() {
+		t.Fatalf("the router has not read its key file: %v", err)
+	}
+	c.KeyService.Port = int64(free.Addr().(*net.TCPAddr).Port)
+	free.Close()
+	d := &daemon{cfg: c, keys: found, hosts: hosts.New(hosts.Config{}), cluster: newCluster(account, c, quiet.Logger())}
+	if err := d.keepRouterKeys(ctx); !strings.Contains(fmt.Sprint(err), "--key-service-address") {
+		t.Fatalf("without an address: %v", err)
+	}
+	d.cfg.KeyService.Addresses = []string{"192.0.2.5"}
+	if err := errors.Join(d.keepRouterKeys(ctx), d.work.Wait()); err != nil || len(published) == 0 {
+		t.Fatalf("nothing was published: %v", err)
+	}
+	if got, want := <-published, fmt.Sprint("192.0.2.5:", c.KeyService.Port); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -197,7 +197,7 @@ func sourceAddresses(c config.Config) ([]netip.Addr, error) {
 	// Use the directory servers only if no other address is known. They can be on a management
 	// network, which does not carry the storage traffic.
 	if len(portals) == 0 {
-		for _, server := range c.Directory.Servers {
+		for _, server := range c.Directory.Followed() {
 			if host, _, err := net.SplitHostPort(server); err == nil {
 				portals = append(portals, host)
 			}

@@ -95,6 +95,8 @@ type Subscriber struct {
 	Error string `json:"error,omitempty"`
 	// Pending lists the pools whose current state the subscriber has not acknowledged.
 	Pending []string `json:"pending,omitempty"`
+	// Ignored lists the server's pools that the subscription does not cover.
+	Ignored []string `json:"ignored,omitempty"`
 }
 
 // Answer holds the current reports and subscribers of one directory server.

@@ -45,11 +45,8 @@ func Locate(last Locations, answers []Answer) Locations {
 	for key := range last {
 		heard[key] = nil
 	}
-	var servers, silent []string
 	for _, answer := range answers {
-		servers = append(servers, answer.Server)
 		if answer.Err != nil {
-			silent = append(silent, answer.Server)
 			continue
 		}
 		for _, report := range answer.Reports {
@@ -58,14 +55,28 @@ func Locate(last Locations, answers []Answer) Locations {
 	}
 	next := make(Locations, len(heard))
 	for key, reports := range heard {
+		servers, silent := possibleHosts(key.Pool, answers)
 		next[key] = locate(last[key], reports, servers, silent)
 	}
 	return next
 }
 
+// possibleHosts returns the servers that may have a pool, and those of them that did not answer. It omits
+// a server that reports only other pools.
+func possibleHosts(pool string, answers []Answer) (servers, silent []string) {
+	for _, a := range answers {
+		if a.Err != nil {
+			silent = append(silent, a.Server)
+		}
+		if a.Err != nil || len(a.Reports) == 0 || a.HasPool(pool) {
+			servers = append(servers, a.Server)
+		}
+	}
+	return servers, silent
+}
+
 // locate returns the new location of one pool. heard holds the pool's reports from the servers
-// that answered. servers lists all configured servers, and silent lists those that did not
-// answer.
+// that answered. servers and silent are the results of possibleHosts.
 func locate(last Location, heard []Location, servers, silent []string) Location {
 	var claims []Location
 	var states []string
@@ -91,7 +102,7 @@ func locate(last Location, heard []Location, servers, silent []string) Location 
 	}
 	// A pool without a last known host counts as unserved only if a host is draining it, or if
 	// every server reports on it. Otherwise a host that has not answered might still serve it.
-	unserved := last.Server == "" && (draining || len(heard) == len(servers))
+	unserved := last.Server == "" && (draining || len(heard) > 0 && len(heard) == len(servers))
 
 	switch {
 	case len(claims) > 1 && slices.ContainsFunc(claims, claims[0].isOtherPool):

@@ -19,6 +19,8 @@ func answersOf(words string) []Answer {
 			answer.Err = errors.New("down")
 		case "starting":
 			answer.Reports = nil
+		case "unrelated":
+			answer.Reports[0].Pool = "other"
 		case "alias":
 			answer.Reports = answers[0].Reports
 		default:
@@ -39,6 +41,9 @@ func TestLocate(t *testing.T) {
 		{"down degraded", Located, "b"},
 		{"online alias", Located, "a"},
 		{"exported exported", Nowhere, ""},
+		{"exported exported unrelated", Nowhere, ""},
+		{"exported down unrelated", Unknown, ""},
+		{"exported down, unrelated unrelated", Unknown, ""},
 		{"draining down", Nowhere, ""},
 		{"down exported", Unknown, ""},
 		{"starting exported", Unknown, ""},
@@ -72,5 +77,12 @@ func TestAdviceForTwoClaims(t *testing.T) {
 		if got := Locate(nil, answers)[tank].Reason; !strings.Contains(got, want) {
 			t.Errorf("GUID %q: got %q, want %q", guid, got, want)
 		}
+	}
+}
+
+func TestServerGetsOnlyTheFailuresOfItsPools(t *testing.T) {
+	err := errors.Join(errors.New("all"), errors.Join(PoolError("other", errors.New("theirs")), PoolError("tank", errors.New("ours"))))
+	if got := answersOf("online")[0].Relevant(err); got == nil || got.Error() != "all\nours" {
+		t.Errorf("got %v", got)
 	}
 }

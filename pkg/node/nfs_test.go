@@ -15,6 +15,8 @@ import (
 // oneAddress is a Directory in which no pool moves, and an NFSForwarder with one local address.
 type oneAddress struct{}
 
+func (oneAddress) Follows(string) bool { return true }
+
 func (oneAddress) Release(string) {}
 
 func (oneAddress) Locate(_ context.Context, _, _ string, published []netip.AddrPort) ([]netip.AddrPort, error) {
@@ -72,5 +74,5 @@ func TestFallbackToADirectMountIsReported(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Reason != "ForwardingFailed" || !strings.Contains(list[0].Message, "notrack") {
 		t.Errorf("the conditions are %+v, %v", list, err)
 	}
-	wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
+	wantKind(t, e.s.CheckMovable(t.Context(), "tank"), fault.Precondition, v.id)
 }

@@ -197,7 +197,7 @@ func New(cfg Config) (*Service, error) {
 func (s *Service) sweepConfig(interval time.Duration) sweep.Config {
 	return sweep.Config{
 		Attachers: s.attachers, Records: s.records, Operations: s.operations, Release: s.removeOrphanedOverlay,
-		Following: s.directory != nil, Interval: interval, Log: s.log,
+		Follows: s.follows, Interval: interval, Log: s.log,
 	}
 }
 

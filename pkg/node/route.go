@@ -14,8 +14,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Directory looks up the current host of each pool. It is implemented by *follow.Table.
+// Directory looks up the current host of each pool. It is implemented by *follow.Table and *subscribe.Pools.
 type Directory interface {
+	// Follows reports whether the volumes of a pool follow it. The other methods are only for such pools.
+	Follows(pool string) bool
 	// Locate returns at least one address of a pool. If no directory server has reported the
 	// pool, it falls back to published, the addresses from the publish context. It returns
 	// fault.Unavailable if no host serves the pool. After a success, the pool counts as in use
@@ -26,6 +28,8 @@ type Directory interface {
 	// Condition returns the problem with a pool's location, or false if there is no problem.
 	Condition(pool, protocol string) (volume.Condition, bool)
 }
+
+func (s *Service) follows(pool string) bool { return s.directory != nil && s.directory.Follows(pool) }
 
 // route sets Target.Pool before a volume is attached, so that the volume follows its pool to
 // other hosts. It also replaces the target's addresses with the pool's current ones. The
@@ -40,7 +44,7 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 		return s.keepRoute(stage)
 	}
 	published := publishedAddresses(stage.Target)
-	if len(published) == 0 {
+	if len(published) == 0 || !s.follows(stage.Pool()) {
 		return nil
 	}
 	id, err := volume.ParseID(stage.VolumeID)
@@ -52,7 +56,9 @@ func (s *Service) route(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	stage.Target.Pool, stage.located = id.Pool, true
-	stage.Generation = s.generationOf(id.Pool)
+	if err := s.setGeneration(stage, current); err != nil {
+		return err
+	}
 	if stage.Kind() == volume.Filesystem {
 		stage.Target.Server = current[0].Addr().String()
 		return nil
@@ -100,19 +106,16 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 	return false, nil
 }
 
-// CheckMovable returns fault.Precondition if a staged volume of one of the pools connects
+// CheckMovable returns fault.Precondition if a staged volume of the pool connects
 // directly to its storage host. A move of the pool would break that volume.
-func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
-	if len(pools) == 0 {
-		return nil
-	}
+func (s *Service) CheckMovable(ctx context.Context, pool string) error {
 	records, err := s.records.ListStages("")
 	if err != nil {
 		return err
 	}
 	var direct []string
 	for _, r := range records {
-		if r.Target.Pool != "" || !slices.Contains(pools, r.Pool()) {
+		if r.Target.Pool != "" || r.Pool() != pool {
 			continue
 		}
 		if active, err := s.isStageActive(ctx, r); err != nil {
@@ -130,9 +133,7 @@ func (s *Service) CheckMovable(ctx context.Context, pools []string) error {
 
 // locationHealth adds a condition for each problem with the location of the volumes' pools.
 func (s *Service) locationHealth(list *conditions, staged []*record.Stage) {
-	if s.directory == nil {
-		return
-	}
+	staged = slices.DeleteFunc(slices.Clone(staged), func(r *record.Stage) bool { return !s.follows(r.Pool()) })
 	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {

@@ -18,6 +18,8 @@ func (m movedPool) Locate(context.Context, string, string, []netip.AddrPort) ([]
 	return []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:3261")}, m.err
 }
 
+func (movedPool) Follows(string) bool { return true }
+
 func (movedPool) Release(string) {}
 
 func (m movedPool) Condition(string, string) (volume.Condition, bool) {
@@ -32,14 +34,14 @@ func TestOlderStagesStayDirect(t *testing.T) {
 		e.start()
 		e.s.directory = movedPool{}
 		must(t, e.stage(v.stageRequest()))
-		wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
-		must(t, e.s.CheckMovable(t.Context(), []string{"other"}))
+		wantKind(t, e.s.CheckMovable(t.Context(), "tank"), fault.Precondition, v.id)
+		must(t, e.s.CheckMovable(t.Context(), "other"))
 		e.s.sweeper = sweep.New(e.s.sweepConfig(0))
 		if stats := e.sweepAndCount(); stats.Direct["tank"] != 1 {
 			t.Errorf("the statistics are %+v", stats)
 		}
 		must(t, e.unstage(v, v.staging))
-		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
+		must(t, e.s.CheckMovable(t.Context(), "tank"))
 	})
 }
 
@@ -57,7 +59,7 @@ func TestDisksUseTheCurrentHost(t *testing.T) {
 			t.Fatalf("the record is %+v, %v", r, err)
 		}
 		must(t, e.stage(v.stageRequest()))
-		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
+		must(t, e.s.CheckMovable(t.Context(), "tank"))
 
 		e.s.directory = unserved
 		if list, err := e.s.StorageHealth(t.Context()); err != nil || len(list) != 1 || list[0].Reason != "PoolNotServed" {
@@ -74,7 +76,7 @@ func TestLostDirectSessionStaysDirect(t *testing.T) {
 	e.s.directory = movedPool{}
 	v.lun.ReadError, v.lun.Refuse = true, fault.New(fault.Unavailable, "cannot replace the lost session")
 	wantKind(t, e.stage(v.stageRequest()), fault.Unavailable)
-	wantKind(t, e.s.CheckMovable(t.Context(), []string{"tank"}), fault.Precondition, v.id)
+	wantKind(t, e.s.CheckMovable(t.Context(), "tank"), fault.Precondition, v.id)
 }
 
 func TestIsStagedFollowsTheKernel(t *testing.T) {
@@ -133,7 +135,7 @@ func TestRecordFromBeforeARebootBlocksNoDrain(t *testing.T) {
 		must(t, e.stage(v.stageRequest()))
 		e.Reboot()
 		e.start()
-		must(t, e.s.CheckMovable(t.Context(), []string{"tank"}))
+		must(t, e.s.CheckMovable(t.Context(), "tank"))
 	})
 }
 
@@ -146,4 +148,23 @@ func TestDirectNFSMountUsesTheCurrentHost(t *testing.T) {
 	if top, _ := e.Top(v.staging); top.Source != "192.0.2.11:/tank/csi/a" {
 		t.Errorf("mounted %s", top.Source)
 	}
+}
+
+// unlistedPool is a Directory for other pools.
+type unlistedPool struct{ movedPool }
+
+func (unlistedPool) Follows(string) bool { return false }
+
+func TestVolumesOfAnUnlistedPoolAreDirectAndHealthy(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		e.s.directory = unlistedPool{unserved}
+		must(t, e.stage(v.stageRequest()))
+		staged, err := e.s.Staged().Stages()
+		must(t, err)
+		var list conditions
+		e.s.locationHealth(&list, staged)
+		if stats := e.sweepAndCount(); len(stats.Direct) > 0 || len(list) > 0 {
+			t.Errorf("got the statistics %+v and the conditions %v", stats, list)
+		}
+	})
 }

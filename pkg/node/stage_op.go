@@ -25,6 +25,8 @@ type stageOp struct {
 	table []mount.Info
 	// noWrites forbids all writes to the device, including mkfs, fsck and journal replay.
 	noWrites bool
+	// publishedGeneration is the pool's generation in the publish context.
+	publishedGeneration uint64
 	// located is set once Directory.Locate has succeeded.
 	located bool
 	// formatted is set once mkfs has succeeded.
@@ -75,7 +77,8 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 		Type:           capability.Type.String(),
 		WriteProtected: c.ReadOnly,
 	}}
-	stage.Generation = s.generationOf(stage.Pool())
+	stage.publishedGeneration = c.Generation
+	stage.Generation = max(c.Generation, s.generationOf(stage.Pool()))
 	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
 		return nil, c, err
 	}

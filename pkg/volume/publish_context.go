@@ -22,6 +22,8 @@ const (
 	KeySerial    = "serial"
 	KeyInitiator = "initiator"
 	KeyCHAP      = "chap"
+
+	KeyGeneration = "generation"
 )
 
 // maxPortals is the maximum number of iSCSI portals in a publish context. It limits the time
@@ -37,6 +39,8 @@ type PublishContext struct {
 	ReadOnly bool
 	// Mode is the access mode of the publication. Older controllers leave it unset.
 	Mode AccessMode
+	// Generation counts the promotions of the pool before the publication. Older controllers leave it zero.
+	Generation uint64
 	// Format controls whether the node may create a filesystem on a disk.
 	Format Format
 	// Root is the owner and mode of the root of a disk's new filesystem, or nil for the mkfs defaults.
@@ -65,6 +69,9 @@ func (c PublishContext) Map() map[string]string {
 	m[KeyProtocol] = c.Protocol
 	if c.ReadOnly {
 		m[KeyReadOnly] = "true"
+	}
+	if c.Generation > 0 {
+		m[KeyGeneration] = strconv.FormatUint(c.Generation, 10)
 	}
 	if c.Mode.Known() {
 		m[KeyMode] = c.Mode.String()
@@ -105,6 +112,11 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 	if s, ok := m[KeyReadOnly]; ok {
 		p.check(KeyReadOnly, s, s == "true" || s == "false")
 		c.ReadOnly = s == "true"
+	}
+	if s, ok := m[KeyGeneration]; ok {
+		var err error
+		c.Generation, err = strconv.ParseUint(s, 10, 64)
+		p.check(KeyGeneration, s, err == nil)
 	}
 	if s, ok := m[KeyMode]; ok {
 		c.Mode, ok = ParseAccessMode(s)

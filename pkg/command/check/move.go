@@ -44,6 +44,9 @@ func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 			hosts[r.Pool] = append(hosts[r.Pool], r)
 		}
 	}
+	if c.cfg.Mode == config.Node && len(c.cfg.Directory.Servers) == 0 {
+		return append(list, c.followedPools(answers, hosts)...)
+	}
 	for _, pool := range slices.Sorted(maps.Keys(hosts)) {
 		list = append(list, c.sameHosts(pool, hosts[pool]))
 	}

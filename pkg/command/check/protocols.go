@@ -54,7 +54,7 @@ func (n nfsChecks) storageProbes() []probe {
 func (n nfsChecks) nodeProbes() []probe {
 	c := n.c
 	list := append(c.tools("mount.nfs"), c.modules("nfs client modules", "nfs", "nfsv4"))
-	if len(c.cfg.Directory.Servers) > 0 {
+	if len(c.cfg.Directory.Followed()) > 0 {
 		list = append(list, c.simpleProbe("nftables", c.nftables), probe{"nfs forwarding", c.forwarding})
 	}
 	return list

@@ -18,7 +18,7 @@ func (c *Checker) selinux() Finding {
 		return ok(what, "is not enforcing")
 	}
 	var ports []uint16
-	if len(c.cfg.Directory.Servers) > 0 {
+	if len(c.cfg.Directory.Followed()) > 0 {
 		ports = append(ports, c.cfg.Directory.RedirectPort)
 	}
 	for _, p := range c.cfg.Pools {

@@ -26,16 +26,18 @@ const (
 	removeWorkers = 1024
 	// releaseWorkers is the number of volumes that a drain unmounts concurrently.
 	releaseWorkers = 32
+	// stageTime is how long a drain waits for a node with a new publication, which subscribes when it stages the volume.
+	stageTime = 5 * time.Second
 )
 
 // Followers are the nodes that subscribe to this host's directory.
 type Followers interface {
-	// Missing returns those of the given nodes that are not subscribed.
-	Missing(nodes []string) []string
+	// Missing waits until the given nodes subscribe to a pool or ctx ends, and returns those that do not.
+	Missing(ctx context.Context, pool string, nodes []string) []string
 	// Await sends the current pool reports to the subscribed nodes. It waits until every
-	// subscriber has acknowledged the state of the pools. The given nodes must be among the
+	// subscriber has acknowledged the state of the pool. The given nodes must be among the
 	// subscribers.
-	Await(ctx context.Context, pools, nodes []string) error
+	Await(ctx context.Context, pool string, nodes []string) error
 }
 
 // DrainRequest holds the arguments of Drain.
@@ -160,6 +162,7 @@ func (m *Mover) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, force 
 // the nodes to pause their I/O. It returns the volumes of the pools.
 func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, nodes Followers, progress func(string)) ([]*record.Volume, error) {
 	progress("waiting for running calls")
+	users := map[string][]string{} // by pool
 	var records []*record.Volume
 	for _, name := range found.Pools {
 		list, err := m.closePool(ctx, m.pools.Find(name), r.Timeout)
@@ -167,19 +170,9 @@ func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, 
 			return nil, err
 		}
 		records = append(records, list...)
-	}
-	var users []string
-	for _, rec := range records {
-		users = append(users, rec.Nodes()...)
-	}
-	users = slices.Compact(slices.Sorted(slices.Values(users)))
-	if missing := nodes.Missing(users); len(missing) > 0 {
-		problem := "these nodes use the pool, but do not subscribe to this host's directory: " + volume.ShortList(missing)
-		if !r.Force {
-			return nil, fault.New(fault.Precondition, "%s; check Tarn and `directory.servers` there, or accept I/O errors on these nodes with --force", problem)
+		if users[name], err = subscribedUsers(ctx, r, name, list, nodes, progress); err != nil {
+			return nil, err
 		}
-		progress("warning: " + problem)
-		users = slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) })
 	}
 	for _, name := range found.Pools {
 		if err := m.pools.Find(name).MarkDrained(); err != nil {
@@ -189,13 +182,40 @@ func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, 
 	progress("waiting for the nodes to hold their I/O")
 	wait, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	if err := nodes.Await(wait, found.Pools, users); err != nil {
-		if !r.Force || ctx.Err() != nil {
-			return nil, fault.New(fault.Unavailable, "%w; check Tarn there, or accept I/O errors on these nodes with --force", err)
+	for _, name := range found.Pools {
+		if err := nodes.Await(wait, name, users[name]); err != nil {
+			if !r.Force || ctx.Err() != nil {
+				return nil, fault.New(fault.Unavailable, "%w; check Tarn there, or accept I/O errors on these nodes with --force", err)
+			}
+			progress("warning: " + err.Error())
 		}
-		progress("warning: " + err.Error())
 	}
 	return records, nil
+}
+
+// subscribedUsers returns the nodes to which the volumes of a pool are published. A node that does not
+// subscribe to the pool is an error, unless the drain is forced.
+func subscribedUsers(ctx context.Context, r DrainRequest, name string, volumes []*record.Volume, nodes Followers, progress func(string)) ([]string, error) {
+	var users []string
+	for _, rec := range volumes {
+		users = append(users, rec.Nodes()...)
+	}
+	users = slices.Compact(slices.Sorted(slices.Values(users)))
+	wait, cancel := context.WithTimeout(ctx, min(stageTime, r.Timeout))
+	defer cancel()
+	if r.Force {
+		cancel() // a dead node must not delay a failover
+	}
+	missing := nodes.Missing(wait, name, users)
+	if len(missing) == 0 {
+		return users, nil
+	}
+	problem := "these nodes use the pool, but do not subscribe to this host's directory: " + volume.ShortList(missing)
+	if !r.Force {
+		return nil, fault.New(fault.Precondition, "%s; let their pods start, check Tarn and `directory.servers` or `directory.pools` there, or accept I/O errors on these nodes with --force", problem)
+	}
+	progress("warning: " + problem)
+	return slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) }), nil
 }
 
 // closePool refuses new calls, waits for the running calls and lists the volumes.

@@ -31,8 +31,8 @@ func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Ex
 }
 
 // publishContext adds the keys that all protocols share to the result of contactFor.
-func publishContext(r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
-	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode}
+func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
+	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}
 	if r.Params.Kind() == volume.Disk {
 		c.Format, c.Root = format, r.NewRoot()
 	}

@@ -132,7 +132,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err := pb.MountAndExport(ctx, p, rec, exporter); err != nil {
 		return nil, err
 	}
-	return publishContext(rec, wanted, format, contact), nil
+	return publishContext(p, rec, wanted, format, contact), nil
 }
 
 // storePublication writes the ZFS property that records a publication. The same command

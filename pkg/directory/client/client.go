@@ -41,7 +41,9 @@ type Options struct {
 	TLS func(server string) *tls.Config
 	// Node is the name under which the servers list this subscriber.
 	Node string
-	Log  logrus.FieldLogger
+	// Names limits the subscription to these results of Key.Name. Nil means all reports.
+	Names []string
+	Log   logrus.FieldLogger
 
 	// dial replaces the network in tests.
 	dial func(ctx context.Context, network, address string) (net.Conn, error)

@@ -11,6 +11,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/directory/wire"
 )
 
 // applyRetry is the pause before Follow repeats a failed apply.
@@ -21,13 +22,17 @@ const applyRetry = time.Second
 // calls do not overlap, and apply must not modify the answers.
 //
 // Follow acknowledges a change only after apply has returned nil. After an
-// error, Follow sends a NACK and repeats the call until the call succeeds.
+// error, Follow sends a NACK and repeats the call until the call succeeds. A directory.PoolError
+// goes only to the servers that report its pool.
 func Follow(ctx context.Context, o Options, apply func(context.Context, []directory.Answer) error) {
+	if o.Names == nil {
+		o.Names = []string{wire.Wildcard}
+	}
 	f := follower{log: o.Log, apply: apply, events: make(chan event), due: true}
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, server := range o.Servers {
-		s := &source{server: server, log: o.Log.WithField("directory", server), err: errNoAnswer}
+		s := &source{server: server, names: o.Names, log: o.Log.WithField("directory", server), err: errNoAnswer}
 		f.sources = append(f.sources, s)
 		group.Go(func() { s.listen(ctx, o, f.events) })
 	}
@@ -113,8 +118,8 @@ func (f *follower) decide(ctx context.Context) {
 			f.retry = time.After(applyRetry)
 		}
 	}
-	for _, s := range f.sources {
-		s.confirm(f.result)
+	for i, s := range f.sources {
+		s.confirm(answers[i].Relevant(f.result))
 	}
 }
 

@@ -45,6 +45,7 @@ type event struct {
 // source is the state of the subscription to one server. Only Follow's goroutine changes it.
 type source struct {
 	server string
+	names  []string
 	log    logrus.FieldLogger
 
 	err      error // nil while the stream is live
@@ -67,7 +68,7 @@ func (s *source) listen(ctx context.Context, o Options, events chan<- event) {
 	for ctx.Err() == nil {
 		for range reconnect.Attempts(ctx) {
 			start := time.Now()
-			emit(event{err: o.connect(s.server, func(conn *grpc.ClientConn) error { return subscribe(ctx, conn, o.Node, emit) })})
+			emit(event{err: o.connect(s.server, func(conn *grpc.ClientConn) error { return s.subscribe(ctx, conn, o.Node, emit) })})
 			if time.Since(start) > reconnect.Max {
 				break // The backoff starts again after a stream that lasted.
 			}
@@ -75,14 +76,14 @@ func (s *source) listen(ctx context.Context, o Options, events chan<- event) {
 	}
 }
 
-// subscribe asks for all reports and emits the responses until the stream fails.
-func subscribe(ctx context.Context, conn *grpc.ClientConn, node string, emit func(event)) error {
+// subscribe asks for the reports and emits the responses until the stream fails.
+func (s *source) subscribe(ctx context.Context, conn *grpc.ClientConn, node string, emit func(event)) error {
 	stream, err := discovery.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(ctx)
 	if err != nil {
 		return err
 	}
 	err = stream.Send(&discovery.DeltaDiscoveryRequest{
-		Node: &core.Node{Id: node, UserAgentName: "tarn"}, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: []string{wire.Wildcard},
+		Node: &core.Node{Id: node, UserAgentName: "tarn"}, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: s.names,
 	})
 	if err != nil && !errors.Is(err, io.EOF) { // After EOF, Recv returns the cause.
 		return err
@@ -157,7 +158,7 @@ func (s *source) confirm(result error) {
 		// The node has recovered, but xDS cannot withdraw a NACK. Subscribe again, so that the
 		// server sends a new response that the node can acknowledge.
 		s.rejected = false
-		s.send(&discovery.DeltaDiscoveryRequest{ResourceNamesSubscribe: []string{wire.Wildcard}})
+		s.send(&discovery.DeltaDiscoveryRequest{ResourceNamesSubscribe: s.names})
 	}
 }
 

@@ -229,12 +229,15 @@ func (s *session) describe(entries map[string]entry) directory.Subscriber {
 	}
 	for name, e := range entries {
 		_, named := t.names[name]
-		if d := t.held[name]; (named || t.wildcard) && (d.hash != e.hash || !d.receipt.acked) {
+		if !named && !t.wildcard {
+			info.Ignored = append(info.Ignored, e.Pool)
+		} else if d := t.held[name]; d.hash != e.hash || !d.receipt.acked {
 			info.Pending = append(info.Pending, e.Pool)
 		}
 	}
 	slices.Sort(info.Pending)
-	info.Pending = slices.Compact(info.Pending)
+	slices.Sort(info.Ignored)
+	info.Pending, info.Ignored = slices.Compact(info.Pending), slices.Compact(info.Ignored)
 	return info
 }
 

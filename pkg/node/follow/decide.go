@@ -3,7 +3,6 @@ package follow
 import (
 	"context"
 	"errors"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -16,16 +15,16 @@ import (
 // decide computes the location of each pool from the answers, and updates the entries and the
 // pins. It returns an error if it cannot determine whether a pool is in use. The caller must
 // hold t.mu.
-func (t *Table) decide(ctx context.Context, answers []directory.Answer) error {
+func (t *Table) decide(ctx context.Context, scope Scope, answers []directory.Answer) error {
 	answers = t.withoutSuperseded(answers)
-	refused, err := t.findRefused(ctx, answers)
-	last := maps.Clone(t.Locations())
+	refused, err := t.findRefused(ctx, scope, answers)
+	last := scope.Of(t.Locations())
 	for _, others := range refused {
 		for _, r := range others {
 			last[r.Key] = t.entries[r.Key].Location // a protocol that only the other pool serves needs an entry too
 		}
 	}
-	for key, location := range directory.Locate(last, without(answers, refused)) {
+	for key, location := range scope.Of(directory.Locate(last, without(answers, refused))) {
 		old, p := t.entries[key], t.pins[key.Pool]
 		e := entry{Key: key, Location: location, Published: old.Published, WasReported: old.isReported()}
 		if others := refused[key.Pool]; len(others) > 0 {
@@ -45,7 +44,7 @@ func (t *Table) decide(ctx context.Context, answers []directory.Answer) error {
 
 // findRefused returns, by pool, the healthy reports that the node must not follow. It removes the
 // pin of a pool that is unused and has been replaced.
-func (t *Table) findRefused(ctx context.Context, answers []directory.Answer) (refused map[string][]hostReport, err error) {
+func (t *Table) findRefused(ctx context.Context, scope Scope, answers []directory.Answer) (refused map[string][]hostReport, err error) {
 	var servers []string
 	reports := map[string][]hostReport{}
 	for _, a := range answers {
@@ -58,9 +57,19 @@ func (t *Table) findRefused(ctx context.Context, answers []directory.Answer) (re
 	}
 	refused = map[string][]hostReport{}
 	for pool, p := range t.pins {
+		if !scope.Has(pool) {
+			continue
+		}
 		p = p.learn(reports[pool], servers)
 		known := p.GUID
-		if p = p.advance(reports[pool]); p.GUID != known {
+		p = p.advance(reports[pool])
+		if later := p.catchUp(reports[pool]); later.GUID != p.GUID {
+			inUse, failure := t.isInUse(ctx, pool)
+			if err = errors.Join(err, failure); !inUse {
+				p = later
+			}
+		}
+		if p.GUID != known {
 			t.leave(pool)
 		}
 		t.pins[pool] = p
@@ -114,12 +123,12 @@ func (e *entry) refuse(p pin, others []hostReport) {
 }
 
 // refusals returns an error for each pool that the node cannot use because another pool has its name.
-func (t *Table) refusals() error {
+func (t *Table) refusals(scope Scope) error {
 	var all []error
 	var last string
 	for _, key := range sortedKeys(t.entries) {
-		if e := t.entries[key]; e.isRefused && key.Pool != last {
-			all, last = append(all, e.refusalError()), key.Pool
+		if e := t.entries[key]; e.isRefused && scope.Has(key.Pool) && key.Pool != last {
+			all, last = append(all, directory.PoolError(key.Pool, e.refusalError())), key.Pool
 		}
 	}
 	return errors.Join(all...)

@@ -59,6 +59,17 @@ func (p pin) advance(reports []hostReport) pin {
 	return p
 }
 
+// catchUp returns the pin of the latest served copy that descends from the pinned pool. It is for a node
+// without volumes, which can miss a migration: the host that named the successor may be gone.
+func (p pin) catchUp(reports []hostReport) pin {
+	for _, r := range reports {
+		if known := p.lineage(); r.State.Healthy() && r.Generation == known.Generation && r.Term > known.Term && slices.Contains(r.GUIDs, p.GUID) {
+			p = pin{GUID: r.GUID, Addresses: hostsOf(r.Addresses), Server: r.server, Lineage: &r.Lineage, MinGeneration: p.MinGeneration}
+		}
+	}
+	return p
+}
+
 // leave holds the I/O of a pool until the node has located the copy that is now pinned.
 func (t *Table) leave(pool string) {
 	for key, e := range t.entries {

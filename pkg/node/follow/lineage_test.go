@@ -51,7 +51,7 @@ func TestNodeFollowsMigrationsAndPromotions(t *testing.T) {
 					n = start(t, n.path)
 				}
 				n.staged = c.want[1] == '0' // a node without volumes must keep the generation too
-				if err := n.Apply(t.Context(), answersWithLineage(step)); err != nil && !strings.Contains(err.Error(), "older copy") {
+				if err := n.Apply(t.Context(), AllPools, answersWithLineage(step)); err != nil && !strings.Contains(err.Error(), "older copy") {
 					t.Fatal(err)
 				}
 			}
@@ -68,8 +68,39 @@ func TestUpgradeAfterAPromotionKeepsTheStages(t *testing.T) {
 	old := n.pins["tank"]
 	old.Lineage = nil
 	n.pins["tank"] = old
-	err := n.Apply(t.Context(), answersWithLineage("down online:2/1/1"))
+	err := n.Apply(t.Context(), AllPools, answersWithLineage("down online:2/1/1"))
 	if current, oldest := n.Generations("tank"); err != nil || current != 1 || oldest != 0 {
 		t.Errorf("got the generations %d and %d: %v", current, oldest, err)
+	}
+}
+
+func TestNodeWithoutVolumesCatchesUp(t *testing.T) {
+	for history, want := range map[string]string{
+		"online:1 exported, down online:2/0/1":                      hostB,
+		"online:1 exported, online:1:y/0/0 online:2/0/1":            hostB,
+		"online:1 exported, down online:2/0/1, online:1:y/0/0 down": "older copy",
+		"online:1:x/0/2 exported, down online:2/0/1":                "older copy",
+		"online:7 exported, down online:2/0/1":                      "older copy",
+	} {
+		t.Run(history, func(t *testing.T) {
+			n := newNode(t)
+			n.staged = false
+			for step := range strings.SplitSeq(history, ",") {
+				if err := n.Apply(t.Context(), "tank", answersWithLineage(step)); err != nil && !strings.Contains(err.Error(), want) {
+					t.Fatal(err)
+				}
+			}
+			n.wantLocation(hostA, want)
+		})
+	}
+}
+
+func TestHostsOfAnotherPoolChangeNothing(t *testing.T) {
+	n := newNode(t)
+	n.hear("<nil>", "online exported")
+	n.hear("older copy", "down online:2")
+	before := string(n.saved)
+	if err := n.Apply(t.Context(), "other", answersWithLineage("down online:2/1/1")); err != nil || string(n.saved) != before {
+		t.Errorf("got %v and the table %s, want %s", err, n.saved, before)
 	}
 }

@@ -52,7 +52,7 @@ func TestNodeKeepsItsPool(t *testing.T) {
 						n = start(t, n.path)
 					}
 					n.staged = staged
-					if err := n.Apply(t.Context(), answersOf(step)); err != nil && !strings.Contains(err.Error(), "older copy") {
+					if err := n.Apply(t.Context(), AllPools, answersOf(step)); err != nil && !strings.Contains(err.Error(), "older copy") {
 						t.Fatal(err)
 					}
 				}
@@ -140,7 +140,7 @@ func TestPinCoversAllProtocols(t *testing.T) {
 	onlyNFS[0].Reports = onlyNFS[0].Reports[1:]
 	for _, then := range []string{"down down", "online:2 down"} {
 		n := newNode(t)
-		if err := n.Apply(t.Context(), onlyNFS); err != nil {
+		if err := n.Apply(t.Context(), AllPools, onlyNFS); err != nil {
 			t.Fatal(err)
 		}
 		n.hear("", then)

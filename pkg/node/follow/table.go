@@ -92,23 +92,26 @@ func Open(path string, followers map[string]attach.Follower, log logrus.FieldLog
 		entries: map[directory.Key]entry{}, applied: map[directory.Key][]netip.AddrPort{},
 		pins: map[string]pin{}, staging: map[string]int{},
 	}
-	if err := errors.Join(t.load(), t.followAll()); err != nil {
+	if err := errors.Join(t.load(), t.followAll(AllPools)); err != nil {
 		log.WithError(err).Warn("cannot restore the locations of pools; waiting for the directory")
 	}
 	t.takeSnapshot()
 	return t
 }
 
-// Apply locates the pools from the answers of all configured directories, stores the locations
+// Apply locates the pools of a scope from the answers of all their directories, stores the locations
 // and passes changed addresses to the followers. One failure does not stop the other changes.
 // Apply also fails while the node refuses to follow a pool. The caller must repeat a call that fails.
-func (t *Table) Apply(ctx context.Context, answers []directory.Answer) error {
+func (t *Table) Apply(ctx context.Context, scope Scope, answers []directory.Answer) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	defer t.heardOnce.Do(func() { close(t.heard) })
 	// Save first, so that a restart never takes the followers back to an older location.
-	return errors.Join(t.decide(ctx, answers), t.save(), t.followAll(), t.refusals())
+	return errors.Join(t.decide(ctx, scope, answers), t.save(), t.followAll(scope), t.refusals(scope))
 }
+
+// Follows implements node.Directory.
+func (t *Table) Follows(string) bool { return true }
 
 // Locate implements node.Directory. After a restart, it waits for the first Apply.
 func (t *Table) Locate(ctx context.Context, pool, protocol string, published []netip.AddrPort) ([]netip.AddrPort, error) {
@@ -185,10 +188,12 @@ func (t *Table) fallBack(ctx context.Context, e entry, published []netip.AddrPor
 	return e, nil
 }
 
-func (t *Table) followAll() error {
+func (t *Table) followAll(scope Scope) error {
 	var all []error
 	for _, key := range sortedKeys(t.entries) {
-		all = append(all, t.follow(t.entries[key]))
+		if scope.Has(key.Pool) {
+			all = append(all, directory.PoolError(key.Pool, t.follow(t.entries[key])))
+		}
 	}
 	return errors.Join(all...)
 }

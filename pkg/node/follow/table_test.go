@@ -88,7 +88,7 @@ func answersOf(words string) []directory.Answer {
 // hear applies answers and checks the result, which is "<nil>" or part of an error.
 func (n *testNode) hear(want, words string) {
 	n.t.Helper()
-	if err := n.Apply(n.t.Context(), answersOf(words)); !strings.Contains(fmt.Sprint(err), want) {
+	if err := n.Apply(n.t.Context(), AllPools, answersOf(words)); !strings.Contains(fmt.Sprint(err), want) {
 		n.t.Errorf("%s: got %v, want %s", words, err, want)
 	}
 }
@@ -184,7 +184,7 @@ func TestFailures(t *testing.T) {
 	n := start(t, path)
 	answers := answersOf("online")
 	answers[0].Reports[0].Addresses = []string{"nonsense"}
-	if err := n.Apply(t.Context(), answers); !strings.Contains(fmt.Sprint(err), "invalid address") {
+	if err := n.Apply(t.Context(), AllPools, answers); !strings.Contains(fmt.Sprint(err), "invalid address") {
 		t.Errorf("got %v", err)
 	}
 	n.err = errors.New("the port is taken")

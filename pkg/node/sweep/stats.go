@@ -18,7 +18,7 @@ type Stats struct {
 	// Staged counts the stage records by protocol.
 	Staged map[string]int
 	// Direct has an entry for each pool with staged volumes. The entry counts the volumes that
-	// do not follow the pool to another host. Direct is nil unless Config.Following is set.
+	// do not follow the pool to another host. Direct has only the pools of Config.Follows.
 	Direct map[string]int
 	// Sessions counts this driver instance's sessions, and Lost counts those that are
 	// down.
@@ -53,11 +53,11 @@ func (s *Sweeper) countStaged() {
 
 // countDirect returns the value of Stats.Direct.
 func (s *Sweeper) countDirect(records []*record.Stage) map[string]int {
-	if !s.cfg.Following {
-		return nil
-	}
 	direct := map[string]int{}
 	for _, r := range records {
+		if !s.cfg.Follows(r.Pool()) {
+			continue
+		}
 		count := direct[r.Pool()]
 		if r.Target.Pool == "" {
 			count++

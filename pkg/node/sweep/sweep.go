@@ -41,8 +41,8 @@ type Config struct {
 	Operations *op.Table
 	// Release removes whatever the node has stacked on an orphan's disk, unless it is mounted.
 	Release func(ctx context.Context, orphan attach.Target) error
-	// Following is true if volumes can follow their pools to other hosts.
-	Following bool
+	// Follows reports whether the volumes of a pool can follow it to other hosts.
+	Follows func(pool string) bool
 	// Interval is the pause between two sweeps. The default is one minute.
 	Interval time.Duration
 	// OrphanTimeout limits the time for removing one orphan. After a timeout, the next sweep tries

@@ -32,8 +32,8 @@ const (
 // Directory is the directory of this host.
 type Directory interface {
 	move.Followers
-	// Subscribers returns the nodes that follow the directory.
-	Subscribers() []string
+	// Subscribers returns the nodes that follow a pool.
+	Subscribers(pool string) []string
 	// Objections announces that a pool is about to leave, and returns the rejections of the nodes.
 	Objections(ctx context.Context, pool string, nodes []string) []string
 }
@@ -136,7 +136,7 @@ func (s Pool) AwaitServed(ctx context.Context) error {
 }
 
 // Subscribers returns the names of the nodes.
-func (s Pool) Subscribers() []string { return s.Directory.Subscribers() }
+func (s Pool) Subscribers() []string { return s.Directory.Subscribers(s.Pool.Name) }
 
 // Objections does not pause any I/O.
 func (s Pool) Objections(ctx context.Context, nodes []string) []string {
@@ -149,5 +149,5 @@ func (s Pool) Objections(ctx context.Context, nodes []string) []string {
 func (s Pool) Announce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	return s.Directory.Await(ctx, []string{s.Pool.Name}, nil)
+	return s.Directory.Await(ctx, s.Pool.Name, nil)
 }

@@ -25,7 +25,7 @@ const naturalID = "c1e2b12e001dacc00000000000000000"
 
 type host struct{ *rig.MovableHost }
 
-func (host) Subscribers() []string { return nil }
+func (host) Subscribers(string) []string { return nil }
 
 func (host) Objections(context.Context, string, []string) []string { return nil }
 
@@ -173,4 +173,12 @@ func TestSnapshotsOfRoundsKeepNothing(t *testing.T) {
 	}
 	_, err = h.ZFS().Get(t.Context(), rig.Parent+"/disk@"+record.RoundPrefix+"1")
 	rig.Must(t, err)
+}
+
+func TestPublishContextHasTheGeneration(t *testing.T) {
+	h := newHost(t)
+	h.store(record.Role{Revision: 2, Lineage: record.Lineage{ID: rig.StrayUUID, Generation: 3, GUIDs: []string{"42"}}})
+	if got := h.MustPublish(rig.To(h.ShareVolume, rig.NodeA)); got["generation"] != "3" {
+		t.Errorf("the context is %+v", got)
+	}
 }

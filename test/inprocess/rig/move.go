@@ -39,12 +39,12 @@ func (m *MovableHost) PoolProperty(context.Context, string, string) (string, err
 func (*MovableHost) ReleasePool(context.Context, []string) error { return nil }
 
 // Missing returns the nodes that are in MissingNodes.
-func (m *MovableHost) Missing(nodes []string) []string {
+func (m *MovableHost) Missing(_ context.Context, _ string, nodes []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return !slices.Contains(m.MissingNodes, n) })
 }
 
 // Await records the nodes in Awaited, and calls OnAwait.
-func (m *MovableHost) Await(_ context.Context, _, nodes []string) error {
+func (m *MovableHost) Await(_ context.Context, _ string, nodes []string) error {
 	m.Awaited = nodes
 	return m.OnAwait()
 }
