@@ -162,12 +162,24 @@ func (t *ClaimTracker) dueVolumes(now time.Time) []report.Entry {
 
 // check records the current claim of a volume, and returns the time until the next check.
 func (t *ClaimTracker) check(ctx context.Context, v report.Entry) (time.Duration, error) {
-	pv, _, err := readVolume(ctx, t.API, t.Driver, v)
-	claim := pv.claim
-	if err == nil && claim.Name != "" && (claim.Name != v.Owner.Claim || claim.Namespace != v.Owner.Namespace) {
-		err = t.Volumes.RecordClaim(ctx, report.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: claim.Namespace, Claim: claim.Name, PersistentVolume: pv.Name})
+	b, err := ReadBinding(ctx, t.API, t.Driver, v)
+	if err != nil {
+		return shortClaimInterval, err
 	}
-	if err != nil || isTemporaryClaim(cmp.Or(claim.Name, v.Owner.Claim)) {
+	return t.record(ctx, v, b)
+}
+
+// ReadBinding returns the current claim of a volume. The field Claim is empty if no claim is bound.
+func ReadBinding(ctx context.Context, api Getter, driver string, v report.Entry) (report.Binding, error) {
+	pv, _, err := readVolume(ctx, api, driver, v)
+	return report.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: pv.claim.Namespace, Claim: pv.claim.Name, PersistentVolume: pv.Name}, err
+}
+
+func (t *ClaimTracker) record(ctx context.Context, v report.Entry, b report.Binding) (_ time.Duration, err error) {
+	if b.Claim != "" && (b.Claim != v.Owner.Claim || b.Namespace != v.Owner.Namespace) {
+		err = t.Volumes.RecordClaim(ctx, b)
+	}
+	if err != nil || isTemporaryClaim(cmp.Or(b.Claim, v.Owner.Claim)) {
 		return shortClaimInterval, err
 	}
 	return claimInterval, nil

@@ -51,6 +51,8 @@ type RecorderConfig struct {
 	API RecorderAPI
 	// LastReconcile returns the last reconcile result. It must not block.
 	LastReconcile func() report.Reconcile
+	// Findings replaces LastReconcile in a router. It must not block.
+	Findings func() []Finding
 	// Problems returns additional problems to report as events on Pod, as a map from event
 	// reason to message. An empty message means that the problem is absent. Problems can be nil,
 	// and must not block.
@@ -63,7 +65,7 @@ type RecorderConfig struct {
 // Recorder reports conditions of volumes, pools and servers as Kubernetes events.
 type Recorder struct {
 	cfg          RecorderConfig
-	states       map[string]*eventState // by finding.key
+	states       map[string]*eventState // by Finding.Key
 	reconciledAt time.Time              // end time of the last processed reconcile
 	problems     map[string]string      // the last processed result of Problems
 	tokens       tokenBucket
@@ -77,11 +79,11 @@ type Recorder struct {
 
 // eventState tracks the reporting of one volume, pool or server.
 type eventState struct {
-	finding
+	Finding
 	// since is the time at which the current condition was first seen. sentAt is the time at which
 	// the event for this condition was last sent, skipped or rejected.
 	since, sentAt time.Time
-	// sentReason is the Reason of the last event that was sent. It differs from finding.reason if
+	// sentReason is the Reason of the last event that was sent. It differs from Finding.Reason if
 	// the condition has changed since that event.
 	sentReason string
 }
@@ -103,7 +105,7 @@ func (t *Recorder) Run(ctx context.Context) {
 // runPass processes the last reconcile result and sends the events that are due. It returns
 // false if the Recorder should stop.
 func (t *Recorder) runPass(ctx context.Context, now time.Time) bool {
-	t.updateStates(now, t.cfg.LastReconcile())
+	t.updateStates(now)
 	if now.Before(t.retryAt) {
 		return true
 	}
@@ -127,35 +129,44 @@ func (t *Recorder) runPass(ctx context.Context, now time.Time) bool {
 	return true
 }
 
-// updateStates merges a reconcile result into the tracked states.
-func (t *Recorder) updateStates(now time.Time, r report.Reconcile) {
+// updateStates merges the current findings into the tracked states.
+func (t *Recorder) updateStates(now time.Time) {
 	var problems map[string]string
 	if t.cfg.Problems != nil {
 		problems = t.cfg.Problems()
 	}
+	if t.cfg.Findings != nil {
+		t.merge(now, append(t.cfg.Findings(), problemFindings(problems)...))
+		return
+	}
+	r := t.cfg.LastReconcile()
 	if r.Ended.IsZero() || r.Ended.Equal(t.reconciledAt) && maps.Equal(problems, t.problems) {
 		return
 	}
 	t.reconciledAt, t.problems = r.Ended, problems
+	t.merge(now, append(collectFindings(r), problemFindings(problems)...))
+}
+
+func (t *Recorder) merge(now time.Time, findings []Finding) {
 	present := map[string]bool{}
-	for _, f := range append(collectFindings(r), problemFindings(problems)...) {
-		present[f.key] = true
-		st := t.states[f.key]
+	for _, f := range findings {
+		present[f.Key] = true
+		st := t.states[f.Key]
 		switch {
-		case f.unknown:
-		case f.reason == "":
+		case f.Unknown:
+		case f.Reason == "":
 			if st != nil && st.sentReason == "" {
-				delete(t.states, f.key)
-			} else if st != nil && st.reason != ReasonRecovered {
-				f.reason, f.message = ReasonRecovered, st.sentReason+" is resolved"
-				t.states[f.key] = &eventState{finding: f, since: now.Add(-eventDelay), sentReason: st.sentReason}
+				delete(t.states, f.Key)
+			} else if st != nil && st.Reason != ReasonRecovered {
+				f.Reason, f.Message = ReasonRecovered, st.sentReason+" is resolved"
+				t.states[f.Key] = &eventState{Finding: f, since: now.Add(-eventDelay), sentReason: st.sentReason}
 			}
 		case st == nil:
-			t.states[f.key] = &eventState{finding: f, since: now}
-		case st.reason != f.reason:
-			t.states[f.key] = &eventState{finding: f, since: now, sentReason: st.sentReason}
+			t.states[f.Key] = &eventState{Finding: f, since: now}
+		case st.Reason != f.Reason:
+			t.states[f.Key] = &eventState{Finding: f, since: now, sentReason: st.sentReason}
 		default:
-			st.finding = f
+			st.Finding = f
 		}
 	}
 	for key := range t.states {
@@ -185,7 +196,7 @@ func (t *Recorder) dueEvents(now time.Time) []*eventState {
 			}
 			return 1
 		}
-		return strings.Compare(a.key, b.key)
+		return strings.Compare(a.Key, b.Key)
 	})
 	return list
 }
@@ -200,9 +211,9 @@ func (t *Recorder) sendDue(ctx context.Context, now time.Time) error {
 		if err := t.sendFinding(ctx, st, now); err != nil {
 			return err
 		}
-		st.sentAt, st.sentReason = now, st.reason
-		if st.reason == ReasonRecovered {
-			delete(t.states, st.key)
+		st.sentAt, st.sentReason = now, st.Reason
+		if st.Reason == ReasonRecovered {
+			delete(t.states, st.Key)
 		}
 	}
 	return nil

@@ -25,42 +25,44 @@ const (
 	ReasonTrashEvicted = "TrashEvicted"
 )
 
-// finding is the health of one volume, pool or server after a reconcile.
-type finding struct {
-	// key identifies the volume, pool or server.
-	key string
-	// volume is nil for a pool or a server.
-	volume *report.Entry
-	// unknown is true if the health could not be determined. The volume, pool or server is healthy
-	// if unknown is false and reason is empty.
-	unknown         bool
-	reason, message string
+// Finding is the health of one volume, pool or server. Hosts send it to routers as JSON.
+type Finding struct {
+	// Key identifies the volume, pool or server.
+	Key string
+	// Volume is nil for a pool or a server.
+	Volume *report.Entry
+	// Unknown is true if the health could not be determined. The volume, pool or server is healthy
+	// if Unknown is false and Reason is empty.
+	Unknown         bool
+	Reason, Message string
+	// Prefix starts the message of each event, including that of the recovery.
+	Prefix string
 }
 
 // isHostWide reports whether the finding is about a pool or server.
-func (f finding) isHostWide() bool { return f.volume == nil }
+func (f Finding) isHostWide() bool { return f.Volume == nil }
 
 // poolReasons lists the pool conditions, which every volume in the pool inherits.
 var poolReasons = []string{report.PoolDegraded, report.PoolSuspended, report.PoolUnavailable}
 
 // collectFindings splits a reconcile result into one finding per volume, pool and server.
-func collectFindings(r report.Reconcile) []finding {
-	var all []finding
-	servers := map[string]*finding{}
+func collectFindings(r report.Reconcile) []Finding {
+	var all []Finding
+	servers := map[string]*Finding{}
 	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
-		servers[protocol] = &finding{key: "server " + protocol}
+		servers[protocol] = &Finding{Key: "server " + protocol}
 	}
 	unserved := map[string]int{}
 	for _, p := range r.Pools {
-		pool := finding{key: "pool " + p.Name}
+		pool := Finding{Key: "pool " + p.Name}
 		inaccessible := false
 		if c := p.Condition; c != nil {
 			inaccessible = c.Severity == volume.Inaccessible
-			pool.reason, pool.message = c.Reason, fmt.Sprintf("%s; %d volumes are affected", c.Message, len(p.Volumes))
+			pool.Reason, pool.Message = c.Reason, fmt.Sprintf("%s; %d volumes are affected", c.Message, len(p.Volumes))
 		}
 		all = append(all, pool)
 		for _, e := range p.Trash.Recent {
-			all = append(all, finding{key: "eviction " + e.UUID, reason: ReasonTrashEvicted, message: fmt.Sprintf(
+			all = append(all, Finding{Key: "eviction " + e.UUID, Reason: ReasonTrashEvicted, Message: fmt.Sprintf(
 				"pool %q needed space, so the deleted volume %s (%s, %s) was destroyed early: add space or shorten keepDeleted",
 				p.Name, e.ID, cmp.Or(e.Owner.String(), "no claim"), volume.Size(e.UsedBytes).Rounded())})
 		}
@@ -68,25 +70,25 @@ func collectFindings(r report.Reconcile) []finding {
 			f, server := volumeFinding(v)
 			if server != nil && servers[v.Protocol] != nil {
 				unserved[v.Protocol]++
-				servers[v.Protocol].reason, servers[v.Protocol].message = server.Reason, server.Message
+				servers[v.Protocol].Reason, servers[v.Protocol].Message = server.Reason, server.Message
 			}
-			f.unknown = f.unknown || inaccessible
+			f.Unknown = f.Unknown || inaccessible
 			all = append(all, f)
 		}
 		for _, s := range servers {
-			s.unknown = s.unknown || inaccessible
+			s.Unknown = s.Unknown || inaccessible
 		}
 	}
 	for protocol, s := range servers {
-		if s.reason != "" {
-			s.unknown = false
-			s.message += fmt.Sprintf("; %d published volumes of protocol %s cannot be used", unserved[protocol], protocol)
+		if s.Reason != "" {
+			s.Unknown = false
+			s.Message += fmt.Sprintf("; %d published volumes of protocol %s cannot be used", unserved[protocol], protocol)
 		}
 		all = append(all, *s)
 	}
 	for _, e := range r.Lost {
-		if key := "volume " + e.ID; !slices.ContainsFunc(all, func(f finding) bool { return f.key == key }) {
-			all = append(all, finding{key: key, volume: &e, reason: ReasonDatasetMissing, message: fmt.Sprintf(
+		if key := "volume " + e.ID; !slices.ContainsFunc(all, func(f Finding) bool { return f.Key == key }) {
+			all = append(all, Finding{Key: key, Volume: &e, Reason: ReasonDatasetMissing, Message: fmt.Sprintf(
 				"dataset %s of a published volume is missing or no longer belongs to this driver: restore the dataset or its data", e.Dataset)})
 		}
 	}
@@ -94,11 +96,11 @@ func collectFindings(r report.Reconcile) []finding {
 }
 
 // problemFindings returns a finding for each entry in the result of RecorderConfig.Problems.
-func problemFindings(problems map[string]string) (all []finding) {
+func problemFindings(problems map[string]string) (all []Finding) {
 	for reason, message := range problems {
-		f := finding{key: "problem " + reason, message: message}
+		f := Finding{Key: "problem " + reason, Message: message}
 		if message != "" {
-			f.reason = reason
+			f.Reason = reason
 		}
 		all = append(all, f)
 	}
@@ -106,10 +108,10 @@ func problemFindings(problems map[string]string) (all []finding) {
 }
 
 // volumeFinding summarizes a volume's own problems and ignores the problems of its pool. If
-// the NFS or iSCSI server is unavailable, the function sets f.unknown and returns the
+// the NFS or iSCSI server is unavailable, the function sets f.Unknown and returns the
 // server's condition as the second result.
-func volumeFinding(v report.Volume) (f finding, server *volume.Condition) {
-	f = finding{key: "volume " + v.ID, volume: &v.Entry}
+func volumeFinding(v report.Volume) (f Finding, server *volume.Condition) {
+	f = Finding{Key: "volume " + v.ID, Volume: &v.Entry}
 	var messages []string
 	var worst volume.Severity
 	for _, c := range v.Conditions {
@@ -117,20 +119,20 @@ func volumeFinding(v report.Volume) (f finding, server *volume.Condition) {
 			continue
 		}
 		if c.Reason == report.ServerUnavailable {
-			f.unknown, server = true, &c
+			f.Unknown, server = true, &c
 			continue
 		}
 		messages = append(messages, c.Message)
 		if c.Severity > worst {
-			worst, f.reason = c.Severity, c.Reason
+			worst, f.Reason = c.Severity, c.Reason
 		}
 	}
 	if v.Trouble != "" && server == nil {
 		messages = append(messages, v.Trouble)
-		if f.reason == "" {
-			f.reason = ReasonReconcileFailed
+		if f.Reason == "" {
+			f.Reason = ReasonReconcileFailed
 		}
 	}
-	f.message = fmt.Sprintf("volume %s: %s", v.ID, strings.Join(messages, "; "))
+	f.Message = fmt.Sprintf("volume %s: %s", v.ID, strings.Join(messages, "; "))
 	return f, server
 }

@@ -25,7 +25,7 @@ func (t *Recorder) sendFinding(ctx context.Context, st *eventState, now time.Tim
 	about, ok := t.cfg.Pod, t.cfg.Pod.Name != ""
 	if !st.isHostWide() {
 		var err error
-		if about, ok, err = t.involvedObject(ctx, *st.volume); err != nil {
+		if about, ok, err = t.involvedObject(ctx, *st.Volume); err != nil {
 			t.cfg.OnSend(err)
 			return t.classifyError(ctx, err, "get", "persistentvolumes", "")
 		}
@@ -33,7 +33,7 @@ func (t *Recorder) sendFinding(ctx context.Context, st *eventState, now time.Tim
 	if !ok {
 		return nil
 	}
-	e := NewEvent(t.cfg.Driver, about, st.key, st.reason, st.message, now)
+	e := NewEvent(t.cfg.Driver, about, st.Key, st.Reason, st.Prefix+st.Message, now)
 	verb, err := t.send(ctx, e)
 	t.cfg.OnSend(err)
 	return t.classifyError(ctx, err, verb, "events", e.Metadata.Namespace)
