@@ -37,6 +37,8 @@ type Metrics struct {
 	children *prometheus.CounterVec
 	childAge *prometheus.HistogramVec
 	events   *prometheus.CounterVec
+	// fleet is nil unless the daemon is a router.
+	fleet func() Fleet
 }
 
 // NewMetrics returns new metrics. The version is reported in tarn_build_info.
@@ -63,15 +65,18 @@ func NewMetrics(version string) *Metrics {
 }
 
 // Register adds the metrics that are read from s on each scrape. Call it only once.
-func (m *Metrics) Register(s Sources) { m.registry.MustRegister(stateCollector{s}) }
+func (m *Metrics) Register(s Sources) {
+	m.fleet = s.Fleet
+	m.registry.MustRegister(stateCollector{s})
+}
 
 // Handler returns the handler for /metrics.
 func (m *Metrics) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, DisableCompression: true})
+	return promhttp.HandlerFor(m.Gatherer(), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, DisableCompression: true})
 }
 
-// Gatherer returns the registry, for use in tests.
-func (m *Metrics) Gatherer() prometheus.Gatherer { return m.registry }
+// Gatherer returns the source of all metrics.
+func (m *Metrics) Gatherer() prometheus.Gatherer { return prometheus.GathererFunc(m.gather) }
 
 // Unary is an interceptor that records the number and duration of gRPC calls. It must be
 // installed before csi.Interceptor in the chain, so that it sees errors after their

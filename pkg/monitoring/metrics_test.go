@@ -61,6 +61,9 @@ func host() Sources {
 		DirectoryServer: func() directory.Answer {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
+		Fleet: func() Fleet {
+			return Fleet{Hosts: []FleetHost{{Server: "192.0.2.10:9806", IsRelayed: true}}, Pools: []FleetPool{{Name: "tank", Status: directory.Located}}}
+		},
 		Failover: func() (ha.State, error) { return redundant(), nil },
 		Replicas: func() []report.Replica {
 			return []report.Replica{{Pool: "tank", Role: report.RoleActive, Host: "192.0.2.11", Synced: time.Now(), IntervalSeconds: 300}}
@@ -194,7 +197,7 @@ func TestStateMetrics(t *testing.T) {
 
 func TestANodeHasNoPools(t *testing.T) {
 	s := host()
-	s.LastReconcile, s.DirectoryServer, s.Failover, s.Replicas = nil, nil, nil, nil
+	s.LastReconcile, s.DirectoryServer, s.Failover, s.Replicas, s.Fleet = nil, nil, nil, nil, nil
 	m := NewMetrics("")
 	m.Register(s)
 	for name := range samples(t, m) {

@@ -53,7 +53,9 @@ func (s Sources) problems(v pageView) []problem {
 	if v.Failover != nil {
 		l.addFailover(v.Failover)
 	}
-	if v.Storage != nil {
+	if v.Fleet != nil {
+		l.addFleet(*v.Fleet)
+	} else if v.Storage != nil {
 		l.addStorage(v.Storage)
 	}
 	if s.Locations != nil {

@@ -52,6 +52,10 @@ type Sources struct {
 	Replicas func() []report.Replica
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
+	// Fleet returns a router's last view of its hosts. SearchHost runs Search on the host with the given
+	// address, and can take a few seconds.
+	Fleet      func() Fleet
+	SearchHost func(ctx context.Context, server string, q Search) (Matches, error)
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
 	CSIDriver func() []kube.DriverField
 	// Children lists the running child processes, with secrets masked.

@@ -92,6 +92,7 @@ func descs() []*prometheus.Desc {
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,
 		direct, location, trims, trimmedBytes,
+		routerHostUp, routerHostRelayed, routerLocation, routerUnbound,
 	}
 }
 
@@ -104,7 +105,10 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	if s.Stuck != nil {
 		out.gauge(healthy, boolValue(s.Stuck() == nil))
 	}
-	if s.CSIDriver != nil {
+	if s.Fleet != nil {
+		out.fleet(s.Fleet())
+	}
+	if s.CSIDriver != nil && (s.Fleet == nil || s.Fleet().IsReporter()) {
 		for _, f := range s.CSIDriver() {
 			out.gauge(csiDriverDiffers, boolValue(!f.IsCompatible()), f.Name)
 		}
@@ -161,9 +165,11 @@ func (s sink) counter(d *prometheus.Desc, value uint64, labels ...string) {
 	s <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(value), labels...)
 }
 
+var locationStatuses = []directory.Status{directory.Located, directory.Nowhere, directory.Unknown, directory.Conflict}
+
 func (s sink) locations(all directory.Locations) {
 	for key, l := range all {
-		for _, status := range []directory.Status{directory.Located, directory.Nowhere, directory.Unknown, directory.Conflict} {
+		for _, status := range locationStatuses {
 			s.gauge(location, boolValue(l.Status == status), key.Pool, key.Protocol, string(status))
 		}
 	}

@@ -68,6 +68,7 @@ type pageView struct {
 	// Problems is sorted by severity. The header shows the first one.
 	Problems []problem
 
+	Fleet    *Fleet
 	Failover *failoverView
 	Replicas []replicaView
 	Storage  *storageView
@@ -99,10 +100,16 @@ type storageView struct {
 	From, To           int
 	Previous, Next     string
 	PageNumber, Number int
+	// Silent lists the hosts whose volumes are missing in a router.
+	Silent []string
 }
 
 type poolView struct {
 	report.Pool
+	// Host is empty except in a router.
+	Host string
+	// Count is the number of volumes. A router does not have their list.
+	Count                        int
 	TotalBytes, ProvisionedBytes int64
 	// Percent is the used space as a percentage of TotalBytes.
 	Percent float64
@@ -122,7 +129,8 @@ type volumeRow struct {
 	MoreNodes int
 	Severity  string
 	// Usage is nil if the volume is newer than the listing of its space.
-	Usage *report.VolumeUsage
+	Usage       *report.VolumeUsage
+	HasCounters bool
 }
 
 type operation struct {
@@ -149,8 +157,20 @@ func (s *statusPage) measure(ctx context.Context) report.Usage {
 }
 
 func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
+	usage, query := s.measure(r.Context()), r.URL.Query()
+	v := s.view()
+	if storage := v.Storage; storage != nil {
+		storage.Query = strings.TrimSpace(query.Get("q"))
+		if v.Fleet != nil {
+			s.searchFleet(r.Context(), *v.Fleet, storage, query.Get("page"))
+		} else {
+			matching := matchingVolumes(storage.Reconcile, storage.Query)
+			from, to := storage.selectPage(len(matching), query.Get("page"))
+			storage.Volumes, storage.Usage = newRows(matching[from:to], usage), usage
+		}
+	}
 	var out bytes.Buffer
-	if err := pageTemplate.Execute(&out, s.view(r.URL.Query(), s.measure(r.Context()))); err != nil {
+	if err := pageTemplate.Execute(&out, v); err != nil {
 		s.Log.WithError(err).Error("cannot render the status page")
 		http.Error(w, "cannot render the status page: see the log", http.StatusInternalServerError)
 		return
@@ -159,11 +179,18 @@ func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(out.Bytes()) // fails only if the client has disconnected
 }
 
-func (s Sources) view(query url.Values, usage report.Usage) pageView {
+// view returns the page without its list of volumes.
+func (s Sources) view() pageView {
 	v := pageView{Driver: s.Driver, Version: s.Version, Mode: s.Mode, Node: s.Node, Now: time.Now()}
+	if s.Fleet != nil {
+		f := s.Fleet()
+		v.Fleet, v.Storage = &f, f.storage()
+		for _, h := range f.Hosts {
+			v.Replicas = append(v.Replicas, replicaViews(h.Replicas)...)
+		}
+	}
 	if s.LastReconcile != nil {
-		v.Storage = newStorage(s.LastReconcile(), query)
-		v.Storage.addUsage(usage)
+		v.Storage = newStorage(s.LastReconcile())
 		if s.KMS != nil {
 			v.Storage.KMS = newKMSRows(s.KMS(), v.Storage.Pools)
 		}
@@ -194,8 +221,8 @@ func (s Sources) view(query url.Values, usage report.Usage) pageView {
 	return v
 }
 
-func newStorage(r report.Reconcile, query url.Values) *storageView {
-	s := &storageView{Reconcile: r, Query: strings.TrimSpace(query.Get("q"))}
+func newStorage(r report.Reconcile) *storageView {
+	s := &storageView{Reconcile: r}
 	for _, n := range r.Repairs {
 		s.Repaired += n
 	}
@@ -203,7 +230,6 @@ func newStorage(r report.Reconcile, query url.Values) *storageView {
 	for protocol, n := range r.Unwanted {
 		byProtocol[protocol] = &exportCounts{Protocol: protocol, Leftover: n}
 	}
-	var matching []report.Volume
 	for _, p := range r.Pools {
 		s.Pools = append(s.Pools, newPool(p))
 		for _, v := range p.Volumes {
@@ -214,52 +240,67 @@ func newStorage(r report.Reconcile, query url.Values) *storageView {
 			if len(v.Conditions) > 0 || v.Trouble != "" {
 				s.Troubles = append(s.Troubles, v)
 			}
-			if matches(v, s.Query) {
-				matching = append(matching, v)
-			}
 		}
 	}
 	for _, protocol := range slices.Sorted(maps.Keys(byProtocol)) {
 		s.Exports = append(s.Exports, *byProtocol[protocol])
 	}
-	slices.SortStableFunc(s.Troubles, func(a, b report.Volume) int { return cmp.Compare(worstSeverity(b), worstSeverity(a)) })
-	s.Troubles, s.MoreTroubles = atMost(s.Troubles, maxTroubles)
-	slices.SortStableFunc(matching, func(a, b report.Volume) int { return cmp.Compare(a.Owner.String(), b.Owner.String()) })
-	s.selectPage(matching, query.Get("page"))
+	s.keepWorst(maxTroubles)
 	return s
 }
 
-// addUsage adds the space and the I/O to the rows of the current page.
-func (s *storageView) addUsage(u report.Usage) {
-	s.Usage = u
-	for i, row := range s.Volumes {
-		if at := slices.IndexFunc(u.Volumes, func(v report.VolumeUsage) bool { return v.ID == row.ID && v.UUID == row.UUID }); at >= 0 {
-			s.Volumes[i].Usage = &u.Volumes[at]
-		}
-	}
+// keepWorst sorts and shortens the list of unhealthy volumes.
+func (s *storageView) keepWorst(most int) {
+	slices.SortStableFunc(s.Troubles, func(a, b report.Volume) int { return cmp.Compare(worstSeverity(b), worstSeverity(a)) })
+	kept, omitted := atMost(s.Troubles, most)
+	s.Troubles, s.MoreTroubles = kept, s.MoreTroubles+omitted
 }
 
-// selectPage fills in one page of volumes. It clamps the page number to the valid range.
-func (s *storageView) selectPage(matching []report.Volume, number string) {
-	s.Matching = len(matching)
-	s.Number = max(1, (len(matching)+pageSize-1)/pageSize)
+// matchingVolumes returns the volumes that match a query, sorted by owner.
+func matchingVolumes(r report.Reconcile, query string) (matching []report.Volume) {
+	for _, p := range r.Pools {
+		for _, v := range p.Volumes {
+			if matches(v, query) {
+				matching = append(matching, v)
+			}
+		}
+	}
+	slices.SortStableFunc(matching, func(a, b report.Volume) int { return cmp.Compare(a.Owner.String(), b.Owner.String()) })
+	return matching
+}
+
+// newRows returns the rows of volumes, with their space and I/O.
+func newRows(list []report.Volume, u report.Usage) (rows []volumeRow) {
+	for _, v := range list {
+		row := newRow(v)
+		if at := slices.IndexFunc(u.Volumes, func(used report.VolumeUsage) bool { return used.ID == v.ID && used.UUID == v.UUID }); at >= 0 {
+			row.Usage, row.HasCounters = &u.Volumes[at], u.Volumes[at].Totals != nil
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// selectPage returns the range of the matching volumes that a page shows. It clamps the page number to
+// the valid range.
+func (s *storageView) selectPage(matching int, number string) (from, to int) {
+	s.Matching = matching
+	s.Number = max(1, (matching+pageSize-1)/pageSize)
 	n, err := strconv.Atoi(number)
 	if err != nil {
 		n = 1
 	}
 	s.PageNumber = min(max(n, 1), s.Number)
-	from := (s.PageNumber - 1) * pageSize
-	to := min(from+pageSize, len(matching))
+	from = (s.PageNumber - 1) * pageSize
+	to = min(from+pageSize, matching)
 	s.From, s.To = from+1, to
-	for _, v := range matching[from:to] {
-		s.Volumes = append(s.Volumes, newRow(v))
-	}
 	if s.PageNumber > 1 {
 		s.Previous = s.pageURL(s.PageNumber - 1)
 	}
 	if s.PageNumber < s.Number {
 		s.Next = s.pageURL(s.PageNumber + 1)
 	}
+	return from, to
 }
 
 func (s *storageView) pageURL(number int) string {
@@ -282,7 +323,7 @@ func (e *exportCounts) count(v report.Volume) {
 }
 
 func newPool(p report.Pool) poolView {
-	v := poolView{Pool: p, TotalBytes: p.UsedBytes + p.AvailableBytes, Level: "low"}
+	v := poolView{Pool: p, Count: len(p.Volumes), TotalBytes: p.UsedBytes + p.AvailableBytes, Level: "low"}
 	for _, s := range p.Volumes {
 		v.ProvisionedBytes += s.SizeBytes
 	}

@@ -1,0 +1,70 @@
+package monitoring
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+)
+
+// hostLabel is not "host", which many scrape jobs set.
+const hostLabel = "storage_host"
+
+var (
+	routerHostUp      = desc("tarn_router_host_up", "1 if the storage host answers this router.", hostLabel)
+	routerHostRelayed = desc("tarn_router_host_relayed", "1 if this router exports the metrics of the storage host and sends its events.", hostLabel)
+	routerLocation    = desc("tarn_router_pool_location", "1 for the status of the pool's location: located, nowhere, unknown, conflict.", "pool", "status")
+	routerUnbound     = desc("tarn_router_unbound_placements", "Placement Leases that have had no PersistentVolume for an hour.", "pool")
+)
+
+func (s sink) fleet(f Fleet) {
+	for _, h := range f.Hosts {
+		s.gauge(routerHostUp, boolValue(h.Err == nil), h.Server)
+		s.gauge(routerHostRelayed, boolValue(h.IsRelayed), h.Server)
+	}
+	for _, p := range f.Pools {
+		for _, status := range locationStatuses {
+			s.gauge(routerLocation, boolValue(p.Status == status), p.Name, string(status))
+		}
+		s.gauge(routerUnbound, float64(len(p.Unbound)), p.Name)
+	}
+}
+
+// Families holds the metrics that a router exports for a storage host.
+type Families []*dto.MetricFamily
+
+// hostCollector describes no metrics, because those of a router already have hostLabel.
+type hostCollector struct{ stateCollector }
+
+func (hostCollector) Describe(chan<- *prometheus.Desc) {}
+
+// Gather returns the state of a storage host as metrics, labeled with its address in the router.
+func (s Sources) Gather(address string) (Families, error) {
+	registry := prometheus.NewRegistry()
+	if err := prometheus.WrapRegistererWith(prometheus.Labels{hostLabel: address}, registry).Register(hostCollector{stateCollector{s}}); err != nil {
+		return nil, err
+	}
+	return registry.Gather()
+}
+
+// gather returns the daemon's own metrics, followed by those of a router's hosts. Unlike
+// prometheus.Gatherers, it accepts help texts that differ between versions.
+func (m *Metrics) gather() ([]*dto.MetricFamily, error) {
+	all, err := m.registry.Gather()
+	if m.fleet == nil {
+		return all, err
+	}
+	byName := map[string]*dto.MetricFamily{}
+	for _, f := range all {
+		byName[f.GetName()] = f
+	}
+	for _, h := range m.fleet().Hosts {
+		for _, relayed := range h.Metrics {
+			f := byName[relayed.GetName()]
+			if f == nil {
+				f = &dto.MetricFamily{Name: relayed.Name, Help: relayed.Help, Type: relayed.Type}
+				all, byName[f.GetName()] = append(all, f), f
+			}
+			f.Metric = append(f.Metric, relayed.Metric...)
+		}
+	}
+	return all, err
+}
