@@ -1,50 +1,72 @@
 # Prometheus alert rules. See docs/troubleshooting.md for remedies. The status page at http://HOST:PORT/ lists the
-# affected volumes.
+# affected volumes. The metrics that a router exports for its hosts have the label storage_host.
 groups:
   - name: tarn
     rules:
       - alert: TarnDown
         # A dead process has no metrics, so the other alerts are silent.
-        expr: last_over_time(tarn_pool_usable[6h]) unless on (job, instance) tarn_build_info
+        expr: last_over_time(tarn_pool_usable{storage_host=""}[6h]) unless on (job, instance) tarn_build_info
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: Tarn on {{ $labels.instance }}, which served pool {{ $labels.pool }}, is down or unreachable
           description: Volumes cannot be created, attached or deleted. Check the host, and the controller's pod or tarn.service.
+      - alert: TarnRoutersDown
+        expr: count by (job) (last_over_time(tarn_router_host_up[6h])) unless on (job) tarn_router_host_up
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: All routers of job {{ $labels.job }} are down or unreachable
+          description: Volumes cannot be created, attached or deleted, and the storage hosts raise no alerts. Check the routers' pods.
+      - alert: TarnHostNotAnswering
+        # One router is enough, because any router can lead a sidecar.
+        expr: min by (job, storage_host) (tarn_router_host_up) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Storage host {{ $labels.storage_host }} does not answer a router
+          description: Calls for its pools fail, unless they have moved to another host. Run `tarn check` in each router's pod.
+      - alert: TarnPlacementUnbound
+        expr: max by (job, pool) (tarn_router_unbound_placements) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} volumes were placed in pool {{ $labels.pool }} but have no PersistentVolume'
+          description: A claim still waits, or a volume was retained or has leaked. Run `tarn check` in a router's pod for the names.
       - alert: TarnNotReady
         expr: tarn_ready == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Tarn on {{ $labels.instance }} is not ready
+          summary: Tarn on {{ or $labels.storage_host $labels.instance }} is not ready
           description: Tarn cannot serve any volume. See /readyz and the log for the cause.
       - alert: TarnHangs
         expr: tarn_healthy == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A background loop of Tarn on {{ $labels.instance }} is stuck
+          summary: A background loop of Tarn on {{ or $labels.storage_host $labels.instance }} is stuck
           description: The loop is blocked in the kernel. /healthz names the loop. Check `dmesg` for the cause.
       - alert: TarnPoolUnusable
         expr: tarn_pool_usable == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} cannot be used
+          summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} cannot be used
           description: The pool is suspended, locked, not imported or owned by another driver. Run `tarn check` for details.
       - alert: TarnPoolUnlisted
         expr: tarn_pool_listed == 0 and tarn_pool_usable == 1
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} responds but cannot be listed
+          summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} responds but cannot be listed
           description: The pool's disks are slow or busy. Its exports are not being reconciled, and its volume metrics are stale.
       - alert: TarnPoolNearlyFull
         expr: tarn_pool_available_bytes / (tarn_pool_used_bytes + tarn_pool_available_bytes) < 0.1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} is more than 90 % full
+          summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} is more than 90 % full
           description: Writes to thin volumes fail when the pool is full. `tarn orphans` shows the space held by deleted volumes and foreign snapshots.
       - alert: TarnPoolFillingUp
         # The first two conditions compare the lowest free space of three days, so a single large volume or a daily cycle
@@ -60,88 +82,88 @@ groups:
         for: 2h
         labels: {severity: warning}
         annotations:
-          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} will be full within four days
+          summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} will be full within four days
           description: '{{ $value | humanize1024 }}B are free. `tarn top --sort written` shows who writes, and `tarn volumes --sort used` shows the largest volumes.'
       - alert: TarnTrashEvicted
         expr: increase(tarn_trash_evictions_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Pool {{ $labels.pool }} on {{ $labels.instance }} has too little space to keep deleted volumes
+          summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} has too little space to keep deleted volumes
           description: Tarn destroyed deleted volumes early, and the log names them. Add space or shorten keepDeleted.
       - alert: TarnExportMissing
         expr: tarn_exports_wanted - tarn_exports_seen > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} published {{ $labels.protocol }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} have missing exports'
+          summary: '{{ $value }} published {{ $labels.protocol }} volumes of pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} have missing exports'
           description: Tarn could not restore the exports. See the status page and the log for the volumes and the cause.
       - alert: TarnExportUnwanted
         expr: tarn_exports_unwanted > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} {{ $labels.protocol }} exports on {{ $labels.instance }} belong to no volume'
+          summary: '{{ $value }} {{ $labels.protocol }} exports on {{ or $labels.storage_host $labels.instance }} belong to no volume'
           description: Tarn could not remove the exports. Run `tarn orphans` to list them, and see the log for the cause.
       - alert: TarnVolumeInaccessible
-        expr: sum by (instance, pool, reason) (tarn_volume_conditions{severity="INACCESSIBLE"}) > 0
+        expr: sum by (instance, storage_host, pool, reason) (tarn_volume_conditions{severity="INACCESSIBLE"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} are not accessible ({{ $labels.reason }})'
+          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} are not accessible ({{ $labels.reason }})'
           description: Run `tarn volumes` to list the volumes and suggested fixes.
       - alert: TarnVolumeDegraded
-        expr: sum by (instance, pool, reason) (tarn_volume_conditions{severity="DEGRADED", reason!="WrappedKeyUnusable"}) > 0
+        expr: sum by (instance, storage_host, pool, reason) (tarn_volume_conditions{severity="DEGRADED", reason!="WrappedKeyUnusable"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} are degraded ({{ $labels.reason }})'
+          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} are degraded ({{ $labels.reason }})'
           description: Run `tarn volumes` to list the volumes and suggested fixes.
       - alert: TarnReconcileLate
         expr: time() - tarn_reconcile_end_timestamp_seconds > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: No reconcile has finished on {{ $labels.instance }} for 15 minutes
+          summary: No reconcile has finished on {{ or $labels.storage_host $labels.instance }} for 15 minutes
           description: The volume metrics are stale. Raise this alert's threshold if reconcileInterval is long.
       - alert: TarnKMSUnhealthy
         expr: tarn_kms_healthy == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: KMS {{ $labels.kms }} on {{ $labels.instance }} is unhealthy
+          summary: KMS {{ $labels.kms }} on {{ or $labels.storage_host $labels.instance }} is unhealthy
           description: Tarn cannot create or unlock volumes with this KMS, so do not reboot the host. Run `tarn keys status` for the cause.
       - alert: TarnVolumesLocked
         expr: tarn_locked_volumes{published="true"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} published volumes of pool {{ $labels.pool }} on {{ $labels.instance }} are locked'
+          summary: '{{ $value }} published volumes of pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} are locked'
           description: Nodes cannot use these volumes until their KMS unwraps their keys. Run `tarn keys verify` for the cause.
       - alert: TarnKeysAtRisk
-        expr: sum by (instance, pool) (tarn_volume_conditions{severity="DEGRADED", reason="WrappedKeyUnusable"}) > 0
+        expr: sum by (instance, storage_host, pool) (tarn_volume_conditions{severity="DEGRADED", reason="WrappedKeyUnusable"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ $labels.instance }} could not be unlocked after a reboot'
+          summary: '{{ $value }} volumes of pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} could not be unlocked after a reboot'
           description: Do not reboot the host. Run `tarn keys status`, then restore the KMS key or rescue each volume with `tarn keys rekey`.
       - alert: TarnRepairs
-        expr: increase(tarn_reconcile_repairs_total[1h]) > 0 and on (job, instance) tarn_reconcile_rounds_total > 60
+        expr: increase(tarn_reconcile_repairs_total[1h]) > 0 and on (job, instance, storage_host) tarn_reconcile_rounds_total > 60
         labels: {severity: warning}
         annotations:
-          summary: Tarn repaired exports on {{ $labels.instance }} ({{ $labels.kind }})
+          summary: Tarn repaired exports on {{ or $labels.storage_host $labels.instance }} ({{ $labels.kind }})
           description: Something else changed the kernel's exports, such as `exportfs -r`, an NFS server restart or targetcli. See the log for the time.
       - alert: TarnOperationOverdue
         expr: tarn_operations_overdue > 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} operations of the {{ $labels.service }} service on {{ $labels.instance }} are stuck'
+          summary: '{{ $value }} operations of the {{ $labels.service }} service on {{ or $labels.storage_host $labels.instance }} are stuck'
           description: Stuck operations keep their volumes locked, and eight of them block a pool or server. The status page lists them and their commands.
       - alert: TarnChildHangs
         expr: tarn_child_oldest_seconds > 3600
         labels: {severity: warning}
         annotations:
-          summary: '`{{ $labels.tool }} {{ $labels.verb }}`, which Tarn started on {{ $labels.instance }}, has been running for over an hour'
+          summary: '`{{ $labels.tool }} {{ $labels.verb }}`, which Tarn started on {{ or $labels.storage_host $labels.instance }}, has been running for over an hour'
           description: The command is stuck unless it is copying a large volume. The status page shows its command line.
       - alert: TarnInternalErrors
         expr: sum by (instance, method) (increase(tarn_rpcs_total{code=~"Internal|Unknown"}[15m])) > 0
@@ -157,13 +179,13 @@ groups:
           summary: '{{ $value }} iSCSI sessions of node {{ $labels.instance }} are down'
           description: I/O on the affected volumes hangs until the storage host is reachable. Check the network and `iscsiadm -m session -P 1`.
       - alert: TarnPoolClaimedTwice
-        expr: max by (pool) (tarn_node_pool_location{status="conflict"}) > 0
+        expr: max by (pool) (tarn_node_pool_location{status="conflict"} or tarn_router_pool_location{status="conflict"}) > 0
         labels: {severity: critical}
         annotations:
           summary: Several storage hosts claim pool {{ $labels.pool }}
           description: Two hosts that write to the same disks destroy the pool. Find the hosts with `tarn directory`, and stop the wrong one. Nodes keep their last addresses.
       - alert: TarnPoolNotServed
-        expr: max by (pool) (tarn_node_pool_location{status="nowhere"}) > 0
+        expr: max by (pool) (tarn_node_pool_location{status="nowhere"} or tarn_router_pool_location{status="nowhere"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -174,7 +196,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} knows of fewer than two current copies of pool {{ $labels.zpool }}'
+          summary: '{{ or $labels.storage_host $labels.instance }} knows of fewer than two current copies of pool {{ $labels.zpool }}'
           description: The pool cannot fail over. Run `tarn ha status`, and do not stop the active host.
       - alert: TarnStandbyStale
         expr: time() - tarn_replication_synced_timestamp_seconds > 2 * tarn_replication_interval_seconds + 900
@@ -184,7 +206,7 @@ groups:
           summary: The standby of pool {{ $labels.pool }} has missed its rounds
           description: A promotion would lose more writes than planned. `tarn pool status` shows the cause.
       - alert: TarnStandbyHoldsSpace
-        expr: tarn_replication_held_bytes > on (instance, pool) tarn_pool_available_bytes / 4
+        expr: tarn_replication_held_bytes > on (instance, storage_host, pool) tarn_pool_available_bytes / 4
         for: 30m
         labels: {severity: warning}
         annotations:
