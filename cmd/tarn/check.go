@@ -22,6 +22,7 @@ func checkCommand() *cobra.Command {
 		Short: "Check that this host is ready for Tarn and suggest fixes",
 		Long: `Check the tools, kernel modules, services, pools and exports that this host needs
 for its mode and protocols. Each result is OK, or WARN or FAIL with a suggested fix.
+In a router, the command checks all storage hosts and compares their settings.
 
 The command changes nothing and works with or without a running daemon. The exit
 status is 1 if any result is FAIL.`,
@@ -58,6 +59,11 @@ status is 1 if any result is FAIL.`,
 // root directory. The returned function runs the other checks, and returns all findings.
 func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context) []check.Finding, error) {
 	log := quiet.Logger()
+	if cfg.Mode == config.Router {
+		return func(ctx context.Context) []check.Finding {
+			return append([]check.Finding{check.Configuration(app.CompareWithDaemon(ctx, cfg))}, app.CheckRouter(ctx, cfg, log)...)
+		}, nil
+	}
 	checker := check.New(cfg, run.New(log))
 	findings := append(checker.Keys(), check.Configuration(app.CompareWithDaemon(ctx, cfg)))
 	findings = append(findings, checker.Directories(app.QueryDirectories(ctx, cfg, log))...)

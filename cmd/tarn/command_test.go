@@ -69,7 +69,7 @@ func TestCommands(t *testing.T) {
 		{"serve more", 1, "tarn: "},
 		{"serve --speed=high", 1, "tarn: unknown flag: --speed"},
 		{"serve --config=/nonexistent.yaml", 1, "tarn: cannot read configuration"},
-		{"serve --mode=both", 1, "all, controller or node"},
+		{"serve --mode=both", 1, "all, controller, node or router"},
 		{"serve --mode=node --node-address=192.0.2.1 --host-root=" + dir, 1, "tarn: --host-root " + dir + " is not a host's root directory"},
 		{"check --host-root=" + dir + " --mode=node", 1, "tarn: --host-root " + dir + " is not a host's root directory"},
 		{"check", 1, "tarn: no pool is configured"},

@@ -61,7 +61,7 @@ to standard output. In a container, any other FILE is a path on the host.`,
 		name := "tarn-report-" + now.UTC().Format("20060102-150405")
 		path := name + ".tar.gz"
 		switch {
-		case len(args) == 0 && cfg.HostRoot != "":
+		case len(args) == 0 && (cfg.HostRoot != "" || cfg.Mode == config.Router):
 			return errors.New("FILE is required in a container: run `kubectl exec POD -- /tarn report - > report.tar.gz`")
 		case len(args) > 0:
 			path = args[0]
@@ -98,11 +98,11 @@ func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, er
 		entered := cfg
 		entered.HostRoot = ""
 		parts = append(parts, bugreport.JSON("volumes.json", func(ctx context.Context) ([]report.Entry, error) {
-			volumes, err := app.OpenPassive(entered, quiet.Logger())
+			inventory, err := app.OpenInventory(ctx, entered, quiet.Logger())
 			if err != nil {
 				return nil, err
 			}
-			return volumes.Observer().Inventory(ctx)
+			return inventory(ctx)
 		}))
 	}
 	limited, cancel := context.WithTimeout(ctx, reportTimeout)

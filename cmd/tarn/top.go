@@ -29,6 +29,7 @@ func topCommand() *cobra.Command {
 		Long: `Show the reads and writes of each volume on this storage host, busiest first. On a
 terminal, the table is refreshed until you press Ctrl-C. Otherwise, and with --output,
 the command prints one measurement. It changes nothing and needs no daemon.
+In a router, it shows the volumes of all storage hosts.
 
 If a pool cannot be read, the command shows the other pools and exits with status 1.`,
 		Example: `  tarn top
@@ -52,7 +53,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		if err != nil {
 			return err
 		}
-		source, err := app.OpenMeter(c.Context(), cfg, quiet.Logger())
+		rates, err := app.OpenRates(c.Context(), cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}
@@ -65,7 +66,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		case !c.Flags().Changed("count"):
 			o.count = 1
 		}
-		return o.run(c.Context(), source.Rates, show)
+		return o.run(c.Context(), rates, show)
 	}
 	return c
 }

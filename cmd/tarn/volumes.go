@@ -20,7 +20,7 @@ func volumesCommand() *cobra.Command {
 SNAPSHOTS and RESERVED add up to the space that a volume takes from its pool.
 
 The command changes nothing and needs no daemon. If a pool cannot be read, it lists the
-other pools and exits with status 1.
+other pools and exits with status 1. In a router, it lists all storage hosts.
 
 With --pv-yaml, print Kubernetes PersistentVolume objects to recover a lost cluster.
 Deleted, unfinished and damaged volumes are skipped. Skipped volumes and warnings
@@ -59,14 +59,14 @@ are reported on stderr and set the exit status to 1.`,
 		if len(classes) > 0 && !*asPV {
 			return errors.New("--storage-class requires --pv-yaml")
 		}
-		volumes, err := app.OpenPassive(cfg, quiet.Logger())
+		if *asPV {
+			return printPersistentVolumes(c, cfg, classes)
+		}
+		inventory, err := app.OpenInventory(c.Context(), cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}
-		if *asPV {
-			return printPersistentVolumes(c, cfg.DriverName, volumes, classes)
-		}
-		list, err := volumes.Observer().Inventory(c.Context())
+		list, err := inventory(c.Context())
 		table := printVolumes
 		if out.format == formatWide {
 			table = printWideVolumes
@@ -82,9 +82,16 @@ are reported on stderr and set the exit status to 1.`,
 
 // printPersistentVolumes prints PersistentVolume manifests to stdout. Warnings and skipped
 // volumes go to stderr.
-func printPersistentVolumes(c *cobra.Command, driver string, volumes *app.Passive, classes kube.Classes) error {
+func printPersistentVolumes(c *cobra.Command, cfg config.Config, classes kube.Classes) error {
+	if cfg.Mode == config.Router {
+		return errors.New("--pv-yaml is not available in router mode: run this command on each storage host")
+	}
+	volumes, err := app.OpenPassive(cfg, quiet.Logger())
+	if err != nil {
+		return err
+	}
 	list, skipped, err := volumes.Finder.ListRecoverable(c.Context())
-	objects, warnings := kube.PersistentVolumes(driver, list, classes)
+	objects, warnings := kube.PersistentVolumes(cfg.DriverName, list, classes)
 	for _, l := range skipped {
 		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), volume.EscapeLine(l.Why))
 	}

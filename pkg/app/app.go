@@ -28,6 +28,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/router/view"
 )
 
 // drainTimeout is how long shutdown waits for running calls.
@@ -73,6 +74,8 @@ type daemon struct {
 	cluster *cluster
 	// mayServe is closed when the controller may open its pools.
 	mayServe chan struct{}
+	// reporter selects the router that sends the events of this storage host.
+	reporter view.Election
 
 	// work runs the background loops, which end when stop is called.
 	work errgroup.Group
@@ -134,6 +137,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		if err := d.startRouter(background); err != nil {
 			return err
 		}
+		d.startView(background)
 	}
 	if c.HasPools() {
 		if err := d.startController(background); err != nil {
@@ -182,7 +186,8 @@ func (d *daemon) startController(background context.Context) error {
 	})
 	if k8s != nil {
 		d.mon.sources.CSIDriver = k8s.watcher.Fields
-		d.work.Go(func() error { k8s.run(background, d.cfg, volumes.Reconciler().Last, d.mon.metrics); return nil })
+		unreported := d.reporter.Unreported(volumes.Reconciler().Last)
+		d.work.Go(func() error { k8s.run(background, d.cfg, unreported, d.mon.metrics); return nil })
 		d.work.Go(func() error { k8s.trackClaims(background, d.cfg, volumes); return nil })
 	}
 	d.atExit(func() { drainOperations(d.log, volumes.Shutdown, drainTimeout) })

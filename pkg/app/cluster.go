@@ -74,24 +74,27 @@ func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() re
 		work.Go(func() { k.keeper.Run(ctx) })
 	}
 	if c.Events {
-		k.recordEvents(ctx, c, lastResult, m.Events())
+		k.recordEvents(ctx, kube.RecorderConfig{Driver: c.DriverName, LastReconcile: lastResult, OnSend: m.Events()})
 	}
 	work.Wait()
 }
 
 // trackClaims keeps the recorded claims of the volumes up to date until ctx is canceled.
 func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes *controller.Service) {
-	records := struct {
+	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: claimRecords(volumes), Log: k.log}).Run(ctx)
+}
+
+func claimRecords(volumes *controller.Service) kube.ClaimRecords {
+	return struct {
 		*reconcile.Reconciler
 		*provision.Provisioner
 	}{volumes.Reconciler(), volumes.Provisioner()}
-	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: records, Log: k.log}).Run(ctx)
 }
 
-func (k *cluster) recordEvents(ctx context.Context, c config.Config, lastResult func() report.Reconcile, onSend func(error)) {
+func (k *cluster) recordEvents(ctx context.Context, cfg kube.RecorderConfig) {
 	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
 	k.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
-	cfg := kube.RecorderConfig{Driver: c.DriverName, Pod: pod, API: k.client, LastReconcile: lastResult, OnSend: onSend, Log: k.log}
+	cfg.Pod, cfg.API, cfg.Log = pod, k.client, k.log
 	if k.keeper != nil {
 		cfg.Problems = k.keeper.Problems
 	}

@@ -32,6 +32,9 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	summary := d.cfg.Summary()
 	getSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
 	d.handleState(&commands)
+	if d.cfg.Mode == config.Router {
+		d.handleRouterState(&commands)
+	}
 	serveCommands(ctx, summarySocket(d.cfg), &commands, d.log)
 }
 

@@ -55,6 +55,9 @@ func daemonMeter(ctx context.Context, c config.Config, pools *pool.Set, runner *
 		return nil, err
 	}
 	return newMeter(c, time.Second, func(l record.Layout) ([]zfs.Dataset, error) {
+		if pools.Find(l.Name).ImportState().IsAbsent() {
+			return nil, nil // a standby has no volumes of its own
+		}
 		if _, err := pools.Usable(l.Name); err != nil {
 			return nil, err
 		}

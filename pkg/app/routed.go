@@ -20,6 +20,7 @@ func (d *daemon) listenForRouters() error {
 	}
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes}, nil)
+	d.handleView(server)
 	d.log.WithField("address", listener.Addr().String()).Info("listening for routers")
 	d.servers = append(d.servers, server.Server)
 	d.work.Go(func() error {

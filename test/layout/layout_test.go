@@ -23,9 +23,11 @@ const (
 var layers = [][]string{
 	{"cmd/tarn"},
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
-	{"pkg/app", "pkg/command/bugreport", "pkg/command/check", "pkg/command/hastatus"},
+	{"pkg/app"},
+	{"pkg/command/bugreport", "pkg/command/check", "pkg/command/hastatus"},
 
 	// The router.
+	{"pkg/router/view"},
 	{"pkg/router/hosts"},
 	{"pkg/router/link"},
 

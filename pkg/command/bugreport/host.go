@@ -45,6 +45,9 @@ var volumeFilesystems = []string{"zfs", "nfs", "nfs4", "nfsd", "ext3", "ext4", "
 // Host returns the parts that describe the machine. Call it after the process has entered the
 // host's root directory.
 func Host(c config.Config, runner *run.Runner) []Part {
+	if c.Mode == config.Router {
+		return nil // its machine has no volumes, and it has no privileges there
+	}
 	parts := []Part{
 		files("versions.txt", "/", versionFiles),
 		files("sessions.txt", "/", sessionFiles),
@@ -57,13 +60,13 @@ func Host(c config.Config, runner *run.Runner) []Part {
 	if _, err := exec.LookPath("journalctl"); err == nil {
 		parts = append(parts, journal(runner))
 	}
-	if c.Mode != config.Controller {
+	if c.HasNode() {
 		parts = append(parts, JSON("staged.json", func(context.Context) ([]*record.Stage, error) {
 			list, err := record.ListStaged(filepath.Join(c.StateDir, "node"))
 			return append([]*record.Stage{}, list...), err
 		}))
 	}
-	if c.Mode != config.Node {
+	if c.HasPools() {
 		var parents, pools []string
 		for _, p := range c.Pools {
 			pool, _, _ := strings.Cut(p.Parent, "/")

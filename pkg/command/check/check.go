@@ -182,10 +182,10 @@ func fail(name, advice, format string, args ...any) Finding {
 // probes returns the checks for the configuration, in display order.
 func (c *Checker) probes() []probe {
 	list := []probe{c.simpleProbe("user", c.user), c.simpleProbe("clock", c.checkClock), {"distribution", c.supportedDistribution}, c.simpleProbe("directories", c.directories)}
-	if c.cfg.Mode != config.Node {
+	if c.cfg.HasPools() {
 		list = append(list, c.storageProbes()...)
 	}
-	if c.cfg.Mode != config.Controller {
+	if c.cfg.HasNode() {
 		list = append(list, c.nodeProbes()...)
 	}
 	if _, applies := c.cfg.NodeISCSIOutage(); applies {
@@ -200,7 +200,7 @@ func (c *Checker) storageProbes() []probe {
 	for _, p := range c.protocols() {
 		list = append(list, p.storageProbes()...)
 	}
-	if c.cfg.HasMovablePools() {
+	if c.cfg.HasMovablePools() && !c.isAloneBehindRouter() {
 		list = append(list, c.simpleProbe("hostid", c.hostID))
 	}
 	for _, k := range c.cfg.KMS {

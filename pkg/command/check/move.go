@@ -30,7 +30,7 @@ func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 		for _, p := range c.cfg.Pools {
 			hosts[p.Name] = []directory.Report{{Host: "this host", Identity: c.cfg.Identity(p, master)}}
 		}
-		if len(c.cfg.Directory.Servers) == 0 {
+		if len(c.cfg.Directory.Servers) == 0 && !c.isAloneBehindRouter() {
 			list = append(list, warn("directory", "list all storage hosts in directory.servers", "the other hosts are unknown, so their settings were not compared"))
 		}
 	}
@@ -84,6 +84,8 @@ func (c *Checker) sameHosts(pool string, reports []directory.Report) Finding {
 	switch {
 	case len(differences) > 0:
 		return fail(what, "copy the settings, the master key and the KMS keys of the host that has the pool to the other hosts, and restart Tarn there", "%s", strings.Join(unique(differences), "; "))
+	case c.isAloneBehindRouter():
+		return ok(what, "`tarn check` in the router compares the hosts")
 	case len(unique(names)) < 2:
 		return warn(what, "configure the pool on a second host, and start Tarn on both", "fewer than two hosts report the pool, so the pool cannot move")
 	}
@@ -113,7 +115,7 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 	if !c.cfg.HasMovablePools() {
 		return
 	}
-	if p.CHAP == chap.Secrets && c.cfg.UsesCredentials() {
+	if p.CHAP == chap.Secrets && c.cfg.UsesCredentials() && !c.isAloneBehindRouter() {
 		add(warn("move of pool "+p.Name, "set chap: derived, or copy "+filepath.Join(c.cfg.StateDir, "chap")+" to the other host before each import",
 			"the passwords of chap: secrets are stored on this host and do not move with the pool"))
 	}
@@ -128,7 +130,7 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 	switch value, err := client.PoolProperty(ctx, p.Parent, "multihost"); {
 	case err != nil:
 		add(fail(what, "see `zpool get multihost "+zpoolOf(p)+"`", "%v", err))
-	case value != "on" && c.cfg.Replicates() && cluster == nil:
+	case value != "on" && (c.cfg.Replicates() || c.isAloneBehindRouter()) && cluster == nil:
 		add(ok(what, "%s, which is safe unless another host can reach the same disks", value))
 	case value != "on":
 		add(warn(what, "zpool set multihost=on "+zpoolOf(p), "%s, so two hosts can import the pool at once and destroy it", value))

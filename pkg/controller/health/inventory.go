@@ -34,6 +34,15 @@ func (ob *Observer) Inventory(ctx context.Context) ([]report.Entry, error) {
 	return all, errors.Join(errs...)
 }
 
+// PoolInventory is like Inventory for one pool of the running daemon. The result is not sorted.
+func (ob *Observer) PoolInventory(ctx context.Context, name string) ([]report.Entry, error) {
+	p, err := ob.pools.Usable(name)
+	if err != nil {
+		return nil, err
+	}
+	return ob.poolInventory(ctx, p, ob.publisher.ReadTables(ctx))
+}
+
 func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[string]publish.Table) ([]report.Entry, error) {
 	v, err := ob.ObserveAvailablePool(ctx, p)
 	if err != nil {

@@ -160,3 +160,15 @@ func TestInventoryChangesNothing(t *testing.T) {
 	}
 	rig.Must(t, e.PassiveService().Close())
 }
+
+func TestTheDaemonListsOnePool(t *testing.T) {
+	e := rig.New(t)
+	e.MustPublish(rig.To(e.MustCreate(rig.Request("v", volume.NFS)), rig.NodeA))
+	list, err := e.Observer().PoolInventory(t.Context(), "tank")
+	if got := lines(list); err != nil || !slices.Equal(got, []string{"tank/v open 192.0.2.21"}) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := e.Observer().PoolInventory(t.Context(), "other"); err == nil {
+		t.Error("an unknown pool counts as empty")
+	}
+}
