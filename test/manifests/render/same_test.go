@@ -45,6 +45,7 @@ func TestChartAndKustomizeMakeTheSame(t *testing.T) {
 				t.Fatal(err)
 			}
 			want, got := byName(t, objects), map[string]any{}
+			followCapacitySteps(want, r.components)
 			for _, name := range r.values {
 				values := read(t, name)
 				for k, v := range r.extra {
@@ -65,6 +66,19 @@ func TestChartAndKustomizeMakeTheSame(t *testing.T) {
 				t.Errorf("kustomize (-) and helm (+) differ:\n%s", diff)
 			}
 		})
+	}
+}
+
+// followCapacitySteps makes the changes that the README leaves to users, because a component cannot edit a configuration file.
+func followCapacitySteps(objects map[string]any, components []string) {
+	routed := slices.Contains(components, "router")
+	for name, o := range objects {
+		switch o := o.(map[string]any); {
+		case o["kind"] == "CSIDriver" && routed:
+			o["spec"].(map[string]any)["storageCapacity"] = true
+		case name == "ConfigMap tarn/tarn-node" && (routed || slices.Contains(components, "storage-capacity")):
+			o["data"].(map[string]any)["node.yaml"].(map[string]any)["topology"] = map[string]any{"kubernetes.io/os": "linux"}
+		}
 	}
 }
 

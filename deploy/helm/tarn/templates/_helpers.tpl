@@ -79,7 +79,12 @@ runDir: /run/tarn{{ . }}
 {{- $config := dict "protocols" .Values.protocols "portalHints" (uniq $hints) }}
 {{- $config = mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) }}
 {{- if .Values.router.enabled }}{{ include "tarn.router.nodeConfig" (list . $config) }}{{ end }}
-{{- toYaml (mergeOverwrite $config .Values.nodeConfig) }}
+{{- $config = mergeOverwrite $config .Values.nodeConfig }}
+{{- /* csi-provisioner deletes each CSIStorageCapacity object that has no topology. Every node already has this label. */}}
+{{- if and .Values.csiDriver.storageCapacity (not (or (get $config "topology") (get $config "zoneFromLabel"))) }}
+  {{- $_ := set $config "topology" (dict "kubernetes.io/os" "linux") }}
+{{- end }}
+{{- toYaml $config }}
 {{- end }}
 
 {{/* tarn.unprivileged takes .Values and prints a securityContext without privileges. The user is root because root owns the sockets. */}}

@@ -23,9 +23,6 @@ patches:
     kind: Secret
     metadata: {name: tarn-controller-token}
     $patch: delete
-- target: {kind: CSIDriver}
-  patch: |-
-    - {op: replace, path: /spec/storageCapacity, value: true}
 - target: {kind: NetworkPolicy, name: tarn-no-ingress}
   patch: |-
     - {op: add, path: /spec/ingress/0/ports/-, value: {protocol: TCP, port: 9806}}

@@ -1,0 +1,22 @@
+package args
+
+import (
+	"fmt"
+	"testing"
+)
+
+// csi-provisioner keeps no CSIStorageCapacity object for nodes without topology.
+func TestCapacityTrackingGivesNodesATopology(t *testing.T) {
+	const tracking = "csiDriver: {storageCapacity: true}\n"
+	for _, c := range []struct{ values, want string }{
+		{"", "map[]"},
+		{tracking, "map[kubernetes.io/os:linux]"},
+		{tracking + routed(twoHosts), "map[kubernetes.io/os:linux]"},
+		{tracking + "nodeConfig: {topology: {rack: a}}", "map[rack:a]"},
+		{tracking + routed("{name: tank, hosts: nas, zone: a}"), "map[]"},
+	} {
+		if got := fmt.Sprint(load(t, podOfKind(t, validChart(t, c.values), "DaemonSet")).Topology); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.values, got, c.want)
+		}
+	}
+}
