@@ -61,12 +61,18 @@ func (c *cluster) servesTwoHosts(ctx context.Context) error {
 	)
 }
 
-// upgradesOutsideHost installs Tarn again with sidecars on the second host, and follows the manual to a router.
+// upgradesOutsideHost installs Tarn again with sidecars on the second host, and follows the manual to a router. The same
+// commands then make a new installation, which gets a zone.
 func (c *cluster) upgradesOutsideHost(ctx context.Context) error {
+	startRouter := c.sectionOf(routerPage, "With a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault")
 	return c.acts(ctx,
+		c.routerStep("the chart is uninstalled"),
 		c.routerStep("the second host runs its own sidecars"),
-		c.sectionOf(routerPage, "With a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault"),
+		startRouter,
 		c.routerStep("the router has replaced the sidecars"),
+		c.routerStep("the chart is uninstalled"),
+		startRouter,
+		c.routerStep("a volume gets the zone of its pool"),
 	)
 }
 

@@ -20,7 +20,7 @@ in-router() { command kubectl -n tarn exec deployment/tarn-router -- /tarn "$@";
 router-pods() { kubectl get pods "${routers[@]}" -o jsonpath='{.items[*].metadata.name}'; }
 old-routers-are-gone() { eventually prints '^[^ ]+ [^ ]+$' router-pods; }
 upgrade() {
-  helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values --wait --timeout 15m --values pools.yaml "$@" >&2
+  helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values --wait --timeout 15m "$@" >&2
   old-routers-are-gone
 }
 
@@ -60,7 +60,7 @@ write-files() { kubectl exec user -- /sh -ec "cd /data; for v in *; do echo $1 \
 
 connect-second-host() {
   eventually ssh storage-2 systemctl -q is-active multi-user.target
-  ssh storage-2 bash -e <<<'set -- /sys/class/net/e*; ip address replace 192.0.2.11/24 dev "${1##*/}"'
+  ssh storage-2 ip address replace 192.0.2.11/24 dev eth0
 }
 
 prepare-the-machines() {
@@ -86,12 +86,16 @@ no-volume-or-pod-has-changed() { volumes-and-pods | diff before.txt -; }
 
 the-node-loses-its-key() { ssh storage-1 rm /var/lib/tarn/fetched-key.json; }
 
-# The rule stands in for kube-proxy.
-the-node-gets-its-key-from-the-router() {
+# route-service stands in for kube-proxy.
+route-service() {
   old-routers-are-gone
   service=$(kubectl -n tarn get service router-keys -o jsonpath='{.spec.clusterIP} tcp dport {.spec.ports[0].port}')
   address=$(kubectl get pods "${routers[@]}" -o jsonpath='{.items[0].status.podIP}')
   ssh storage-1 nft "insert rule ip pods services ip daddr $service dnat to $address"
+}
+
+the-node-gets-its-key-from-the-router() {
+  route-service
   key=$(ssh storage-2 tarn key storage-1)
   eventually ssh storage-1 grep -q "$key" /var/lib/tarn/fetched-key.json
 }
@@ -220,7 +224,7 @@ the-routers-were-refused-nothing() {
 
 a-cordoned-pool-gets-no-volume() {
   sed -i 's/name: vault, hosts/name: vault, cordoned: true, hosts/' pools.yaml
-  upgrade
+  upgrade --values pools.yaml
   binds cordon 8 any-nfs
   prints '^8 tank$' pools-of cordon
 }
@@ -231,19 +235,22 @@ the-empty-pool-is-retired() {
   prints '^$' datasets
   prints '^$' kubectl -n tarn get leases --selector tarn-csi.github.io/placement -o name
   sed -i /vault/d pools.yaml
-  upgrade --set retiredPools=vault
+  upgrade --values pools.yaml --set retiredPools=vault
   in-router check >&2
+}
+
+the-chart-is-uninstalled() {
+  helm uninstall tarn --namespace tarn --cascade foreground --wait --timeout 15m >&2
+  kubectl -n tarn delete secret tarn-master-key --ignore-not-found >&2
 }
 
 # Only now does the host get a route to the API server.
 the-second-host-runs-its-own-sidecars() {
-  helm uninstall tarn --namespace tarn --cascade foreground --wait --timeout 15m >&2
-  kubectl -n tarn delete secret tarn-master-key >&2
-  helm install tarn ./tarn-*.tgz --namespace tarn --set controller.enabled=false,portalHints=192.0.2.11,nodeConfig.iscsiOutage=30m >&2
+  helm upgrade --install tarn ./tarn-*.tgz --namespace tarn --set controller.enabled=false,portalHints=192.0.2.11,nodeConfig.iscsiOutage=30m >&2
   ssh storage-2 bash -e <<'SCRIPT'
-set -- /sys/class/net/e*
-ip link set "${2##*/}" up
-ip address replace 10.99.0.15/24 dev "${2##*/}"
+set -- /sys/class/net/en* # udev has renamed only the interface that was down
+ip link set "${1##*/}" up
+ip address replace 10.99.0.15/24 dev "${1##*/}"
 ln -sf /mnt/k8s-*/csi-* /usr/local/bin
 sed -i '/^directory:/,$d' /etc/tarn/tarn.yaml
 SCRIPT
@@ -257,4 +264,15 @@ the-router-has-replaced-the-sidecars() {
   prints '^$' ssh storage-2 ss -Hltn sport 19806
   binds after 1 tarn-ext4
   each-claim-has-exactly-one-volume
+}
+
+a-volume-gets-the-zone-of-its-pool() {
+  route-service
+  kubectl label node storage-1 topology.kubernetes.io/zone=a >&2
+  upgrade --set nodeConfig.zoneFromLabel=true
+  await jsonpath='{.spec.drivers[0].topologyKeys[0]}=topology.kubernetes.io/zone' csinode/storage-1
+  upgrade --set-json 'router.pools=[{"name": "vault", "hosts": ["192.0.2.11"], "labels": {"media": "ssd"}, "zone": "a"}]'
+  { claim zoned ssd; pod zoned 'echo hello >/data/zoned/file' zoned=zoned; } | apply
+  await jsonpath='{.status.phase}=Succeeded' pod/zoned
+  prints '^a$' kubectl get pv "$(placed zoned | cut -d/ -f2)" -o jsonpath='{.spec.nodeAffinity..values[0]}'
 }
