@@ -27,7 +27,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
+	"github.com/tarn-csi/tarn/pkg/router"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/router/placement"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 )
 
@@ -66,8 +68,10 @@ type daemon struct {
 	// volumes and node are nil if the mode lacks their service.
 	volumes *controller.Service
 	node    *csi.Node
-	// hosts is nil unless this process is a router.
-	hosts *hosts.Set
+	// router and hosts are nil unless this process is a router. janitor also needs Kubernetes.
+	router  *router.Router
+	janitor *placement.Janitor
+	hosts   *hosts.Set
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -287,6 +291,9 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	server := grpc.NewServer(append(limit.SocketOptions(), d.callOptions()...)...)
 	d.servers = append(d.servers, server)
 	csi.Register(server, d.identity, ctrl, d.node)
+	if d.router != nil {
+		csi.RegisterController(server, d.router, d.router)
+	}
 	mon.metrics.InitCalls(server.GetServiceInfo())
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": Version}).Info("serving")
 

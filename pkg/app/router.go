@@ -9,7 +9,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/router"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/router/placement"
 )
 
 // startRouter builds the router and starts its loops.
@@ -21,7 +24,15 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 	if err := d.keepRouterKeys(background); err != nil {
 		return err
 	}
-	d.work.Go(func() error { d.hosts.Follow(background); return nil })
+	var placements placement.Store
+	if d.cluster != nil {
+		placements = kube.Placements{API: d.cluster.client, Driver: d.cfg.DriverName}
+		d.janitor = &placement.Janitor{Store: placements, Log: d.log}
+		d.work.Go(func() error { d.janitor.Run(background); return nil })
+	}
+	d.router = router.New(d.hosts, placements)
+	d.identity.Ready, d.identity.Topology = d.router.Ready, d.identity.Topology || d.cfg.Routing.HasZones()
+	d.work.Go(func() error { d.router.Run(background); return nil })
 	return nil
 }
 

@@ -38,8 +38,8 @@ func (s *Service) GetSnapshot(ctx context.Context, snapshotID string) (volume.Sn
 }
 
 // ListSnapshots calls [snapshot.Store.List].
-func (s *Service) ListSnapshots(ctx context.Context, f snapshot.Filter, limit int, token string) ([]volume.Snapshot, string, error) {
-	return s.snapshots.List(ctx, f, limit, token)
+func (s *Service) ListSnapshots(ctx context.Context, f snapshot.Filter, limit int, token string, only ...string) ([]volume.Snapshot, string, error) {
+	return s.snapshots.List(ctx, f, limit, token, only...)
 }
 
 // DeleteSnapshot calls [snapshot.Store.Delete].
@@ -93,8 +93,8 @@ func (s *Service) Get(ctx context.Context, volumeID string) (volume.Volume, erro
 }
 
 // List calls [health.Observer.List].
-func (s *Service) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
-	return s.observer.List(ctx, limit, token)
+func (s *Service) List(ctx context.Context, limit int, token string, only ...string) ([]volume.Volume, string, error) {
+	return s.observer.List(ctx, limit, token, only...)
 }
 
 // Health calls [health.Observer.Health].
@@ -103,8 +103,8 @@ func (s *Service) Health(ctx context.Context, volumeID string) ([]volume.Conditi
 }
 
 // ListHealth calls [health.Observer.ListHealth].
-func (s *Service) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
-	return s.observer.ListHealth(ctx, limit, token)
+func (s *Service) ListHealth(ctx context.Context, limit int, token string, only ...string) ([]report.Health, string, error) {
+	return s.observer.ListHealth(ctx, limit, token, only...)
 }
 
 // Run calls [reconcile.Reconciler.Run].

@@ -44,7 +44,8 @@ func capability(c *csi.VolumeCapability) (volume.Capability, error) {
 	return r, nil
 }
 
-func capabilities(list []*csi.VolumeCapability) ([]volume.Capability, error) {
+// Capabilities converts and validates the capabilities of a request, which must have at least one.
+func Capabilities(list []*csi.VolumeCapability) ([]volume.Capability, error) {
 	if len(list) == 0 {
 		return nil, fault.New(fault.Invalid, "no volume capability is given")
 	}
@@ -58,10 +59,10 @@ func capabilities(list []*csi.VolumeCapability) ([]volume.Capability, error) {
 	return r, nil
 }
 
-// capacityCapabilities converts the optional capabilities of a GetCapacity request. Before
+// CapacityCapabilities converts the optional capabilities of a GetCapacity request. Before
 // version 5.0, external-provisioner sends the access mode UNKNOWN to mean "any mode". This
 // function replaces UNKNOWN with SINGLE_NODE_WRITER, which both NFS and iSCSI support.
-func capacityCapabilities(list []*csi.VolumeCapability) ([]volume.Capability, error) {
+func CapacityCapabilities(list []*csi.VolumeCapability) ([]volume.Capability, error) {
 	r := make([]volume.Capability, len(list))
 	for i, c := range list {
 		if m := c.GetAccessMode(); m != nil && m.GetMode() == csi.VolumeCapability_AccessMode_UNKNOWN {

@@ -57,11 +57,11 @@ func TestCapability(t *testing.T) {
 		} else if fault.Kind(err) != fault.Invalid || !strings.Contains(err.Error(), c.part) || strings.Contains(err.Error(), "fff") {
 			t.Errorf("%s: got %v", name, err)
 		}
-		if _, listErr := capabilities([]*csi.VolumeCapability{{AccessType: asBlock, AccessMode: writer}, c.in}); (listErr == nil) != (err == nil) {
+		if _, listErr := Capabilities([]*csi.VolumeCapability{{AccessType: asBlock, AccessMode: writer}, c.in}); (listErr == nil) != (err == nil) {
 			t.Errorf("%s, second in a list: %v", name, listErr)
 		}
 	}
-	if _, err := capabilities(nil); fault.Kind(err) != fault.Invalid {
+	if _, err := Capabilities(nil); fault.Kind(err) != fault.Invalid {
 		t.Errorf("no capability: %v", err)
 	}
 }

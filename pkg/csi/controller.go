@@ -52,7 +52,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	if err := required("name", req.GetName()); err != nil {
 		return nil, err
 	}
-	caps, err := capabilities(req.GetVolumeCapabilities())
+	caps, err := Capabilities(req.GetVolumeCapabilities())
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (s *Controller) ValidateVolumeCapabilities(ctx context.Context, req *csi.Va
 	if err := required("volume_id", req.GetVolumeId()); err != nil {
 		return nil, err
 	}
-	caps, err := capabilities(req.GetVolumeCapabilities())
+	caps, err := Capabilities(req.GetVolumeCapabilities())
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +152,7 @@ func (s *Controller) ListVolumes(ctx context.Context, req *csi.ListVolumesReques
 // adapter calls it and applies the size limit after translation, because csi.v0 entries are
 // smaller.
 func (s *Controller) ListUnbounded(ctx context.Context, req *csi.ListVolumesRequest) (*csi.ListVolumesResponse, error) {
-	list, next, err := s.Volumes.List(ctx, int(req.GetMaxEntries()), req.GetStartingToken())
+	list, next, err := s.Volumes.List(ctx, int(req.GetMaxEntries()), req.GetStartingToken(), page.Pools(ctx)...)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func (s *Controller) ControllerModifyVolume(ctx context.Context, req *csi.Contro
 
 // GetCapacity returns the space available for volumes with the given parameters.
 func (s *Controller) GetCapacity(ctx context.Context, req *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
-	caps, err := capacityCapabilities(req.GetVolumeCapabilities())
+	caps, err := CapacityCapabilities(req.GetVolumeCapabilities())
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (s *Controller) ControllerGetVolumeHealth(ctx context.Context, req *csi.Con
 
 // ControllerListVolumeHealth lists the volumes that have health problems.
 func (s *Controller) ControllerListVolumeHealth(ctx context.Context, req *csi.ControllerListVolumeHealthRequest) (*csi.ControllerListVolumeHealthResponse, error) {
-	list, next, err := s.Volumes.ListHealth(ctx, int(req.GetMaxEntries()), req.GetStartingToken())
+	list, next, err := s.Volumes.ListHealth(ctx, int(req.GetMaxEntries()), req.GetStartingToken(), page.Pools(ctx)...)
 	if err != nil {
 		return nil, err
 	}

@@ -14,12 +14,17 @@ func Register(server *grpc.Server, identity *Identity, controller *Controller, n
 	csi.RegisterIdentityServer(server, identity)
 	csiv0.RegisterIdentityServer(server, v0.NewIdentity(identity))
 	if controller != nil {
-		csi.RegisterControllerServer(server, controller)
-		csi.RegisterGroupControllerServer(server, &GroupController{Volumes: controller.Volumes})
-		csiv0.RegisterControllerServer(server, v0.NewController(controller))
+		RegisterController(server, controller, &GroupController{Volumes: controller.Volumes})
 	}
 	if node != nil {
 		csi.RegisterNodeServer(server, node)
 		csiv0.RegisterNodeServer(server, v0.NewNode(node))
 	}
+}
+
+// RegisterController registers the controller services of both CSI versions.
+func RegisterController(server *grpc.Server, controller v0.Controller, groups csi.GroupControllerServer) {
+	csi.RegisterControllerServer(server, controller)
+	csi.RegisterGroupControllerServer(server, groups)
+	csiv0.RegisterControllerServer(server, v0.NewController(controller))
 }

@@ -54,7 +54,7 @@ func (s *Controller) DeleteSnapshot(ctx context.Context, req *csi.DeleteSnapshot
 // ListSnapshots lists the snapshots of all pools.
 func (s *Controller) ListSnapshots(ctx context.Context, req *csi.ListSnapshotsRequest) (*csi.ListSnapshotsResponse, error) {
 	filter := snapshot.Filter{SnapshotID: req.GetSnapshotId(), VolumeID: req.GetSourceVolumeId()}
-	list, next, err := s.Volumes.ListSnapshots(ctx, filter, int(req.GetMaxEntries()), req.GetStartingToken())
+	list, next, err := s.Volumes.ListSnapshots(ctx, filter, int(req.GetMaxEntries()), req.GetStartingToken(), page.Pools(ctx)...)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,8 @@ var layers = [][]string{
 
 	// The router.
 	{"pkg/router/view"},
-	{"pkg/router/hosts"},
+	{"pkg/router"},
+	{"pkg/router/hosts", "pkg/router/placement"},
 	{"pkg/router/link"},
 
 	// Interfaces to the outside.

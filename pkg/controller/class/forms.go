@@ -111,6 +111,9 @@ func propertyValues(name string) string {
 }
 
 func unknownParameter(key string) error {
+	if input.Key(key, []string{ParamSelector}) == ParamSelector {
+		return fault.New(fault.Invalid, "parameter poolSelector needs a router: use the parameter pool, or enable the router")
+	}
 	all := KnownParameters()
 	advice := ""
 	if nearest := cmp.Or(input.Nearest(key, all), input.Nearest("zfs."+key, all)); nearest != "" {

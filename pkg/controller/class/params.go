@@ -104,6 +104,12 @@ var baseParameters = []string{
 	"mode", "uid", "gid", "mountOptions", "cloneMode", "encryption", "kms", "relock", "keepDeleted",
 }
 
+// A router replaces ParamSelector with ParamPool before a request reaches a host.
+const (
+	ParamPool     = "pool"
+	ParamSelector = "poolSelector"
+)
+
 // The kubelet sets these keys for an ephemeral volume, and the node passes them to CreateVolume. A
 // StorageClass cannot set these keys, because the sidecars reject them.
 const (

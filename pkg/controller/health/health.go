@@ -62,13 +62,17 @@ func (ob *Observer) Health(ctx context.Context, volumeID string) ([]volume.Condi
 
 // ListHealth returns the unhealthy volumes, paginated like List. It runs two commands per
 // pool.
-func (ob *Observer) ListHealth(ctx context.Context, limit int, token string) ([]report.Health, string, error) {
+func (ob *Observer) ListHealth(ctx context.Context, limit int, token string, only ...string) ([]report.Health, string, error) {
 	if err := volume.CheckPage(limit, token, ob.pools.ParseVolumeID); err != nil {
+		return nil, "", err
+	}
+	pools, err := ob.pools.Select(only)
+	if err != nil {
 		return nil, "", err
 	}
 	before := ob.publisher.ReadTables(ctx)
 	var all []report.Health
-	for _, p := range ob.pools.All() {
+	for _, p := range pools {
 		list, err := ob.poolHealth(ctx, p, before)
 		if err != nil {
 			return nil, "", err

@@ -10,14 +10,19 @@ import (
 )
 
 // List returns one page of volumes and the token for the next page. The listing covers all
-// pools and is sorted by ID. A limit of zero means no limit. A token remains valid when
+// pools, or only the named ones, and is sorted by ID.
+// A limit of zero means no limit. A token remains valid when
 // volumes are deleted. An invalid token results in fault.Aborted.
-func (ob *Observer) List(ctx context.Context, limit int, token string) ([]volume.Volume, string, error) {
+func (ob *Observer) List(ctx context.Context, limit int, token string, only ...string) ([]volume.Volume, string, error) {
 	if err := volume.CheckPage(limit, token, ob.pools.ParseVolumeID); err != nil {
 		return nil, "", err
 	}
+	pools, err := ob.pools.Select(only)
+	if err != nil {
+		return nil, "", err
+	}
 	var all []volume.Volume
-	for _, p := range ob.pools.All() {
+	for _, p := range pools {
 		if err := p.Err(); err != nil {
 			return nil, "", err
 		}

@@ -92,6 +92,20 @@ func (s *Set) All() []*Pool {
 	return list
 }
 
+// Select returns the named pools, or all pools if names is empty.
+func (s *Set) Select(names []string) (list []*Pool, err error) {
+	if len(names) == 0 {
+		return s.All(), nil
+	}
+	for _, name := range names {
+		if s.pools[name] == nil {
+			return nil, fault.New(fault.Unavailable, "pool %q is not configured on this host", volume.Printable(name))
+		}
+		list = append(list, s.pools[name])
+	}
+	return list, nil
+}
+
 // Names returns the names of the pools in the order of the configuration.
 func (s *Set) Names() []string { return slices.Clone(s.order) }
 

@@ -17,11 +17,12 @@ type Filter struct{ SnapshotID, VolumeID string }
 
 // List returns one page of the snapshots that match the filter, sorted by ID, and the token for the
 // next page. A limit of zero means no limit. An unknown ID in the filter yields an empty list.
-func (s *Store) List(ctx context.Context, f Filter, limit int, token string) ([]volume.Snapshot, string, error) {
+// Without a filter, the list covers all pools, or only the named ones.
+func (s *Store) List(ctx context.Context, f Filter, limit int, token string, only ...string) ([]volume.Snapshot, string, error) {
 	if err := volume.CheckPage(limit, token, s.pools.ParseSnapshotID); err != nil {
 		return nil, "", err
 	}
-	all, err := s.filterSnapshots(ctx, f)
+	all, err := s.filterSnapshots(ctx, f, only)
 	if err != nil {
 		return nil, "", err
 	}
@@ -31,7 +32,7 @@ func (s *Store) List(ctx context.Context, f Filter, limit int, token string) ([]
 
 // filterSnapshots returns the snapshots that match f. If f specifies a snapshot, only that
 // snapshot is read. If f specifies a volume, only that volume's pool is listed.
-func (s *Store) filterSnapshots(ctx context.Context, f Filter) ([]volume.Snapshot, error) {
+func (s *Store) filterSnapshots(ctx context.Context, f Filter, only []string) ([]volume.Snapshot, error) {
 	if f.SnapshotID != "" {
 		n, err := s.Get(ctx, f.SnapshotID)
 		if err != nil {
@@ -42,17 +43,20 @@ func (s *Store) filterSnapshots(ctx context.Context, f Filter) ([]volume.Snapsho
 		}
 		return []volume.Snapshot{n}, nil
 	}
-	pools := s.pools.Names()
 	if f.VolumeID != "" {
 		id, err := s.pools.ParseVolumeID(f.VolumeID)
 		if err != nil {
 			return nil, fault.IgnoreNotFound(err)
 		}
-		pools = []string{id.Pool}
+		only = []string{id.Pool}
+	}
+	pools, err := s.pools.Select(only)
+	if err != nil {
+		return nil, err
 	}
 	var all []volume.Snapshot
-	for _, name := range pools {
-		list, err := s.listSnapshots(ctx, name)
+	for _, p := range pools {
+		list, err := s.listSnapshots(ctx, p.Name)
 		if err != nil {
 			return nil, err
 		}

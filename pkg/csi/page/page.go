@@ -1,5 +1,5 @@
 // Package page keeps list responses of both CSI versions within the message size
-// that gRPC clients accept.
+// that gRPC clients accept, and limits a list to one pool.
 package page
 
 import (

@@ -1,0 +1,152 @@
+package kube
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// The label of a placement's Lease has the driver's name. The other keys are annotations.
+const (
+	placementLabel = "tarn-csi.github.io/placement"
+	volumeKey      = "tarn-csi.github.io/volume"
+	poolKey        = "tarn-csi.github.io/pool"
+	callKey        = "tarn-csi.github.io/call"
+)
+
+// Placement is a router's choice of the pool for a new volume.
+type Placement struct {
+	// Name is the name in CreateVolume.
+	Name, Pool string
+	Created    time.Time
+	// UID and Version identify the state of the Lease.
+	UID, Version string
+}
+
+// Placements stores each Placement in a Lease in the account's namespace.
+type Placements struct {
+	API    *Client
+	Driver string
+}
+
+// storedMeta is the metadata of an object in the API server.
+type storedMeta struct {
+	objectMeta
+	Version     string            `json:"resourceVersion,omitempty"`
+	Created     time.Time         `json:"creationTimestamp,omitzero"`
+	Labels      map[string]string `json:"labels,omitempty"`
+	Annotations map[string]string `json:"annotations,omitempty"`
+}
+
+type lease struct {
+	Metadata storedMeta `json:"metadata"`
+}
+
+func (l lease) placement() Placement {
+	m := l.Metadata
+	return Placement{Name: m.Annotations[volumeKey], Pool: m.Annotations[poolKey], Created: m.Created, UID: m.UID, Version: m.Version}
+}
+
+func (s Placements) collection() string {
+	return "/apis/coordination.k8s.io/v1/namespaces/" + s.API.account.Namespace + "/leases"
+}
+
+// LeaseName returns the name of the Lease for the component of a volume ID. It must never change,
+// because routers of two versions run at once during an upgrade.
+func LeaseName(driver, component string) string {
+	sum := sha256.Sum256([]byte(driver + "/" + component))
+	return fmt.Sprintf("tarn-volume-%x", sum[:16])
+}
+
+func (s Placements) path(component string) string {
+	return s.collection() + "/" + LeaseName(s.Driver, component)
+}
+
+// Create records a placement. It returns false if the name already has one.
+func (s Placements) Create(ctx context.Context, name, pool string) (Placement, bool, error) {
+	var l lease
+	err := s.API.Create(ctx, s.collection(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
+		objectMeta:  objectMeta{Name: LeaseName(s.Driver, volume.NameComponent(name))},
+		Labels:      map[string]string{placementLabel: s.Driver},
+		Annotations: map[string]string{volumeKey: name, poolKey: pool},
+	}}, &l)
+	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict)
+}
+
+// Touch changes the version of a placement and returns it, in one step. It returns false if there is none.
+func (s Placements) Touch(ctx context.Context, name string) (Placement, bool, error) {
+	// The API server keeps the version if a patch changes nothing, so the value must be new.
+	change := lease{storedMeta{Annotations: map[string]string{callKey: uuid.NewString()}}}
+	var l lease
+	err := s.API.Patch(ctx, s.path(volume.NameComponent(name)), change, &l)
+	return l.placement(), err == nil, ignoreStatus(err, http.StatusNotFound)
+}
+
+// Find returns the placement for the component of a volume ID, or false.
+func (s Placements) Find(ctx context.Context, component string) (Placement, bool, error) {
+	var l lease
+	err := s.API.Get(ctx, s.path(component), &l)
+	return l.placement(), err == nil, ignoreStatus(err, http.StatusNotFound)
+}
+
+// Delete removes a placement. It returns false if the placement has changed or is gone.
+func (s Placements) Delete(ctx context.Context, p Placement) (bool, error) {
+	options := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]string{"uid": p.UID, "resourceVersion": p.Version}}
+	err := s.API.do(ctx, http.MethodDelete, s.path(volume.NameComponent(p.Name)), "application/json", options, nil)
+	return err == nil, ignoreStatus(err, http.StatusConflict, http.StatusNotFound)
+}
+
+// List returns all placements of the driver.
+func (s Placements) List(ctx context.Context) (all []Placement, err error) {
+	query := url.Values{"labelSelector": {placementLabel + "=" + s.Driver}, "limit": {"500"}}
+	for {
+		var list struct {
+			Metadata struct{ Continue string }
+			Items    []lease
+		}
+		if err := s.API.Get(ctx, s.collection()+"?"+query.Encode(), &list); err != nil {
+			return nil, err
+		}
+		for _, l := range list.Items {
+			all = append(all, l.placement())
+		}
+		if list.Metadata.Continue == "" {
+			return all, nil
+		}
+		query.Set("continue", list.Metadata.Continue)
+	}
+}
+
+// Provisioned returns the pool and the creation time of the driver's PersistentVolume with a name, or false.
+// external-provisioner uses that name in CreateVolume.
+func (s Placements) Provisioned(ctx context.Context, name string) (Placement, bool, error) {
+	if !volume.ValidSubdomain(name) {
+		return Placement{}, false, nil
+	}
+	var pv struct {
+		Metadata storedMeta
+		Spec     struct {
+			CSI struct{ Driver, VolumeHandle string }
+		}
+	}
+	err := s.API.Get(ctx, volumesPath+name, &pv)
+	pool, component, _ := strings.Cut(pv.Spec.CSI.VolumeHandle, "/")
+	found := err == nil && pv.Spec.CSI.Driver == s.Driver && component == volume.NameComponent(name)
+	return Placement{Name: name, Pool: pool, Created: pv.Metadata.Created}, found, ignoreStatus(err, http.StatusNotFound)
+}
+
+func ignoreStatus(err error, expected ...int) error {
+	if slices.Contains(expected, StatusCode(err)) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,101 @@
+package router
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/router/label"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// demand is what a request asks of a pool.
+type demand struct {
+	// parameters are normalized, and lack the selector.
+	parameters map[string]string
+	// pool is the named or the default pool. If it is empty, selector applies.
+	pool     string
+	selector label.Selector
+	// variants has the parameters for each protocol that the request allows. It is set only with a selector.
+	variants []class.Variant
+	// zones lists the acceptable zones. If it is empty, each zone is acceptable.
+	zones []string
+}
+
+// parseDemand validates as much of a request as the choice of a pool needs. The host validates the rest.
+func (r *Router) parseDemand(parameters, mutable map[string]string, caps []volume.Capability, requisite ...*csi.Topology) (d demand, err error) {
+	if d.parameters, err = class.Normalize(parameters, append(class.KnownParameters(), class.ParamSelector)); err != nil {
+		return d, err
+	}
+	d.zones = zonesOf(requisite)
+	var names []string
+	for _, p := range r.hosts.Pools() {
+		names = append(names, p.Name)
+	}
+	pool, hasPool := d.parameters[class.ParamPool]
+	selector, hasSelector := d.parameters[class.ParamSelector]
+	switch {
+	case hasPool && hasSelector:
+		return d, fault.New(fault.Invalid, "the parameters pool and poolSelector exclude each other: remove one of them")
+	case hasPool && !slices.Contains(names, pool):
+		return d, fault.New(fault.Invalid, "parameter pool: no pool %q is configured; the pools are %s", volume.Printable(pool), volume.ShortList(names))
+	case !hasSelector:
+		d.pool = cmp.Or(pool, names[0])
+		return d, nil
+	}
+	if d.selector, err = label.Parse(selector); err != nil {
+		return d, fmt.Errorf("parameter poolSelector: %w", err)
+	}
+	delete(d.parameters, class.ParamSelector)
+	d.variants, err = class.NewRules(names, volume.Protocols(), "").Variants(d.parameters, mutable, caps)
+	return d, err
+}
+
+// zonesOf returns the zone of each topology. It is "" for nodes without a zone.
+func zonesOf(list []*csi.Topology) (zones []string) {
+	for _, t := range list {
+		if len(t.GetSegments()) > 0 {
+			zones = append(zones, t.GetSegments()[volume.ZoneKey])
+		}
+	}
+	return zones
+}
+
+// parametersFor returns the parameters to send to the host of a pool.
+func (d demand) parametersFor(pool string) map[string]string {
+	return class.Merge(d.parameters, map[string]string{class.ParamPool: pool})
+}
+
+// checkSettings returns fault.Exhausted if the configuration of a pool rules out a new volume. With that
+// error, Kubernetes schedules the pod again.
+func (d demand) checkSettings(p hosts.Pool) error {
+	switch {
+	case p.Cordoned:
+		return fault.New(fault.Exhausted, "pool %q is cordoned and takes no new volumes", p.Name)
+	case p.Zone != "" && len(d.zones) > 0 && !slices.Contains(d.zones, p.Zone):
+		return fault.New(fault.Exhausted, "pool %q is in zone %s, which the request does not allow", p.Name, p.Zone)
+	}
+	return nil
+}
+
+// paramsIn returns the first variant that the host of a pool can serve.
+func (d demand) paramsIn(p hosts.Pool) (params class.Params, err error) {
+	for _, v := range d.variants {
+		switch params = v.Params; {
+		case !slices.Contains(p.Protocols, params.Protocol):
+			err = fmt.Errorf("pool %q is not served over %s", p.Name, params.Protocol)
+		case params.Encrypted && len(p.KMS) == 0, params.KMS != "" && !slices.Contains(p.KMS, params.KMS):
+			err = fmt.Errorf("the host of pool %q lacks the KMS for this class", p.Name)
+		case params.HasCredentials() && p.KeyErr != nil:
+			err = p.KeyErr
+		default:
+			return params, nil
+		}
+	}
+	return params, err
+}
