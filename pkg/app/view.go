@@ -24,7 +24,7 @@ const queryInterval = 10 * time.Second
 
 // startView starts the loops behind a router's status page, metrics and events.
 func (d *daemon) startView(background context.Context) {
-	poller := view.NewPoller(view.Config{Hosts: d.hosts, VolumeMetricsLimit: int(d.cfg.VolumeMetricsLimit), Log: d.log})
+	poller := view.NewPoller(view.Config{Hosts: d.hosts, VolumeMetricsLimit: int(d.cfg.VolumeMetricsLimit), Unbound: d.unboundVolumes, Log: d.log})
 	d.mon.sources.Fleet, d.mon.sources.SearchHost = poller.Fleet, poller.SearchHost
 	d.work.Go(func() error { poller.Run(background); return nil })
 	k8s := d.cluster
@@ -38,6 +38,16 @@ func (d *daemon) startView(background context.Context) {
 		events := kube.RecorderConfig{Driver: d.cfg.DriverName, Findings: poller.Findings, OnSend: d.mon.metrics.Events()}
 		d.work.Go(func() error { k8s.recordEvents(background, events); return nil })
 	}
+}
+
+func (d *daemon) unboundVolumes() map[string][]string {
+	byPool := map[string][]string{}
+	if d.janitor != nil {
+		for _, u := range d.janitor.Unbound() {
+			byPool[u.Pool] = append(byPool[u.Pool], u.Name)
+		}
+	}
+	return byPool
 }
 
 // handleView lets routers read the state of this storage host.

@@ -133,6 +133,8 @@ func formatted(v reflect.Value) string {
 		return strings.Join(pairs, ",")
 	case bool:
 		return strconv.FormatBool(x)
+	case uint16:
+		return strconv.Itoa(int(x))
 	case int64:
 		return strconv.FormatInt(x, 10)
 	}
@@ -154,6 +156,7 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		KeyService:  KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
 		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
 		Replication: Default().Replication,
+		Routing:     Routing{Port: 3},
 		Ephemeral:   Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
 		LogLevel:    "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
 	}
