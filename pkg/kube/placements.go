@@ -82,7 +82,7 @@ func (s Placements) Create(ctx context.Context, name, pool string) (Placement, b
 	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict)
 }
 
-// Touch changes the version of a placement and returns it, in one step. It returns false if there is none.
+// Touch changes the version of a placement and returns it, in one step. It returns false if the name has no placement.
 func (s Placements) Touch(ctx context.Context, name string) (Placement, bool, error) {
 	// The API server keeps the version if a patch changes nothing, so the value must be new.
 	change := lease{storedMeta{Annotations: map[string]string{callKey: uuid.NewString()}}}

@@ -26,7 +26,7 @@ func (r *Router) matching(d demand) []hosts.Pool {
 	return slices.DeleteFunc(slices.Clone(r.hosts.Pools()), func(p hosts.Pool) bool { return !d.selector.Matches(p.Labels) })
 }
 
-// candidates returns those of the pools that meet the demand. If there is none, the error gives the reasons.
+// candidates returns those of the pools that meet the demand. If the list is empty, the error gives the reasons.
 func (r *Router) candidates(d demand, pools []hosts.Pool) ([]candidate, error) {
 	if len(pools) == 0 {
 		return nil, fault.New(fault.Invalid, "parameter poolSelector matches no pool: compare it with the labels in router.pools")

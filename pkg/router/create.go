@@ -95,7 +95,7 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	})
 }
 
-// choices returns the pools to try, best first, or the reason why there is none.
+// choices returns the pools to try, best first, or the reason why no pool fits.
 func (c *creation) choices() (names []string, err error) {
 	pools := c.router.matching(c.demand)
 	if c.source != "" && len(pools) > 0 {
