@@ -105,7 +105,7 @@ func (s *source) handle(e event) {
 		return
 	}
 	if s.err != nil {
-		s.log.Info("the node has subscribed to the directory")
+		s.log.Info("subscribed to the directory")
 		s.err, s.warned, s.stream, s.reports = nil, time.Time{}, e.stream, map[string]directory.Report{}
 	}
 	for _, name := range e.response.GetRemovedResources() {
