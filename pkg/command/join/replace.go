@@ -69,9 +69,12 @@ func (h Host) checkAuthority(ctx context.Context, c config.Config, s Secrets) er
 	if err != nil || s.verify(old) == nil {
 		return err
 	}
-	volumes, _ := h.Volumes(ctx, c) // a standby host cannot read its pools, and serves no node
+	volumes, err := h.Volumes(ctx, c)
 	if i := slices.IndexFunc(volumes, inUse); i >= 0 {
 		return fmt.Errorf("the certificate is from another CA than %s, and volume %s is in use: create the Secrets from the existing CA, or stop the pods", path, volumes[i].ID)
+	}
+	if err != nil {
+		return fmt.Errorf("the certificate is from another CA than %s, and volumes may be in use: %w: create the Secrets from the existing CA, or remove that file if no node trusts it", path, err)
 	}
 	return nil
 }

@@ -108,9 +108,10 @@ func TestJoinRouterKeepsTheKeyIfTheInputHasNone(t *testing.T) {
 func TestJoinRouterAcceptsAStandbyWithoutAKey(t *testing.T) {
 	m := newMachine(t, twoPools+"directory: {address: 9806}")
 	m.unreadable = errors.New("the pool is absent")
-	m.write("certs/host/ca.crt", string(certSecret(t, certs.HostDir)[certs.CAFile]))
+	cert := certSecret(t, certs.HostDir)
+	m.write("certs/host/ca.crt", string(cert[certs.CAFile]))
 	must(t, os.Remove(filepath.Join(m.dir, "master.key")))
-	if _, err := m.join(true, certSecret(t, certs.HostDir), keySecret); err != nil || m.files()["master.key"] != clusterKey.Hex()+"\n" {
+	if _, err := m.join(true, cert, keySecret); err != nil || m.files()["master.key"] != clusterKey.Hex()+"\n" {
 		t.Errorf("the key was not stored: %v", err)
 	}
 }
@@ -128,6 +129,7 @@ func TestJoinRouterRefusesWithoutAChange(t *testing.T) {
 		"vault/a is in use with":   {settings: twoPools, volume: published("vault/a", "iscsi")},
 		"vault/bad is in use with": {settings: twoPools, volume: report.Entry{ID: "vault/bad", Protocol: "iscsi", Export: report.ExportUnknown}},
 		"absent: import the pool":  {settings: twoPools, unreadable: errors.New("absent")},
+		"may be in use: suspended": {settings: twoPools + "directory: {address: 9806}", unreadable: errors.New("suspended")},
 		"another CA":               {settings: twoPools + "directory: {address: 9806}", volume: published("vault/a", "nfs")},
 	} {
 		m := newMachine(t, c.settings)
