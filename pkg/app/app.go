@@ -78,8 +78,8 @@ type daemon struct {
 	cluster *cluster
 	// mayServe is closed when the controller may open its pools.
 	mayServe chan struct{}
-	// reporter selects the router that sends the events of this storage host.
-	reporter view.Election
+	// relay records whether a router sends the events of this storage host.
+	relay view.Relay
 
 	// work runs the background loops, which end when stop is called.
 	work errgroup.Group
@@ -190,7 +190,7 @@ func (d *daemon) startController(background context.Context) error {
 	})
 	if k8s != nil {
 		d.mon.sources.CSIDriver = k8s.watcher.Fields
-		unreported := d.reporter.Unreported(volumes.Reconciler().Last)
+		unreported := d.relay.Unreported(volumes.Reconciler().Last)
 		d.work.Go(func() error { k8s.run(background, d.cfg, unreported, d.mon.metrics); return nil })
 		d.work.Go(func() error { k8s.trackClaims(background, d.cfg, volumes); return nil })
 	}

@@ -24,13 +24,15 @@ const queryInterval = 10 * time.Second
 
 // startView starts the loops behind a router's status page, metrics and events.
 func (d *daemon) startView(background context.Context) {
-	poller := view.NewPoller(view.Config{Hosts: d.hosts, VolumeMetricsLimit: int(d.cfg.VolumeMetricsLimit), Unbound: d.unboundVolumes, Log: d.log})
+	leader := &kube.Leader{Driver: d.cfg.DriverName, Log: d.log}
+	poller := view.NewPoller(view.Config{Hosts: d.hosts, VolumeMetricsLimit: int(d.cfg.VolumeMetricsLimit), Unbound: d.unboundVolumes, IsLeader: leader.IsHere, Log: d.log})
 	d.mon.sources.Fleet, d.mon.sources.SearchHost = poller.Fleet, poller.SearchHost
 	d.work.Go(func() error { poller.Run(background); return nil })
 	k8s := d.cluster
 	if k8s == nil {
 		return
 	}
+	d.work.Go(func() error { return leader.Run(background, k8s.client) })
 	d.mon.sources.CSIDriver = k8s.watcher.Fields
 	d.work.Go(func() error { k8s.watcher.Run(background); return nil })
 	d.work.Go(func() error { poller.TrackClaims(background, k8s.client, d.cfg.DriverName); return nil })
@@ -55,7 +57,7 @@ func (d *daemon) handleView(on *link.Server) {
 	state := d.mon.sources
 	state.Ready = readyOrStandby(d.volumes, d.identity.Ready)
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations = nil, nil, nil, nil // they do not describe the storage
-	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Election: &d.reporter}
+	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
 	source.Handle(on)
 	check.Handle(on, d.cfg, d.runner)
 }

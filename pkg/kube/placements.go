@@ -56,8 +56,9 @@ func (l lease) placement() Placement {
 	return Placement{Name: m.Annotations[volumeKey], Pool: m.Annotations[poolKey], Created: m.Created, UID: m.UID, Version: m.Version}
 }
 
-func (s Placements) collection() string {
-	return "/apis/coordination.k8s.io/v1/namespaces/" + s.API.account.Namespace + "/leases"
+// leases returns the path of the Leases in the account's namespace.
+func (c *Client) leases() string {
+	return "/apis/coordination.k8s.io/v1/namespaces/" + c.account.Namespace + "/leases"
 }
 
 // LeaseName returns the name of the Lease for the component of a volume ID. It must never change,
@@ -68,13 +69,13 @@ func LeaseName(driver, component string) string {
 }
 
 func (s Placements) path(component string) string {
-	return s.collection() + "/" + LeaseName(s.Driver, component)
+	return s.API.leases() + "/" + LeaseName(s.Driver, component)
 }
 
 // Create records a placement. It returns false if the name already has one.
 func (s Placements) Create(ctx context.Context, name, pool string) (Placement, bool, error) {
 	var l lease
-	err := s.API.Create(ctx, s.collection(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
+	err := s.API.Create(ctx, s.API.leases(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
 		objectMeta:  objectMeta{Name: LeaseName(s.Driver, volume.NameComponent(name))},
 		Labels:      map[string]string{placementLabel: s.Driver},
 		Annotations: map[string]string{volumeKey: name, poolKey: pool},
@@ -113,7 +114,7 @@ func (s Placements) List(ctx context.Context) (all []Placement, err error) {
 			Metadata struct{ Continue string }
 			Items    []lease
 		}
-		if err := s.API.Get(ctx, s.collection()+"?"+query.Encode(), &list); err != nil {
+		if err := s.API.Get(ctx, s.API.leases()+"?"+query.Encode(), &list); err != nil {
 			return nil, err
 		}
 		for _, l := range list.Items {

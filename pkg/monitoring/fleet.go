@@ -18,6 +18,8 @@ type Fleet struct {
 	Time  time.Time
 	Hosts []FleetHost
 	Pools []FleetPool
+	// IsLeader is true in the router that exports the metrics of the hosts and sends their events.
+	IsLeader bool
 }
 
 // FleetHost is one storage host of a router.
@@ -27,9 +29,7 @@ type FleetHost struct {
 	// Err is set if the host does not answer. The following fields are empty then.
 	Err error
 	Summary
-	// IsRelayed is true in the one router that exports the host's metrics and sends its events.
-	IsRelayed bool
-	Metrics   Families
+	Metrics Families
 }
 
 // FleetPool is the location of one pool of a router.
@@ -44,13 +44,6 @@ type FleetPool struct {
 
 // UnboundAdvice is the remedy for FleetPool.Unbound.
 const UnboundAdvice = "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"
-
-// IsReporter reports whether this router sends the events that belong to no single host. That is true
-// for one of the routers, or for all if no host answers.
-func (f Fleet) IsReporter() bool {
-	i := slices.IndexFunc(f.Hosts, func(h FleetHost) bool { return h.Err == nil })
-	return i < 0 || f.Hosts[i].IsRelayed
-}
 
 func (l *problemList) addFleet(f Fleet) {
 	for _, h := range f.Hosts {

@@ -9,16 +9,16 @@ import (
 const hostLabel = "storage_host"
 
 var (
-	routerHostUp      = desc("tarn_router_host_up", "1 if the storage host answers this router.", hostLabel)
-	routerHostRelayed = desc("tarn_router_host_relayed", "1 if this router exports the metrics of the storage host and sends its events.", hostLabel)
-	routerLocation    = desc("tarn_router_pool_location", "1 for the status of the pool's location: located, nowhere, unknown, conflict.", "pool", "status")
-	routerUnbound     = desc("tarn_router_unbound_placements", "Placement Leases that have had no PersistentVolume for an hour.", "pool")
+	routerHostUp   = desc("tarn_router_host_up", "1 if the storage host answers this router.", hostLabel)
+	routerLeader   = desc("tarn_router_leader", "1 if this router exports the metrics of the storage hosts and sends their events.")
+	routerLocation = desc("tarn_router_pool_location", "1 for the status of the pool's location: located, nowhere, unknown, conflict.", "pool", "status")
+	routerUnbound  = desc("tarn_router_unbound_placements", "Placement Leases that have had no PersistentVolume for an hour.", "pool")
 )
 
 func (s sink) fleet(f Fleet) {
+	s.gauge(routerLeader, boolValue(f.IsLeader))
 	for _, h := range f.Hosts {
 		s.gauge(routerHostUp, boolValue(h.Err == nil), h.Server)
-		s.gauge(routerHostRelayed, boolValue(h.IsRelayed), h.Server)
 	}
 	for _, p := range f.Pools {
 		for _, status := range locationStatuses {

@@ -19,12 +19,12 @@ func TestTextOfHostsIsOnlyText(t *testing.T) {
 }
 
 func TestOneRouterExportsTheCSIDriverCheck(t *testing.T) {
-	for _, isRelayed := range []bool{true, false} {
+	for _, isLeader := range []bool{true, false} {
 		s, m := host(), NewMetrics("")
-		s.Fleet = func() Fleet { return Fleet{Hosts: []FleetHost{{IsRelayed: isRelayed}}} }
+		s.Fleet = func() Fleet { return Fleet{IsLeader: isLeader} }
 		m.Register(s)
-		if _, found := samples(t, m)["tarn_csidriver_differs field=attachRequired"]; found != isRelayed {
-			t.Errorf("elected: %v, exported: %v", isRelayed, found)
+		if _, found := samples(t, m)["tarn_csidriver_differs field=attachRequired"]; found != isLeader {
+			t.Errorf("leader: %v, exported: %v", isLeader, found)
 		}
 	}
 }

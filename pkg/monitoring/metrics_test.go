@@ -62,7 +62,7 @@ func host() Sources {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
 		Fleet: func() Fleet {
-			return Fleet{Hosts: []FleetHost{{Server: "192.0.2.10:9806", IsRelayed: true}}, Pools: []FleetPool{{Name: "tank", Status: directory.Located}}}
+			return Fleet{Hosts: []FleetHost{{Server: "192.0.2.10:9806"}}, IsLeader: true, Pools: []FleetPool{{Name: "tank", Status: directory.Located}}}
 		},
 		Failover: func() (ha.State, error) { return redundant(), nil },
 		Replicas: func() []report.Replica {

@@ -92,7 +92,7 @@ func descs() []*prometheus.Desc {
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,
 		direct, location, trims, trimmedBytes,
-		routerHostUp, routerHostRelayed, routerLocation, routerUnbound,
+		routerHostUp, routerLeader, routerLocation, routerUnbound,
 	}
 }
 
@@ -108,7 +108,7 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	if s.Fleet != nil {
 		out.fleet(s.Fleet())
 	}
-	if s.CSIDriver != nil && (s.Fleet == nil || s.Fleet().IsReporter()) {
+	if s.CSIDriver != nil && (s.Fleet == nil || s.Fleet().IsLeader) {
 		for _, f := range s.CSIDriver() {
 			out.gauge(csiDriverDiffers, boolValue(!f.IsCompatible()), f.Name)
 		}

@@ -33,7 +33,7 @@ func (p *Poller) updateClaims(ctx context.Context, api kube.Getter, driver strin
 	last := p.last.Load()
 	var members []member
 	for i, m := range last.members {
-		if last.fleet.Hosts[i].IsRelayed && len(m.pools) > 0 {
+		if last.fleet.IsLeader && last.fleet.Hosts[i].Err == nil && len(m.pools) > 0 {
 			members = append(members, m)
 		}
 	}

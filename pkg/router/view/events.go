@@ -17,9 +17,12 @@ const (
 	reasonUnbound  = "PlacementUnbound"
 )
 
-// Findings implements kube.RecorderConfig.Findings. It omits the findings that another router reports.
+// Findings implements kube.RecorderConfig.Findings. Only the leader has findings.
 func (p *Poller) Findings() (list []kube.Finding) {
 	last := p.last.Load()
+	if !last.fleet.IsLeader {
+		return nil
+	}
 	for i, h := range last.fleet.Hosts {
 		for _, f := range last.findings[i] {
 			if f.Volume == nil {
@@ -28,9 +31,6 @@ func (p *Poller) Findings() (list []kube.Finding) {
 			f.Prefix, f.Unknown = "host "+h.Name+": ", f.Unknown || h.Err != nil
 			list = append(list, f)
 		}
-	}
-	if !last.fleet.IsReporter() {
-		return list
 	}
 	add := func(key, subject, reason string, err error) {
 		f := kube.Finding{Key: key, Prefix: subject + ": "}

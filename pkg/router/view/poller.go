@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/sirupsen/logrus"
 
@@ -20,21 +19,22 @@ type Config struct {
 	VolumeMetricsLimit int
 	// Unbound returns the values of monitoring.FleetPool.Unbound, by pool. It can be nil.
 	Unbound func() map[string][]string
-	Log     logrus.FieldLogger
+	// IsLeader reports whether this router exports the metrics of the hosts and sends their events.
+	IsLeader func() bool
+	Log      logrus.FieldLogger
 }
 
 // Poller keeps the last summary of each host in a running router. It is safe for concurrent use.
 type Poller struct {
-	cfg       Config
-	reader    *Reader
-	candidate string
-	last      atomic.Pointer[round]
-	logOnce   op.LogOnce
+	cfg     Config
+	reader  *Reader
+	last    atomic.Pointer[round]
+	logOnce op.LogOnce
 }
 
 // NewPoller returns a poller. Call Run to start it.
 func NewPoller(cfg Config) *Poller {
-	p := &Poller{cfg: cfg, reader: NewReader(cfg.Hosts), candidate: candidateName(time.Now())}
+	p := &Poller{cfg: cfg, reader: NewReader(cfg.Hosts)}
 	p.last.Store(&round{})
 	return p
 }
@@ -49,7 +49,7 @@ func (p *Poller) Run(ctx context.Context) {
 }
 
 func (p *Poller) poll(ctx context.Context) {
-	next, last := p.reader.read(ctx, p.candidate, p.cfg.VolumeMetricsLimit), p.last.Load()
+	next, last := p.reader.read(ctx, p.cfg.IsLeader(), p.cfg.VolumeMetricsLimit), p.last.Load()
 	if ctx.Err() != nil {
 		return
 	}

@@ -34,8 +34,8 @@ const (
 type statusRequest struct {
 	// Pools lists the pools that count on this host.
 	Pools []string
-	// Candidate is the router's name in the Election. It is empty for a command.
-	Candidate string
+	// IsLeader is true if the caller exports the host's metrics and sends its events.
+	IsLeader bool
 	// Server is the host's address in the router's configuration.
 	Server             string
 	VolumeMetricsLimit int
@@ -43,10 +43,9 @@ type statusRequest struct {
 
 type status struct {
 	Summary monitoring.Summary
-	// Only the elected router gets Metrics and Findings.
-	IsElected bool
-	Metrics   monitoring.Families
-	Findings  []kube.Finding
+	// Only the leader gets Metrics and Findings.
+	Metrics  monitoring.Families
+	Findings []kube.Finding
 }
 
 type searchRequest struct {

@@ -33,29 +33,29 @@ type round struct {
 	findings [][]kube.Finding
 }
 
-func (r *Reader) read(ctx context.Context, candidate string, volumeMetricsLimit int) round {
+func (r *Reader) read(ctx context.Context, isLeader bool, volumeMetricsLimit int) round {
 	all, pools := r.set.Hosts(), r.set.Pools()
 	result := round{members: assign(all, pools)}
 	share := (volumeMetricsLimit + len(result.members) - 1) / len(result.members)
 	answers, errs := callAll(ctx, result.members, r.timeout, func(ctx context.Context, m member) (status, error) {
-		return getStatus.Call(ctx, m, statusRequest{Pools: m.pools, Candidate: candidate, Server: m.Server, VolumeMetricsLimit: share})
+		return getStatus.Call(ctx, m, statusRequest{Pools: m.pools, IsLeader: isLeader, Server: m.Server, VolumeMetricsLimit: share})
 	})
 	for i, m := range result.members {
 		a := answers[i]
 		result.findings = append(result.findings, a.Findings)
 		result.fleet.Hosts = append(result.fleet.Hosts, monitoring.FleetHost{
-			Server: m.Server, Name: m.Name, Err: errs[i], Summary: a.Summary, IsRelayed: a.IsElected, Metrics: a.Metrics,
+			Server: m.Server, Name: m.Name, Err: errs[i], Summary: a.Summary, Metrics: a.Metrics,
 		})
 	}
 	for _, p := range pools {
 		result.fleet.Pools = append(result.fleet.Pools, monitoring.FleetPool{Name: p.Name, Status: locate(all, p), Err: p.Err, KeyErr: p.KeyErr})
 	}
-	result.fleet.Time = time.Now()
+	result.fleet.Time, result.fleet.IsLeader = time.Now(), isLeader
 	return result
 }
 
 // Fleet returns the summaries of all hosts.
-func (r *Reader) Fleet(ctx context.Context) monitoring.Fleet { return r.read(ctx, "", 0).fleet }
+func (r *Reader) Fleet(ctx context.Context) monitoring.Fleet { return r.read(ctx, false, 0).fleet }
 
 // serving returns the members with the pools that they serve. The error names the other pools.
 func (r *Reader) serving() (members []member, err error) {

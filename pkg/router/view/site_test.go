@@ -3,10 +3,8 @@ package view_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,10 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/check"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/kstat"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
@@ -28,19 +24,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/router/link"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakesite"
 )
 
-// site has storage hosts with real listeners on loopback, and the configuration of their router.
 type site struct {
-	t                  *testing.T
-	cfg                config.Config
-	hostTLS, routerTLS *certs.Source
+	*fakesite.Site
+	t *testing.T
+	// hasLeader is true once a router has started.
+	hasLeader bool
 }
 
 // host serves the pools that a test gives it.
 type host struct {
-	address string
-	stop    func()
+	*fakesite.Host
 	// Calls hang while mu is locked.
 	mu       sync.Mutex
 	pools    []report.Pool
@@ -54,19 +50,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newSite(t *testing.T) *site {
-	dir := t.TempDir()
-	must(t, certs.Create(dir, nil))
-	open := func(role string) *certs.Source {
-		files, err := certs.Open(filepath.Join(dir, role), quiet.Logger())
-		must(t, err)
-		t.Cleanup(func() { files.Close() })
-		return files
-	}
-	s := &site{t, config.Default(), open(certs.HostDir), open(certs.RouterDir)}
-	s.cfg.Mode = config.Router
-	return s
-}
+func newSite(t *testing.T) *site { return &site{Site: fakesite.New(t), t: t} }
 
 func pool(name string, volumes int) report.Pool {
 	p := report.Pool{Name: name, Parent: name + "/csi", State: "ONLINE", AvailableBytes: 1 << 30}
@@ -77,51 +61,22 @@ func pool(name string, volumes int) report.Pool {
 	return p
 }
 
-func (s *site) listen() net.Listener {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(s.t, err)
-	return l
-}
-
 // add starts a host whose directory reports all its pools in one state.
 func (s *site) add(name string, state directory.State, pools ...report.Pool) *host {
-	forNodes, forRouters := s.listen(), s.listen()
-	h := &host{address: forNodes.Addr().String(), pools: pools}
-	var reports []directory.Report
+	var names []string
 	for _, p := range pools {
-		reports = append(reports, directory.Report{
-			Key: directory.Key{Pool: p.Name, Protocol: volume.NFS}, State: state, Host: name, Addresses: []string{h.address},
-			Identity: s.cfg.Identity(config.Pool{}, nil), RouterPort: forRouters.Addr().(*net.TCPAddr).AddrPort().Port(),
-		})
-		routed := s.routed(p.Name)
-		routed.Hosts = append(routed.Hosts, h.address)
+		names = append(names, p.Name)
 	}
-	announcer, calls := server.New(quiet.Logger()), link.NewServer(s.hostTLS.RouterServer(), quiet.Logger())
-	must(s.t, announcer.Publish(reports))
+	h := &host{Host: s.NewHost(name, names...), pools: pools}
 	sources := idle()
 	sources.LastReconcile, sources.Totals = h.Last, h.totals
 	sources.Rates = func(ctx context.Context, _ time.Duration) (report.Usage, error) { return h.totals(ctx), nil }
-	(&view.Source{State: sources, Inventory: h.inventory, Claims: kube.NewClaimQueue(h), Election: &view.Election{}}).Handle(calls)
-	link.Method[any, []check.Finding]("Check").Handle(calls, func(context.Context, any) ([]check.Finding, error) {
+	(&view.Source{State: sources, Inventory: h.inventory, Claims: kube.NewClaimQueue(h), Relay: &view.Relay{}}).Handle(h.Calls)
+	link.Method[any, []check.Finding]("Check").Handle(h.Calls, func(context.Context, any) ([]check.Finding, error) {
 		return []check.Finding{{Name: "user", Status: check.OK}, {Name: "clock", Status: check.Warn}}, nil
 	})
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var serving sync.WaitGroup
-	serving.Go(func() { announcer.Serve(ctx, forNodes, s.hostTLS.Server()) })
-	serving.Go(func() { calls.Serve(forRouters) })
-	h.stop = func() { cancel(); calls.Stop(); serving.Wait() }
-	s.t.Cleanup(h.stop)
+	h.Start(state)
 	return h
-}
-
-// routed returns the router's settings of a pool, which it adds if necessary.
-func (s *site) routed(name string) *config.RoutedPool {
-	list := &s.cfg.Routing.Pools
-	if i := slices.IndexFunc(*list, func(p config.RoutedPool) bool { return p.Name == name }); i >= 0 {
-		return &(*list)[i]
-	}
-	*list = append(*list, config.RoutedPool{Name: name})
-	return &(*list)[len(*list)-1]
 }
 
 func idle() monitoring.Sources {
@@ -161,16 +116,18 @@ func (h *host) totals(context.Context) (u report.Usage) {
 }
 
 func (s *site) query() *hosts.Set {
-	set := hosts.New(hosts.Config{Driver: s.cfg.DriverName, Routing: s.cfg.Routing, TLS: s.routerTLS.Client, Log: quiet.Logger()})
+	set := hosts.New(hosts.Config{Driver: s.Config.DriverName, Routing: s.Config.Routing, TLS: s.Certificate(certs.RouterDir).Client, Log: quiet.Logger()})
 	s.t.Cleanup(set.Close)
 	set.Query(s.t.Context())
 	return set
 }
 
-// startRouter returns a poller after its first poll.
+// startRouter returns a poller after its first poll. The first router leads.
 func (s *site) startRouter() *view.Poller {
 	unbound := func() map[string][]string { return map[string][]string{"pair": {"pvc-leaked"}} }
-	p := view.NewPoller(view.Config{Hosts: s.query(), VolumeMetricsLimit: int(s.cfg.VolumeMetricsLimit), Unbound: unbound, Log: quiet.Logger()})
+	isFirst := !s.hasLeader
+	s.hasLeader = true
+	p := view.NewPoller(view.Config{Hosts: s.query(), VolumeMetricsLimit: int(s.Config.VolumeMetricsLimit), Unbound: unbound, IsLeader: func() bool { return isFirst }, Log: quiet.Logger()})
 	p.Poll(s.t.Context())
 	return p
 }

@@ -23,7 +23,7 @@ type Source struct {
 	State     monitoring.Sources
 	Inventory func(ctx context.Context, pool string) ([]report.Entry, error)
 	Claims    *kube.ClaimQueue
-	Election  *Election
+	Relay     *Relay
 
 	digest  kube.Digest
 	logOnce op.LogOnce
@@ -67,8 +67,9 @@ func usageOf(pools []string, u report.Usage) report.Usage {
 
 func (s *Source) status(_ context.Context, r statusRequest) (status, error) {
 	state := s.stateOf(r.Pools)
-	st := status{Summary: state.Summarize(), IsElected: s.Election.wins(r.Candidate, time.Now())}
-	if st.IsElected {
+	st := status{Summary: state.Summarize()}
+	if r.IsLeader {
+		s.Relay.renew()
 		state.VolumeMetricsLimit = r.VolumeMetricsLimit
 		st.Findings = s.digest.Findings(state.LastReconcile(), time.Now())
 		var err error

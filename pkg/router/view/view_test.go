@@ -32,7 +32,7 @@ func troubled(t *testing.T) (s *site, active, dead *host) {
 	s.add("broken", directory.Suspended, suspended)
 	s.add("rival", directory.Online, pool("twice", 1), pool("tank", 1))
 	dead = s.add("dead", directory.Online, pool("gone", 1))
-	dead.stop()
+	dead.Stop()
 	return s, active, dead
 }
 
@@ -50,7 +50,7 @@ func TestCommandsShowEachPoolOnceAndNameTheRest(t *testing.T) {
 	}
 	wantCount(t, listErr, 1, `host busy: cannot list pool "slow": too slow`)
 	for _, err := range []error{listErr, u.Err} {
-		wantCount(t, err, 1, "suspended on broken", "both serve it", `"gone"`, "at "+dead.address)
+		wantCount(t, err, 1, "suspended on broken", "both serve it", `"gone"`, "at "+dead.Address)
 	}
 }
 
@@ -75,11 +75,11 @@ func TestAHungHostDelaysOnlyUntilTheTimeout(t *testing.T) {
 
 func TestOneOfTwoRoutersExportsTheMetricsOfTheHosts(t *testing.T) {
 	s, active, dead := troubled(t)
-	s.cfg.VolumeMetricsLimit = 5
+	s.Config.VolumeMetricsLimit = 5
 	both := get(s.startRouter(), "/metrics") + get(s.startRouter(), "/metrics")
 	wantCount(t, both, 1, `tarn_pool_usable{pool="pair"`, `tarn_pool_usable{pool="stuck"`, `tarn_volume_used_bytes{claim="",namespace="",pool="pair"`,
-		`tarn_volumes{pool="pair",protocol="nfs",storage_host="`+active.address+`"} 2`)
-	wantCount(t, both, 2, "# TYPE tarn_ready ", `tarn_router_host_up{storage_host="`+dead.address+`"} 0`, `tarn_router_unbound_placements{pool="pair"} 1`,
+		`tarn_volumes{pool="pair",protocol="nfs",storage_host="`+active.Address+`"} 2`)
+	wantCount(t, both, 2, "# TYPE tarn_ready ", `tarn_router_host_up{storage_host="`+dead.Address+`"} 0`, `tarn_router_unbound_placements{pool="pair"} 1`,
 		`{pool="pair",status="located"} 1`, `{pool="stuck",status="nowhere"} 1`, `{pool="gone",status="unknown"} 1`, `{pool="twice",status="conflict"} 1`)
 	wantCount(t, both, 0, `tarn_pool_usable{pool="twice"`)
 }
@@ -91,7 +91,7 @@ func TestOneOfTwoRoutersSendsTheEvents(t *testing.T) {
 	wantCount(t, both, 1, "HostNotAnswering", "PoolClaimedTwice", "PlacementUnbound", "pvc-leaked", report.PoolSuspended, "false "+report.NotMounted)
 	wantCount(t, both, 2, "PoolNotServed")
 
-	active.stop()
+	active.Stop()
 	first.Poll(t.Context())
 	if !slices.ContainsFunc(first.Findings(), func(f kube.Finding) bool { return f.Reason == report.NotMounted && f.Unknown }) {
 		t.Error("the problem of a silent host is not kept as unknown")
@@ -103,7 +103,7 @@ func TestThePageCoversAllHosts(t *testing.T) {
 	s.startRouter()
 	page := get(s.startRouter(), "/")
 	wantCount(t, page, 1, "pair/csi on active", "stuck/csi on broken", "SUSPENDED", "reconnect its disks", "not mounted", "pvc-leaked",
-		"pool twice claimed twice", "1 to 6 of 6", "do not answer: "+dead.address)
+		"pool twice claimed twice", "1 to 6 of 6", "do not answer: "+dead.Address)
 	wantCount(t, page, 6, "7.0 ops/s")
 }
 
@@ -127,7 +127,7 @@ func TestPagesOfVolumesSpanHosts(t *testing.T) {
 func TestAHostWithTwoAddressesCountsOnce(t *testing.T) {
 	s := newSite(t)
 	h := s.add("a", directory.Online, pool("tank", 1), pool("other", 1))
-	s.routed("other").Hosts = []string{strings.Replace(h.address, "127.0.0.1", "localhost", 1)}
+	s.Pool("other").Hosts = []string{strings.Replace(h.Address, "127.0.0.1", "localhost", 1)}
 	if list := s.startRouter().Fleet().Hosts; len(list) != 1 || len(list[0].Pools) != 2 {
 		t.Errorf("got %+v", list)
 	}
@@ -141,7 +141,7 @@ func (boundVolume) Get(_ context.Context, _ string, into any) error {
 		"csi": {"driver": "`+config.DefaultDriverName+`", "volumeHandle": "tank/pvc-000"}}}`), into)
 }
 
-func TestTheElectedRouterUpdatesTheClaims(t *testing.T) {
+func TestTheLeadingRouterUpdatesTheClaims(t *testing.T) {
 	s := newSite(t)
 	h := s.add("a", directory.Online, pool("tank", 2))
 	first, second := s.startRouter(), s.startRouter()
@@ -155,13 +155,13 @@ func TestTheElectedRouterUpdatesTheClaims(t *testing.T) {
 
 func TestCheckCoversAllHosts(t *testing.T) {
 	s, active, dead := troubled(t)
-	s.cfg.Instance = "another"
+	s.Config.Instance = "another"
 	odd := s.add("odd", directory.Online, pool("odd", 0), pool("retired", 0), pool("unused", 0))
-	s.cfg.Instance, s.cfg.RetiredPools = config.Default().Instance, []string{"retired"}
-	s.cfg.Routing.Pools = s.cfg.Routing.Pools[:len(s.cfg.Routing.Pools)-2]
-	found := check.New(s.cfg, nil).Router(t.Context(), s.query())
-	wantCount(t, found, 1, dead.address+" FAIL", active.address+" OK active answers with version v1, and passes 1 of 2", active.address+": clock WARN",
+	s.Config.Instance, s.Config.RetiredPools = config.Default().Instance, []string{"retired"}
+	s.Config.Routing.Pools = s.Config.Routing.Pools[:len(s.Config.Routing.Pools)-2]
+	found := check.New(s.Config, nil).Router(t.Context(), s.query())
+	wantCount(t, found, 1, dead.Address+" FAIL", active.Address+" OK active answers with version v1, and passes 1 of 2", active.Address+": clock WARN",
 		"{pool pair OK is served by active", "{pool stuck FAIL", "{pool twice FAIL", "{pool gone FAIL", "hosts of pool pair OK",
-		odd.address+`: settings FAIL instance is "another"`, "pool retired is retired", "does not use pool unused")
+		odd.Address+`: settings FAIL instance is "another"`, "pool retired is retired", "does not use pool unused")
 	wantCount(t, found, 3, ": settings")
 }
