@@ -83,6 +83,17 @@ migrate: build bin/tarn-0.2.0 ## Migrate a pool between hosts with separate disk
 	$(if $(SCENARIOS),,hack/guest-tests --long ./pkg/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
 
+.PHONY: router
+router: build ## Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts or APair, and SCENARIOS select)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
+	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
+	$(if $(filter TwoHosts,$(HOSTS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/faults/machines
+
+.PHONY: bench-router
+bench-router: build ## Measure a router with 100 simulated hosts and 100,000 volumes
+	CGO_ENABLED=0 $(GO) test -trimpath -tags long -count 1 -v -timeout 30m -run '^TestScale$$' ./test/router
+
 bin/tarn-0.2.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive 45f0f24 | tar -x -C "$$source"; \
 	CGO_ENABLED=0 $(GO) build -C "$$source" -trimpath -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn

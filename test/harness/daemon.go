@@ -32,7 +32,7 @@ const readyTimeout = 2 * time.Minute
 type Daemon struct {
 	// Dir holds the socket and state, and survives a restart.
 	Dir string
-	// Pool is the value of --pool: NAME=PARENT.
+	// Pool is the value of --pool: NAME=PARENT. It is empty for a router.
 	Pool string
 	// Args are further flags.
 	Args []string
@@ -88,9 +88,11 @@ func (d *Daemon) Start(ctx context.Context) error {
 
 // flags returns the flags shared by the daemon and the other tarn commands.
 func (d *Daemon) flags() []string {
-	return append([]string{
-		"--endpoint", d.Endpoint(), "--pool", d.Pool, "--address", Address, "--node-name", "node-1", "--node-address", Address,
-		"--state-dir", filepath.Join(d.Dir, "state"), "--run-dir", filepath.Join(d.Dir, "run")}, d.Args...)
+	flags := []string{"--endpoint", d.Endpoint(), "--state-dir", filepath.Join(d.Dir, "state"), "--run-dir", filepath.Join(d.Dir, "run")}
+	if d.Pool != "" {
+		flags = append(flags, "--pool", d.Pool, "--address", Address, "--node-name", "node-1", "--node-address", Address)
+	}
+	return append(flags, d.Args...)
 }
 
 // Command runs a tarn command with the daemon's configuration and returns its output. An

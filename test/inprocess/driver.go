@@ -47,7 +47,9 @@ type Parts struct {
 	ZFS       pool.ZFS
 	Host      pool.Host
 	Exporters map[string]export.Exporter
-	// CHAP is the pool's mode.
+	// Pools names the pools. The first has the parent storage.Parent, and each other one needs the dataset tank/NAME.
+	Pools []string
+	// CHAP is the mode of the pools.
 	CHAP chap.Mode
 	KMS  kms.Clients
 	// Operation is the timeout of the controller's calls. The default is ten seconds.
@@ -138,7 +140,7 @@ func (d *Driver) Logger() *logrus.Logger { return d.log }
 func (d *Driver) parts() Parts {
 	pool := d.Storage.ZFS()
 	p := Parts{
-		ZFS: pool, Host: pool, Exporters: d.Storage.Exporters(d.log), CHAP: chap.Derived,
+		Pools: []string{"tank"}, ZFS: pool, Host: pool, Exporters: d.Storage.Exporters(d.log), CHAP: chap.Derived,
 		Attachers:   map[string]attach.Attacher{volume.NFS: fakenode.NFSClient{Node: d.Node}, volume.ISCSI: fakenode.Initiator{Node: d.Node}},
 		Mounter:     d.Node,
 		Filesystems: d.Node,
@@ -159,12 +161,13 @@ var master = chap.Key("0123456789abcdef0123456789abcdef")
 func (d *Driver) start() {
 	d.t.Helper()
 	p := d.parts()
+	var pools []pool.Config
+	for _, name := range p.Pools {
+		pools = append(pools, pool.Config{Name: name, Parent: "tank/" + name, Addresses: []netip.Addr{netip.MustParseAddr(PortalAddress)}, CHAP: p.CHAP})
+	}
+	pools[0].Parent = storage.Parent
 	volumes, err := controller.New(controller.Config{
-		Driver: DriverName,
-		Pools: []pool.Config{{
-			Name: "tank", Parent: storage.Parent, Addresses: []netip.Addr{netip.MustParseAddr(PortalAddress)},
-			CHAP: p.CHAP,
-		}},
+		Driver: DriverName, Pools: pools,
 		MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
 		Operation: cmp.Or(p.Operation, 10*time.Second), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,

@@ -3,7 +3,9 @@ package placement
 import (
 	"context"
 	"errors"
+	"iter"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -14,58 +16,90 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
-// world simulates the API server and two pools for one name. Between the steps of a call, the other
-// router can run a whole call, a late request can arrive, and the janitor can sweep.
+// world simulates the API server and two pools for one name. Its actors take turns in a random order.
 type world struct {
 	Store
-	t      *testing.T
 	random *rand.Rand
 	// omitted names a step of the protocol that has no effect.
-	omitted           string
-	lease, pv         kube.Placement
-	versions, running int
-	late              []string
-	volumes           map[string]bool
+	omitted   string
+	lease, pv kube.Placement
+	versions  int
+	volumes   map[string]bool
+	// actors resumes each actor, and endTurn suspends the running one.
+	actors  []func() (struct{}, bool)
+	endTurn func()
 }
 
 var errLost = errors.New("the reply was lost")
 
-func (w *world) interfere() {
-	switch n := w.random.IntN(6); {
-	case n == 0 && w.running < 2:
-		w.call()
-	case n == 1 && len(w.late) > 0:
-		w.volumes[w.late[0]], w.late = true, w.late[1:]
-	case n == 2:
-		if err := (&Janitor{Store: w}).sweep(w.t.Context(), time.Now()); err != nil {
-			w.t.Fatal(err)
+func (w *world) start(actor func()) {
+	resume, _ := iter.Pull(func(yield func(struct{}) bool) { // play runs each actor to its end
+		var endTurn func()
+		endTurn = func() { yield(struct{}{}); w.endTurn = endTurn }
+		w.endTurn = endTurn
+		actor()
+	})
+	w.actors = append(w.actors, resume)
+}
+
+// play runs two routers and their janitors. Only the resulting volumes count, so it ignores the errors.
+func (w *world) play(ctx context.Context) {
+	for range 2 {
+		w.start(func() {
+			for range 4 {
+				pools := [][]string{{"a", "b"}, {"b", "a"}, nil}[w.random.IntN(3)]
+				_ = Place(ctx, w, Request{Name: "v", Candidates: pools, Refusal: errLost, Send: w.send})
+			}
+		})
+		w.start(func() {
+			for range 4 {
+				_ = (&Janitor{Store: w}).sweep(ctx, time.Now())
+			}
+		})
+	}
+	for len(w.actors) > 0 {
+		i := w.random.IntN(len(w.actors))
+		if _, isRunning := w.actors[i](); !isRunning {
+			w.actors = slices.Delete(w.actors, i, i+1)
 		}
 	}
 }
 
-func (w *world) call() {
-	w.running++
-	pools := [][]string{{"a", "b"}, {"b", "a"}, nil}[w.random.IntN(3)]
-	_ = Place(w.t.Context(), w, Request{Name: "v", Candidates: pools, Refusal: errLost, Send: w.send}) // only the volumes count
-	w.running--
+// request runs handle in a later turn. It can lose the reply, and then the request can arrive much later.
+func (w *world) request(handle func() (kube.Placement, bool)) (kube.Placement, bool, error) {
+	w.endTurn()
+	switch w.random.IntN(12) {
+	case 0:
+		handle()
+	case 1:
+		w.start(func() {
+			for range w.random.IntN(10) {
+				w.endTurn()
+			}
+			handle()
+		})
+	default:
+		p, ok := handle()
+		return p, ok, nil
+	}
+	return kube.Placement{}, false, errLost
 }
 
+// send finds a pool full half of the time. After a success, the provisioner creates the PersistentVolume.
 func (w *world) send(pool string) error {
-	w.interfere()
-	defer w.interfere()
-	n := w.random.IntN(5)
+	_, exists, err := w.request(func() (kube.Placement, bool) {
+		if w.random.IntN(2) == 0 {
+			w.volumes[pool] = true
+		}
+		return kube.Placement{}, w.volumes[pool]
+	})
 	switch {
-	case n < 2 && !w.volumes[pool]:
+	case exists:
+		w.start(func() { w.pv.Pool = pool })
+	case err == nil, w.omitted == "answer":
 		return status.Error(codes.ResourceExhausted, "full")
-	case n == 2:
-		w.late = append(w.late, pool)
-		return errLost
 	}
-	if w.volumes[pool] = true; n == 3 {
-		return errLost
-	}
-	w.pv.Pool = pool
-	return nil
+	return err
 }
 
 func (w *world) write(pool string) {
@@ -74,53 +108,55 @@ func (w *world) write(pool string) {
 }
 
 func (w *world) Create(_ context.Context, _, pool string) (kube.Placement, bool, error) {
-	defer w.interfere()
-	if w.lease.Pool != "" && w.omitted != "record" {
-		return kube.Placement{}, false, nil
-	}
-	w.write(pool)
-	return w.lease, true, nil
+	return w.request(func() (kube.Placement, bool) {
+		if w.lease.Pool != "" && w.omitted != "record" {
+			return kube.Placement{}, false
+		}
+		w.write(pool)
+		return w.lease, true
+	})
 }
 
 func (w *world) Touch(context.Context, string) (kube.Placement, bool, error) {
-	defer w.interfere()
-	if w.omitted != "touch" {
-		w.write(w.lease.Pool)
-	}
-	return w.lease, w.lease.Pool != "", nil
+	return w.request(func() (kube.Placement, bool) {
+		if w.omitted != "touch" {
+			w.write(w.lease.Pool)
+		}
+		return w.lease, w.lease.Pool != ""
+	})
 }
 
 func (w *world) Delete(_ context.Context, p kube.Placement) (bool, error) {
-	if p != w.lease && w.omitted != "precondition" {
-		return false, nil
-	}
-	w.lease = kube.Placement{}
-	return true, nil
+	_, deleted, err := w.request(func() (kube.Placement, bool) {
+		if p != w.lease && w.omitted != "precondition" {
+			return p, false
+		}
+		w.lease = kube.Placement{}
+		return p, true
+	})
+	return deleted, err
 }
 
 func (w *world) List(context.Context) ([]kube.Placement, error) {
-	return []kube.Placement{w.lease}, nil
+	p, _, err := w.request(func() (kube.Placement, bool) { return w.lease, true })
+	return []kube.Placement{p}, err
 }
 
 // Provisioned always answers the janitor, whose Leases have no name here.
 func (w *world) Provisioned(_ context.Context, name string) (kube.Placement, bool, error) {
-	return w.pv, w.pv.Pool != "" && (name == "" || w.omitted != "lookup"), nil
+	return w.request(func() (kube.Placement, bool) { return w.pv, w.pv.Pool != "" && (name == "" || w.omitted != "lookup") })
 }
 
 func TestOneNameGivesOneVolumeOnlyWithEveryStep(t *testing.T) {
-	for _, omitted := range []string{"", "record", "touch", "precondition", "lookup"} {
-		var doubled []uint64
-		for seed := range uint64(5000) {
-			w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), omitted: omitted, volumes: map[string]bool{}}
-			for range 6 {
-				w.call()
-			}
-			if len(w.volumes) > 1 {
-				doubled = append(doubled, seed)
-			}
+	for _, omitted := range []string{"", "record", "touch", "precondition", "lookup", "answer"} {
+		seed, isDoubled := uint64(0), false
+		for ; seed < 10000 && !isDoubled; seed++ {
+			w := &world{random: rand.New(rand.NewPCG(seed, 0)), omitted: omitted, volumes: map[string]bool{}}
+			w.play(t.Context())
+			isDoubled = len(w.volumes) > 1
 		}
-		if (len(doubled) == 0) != (omitted == "") {
-			t.Errorf("without the step %q, these seeds give two volumes: %v", omitted, doubled)
+		if isDoubled != (omitted != "") {
+			t.Errorf("without the step %q, after %d seeds, a name has two volumes: %v", omitted, seed, isDoubled)
 		}
 	}
 }

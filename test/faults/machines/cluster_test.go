@@ -211,12 +211,11 @@ printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]'
 	c.onEach("sync", c.first, c.second)
 }
 
-// connectNode gives the node its keys, and starts Tarn and the workload there.
-func (c *cluster) connectNode() {
+// equipNode gives the node its keys, and starts the workload there.
+func (c *cluster) equipNode() {
 	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync")
 	c.node.sh("echo GenerateName=yes >/etc/iscsi/initiatorname.iscsi; systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
 	c.startWorkload()
-	c.startNode(followingNode)
 }
 
 // scenario is a subtest that leaves the cluster ready for the next one.
@@ -230,7 +229,8 @@ func (c *cluster) play(install func(), scenarios []scenario) {
 	c.playScenarios(func() {
 		install()
 		c.setUp()
-		c.connectNode()
+		c.equipNode()
+		c.startNode(followingNode)
 		c.useVolumes()
 	}, scenarios)
 }

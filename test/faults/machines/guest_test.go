@@ -40,6 +40,8 @@ type guest struct {
 	root  string
 	name  string
 	flags []string
+	// router, if set, is the machine whose router gets the controller calls for this host.
+	router *guest
 	// background are commands that run until the guest ends.
 	background []*exec.Cmd
 }
@@ -155,6 +157,15 @@ func (g *guest) callAt(endpoint, method, request string) string {
 
 // tryCall makes a CSI call with a deadline.
 func (g *guest) tryCall(endpoint string, timeout time.Duration, method, request string) (string, error) {
+	if g.router != nil && strings.Contains(method, ".Controller/") {
+		// Retry as a sidecar does. The router learns of a move a moment after the host.
+		for end := time.Now().Add(timeout); ; {
+			answer, err := g.router.tryCall(routerEndpoint, timeout, method, request)
+			if err == nil || !strings.Contains(err.Error(), "Unavailable") || time.Now().After(end) {
+				return answer, err
+			}
+		}
+	}
 	flags := "--timeout " + timeout.String()
 	if endpoint != "" {
 		flags += " --endpoint " + endpoint

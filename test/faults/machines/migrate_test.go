@@ -27,6 +27,8 @@ type copies struct {
 	cluster
 	// canEncrypt is false if the guests' OpenZFS must not send encrypted volumes.
 	canEncrypt bool
+	// isRouted makes the hosts accept routers, and gives the second host a pool of its own.
+	isRouted bool
 }
 
 // TestMigrate copies a pool between two hosts while a node writes. TARN_MOVES is the number of migrations there and back.
@@ -65,17 +67,24 @@ func (c *copies) zpoolOf(g *guest) string {
 	return map[*guest]string{c.first: "tank", c.second: "vault"}[g]
 }
 
-func (c *copies) addressOf(g *guest) string {
+func (c *cluster) addressOf(g *guest) string {
 	return map[*guest]string{c.first: storageAddress, c.second: secondAddress}[g]
 }
 
 // configure writes the configuration of a host, with some lines added.
 func (c *copies) configure(g *guest, lines ...string) {
+	if c.isRouted {
+		lines = append(lines, "router: {port: 9802}")
+	}
+	if c.isRouted && g == c.second {
+		lines = slices.Insert(lines, 0, "- {name: second, parent: vault/second, addresses: ["+secondAddress+"]}")
+	}
 	text := fmt.Sprintf(`mode: controller
 httpAddress: "9805"
 kms: [{name: local, endpoint: "unix:///run/tarn/kms.sock"}]
 directory: {address: "9806", servers: [%s, %s], certDir: /mnt/setup/certs/host}
-pools: [{name: tank, parent: %s/csi, addresses: [%s]}]
+pools:
+- {name: tank, parent: %s/csi, addresses: [%s]}
 %s`, storageAddress, secondAddress, c.zpoolOf(g), c.addressOf(g), strings.Join(lines, "\n"))
 	g.sh("mkdir -p /etc/tarn; echo " + quote(text) + " >/etc/tarn/tarn.yaml")
 }
@@ -99,32 +108,46 @@ func (c *copies) bootAgain(g *guest) {
 	c.startServers(g, "zpool import -f "+c.zpoolOf(g))
 }
 
-// setUp lets the released version create and stage the volumes, and then upgrades all machines.
-func (c *copies) setUp() {
+// prepareHosts boots all machines, and brings both hosts up to the start of Tarn.
+func (c *copies) prepareHosts() {
 	c.bootAll(c.guests()...)
 	c.first.sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; bin/tarn kms rotate --key-file " + kmsKeyFile +
 		"; cp -p /var/lib/tarn/{master.key,kms.keys} /mnt/setup; sync")
 	c.startServers(c.first, "zpool create tank vda; zfs create tank/csi")
 	c.startServers(c.second, "zpool create -o ashift=12 vault vda")
 	c.canEncrypt = !strings.HasPrefix(c.first.sh("cat /sys/module/zfs/version"), "2.1.")
-	c.configure(c.first)
-	startProgram(c.first, releasedTarn)
-	startDaemon(c.second)
-	c.prepareNode()
+}
+
+func (c *copies) startMultipath() {
 	c.node.sh(`printf 'defaults {\n find_multipaths greedy\n}\nblacklist {\n devnode "^vd"\n}\noverrides {\n no_path_retry queue\n}\n' >/etc/multipath.conf; hack/vm/services start multipath`)
-	startProgram(c.node, releasedTarn, strings.Fields(followingNode)...)
-	waitReady(c.t, c.first, "")
+}
+
+// useCopiedVolumes starts a writer on each kind of volume that the hosts can copy.
+func (c *copies) useCopiedVolumes() {
 	if c.canEncrypt {
 		c.useVolumes()
 	} else {
 		c.createVolumes()
 	}
+}
+
+// setUp lets the released version create and stage the volumes, and then upgrades all machines.
+func (c *copies) setUp() {
+	c.prepareHosts()
+	c.configure(c.first)
+	startProgram(c.first, releasedTarn)
+	startDaemon(c.second)
+	c.prepareNode()
+	c.startMultipath()
+	startProgram(c.node, releasedTarn, strings.Fields(followingNode)...)
+	waitReady(c.t, c.first, "")
+	c.useCopiedVolumes()
 	c.restart(c.first, c.lines("set-up", 0)...)
 	c.restartNode(followingNode)
 	waitReady(c.t, c.first, "")
 }
 
-func (c *copies) restartNode(flags string) {
+func (c *cluster) restartNode(flags string) {
 	stopDaemon(c.node, "TERM")
 	c.startNode(flags)
 }

@@ -48,7 +48,7 @@ func (c *copies) promotion() {
 	c.follow(c.second, "promote-the-standby", 0)
 	c.storage, c.standby = c.second, c.first
 
-	c.startNode(followingNode)
+	c.startNode(c.nodeFlags())
 	for _, v := range c.volumes {
 		if status := c.eventually(c.node, "grep . /run/"+v.name+".status"); status == "0" {
 			c.t.Fatalf("the old mount of %s has accepted a write", v.name)
@@ -62,7 +62,7 @@ func (c *copies) promotion() {
 	c.first.sh(cutReplication)
 	startDaemon(c.first)
 	waitReady(c.t, c.first, "")
-	c.restartNode(followingNode)
+	c.restartNode(c.nodeFlags())
 	for _, v := range c.volumes {
 		c.detach(v)
 		c.attach(v)

@@ -5,6 +5,7 @@ package v1
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/onsi/ginkgo/v2"
 	"github.com/onsi/ginkgo/v2/types"
 	"github.com/onsi/gomega"
+
 )
 
 // Kind is a volume configuration to test.
@@ -38,6 +40,13 @@ type Kind struct {
 	// Skips maps name fragments of the specs that must be skipped to the reasons. Both
 	// unexpected and missing skips fail the test.
 	Skips map[string]string
+	// Omits is like Skips, for specs that the suite would run.
+	Omits map[string]string
+}
+
+// AcrossHosts are the specs that fail if a selector puts their volumes on different hosts.
+var AcrossHosts = map[string]string{
+	"snapshot with already existing name and different source volume ID": "a snapshot's name is unique only on its host",
 }
 
 // NeverRun are the specs that no driver of this kind can run.
@@ -74,6 +83,11 @@ func Run(t *testing.T, kinds ...Kind) {
 				if !strings.Contains(ginkgo.CurrentSpecReport().FullText(), k.Only) {
 					ginkgo.Skip(k.Why)
 				}
+				for part, why := range k.Omits {
+					if strings.Contains(ginkgo.CurrentSpecReport().FullText(), part) {
+						ginkgo.Skip(why)
+					}
+				}
 			})
 			sc := sanity.GinkgoTest(&config)
 			t.Cleanup(sc.Finalize)
@@ -101,14 +115,16 @@ func Run(t *testing.T, kinds ...Kind) {
 // unexpected returns the differences between the actual and expected skips.
 func (k Kind) unexpected(specs types.SpecReports) []string {
 	var faults []string
-	used := map[string]bool{}
+	used, expected := map[string]bool{}, map[string]string{}
+	maps.Copy(expected, k.Skips)
+	maps.Copy(expected, k.Omits)
 	for _, spec := range specs {
 		name, mine := strings.CutPrefix(spec.FullText(), k.Name+": ")
 		if !mine || !spec.State.Is(types.SpecStateSkipped|types.SpecStatePending) {
 			continue
 		}
 		known := !strings.Contains(name, k.Only)
-		for part := range k.Skips {
+		for part := range expected {
 			if strings.Contains(name, part) {
 				used[part], known = true, true
 			}
@@ -117,7 +133,7 @@ func (k Kind) unexpected(specs types.SpecReports) []string {
 			faults = append(faults, fmt.Sprintf("%s: left out: %s: %s", k.Name, name, spec.Failure.Message))
 		}
 	}
-	for part, why := range k.Skips {
+	for part, why := range expected {
 		if !used[part] && k.Only == "" {
 			faults = append(faults, fmt.Sprintf("%s: %q (%s) is not left out any more: take it off the list", k.Name, part, why))
 		}

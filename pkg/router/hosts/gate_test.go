@@ -1,0 +1,53 @@
+package hosts
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestABurstWaitsForAHostThatMakesProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds, callTime = 5, patience - time.Second
+		g, began := newGate(), time.Now()
+		var calls sync.WaitGroup
+		for range rounds * maxCalls {
+			calls.Go(func() {
+				if !g.enter(t.Context()) {
+					t.Error("a call was refused")
+					return
+				}
+				time.Sleep(callTime)
+				g.leave(true)
+			})
+		}
+		if calls.Wait(); time.Since(began) != rounds*callTime {
+			t.Errorf("the calls took %s, want %d rounds", time.Since(began), rounds)
+		}
+	})
+}
+
+func TestAHungHostHoldsOnlyItsRunningCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate()
+		refusesAfter := func(want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if g.enter(t.Context()) || time.Since(began) != want || !g.isStalled() {
+				t.Errorf("the call has waited %s, want a refusal after %s", time.Since(began), want)
+			}
+		}
+		for range maxCalls {
+			g.enter(t.Context())
+		}
+		refusesAfter(patience)
+		refusesAfter(0)
+		g.leave(false) // a timeout is not progress
+		g.enter(t.Context())
+		refusesAfter(0)
+		g.leave(true)
+		g.enter(t.Context())
+		refusesAfter(patience)
+	})
+}
