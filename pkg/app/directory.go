@@ -79,16 +79,11 @@ func (d *hostDirectory) run(ctx context.Context) error {
 	defer feed.Wait()
 	feed.Go(func() {
 		var once op.LogOnce
-		wasStandby := true
 		op.Every(ctx, reportInterval, func() bool {
 			if err := d.publish(ctx); once.IsNewError("publish", err) {
 				d.log.WithError(err).Error("cannot update the directory")
 			}
-			standby := d.volumes.Mover().Standby()
-			if standby && !wasStandby {
-				d.sidecars.dismiss()
-			}
-			wasStandby = standby
+			d.sidecars.update(d.volumes.Ready() == nil, d.volumes.Mover().Standby())
 			return true
 		})
 	})

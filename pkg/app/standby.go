@@ -13,6 +13,8 @@ import (
 type dismissingListener struct {
 	net.Listener
 	open sync.Map // the keys are of type *trackedConn
+	// wasReady is true if a sidecar can have started its work.
+	wasReady bool
 }
 
 type trackedConn struct {
@@ -35,8 +37,13 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// dismiss closes all open connections. The listener continues to accept new ones.
-func (l *dismissingListener) dismiss() {
+// update closes all open connections when a host that was ready has become a standby. The listener
+// continues to accept new ones.
+func (l *dismissingListener) update(isReady, isStandby bool) {
+	if l.wasReady = l.wasReady || isReady; !l.wasReady || !isStandby {
+		return
+	}
+	l.wasReady = false
 	for c := range l.open.Range {
 		_ = c.(*trackedConn).Close() // the only error is that the connection is already closed
 	}
