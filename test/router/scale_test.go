@@ -151,20 +151,16 @@ func (f *fleet) measureHungHost() {
 		_, err := f.router.CreateVolume(ctx, request(fmt.Sprint("claim-", begun.Add(1)), "pool="+h.pool.Name))
 		return err
 	}
-	bursts := func() float64 {
-		var times []float64
+	bursts := func() {
 		for range 5 {
 			var burst errgroup.Group
-			times = append(times, seconds(func() {
-				for i := range burstSize {
-					burst.Go(func() error { return claim(f.hosts[1+i%(hostCount-1)]) })
-				}
-				must(f.t, burst.Wait())
-			}))
+			for i := range burstSize {
+				burst.Go(func() error { return claim(f.hosts[1+i%(hostCount-1)]) })
+			}
+			must(f.t, burst.Wait())
 		}
-		return median(times)
 	}
-	usual := bursts()
+	usual := seconds(bursts)
 	f.hosts[0].hangs.Store(true)
 	begun.Store(0)
 	for range pending {
@@ -177,7 +173,7 @@ func (f *fleet) measureHungHost() {
 		})
 	}
 	eventually(f.t, "the claims are pending", func() bool { return begun.Load() >= pending })
-	f.report("claims when a host begins to hang, relative to before", bursts()/usual, 1.5)
+	f.report("claims when a host begins to hang, relative to before", seconds(bursts)/usual, 1.5)
 	eventually(f.t, "the claims are retried", func() bool { return refused.Load() >= pending })
-	f.report("claims while the host hangs, relative to before", bursts()/usual, 1.5)
+	f.report("claims while the host hangs, relative to before", seconds(bursts)/usual, 1.5)
 }

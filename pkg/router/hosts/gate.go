@@ -16,6 +16,8 @@ const (
 // gate keeps a hung host from occupying all workers of a sidecar. Calls beyond maxCalls wait while the
 // host makes progress, and are refused at once when it does not.
 type gate struct {
+	method  string
+	queue   *queue
 	running chan struct{}
 
 	mu sync.Mutex
@@ -23,7 +25,9 @@ type gate struct {
 	silentSince time.Time
 }
 
-func newGate() *gate { return &gate{running: make(chan struct{}, maxCalls)} }
+func newGate(method string, q *queue) *gate {
+	return &gate{method: method, queue: q, running: make(chan struct{}, maxCalls)}
+}
 
 // enter reports whether a call may run. If so, the caller must call leave.
 func (g *gate) enter(ctx context.Context) bool {
@@ -33,6 +37,8 @@ func (g *gate) enter(ctx context.Context) bool {
 		return true
 	default:
 	}
+	ctx, remove := g.queue.join(ctx, g)
+	defer remove()
 	for left := g.patienceLeft(); left > 0 && ctx.Err() == nil; left = g.patienceLeft() {
 		select {
 		case g.running <- struct{}{}:
@@ -51,6 +57,7 @@ func (g *gate) leave(isAnswered bool) {
 		g.silentSince = time.Time{}
 		g.mu.Unlock()
 		g.expectAnswer()
+		g.queue.countAnswer(g)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func TestABurstWaitsForAHostThatMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rounds, callTime = 5, patience - time.Second
-		g, began := newGate(), time.Now()
+		g, began := newGate("create", &queue{}), time.Now()
 		var calls sync.WaitGroup
 		for range rounds * maxCalls {
 			calls.Go(func() {
@@ -30,7 +30,7 @@ func TestABurstWaitsForAHostThatMakesProgress(t *testing.T) {
 
 func TestAHungHostHoldsOnlyItsRunningCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate()
+		g := newGate("create", &queue{})
 		refusesAfter := func(want time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -49,5 +49,31 @@ func TestAHungHostHoldsOnlyItsRunningCalls(t *testing.T) {
 		g.leave(true)
 		g.enter(t.Context())
 		refusesAfter(patience)
+	})
+}
+
+func TestWaitingCallsGiveWayToHostsThatAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q queue
+		slow, other := newGate("create", &q), newGate("create", &q)
+		answers := func(g *gate, calls, wantWaiting int) {
+			t.Helper()
+			synctest.Wait()
+			for range calls {
+				g.enter(t.Context())
+				g.leave(true)
+			}
+			if synctest.Wait(); len(q.waiting) != wantWaiting {
+				t.Errorf("%d calls wait, want %d", len(q.waiting), wantWaiting)
+			}
+		}
+		for range maxCalls + 3 {
+			go slow.enter(t.Context())
+		}
+		answers(newGate("publish", &q), 100, 3)
+		answers(other, maxOvertakes, 3)
+		slow.leave(true)
+		answers(other, maxOvertakes, 2)
+		answers(other, 1, 0)
 	})
 }

@@ -37,10 +37,11 @@ type channel struct {
 	conn *grpc.ClientConn
 	// gates maps each method to its *gate, so that slow creations do not delay a publication.
 	gates sync.Map
+	queue *queue
 }
 
 // after returns the state of the host after an answer of its directory.
-func (h *Host) after(a directory.Answer, cfg Config) *Host {
+func (h *Host) after(a directory.Answer, cfg Config, q *queue) *Host {
 	next := &Host{Server: h.Server, Name: h.Name, Reports: a.Reports}
 	if len(a.Reports) == 0 {
 		next.Err = cmp.Or(a.Err, fmt.Errorf("the host at %s has not opened its pools: run `tarn check` there", h.Server))
@@ -56,12 +57,12 @@ func (h *Host) after(a directory.Answer, cfg Config) *Host {
 	case h.channel != nil && h.channel.port == r.RouterPort:
 		next.channel = h.channel
 	default:
-		next.channel, next.Err = connect(h.Server, r.RouterPort, cfg)
+		next.channel, next.Err = connect(h.Server, r.RouterPort, cfg, q)
 	}
 	return next
 }
 
-func connect(server string, port uint16, cfg Config) (*channel, error) {
+func connect(server string, port uint16, cfg Config, q *queue) (*channel, error) {
 	host, _, err := net.SplitHostPort(server)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func connect(server string, port uint16, cfg Config) (*channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &channel{port: port, conn: conn}, nil
+	return &channel{port: port, conn: conn, queue: q}, nil
 }
 
 func (h *Host) disconnect(log logrus.FieldLogger) {
@@ -85,7 +86,7 @@ func (h *Host) disconnect(log logrus.FieldLogger) {
 func (c *channel) gateOf(method string) *gate {
 	g, ok := c.gates.Load(method)
 	if !ok {
-		g, _ = c.gates.LoadOrStore(method, newGate())
+		g, _ = c.gates.LoadOrStore(method, newGate(method, c.queue))
 	}
 	return g.(*gate)
 }

@@ -36,6 +36,7 @@ type Config struct {
 type Set struct {
 	cfg     Config
 	started chan struct{}
+	queue   queue
 
 	mu sync.Mutex
 	// hosts and pools are replaced as a whole, so that callers can keep them.
@@ -82,7 +83,7 @@ func (s *Set) update(answers []directory.Answer) {
 	defer s.mu.Unlock()
 	s.hosts = slices.Clone(s.hosts)
 	for i, old := range s.hosts {
-		s.hosts[i] = old.after(answers[i], s.cfg)
+		s.hosts[i] = old.after(answers[i], s.cfg, &s.queue)
 		if s.hosts[i].channel != old.channel {
 			// This ends the calls to a dead host. It can take seconds, and must not delay other hosts.
 			go old.disconnect(s.cfg.Log)
