@@ -168,6 +168,15 @@ join-keeps-a-key-that-is-in-use() {
 
 provisioner-lease() { kubectl -n tarn get lease io-github-tarn-csi -o jsonpath='{.spec.holderIdentity}'; }
 
+# exporters prints the routers that export the metrics of the second host.
+exporters() {
+  for pod in $(router-pods); do
+    address=$(kubectl -n tarn get pod "$pod" -o jsonpath='{.status.podIP}:{.spec.containers[0].ports[?(@.name=="metrics")].containerPort}')
+    if prints 'tarn_pool_usable.pool="vault"' ssh storage-1 busybox wget -T 10 -qO- "http://$address/metrics"; then echo "$pod"; fi
+  done
+}
+only-the-leader-exports-the-hosts() { eventually prints "^$(provisioner-lease)$" exporters; }
+
 # The router and its provisioner get SIGKILL, so neither can finish a call or release the lease.
 the-leader-is-killed-during-50-creations() {
   leader=$(provisioner-lease)

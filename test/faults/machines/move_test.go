@@ -147,7 +147,7 @@ func (m *moveTest) lockSurvived() bool {
 	m.t.Helper()
 	// Since Linux 6.6, the server can delegate a file to its only writer, which then handles its locks locally.
 	// Opening the file recalls that delegation (RFC 8881, section 10.4.4).
-	held := strings.Contains(m.storage.sh(": </tank/csi/nfs/lock; cat /proc/locks"), " 0 4095")
+	held := strings.Contains(m.storage.sh(": <$(zfs get -H -o value mountpoint tank/csi/nfs)/lock; cat /proc/locks"), " 0 4095")
 	if result := m.ask("unlock", lockFile); held && result != "ok" || !held && !strings.Contains(result, "input/output error") {
 		m.t.Fatalf("the server has the lock: %v; the write under the lock gives: %s", held, result)
 	}
