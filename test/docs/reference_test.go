@@ -64,7 +64,7 @@ func wantTable(t *testing.T, page string, keys []string) {
 }
 
 func TestParametersAreListed(t *testing.T) {
-	wantTable(t, "docs/storage-classes.md", class.KnownParameters())
+	wantTable(t, "docs/storage-classes.md", append(class.KnownParameters(), class.ParamSelector))
 }
 
 func TestEphemeralAttributesAreListed(t *testing.T) {
