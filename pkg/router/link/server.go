@@ -3,6 +3,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,7 +25,7 @@ const (
 	// pingInterval is how long a connection can be silent before a ping, and how long the ping can take.
 	pingInterval = 20 * time.Second
 	maxStreams   = 512
-	// answeredKey is a trailer that marks a status as the host's own.
+	// answeredKey is a trailer that marks an error as the host's own.
 	answeredKey = "tarn-answered"
 )
 
@@ -60,10 +61,12 @@ func (s *Server) Serve(listener net.Listener) error {
 	return nil
 }
 
-// markAnswer sets answeredKey, and converts a panic to an error.
+// markAnswer converts a panic to an error, and marks each error. It must not mark a success, because
+// gRPC can still fail to deliver the response.
 func markAnswer(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	if err := grpc.SetTrailer(ctx, metadata.Pairs(answeredKey, "true")); err != nil {
-		return nil, err
+	response, err := recovery.UnaryServerInterceptor()(ctx, request, info, handler)
+	if err != nil {
+		return nil, cmp.Or(grpc.SetTrailer(ctx, metadata.Pairs(answeredKey, "true")), err)
 	}
-	return recovery.UnaryServerInterceptor()(ctx, request, info, handler)
+	return response, nil
 }
