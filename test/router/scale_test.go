@@ -30,7 +30,7 @@ const (
 	// apiTime is the simulated time of each request to the API server.
 	apiTime = 5 * time.Millisecond
 	// These are the chart's settings of the sidecars.
-	workers, pageSize, sidecarTimeout = 64, 500, 150 * time.Second
+	workers, sidecarTimeout = 64, 150 * time.Second
 )
 
 type fleet struct {
@@ -44,7 +44,7 @@ type fleet struct {
 func TestScale(t *testing.T) {
 	f := startFleet(t)
 	f.measureCalls()
-	f.measureList(pageSize)
+	f.measureList(500)
 	f.measureList(0)
 	f.measureHungHost()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", f.daemon.PID()))

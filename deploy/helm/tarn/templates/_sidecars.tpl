@@ -20,7 +20,8 @@ tarn-{{ ternary "router" "controller" .Values.router.enabled }}{{ .Values.nameSu
 {{- if $routed }}
   {{- /* With zones, --strict-topology keeps a volume in the zone of its pod's node. Without zones it has no effect. */}}
   {{- $provision = concat $provision (list "--leader-election" "--strict-topology") }}
-  {{- $attach = concat $attach (list "--leader-election" $workers) }}
+  {{- /* Without --max-entries, the router lists several pools at once. */}}
+  {{- $attach = concat $often (list "--leader-election" $workers) }}
   {{- $resize = concat $resize (list "--leader-election" "--workers=64") }}
   {{- $snapshot = concat $snapshot (list "--leader-election" $workers) }}
   {{- $probe = printf "%s:%v" (ternary "127.0.0.1" "" .Values.router.hostNetwork) .Values.ports.routerProbe }}

@@ -112,7 +112,6 @@ spec:
         - --csi-address=/csi/csi.sock
         - --timeout=150s
         - --retry-interval-max=1m
-        - --max-entries=500
         - --leader-election
         - --worker-threads=64
         securityContext: *unprivileged
