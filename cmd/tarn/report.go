@@ -98,7 +98,7 @@ func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, er
 		entered := cfg
 		entered.HostRoot = ""
 		parts = append(parts, bugreport.JSON("volumes.json", func(ctx context.Context) ([]report.Entry, error) {
-			inventory, err := app.OpenInventory(ctx, entered, quiet.Logger())
+			inventory, err := app.OpenInventory(ctx, entered, quiet.Logger(), io.Discard)
 			if err != nil {
 				return nil, err
 			}

@@ -53,7 +53,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		if err != nil {
 			return err
 		}
-		rates, err := app.OpenRates(c.Context(), cfg, quiet.Logger())
+		rates, err := app.OpenRates(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
 		if err != nil {
 			return err
 		}

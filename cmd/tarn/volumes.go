@@ -62,7 +62,7 @@ are reported on stderr and set the exit status to 1.`,
 		if *asPV {
 			return printPersistentVolumes(c, cfg, classes)
 		}
-		inventory, err := app.OpenInventory(c.Context(), cfg, quiet.Logger())
+		inventory, err := app.OpenInventory(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
 		if err != nil {
 			return err
 		}

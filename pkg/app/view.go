@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -13,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/router/link"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 )
@@ -87,11 +90,26 @@ func CheckRouter(ctx context.Context, c config.Config, log logrus.FieldLogger) [
 	return append(own, checker.Router(ctx, set)...)
 }
 
+// openAndWarn is like OpenHosts, and names each host that does not answer. A command reports only
+// the missing pools as errors, which would hide a standby.
+func openAndWarn(ctx context.Context, c config.Config, log logrus.FieldLogger, warnings io.Writer) (*hosts.Set, error) {
+	set, err := OpenHosts(ctx, c, log)
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range set.Hosts() {
+		if h.Err != nil && err == nil {
+			_, err = fmt.Fprintf(warnings, "warning: the host at %s does not answer: run `tarn check`\n", h.Server)
+		}
+	}
+	return set, err
+}
+
 // OpenInventory returns a function that lists the volumes of this storage host, or of all hosts of a
 // router. On a host, it chroots like OpenPassive.
-func OpenInventory(ctx context.Context, c config.Config, log logrus.FieldLogger) (func(context.Context) ([]report.Entry, error), error) {
+func OpenInventory(ctx context.Context, c config.Config, log logrus.FieldLogger, warnings io.Writer) (func(context.Context) ([]report.Entry, error), error) {
 	if c.Mode == config.Router {
-		set, err := OpenHosts(ctx, c, log) // the connections last until the command exits
+		set, err := openAndWarn(ctx, c, log, warnings) // the connections last until the command exits
 		return view.NewReader(set).Inventory, err
 	}
 	volumes, err := OpenPassive(c, log)
@@ -102,12 +120,12 @@ func OpenInventory(ctx context.Context, c config.Config, log logrus.FieldLogger)
 }
 
 // OpenRates is like OpenInventory for the I/O of the volumes. The function works until ctx ends.
-func OpenRates(ctx context.Context, c config.Config, log logrus.FieldLogger) (func(context.Context, time.Duration) (report.Usage, error), error) {
+func OpenRates(ctx context.Context, c config.Config, log logrus.FieldLogger, warnings io.Writer) (func(context.Context, time.Duration) (report.Usage, error), error) {
 	if c.Mode != config.Router {
 		source, err := OpenMeter(ctx, c, log)
 		return source.Rates, err
 	}
-	set, err := OpenHosts(ctx, c, log)
+	set, err := openAndWarn(ctx, c, log, warnings)
 	if err != nil {
 		return nil, err
 	}

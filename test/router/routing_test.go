@@ -1,14 +1,21 @@
 package router
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
+	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 func TestADeadHostAffectsOnlyItsPoolsAndCompleteLists(t *testing.T) {
@@ -121,5 +128,30 @@ func TestAGroupSnapshotCoversOnePool(t *testing.T) {
 		wantError(t, err, want, "")
 		_, err = groups.DeleteVolumeGroupSnapshot(t.Context(), &csi.DeleteVolumeGroupSnapshotRequest{GroupSnapshotId: get.GetGroupSnapshotId(), SnapshotIds: get.GetSnapshotIds()})
 		must(t, err)
+	}
+}
+
+// gRPC refuses a large response with RESOURCE_EXHAUSTED, which would look like a full pool.
+func TestAFailureOfTheConnectionIsNeverFinal(t *testing.T) {
+	s, a, _ := twoHosts(t)
+	conn, err := link.Dial(a.CallAddress, s.Certificate(certs.RouterDir).Client(a.CallAddress))
+	must(t, err)
+	defer conn.Close()
+	_, err = csi.NewControllerClient(conn).CreateVolume(t.Context(), request("v", ""), grpc.MaxCallRecvMsgSize(1))
+	if !errors.Is(err, fault.Unavailable) || !a.has("v") {
+		t.Errorf("got %v, want UNAVAILABLE for a volume that exists", err)
+	}
+}
+
+func TestCommandsNameAStandbyThatDoesNotAnswer(t *testing.T) {
+	s, _, _ := twoHosts(t)
+	standby := s.add("standby", "a")
+	standby.Stop()
+	var warnings strings.Builder
+	_, volumesErr := app.OpenInventory(t.Context(), s.Config, quiet.Logger(), &warnings)
+	_, topErr := app.OpenRates(t.Context(), s.Config, quiet.Logger(), &warnings)
+	must(t, errors.Join(volumesErr, topErr))
+	if got := warnings.String(); strings.Count(got, standby.Address) != 2 || strings.Count(got, "\n") != 2 {
+		t.Errorf("the two commands print:\n%s", got)
 	}
 }

@@ -130,6 +130,8 @@ func (c *copies) sanity() {
 	if err := suites.Run(); err != nil {
 		c.t.Fatal(err)
 	}
+	// The suites remove some disks while udev still probes them. Later scenarios must not count those read errors.
+	c.node.sh("dmesg --clear")
 	c.onEach("! zfs list -H -o name -t all | grep -E '/(csi|second)/[^.]' >&2", c.first, c.second)
 }
 
