@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -65,7 +66,7 @@ func (c *creation) inNamedPool(ctx context.Context) error {
 			return fault.Pending(err)
 		}
 	}
-	return c.send(ctx, p.Name)
+	return c.send(ctx, p)
 }
 
 // checkSource returns an error unless the content source, if any, is on the host of a located pool.
@@ -91,7 +92,17 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	names, refusal := c.choices()
 	return placement.Place(ctx, c.router.placements, placement.Request{
 		Name: c.request.GetName(), Candidates: names, Refusal: refusal,
-		Send: func(pool string) error { return c.send(ctx, pool) },
+		Send: func(pool string) (bool, error) {
+			p, err := c.router.hosts.Locate(pool)
+			if errors.Is(err, fault.NotFound) {
+				err = fault.New(fault.Precondition, "an earlier request went to pool %q, which is retired: recreate the claim", pool)
+			}
+			if err != nil {
+				return false, err
+			}
+			err = c.send(ctx, p)
+			return !errors.Is(err, hosts.ErrNotSent), err
+		},
 	})
 }
 
@@ -117,7 +128,13 @@ func (c *creation) nearSource(pools []hosts.Pool) ([]hosts.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if pools = slices.DeleteFunc(pools, func(p hosts.Pool) bool { return p.Err != nil || !p.Host.Is(source.Host) }); len(pools) == 0 {
+	isFar := func(p hosts.Pool) bool {
+		if p.Err != nil {
+			return !slices.Contains(p.Hosts, source.Host.Server)
+		}
+		return !p.Host.Is(source.Host)
+	}
+	if pools = slices.DeleteFunc(pools, isFar); len(pools) == 0 {
 		return nil, otherHostError(source)
 	}
 	// A linked clone needs the source's pool. If the selector excludes that pool, the host explains this.
@@ -127,13 +144,9 @@ func (c *creation) nearSource(pools []hosts.Pool) ([]hosts.Pool, error) {
 	return pools, nil
 }
 
-func (c *creation) send(ctx context.Context, pool string) error {
-	p, err := c.router.hosts.Locate(pool)
-	if err != nil {
-		return err
-	}
+func (c *creation) send(ctx context.Context, p hosts.Pool) (err error) {
 	request := proto.CloneOf(c.request)
-	request.Parameters = c.parametersFor(pool)
+	request.Parameters = c.parametersFor(p.Name)
 	c.response, err = csi.NewControllerClient(p.Host).CreateVolume(ctx, request)
 	if v := c.response.GetVolume(); v != nil && p.Zone != "" {
 		v.AccessibleTopology = []*csi.Topology{{Segments: map[string]string{volume.ZoneKey: p.Zone}}}

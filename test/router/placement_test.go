@@ -83,8 +83,8 @@ func TestAPersistentVolumeReplacesItsLease(t *testing.T) {
 	r := s.startRouter()
 	r.creates(request("v", "pool=b"), "b")
 	s.cluster.Put(fakekube.Volumes, "v", map[string]any{"csi": pairs("volumeHandle=b/v driver=" + inprocess.DriverName)})
-	if r.creates(request("v", "poolSelector=name=a"), "b"); a.has("v") {
-		t.Error("the name has two volumes")
+	if r.creates(request("v", "poolSelector=name=a"), "b"); a.has("v") || s.cluster.Count(fakekube.Leases) > 0 {
+		t.Error("the name has two volumes, or a Lease for the wrong pool")
 	}
 }
 
@@ -170,12 +170,13 @@ func TestClonesStayOnTheHostOfTheirSource(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.add("host-a", "a")
-	s.add("host-b", "b", "c")
+	near := s.add("host-b", "b", "c")
 	s.Pool("a").Labels, s.Pool("c").Labels = pairs("far=yes slow=yes"), pairs("slow=yes")
 	r := s.startRouter()
 	r.creates(request("origin", "pool=b"), "b")
 	_, err := r.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "s", SourceVolumeId: "b/origin"})
 	must(t, err)
+	var late *csi.CreateVolumeRequest
 	for i, source := range []*csi.VolumeContentSource{
 		{Type: &csi.VolumeContentSource_Volume{Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: "b/origin"}}},
 		{Type: &csi.VolumeContentSource_Snapshot{Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: "b/origin@s"}}},
@@ -192,7 +193,12 @@ func TestClonesStayOnTheHostOfTheirSource(t *testing.T) {
 		for _, parameters := range []string{"pool=a", "poolSelector=far", "pool=a cloneMode=full"} {
 			r.refuses(clone("far", parameters), codes.InvalidArgument, "must stay on host host-b")
 		}
+		late = clone("late", "poolSelector=slow cloneMode=full")
 	}
+	near.Reports = near.Reports[:2] // only b
+	near.Announce(directory.Online)
+	r.awaitAnswer("c/v", "does not report it")
+	r.refuses(late, codes.ResourceExhausted, "does not report it")
 }
 
 func TestAVolumeGoesToAHostThatCanServeIt(t *testing.T) {

@@ -40,10 +40,13 @@ func TestADeadHostAffectsOnlyItsPoolsAndCompleteLists(t *testing.T) {
 
 func TestOnlyARetiredPoolCountsAsGone(t *testing.T) {
 	s, _, b := twoHosts(t)
-	s.startRouter().creates(request("v", "pool=b"), "b")
+	s.startRouter().creates(request("v", "poolSelector=name=b"), "b")
 	s.Config.Routing.Pools = s.Config.Routing.Pools[:1]
 	for _, want := range []codes.Code{codes.Unavailable, codes.OK} {
 		r := s.startRouter()
+		if want == codes.OK {
+			r.refuses(request("v", anyPool), codes.FailedPrecondition, "recreate the claim")
+		}
 		_, unpublishErr := r.ControllerUnpublishVolume(t.Context(), &csi.ControllerUnpublishVolumeRequest{VolumeId: "b/v"})
 		_, snapshotErr := r.DeleteSnapshot(t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: "b/v@s"})
 		for _, err := range []error{r.remove("b/v"), unpublishErr, snapshotErr} {

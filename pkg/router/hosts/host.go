@@ -20,6 +20,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
+// ErrNotSent is part of the error of a call that has not left the router.
+var ErrNotSent = errors.New("the call was not sent")
+
 // Host is the state of a storage host at one time, and a connection to it. It does not change.
 type Host struct {
 	// Server is the address of the host's directory. Name is the last reported host name, or else Server.
@@ -103,7 +106,7 @@ func (h *Host) Invoke(ctx context.Context, method string, request, reply any, op
 	}
 	g := h.channel.gateOf(method)
 	if !g.enter(ctx) {
-		return fault.New(fault.Unavailable, "host %s is still working on %d calls of %s: if this lasts, run `tarn check` there", h.Name, maxCalls, path.Base(method))
+		return fault.New(fault.Unavailable, "%w: host %s is still working on %d calls of %s: if this lasts, run `tarn check` there", ErrNotSent, h.Name, maxCalls, path.Base(method))
 	}
 	err := h.channel.conn.Invoke(ctx, method, request, reply, options...)
 	g.leave(fault.Kind(err) == nil && status.Code(err) != codes.DeadlineExceeded)

@@ -31,12 +31,19 @@ type sighting struct {
 	host *Host
 }
 
+type holding struct{ pool, server string }
+
 // locateAll derives the pools from the hosts. The caller holds s.mu.
 func (s *Set) locateAll() {
 	seen := map[string][]sighting{}
 	for _, h := range s.hosts {
 		for _, r := range h.Reports {
 			seen[r.Pool] = append(seen[r.Pool], sighting{r, h})
+			if at := (holding{r.Pool, h.Server}); r.State == directory.Exported {
+				delete(s.held, at)
+			} else if r.GUID != "" {
+				s.held[at] = r.GUID
+			}
 			if r.Generation > s.newest[r.Pool].Generation {
 				s.newest[r.Pool] = r.Lineage
 			}
@@ -70,6 +77,13 @@ func (s *Set) locate(settings config.RoutedPool, seen []sighting) Pool {
 		return refuse("only the host at %s serves that name: if the pool has moved there, add the host to the pool in router.pools", first.Server)
 	}
 	claim := claims[i]
+	// An unrelated pool would report the volumes of a silent host as deleted.
+	for _, server := range p.Hosts {
+		if guid, isHeld := s.held[holding{p.Name, server}]; isHeld && guid != claim.GUID && !slices.Contains(claim.GUIDs, guid) {
+			p.IsConflict = true
+			return refuse("the host at %s had another ZFS pool with that name than %s: repair that host, or restart the routers if its pool is gone", server, claim.host.Name)
+		}
+	}
 	if claim.host.Err != nil {
 		return refuse("%v", claim.host.Err)
 	}

@@ -18,6 +18,8 @@ func TestLocateRefusesUnlessOneListedHostServesThePool(t *testing.T) {
 			Lineage: directory.Lineage{Generation: generation, GUIDs: []string{"a", name}},
 		}}}
 	}
+	unrelated, exported := serves("b", 0), serves("a", 0)
+	unrelated.Reports[0].GUIDs, exported.Reports[0].State = nil, directory.Exported
 	s := New(Config{RetiredPools: []string{"old"}, Routing: config.Routing{Pools: []config.RoutedPool{{Name: "tank", Hosts: []string{"a", "b"}}}}})
 	// The steps share the set, which remembers the promotion.
 	for _, step := range []struct {
@@ -30,6 +32,8 @@ func TestLocateRefusesUnlessOneListedHostServesThePool(t *testing.T) {
 		{"other", nil, fault.Unavailable, "not configured"},
 		{"old", nil, fault.NotFound, "retired"},
 		{"tank", []*Host{serves("a", 0), serves("b", 0)}, fault.Unavailable, "both serve it"},
+		{"tank", []*Host{unrelated}, fault.Unavailable, "the host at a had another ZFS pool"},
+		{"tank", []*Host{exported, unrelated}, nil, "on b"},
 		{"tank", []*Host{serves("c", 0)}, fault.Unavailable, "only the host at c"},
 		{"tank", []*Host{serves("a", 0), serves("b", 1)}, nil, "on b"},
 		{"tank", []*Host{serves("a", 0)}, fault.Unavailable, "before a promotion"},

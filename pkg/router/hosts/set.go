@@ -43,13 +43,15 @@ type Set struct {
 	hosts []*Host
 	pools []Pool
 	// newest holds the highest generation of each pool that this process has seen.
-	newest      map[string]directory.Lineage
+	newest map[string]directory.Lineage
+	// held has the GUID that each host last had under the name of a pool, until it reports the pool as exported.
+	held        map[holding]string
 	fingerprint string
 }
 
 // New returns a set in which no host has answered yet.
 func New(cfg Config) *Set {
-	s := &Set{cfg: cfg, started: make(chan struct{}), newest: map[string]directory.Lineage{}}
+	s := &Set{cfg: cfg, started: make(chan struct{}), newest: map[string]directory.Lineage{}, held: map[holding]string{}}
 	for _, server := range cfg.Routing.Servers() {
 		s.hosts = append(s.hosts, &Host{Server: server, Name: server, Err: errors.New("the router is starting")})
 	}

@@ -39,7 +39,8 @@ type Request struct {
 	Candidates []string
 	Refusal    error
 	// Send creates the volume in a pool. A gRPC status in its error must be the host's own answer.
-	Send func(pool string) error
+	// isSent may be false only if the request can never arrive.
+	Send func(pool string) (isSent bool, err error)
 }
 
 // Place sends the request to the recorded pool of its name. Without a record, it records a candidate first.
@@ -53,7 +54,8 @@ func Place(ctx context.Context, store Store, r Request) error {
 		case p.Pool == "":
 			return refusal
 		}
-		if refusal = r.Send(p.Pool); !leftNothing(refusal) {
+		var isSent bool
+		if isSent, refusal = r.Send(p.Pool); isSent && !leftNothing(refusal) {
 			return refusal
 		}
 		// Any other call has touched the record before sending. Its request could still create the volume.
@@ -64,6 +66,7 @@ func Place(ctx context.Context, store Store, r Request) error {
 			}
 		}
 		switch {
+		case !isSent && isReleased:
 		case status.Code(refusal) != codes.ResourceExhausted:
 			return refusal
 		case !isReleased:
@@ -92,6 +95,9 @@ func choose(ctx context.Context, store Store, name string, candidates []string) 
 	// The janitor removes a record only while the PersistentVolume exists. So if the steps above have
 	// missed the original record, this step finds the pool.
 	if pv, exists, err := store.Provisioned(ctx, name); exists || err != nil {
+		if exists && isCreator {
+			_, err = store.Delete(ctx, p) // it can name another pool
+		}
 		return pv, false, err
 	}
 	return p, isCreator, nil

@@ -86,7 +86,10 @@ func (w *world) request(handle func() (kube.Placement, bool)) (kube.Placement, b
 }
 
 // send finds a pool full half of the time. After a success, the provisioner creates the PersistentVolume.
-func (w *world) send(pool string) error {
+func (w *world) send(pool string) (bool, error) {
+	if w.random.IntN(8) == 0 {
+		return false, errLost
+	}
 	_, exists, err := w.request(func() (kube.Placement, bool) {
 		if w.random.IntN(2) == 0 {
 			w.volumes[pool] = true
@@ -97,9 +100,9 @@ func (w *world) send(pool string) error {
 	case exists:
 		w.start(func() { w.pv.Pool = pool })
 	case err == nil, w.omitted == "answer":
-		return status.Error(codes.ResourceExhausted, "full")
+		return true, status.Error(codes.ResourceExhausted, "full")
 	}
-	return err
+	return true, err
 }
 
 func (w *world) write(pool string) {
@@ -157,6 +160,17 @@ func TestOneNameGivesOneVolumeOnlyWithEveryStep(t *testing.T) {
 		}
 		if isDoubled != (omitted != "") {
 			t.Errorf("without the step %q, after %d seeds, a name has two volumes: %v", omitted, seed, isDoubled)
+		}
+	}
+}
+
+func TestAnUnsentRequestMovesOnlyWithItsOwnLease(t *testing.T) {
+	_, store := placedInA(t)
+	for name, want := range map[string]error{"v": errLost, "new": nil} {
+		if err := Place(t.Context(), store, Request{Name: name, Candidates: []string{"a", "b"}, Send: func(pool string) (bool, error) {
+			return pool == "b", map[string]error{"a": errLost}[pool]
+		}}); !errors.Is(err, want) {
+			t.Errorf("%s gives %v, want %v", name, err, want)
 		}
 	}
 }
