@@ -172,7 +172,7 @@ provisioner-lease() { kubectl -n tarn get lease io-github-tarn-csi -o jsonpath='
 exporters() {
   for pod in $(router-pods); do
     address=$(kubectl -n tarn get pod "$pod" -o jsonpath='{.status.podIP}:{.spec.containers[0].ports[?(@.name=="metrics")].containerPort}')
-    if prints 'tarn_pool_usable.pool="vault"' ssh storage-1 busybox wget -T 10 -qO- "http://$address/metrics"; then echo "$pod"; fi
+    if prints 'tarn_pool_usable.pool="vault"' ssh storage-1 timeout 10 busybox wget -qO- "http://$address/metrics"; then echo "$pod"; fi
   done
 }
 only-the-leader-exports-the-hosts() { eventually prints "^$(provisioner-lease)$" exporters; }
