@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -13,7 +14,10 @@ import (
 )
 
 // C10: every configfs change takes the lock, and the wait respects the caller's deadline.
-func TestOneWriter(t *testing.T) {
+// With the fake clock, the deadline cannot pass before that wait begins.
+func TestOneWriter(t *testing.T) { synctest.Test(t, hasOneWriter) }
+
+func hasOneWriter(t *testing.T) {
 	h := fakeHost(t)
 	lock := filepath.Join(t.TempDir(), "lock")
 	i := h.instanceWith(t, "a", func(c *Config) { c.LockPath = lock })
