@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -198,33 +199,35 @@ func TestDeviceWaitTimesOut(t *testing.T) {
 		"no such dir": func(string) (Device, error) { return HostDevice("/dev/zvol/no-such-pool/x") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := fakeHost(t)
-			empty := h.view(t)
-			i := h.instanceWith(t, "a", func(c *Config) {
-				c.Device = device
-				c.DeviceWait = 20 * time.Millisecond
+			synctest.Test(t, func(t *testing.T) {
+				h := fakeHost(t)
+				empty := h.view(t)
+				i := h.instanceWith(t, "a", func(c *Config) {
+					c.Device = device
+					c.DeviceWait = 20 * time.Millisecond
+				})
+				v := grants(h.volume(t, 1), openA)
+				if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
+					t.Fatalf("Ensure: %v", err)
+				}
+				sameView(t, "without a device", empty, h.view(t))
+				// The wait also ends when the caller's context expires or is cancelled.
+				i.deviceWait = time.Hour
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
+				defer cancel()
+				if err := i.Ensure(ctx, v); !errors.Is(err, fault.Unavailable) {
+					t.Fatalf("Ensure under a deadline: %v", err)
+				}
+				gone, leave := context.WithCancel(t.Context())
+				leave()
+				if err := i.Ensure(gone, v); !errors.Is(err, context.Canceled) {
+					t.Fatalf("Ensure of a caller that left: %v", err)
+				}
+				// The lock is not held during the wait for a device.
+				if err := i.Remove(t.Context(), uuid(2)); err != nil {
+					t.Fatal(err)
+				}
 			})
-			v := grants(h.volume(t, 1), openA)
-			if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
-				t.Fatalf("Ensure: %v", err)
-			}
-			sameView(t, "without a device", empty, h.view(t))
-			// The wait also ends when the caller's context expires or is cancelled.
-			i.deviceWait = time.Hour
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-			defer cancel()
-			if err := i.Ensure(ctx, v); !errors.Is(err, fault.Unavailable) {
-				t.Fatalf("Ensure under a deadline: %v", err)
-			}
-			gone, leave := context.WithCancel(t.Context())
-			leave()
-			if err := i.Ensure(gone, v); !errors.Is(err, context.Canceled) {
-				t.Fatalf("Ensure of a caller that left: %v", err)
-			}
-			// The lock is not held during the wait for a device.
-			if err := i.Remove(t.Context(), uuid(2)); err != nil {
-				t.Fatal(err)
-			}
 		})
 	}
 }

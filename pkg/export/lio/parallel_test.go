@@ -24,27 +24,29 @@ func (i *instance) once(name, path string, fn func()) {
 }
 
 func TestOnlyNewTargetsShareTheLock(t *testing.T) {
-	h := fakeHost(t)
-	i := h.instance(t, "a")
-	old, slow, fresh := grants(h.volume(t, 1), chapA), grants(h.volume(t, 2), chapA), grants(h.volume(t, 3), chapA)
-	i.ensure(t, old)
-	within := func(d time.Duration) context.Context {
-		ctx, cancel := context.WithTimeout(t.Context(), d)
-		t.Cleanup(cancel)
-		return ctx
-	}
-	created := errors.New("not tried")
-	i.once("mkdir", i.pathsFor(slow.UUID).hba, func() {
-		created = i.Ensure(within(10*time.Second), fresh)
-		if err := i.Ensure(within(50*time.Millisecond), grants(old, chapB)); !errors.Is(err, fault.Unavailable) {
-			t.Errorf("a change during a creation: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		h := fakeHost(t)
+		i := h.instance(t, "a")
+		old, slow, fresh := grants(h.volume(t, 1), chapA), grants(h.volume(t, 2), chapA), grants(h.volume(t, 3), chapA)
+		i.ensure(t, old)
+		within := func(d time.Duration) context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			t.Cleanup(cancel)
+			return ctx
 		}
-		if err := i.Remove(within(50*time.Millisecond), old.UUID); !errors.Is(err, fault.Unavailable) {
-			t.Errorf("a removal during a creation: %v", err)
-		}
+		created := errors.New("not tried")
+		i.once("mkdir", i.pathsFor(slow.UUID).hba, func() {
+			created = i.Ensure(within(10*time.Second), fresh)
+			if err := i.Ensure(within(50*time.Millisecond), grants(old, chapB)); !errors.Is(err, fault.Unavailable) {
+				t.Errorf("a change during a creation: %v", err)
+			}
+			if err := i.Remove(within(50*time.Millisecond), old.UUID); !errors.Is(err, fault.Unavailable) {
+				t.Errorf("a removal during a creation: %v", err)
+			}
+		})
+		i.ensure(t, slow)
+		must(t, created)
 	})
-	i.ensure(t, slow)
-	must(t, created)
 }
 
 func TestTwoWritersCreateTheSameTarget(t *testing.T) {
