@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 var codeByKind = map[error]codes.Code{
@@ -35,8 +36,8 @@ func toStatus(ctx context.Context, err error) error {
 	switch {
 	case ok && kind != fault.Unavailable:
 		code = known
-	case ctx.Err() != nil:
-		code = status.FromContextError(ctx.Err()).Code()
+	case retry.Ended(ctx) != nil:
+		code = status.FromContextError(retry.Ended(ctx)).Code()
 	case ok:
 		code = known
 	case errors.Is(err, context.DeadlineExceeded):

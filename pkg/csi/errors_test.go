@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -34,6 +35,11 @@ func over(err error) context.Context {
 	cancel()
 	return ctx
 }
+
+// overdue is a context whose deadline has passed, but whose timer has not fired.
+type overdue struct{ context.Context }
+
+func (overdue) Deadline() (time.Time, bool) { return time.Now(), true }
 
 func detailed(code codes.Code, text string) error {
 	s, err := status.New(code, text).WithDetails(durationpb.New(1))
@@ -69,6 +75,8 @@ func TestEveryErrorHasItsCode(t *testing.T) {
 		{"caller's deadline", late, errors.New("killed"), codes.DeadlineExceeded, "killed"},
 		{"caller hung up", gone, errors.New("killed"), codes.Canceled, "killed"},
 		{"unavailable because the caller is late", late, fault.New(fault.Unavailable, "no answer"), codes.DeadlineExceeded, "no answer"},
+		{"a host notices the deadline first", overdue{alive}, fault.New(fault.Unavailable, "reset"), codes.DeadlineExceeded, "reset"},
+		{"gRPC cancels at the deadline", overdue{gone}, errors.New("killed"), codes.DeadlineExceeded, "killed"},
 		{"not found, though the caller is late", late, fault.New(fault.NotFound, "none"), codes.NotFound, "none"},
 		{"a status", alive, status.Error(codes.Unimplemented, "no such method"), codes.Unimplemented, "no such method"},
 		{"a status without text", alive, status.Error(codes.DataLoss, ""), codes.DataLoss, "DataLoss"},

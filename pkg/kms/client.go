@@ -22,6 +22,7 @@ import (
 	api "k8s.io/kms/apis/v2"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // DefaultTimeout is the default time limit for one call to a plugin.
@@ -210,9 +211,9 @@ func call[T any](ctx context.Context, c *Client, method string, send func(contex
 	switch s := status.Convert(err); {
 	case err == nil:
 		return answer, nil
-	case ended(ctx):
-		return nil, fmt.Errorf("%w: %w", errNoAnswer, cmp.Or(ctx.Err(), context.DeadlineExceeded))
-	case ended(limited):
+	case retry.Ended(ctx) != nil:
+		return nil, fmt.Errorf("%w: %w", errNoAnswer, retry.Ended(ctx))
+	case retry.Ended(limited) != nil:
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.dialErr != nil {
@@ -224,11 +225,4 @@ func call[T any](ctx context.Context, c *Client, method string, send func(contex
 	default:
 		return nil, fmt.Errorf("%s failed with %.500q", method, s.Message())
 	}
-}
-
-// ended reports whether ctx is canceled or past its deadline. ctx.Err alone is not enough,
-// because a plugin can fail a call at the deadline before the context's own timer fires.
-func ended(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }

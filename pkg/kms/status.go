@@ -6,6 +6,8 @@ import (
 	"time"
 
 	api "k8s.io/kms/apis/v2"
+
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 // These intervals are those of kube-apiserver.
@@ -82,7 +84,7 @@ func (c *Client) accept(answer *api.StatusResponse) error {
 // recordFailure marks the plugin as unhealthy. It does nothing if ctx has ended, because the
 // plugin is then not to blame.
 func (c *Client) recordFailure(ctx context.Context, err error) {
-	if ended(ctx) {
+	if retry.Ended(ctx) != nil {
 		return
 	}
 	c.mu.Lock()
