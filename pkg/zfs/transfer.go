@@ -113,7 +113,7 @@ func (c *Client) Receive(ctx context.Context, s ReceiveSpec, stream io.Reader) e
 	}
 	go func() {
 		// zfs detects a stream that ends early, so these errors add nothing.
-		_, _ = io.CopyBuffer(struct{ io.Writer }{write}, struct{ io.Reader }{buffered}, make([]byte, pipeBytes/4))
+		_, _ = io.CopyBuffer(struct{ io.Writer }{write}, struct{ io.Reader }{buffered}, make([]byte, pipeBytes))
 		_ = write.Close()
 	}()
 	args := []string{"receive", "-s", "-u"}

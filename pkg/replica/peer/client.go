@@ -61,6 +61,12 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 	r.Header.Set(digestHeader, digest(message))
 	transport := &http.Transport{TLSClientConfig: c.TLS.Clone(), TLSHandshakeTimeout: handshakeTimeout, DialContext: c.dial, DisableKeepAlives: true}
 	transport.Protocols, transport.HTTP2 = settings()
+	if data != nil {
+		// Wait for the server's settings. net/http chooses the frame size when the body begins, and the
+		// default of 16 KiB costs over a third of the throughput.
+		r.Header.Set("Expect", "100-continue")
+		transport.ExpectContinueTimeout = handshakeTimeout
+	}
 	response, err := transport.RoundTrip(r)
 	if errors.Is(err, ErrSilent) || err != nil && ctx.Err() != nil {
 		return err

@@ -24,8 +24,8 @@ const (
 	parallelStreams = 8
 	// stallTimeout ends a stream that has stopped moving, as with a suspended pool.
 	stallTimeout = 30 * time.Minute
-	// chunkBytes is the most that a stream reads at once.
-	chunkBytes = 256 << 10
+	// chunkBytes is the most that a stream reads at once. It is the largest frame that net/http sends.
+	chunkBytes = 512 << 10
 )
 
 // NewLimiter returns a limiter for Sender, or nil if bytesPerSecond is zero.
