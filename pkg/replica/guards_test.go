@@ -240,7 +240,7 @@ func TestFailingRoundsDoNotFillThePool(t *testing.T) {
 
 func TestBandwidthIsLimited(t *testing.T) {
 	a, _ := newFakeHosts(t)
-	a.bytesPerSecond = 1 << 20
+	a.bytesPerSecond = 512 << 10 // the first half is sent at once
 	a.start()
 	a.create("share")
 	a.write("share", noise())
