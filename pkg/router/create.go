@@ -45,7 +45,7 @@ func (r *Router) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest)
 	if c.pool != "" {
 		err = c.inNamedPool(ctx)
 	} else {
-		err = c.inSelectedPool(ctx)
+		err = r.locks.Do(volume.NameComponent(req.GetName()), func() error { return c.inSelectedPool(ctx) })
 	}
 	return c.response, err
 }

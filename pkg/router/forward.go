@@ -92,7 +92,7 @@ func (r *Router) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequest)
 		return err
 	}
 	if id, malformed := volume.ParseID(req.GetVolumeId()); malformed == nil && r.placements != nil {
-		err = placement.Remove(ctx, r.placements, id, send)
+		err = r.locks.Do(id.Component, func() error { return placement.Remove(ctx, r.placements, id, send) })
 	} else {
 		err = send()
 	}

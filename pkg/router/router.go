@@ -23,6 +23,7 @@ type Router struct {
 	hosts *hosts.Set
 	// placements is nil outside Kubernetes.
 	placements placement.Store
+	locks      placement.Locks
 	space      *space
 	isStarted  atomic.Bool
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
@@ -28,22 +29,34 @@ func (h *hung) CreateVolume(ctx context.Context, _ *csi.CreateVolumeRequest) (*c
 	return nil, ctx.Err()
 }
 
-func TestAClaimThatWaitsForAHungHostGoesElsewhere(t *testing.T) {
+// hangClaims sends the claims v0, v1 and so on to the hung pool a. The pool b works.
+func hangClaims(t *testing.T, count int64) (client, *hung) {
 	t.Parallel()
-	const maxCalls = 8
 	s, controller := newSite(t), &hung{}
 	a := s.NewHost("host-a", "a")
 	csi.RegisterControllerServer(a.Calls, controller)
 	a.Start(directory.Online)
 	s.add("host-b", "b")
+	s.Pool("a").Labels = pairs("hung=yes")
 	r := s.startRouter()
 
 	var calls sync.WaitGroup
 	t.Cleanup(calls.Wait)
-	for i := range maxCalls {
-		calls.Go(func() { _, _ = r.CreateVolume(t.Context(), request(fmt.Sprint("v", i), "pool=a")) }) // it ends with the test
+	for i := range count {
+		calls.Go(func() { _, _ = r.CreateVolume(t.Context(), request(fmt.Sprint("v", i), "poolSelector=hung")) }) // it ends with the test
 	}
-	eventually(t, "the calls hang", func() bool { return controller.creations.Load() == maxCalls })
+	eventually(t, "the calls hang", func() bool { return controller.creations.Load() == count })
+	return r, controller
+}
+
+func TestAVolumeIsNotDeletedWhileItIsPlaced(t *testing.T) {
+	r, _ := hangClaims(t, 1)
+	wantError(t, r.remove("a/v0"), codes.Aborted, "another call")
+}
+
+func TestAClaimThatWaitsForAHungHostGoesElsewhere(t *testing.T) {
+	const maxCalls = 8
+	r, controller := hangClaims(t, maxCalls)
 	if r.alwaysChooses(anyPool, "b"); controller.creations.Load() != maxCalls {
 		t.Error("a claim has reached both hosts")
 	}

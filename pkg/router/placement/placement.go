@@ -89,7 +89,7 @@ func choose(ctx context.Context, store Store, name string, candidates []string) 
 			return p, false, err
 		}
 		if p.Pool == "" && len(candidates) > 0 {
-			return p, false, errors.New("another call has just removed it")
+			return p, false, fault.New(fault.Busy, "another call has just removed the volume's Lease: try again")
 		}
 	}
 	// The janitor removes a record only while the PersistentVolume exists. So if the steps above have
@@ -127,8 +127,8 @@ func Remove(ctx context.Context, store Store, id volume.ID, deleteVolume func() 
 // storeError makes the orchestrator retry.
 func storeError(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil || errors.Is(err, fault.Busy):
+		return err
 	case kube.StatusCode(err) == http.StatusForbidden:
 		err = fmt.Errorf("%w: apply Tarn's chart or manifests again", err)
 	}
