@@ -63,7 +63,7 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 	transport.Protocols, transport.HTTP2 = settings()
 	if data != nil {
 		// Wait for the server's settings. net/http chooses the frame size when the body begins, and the
-		// default of 16 KiB costs over a third of the throughput.
+		// default of 16 KiB costs about a third of the throughput.
 		r.Header.Set("Expect", "100-continue")
 		transport.ExpectContinueTimeout = handshakeTimeout
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-const sampleMiB, samples = 192, 3
+const sampleMiB, samples = 384, 3
 
 // throughput compares the first copies of volumes with `zfs send` through ssh, and the final rounds of
 // migrations without and with those volumes.
@@ -28,35 +28,35 @@ func (c *copies) throughput() {
 
 	var ratios []float64
 	for i := range samples {
-		ratios = append(ratios, c.copyBothWays(fmt.Sprint("large-", i), ssh))
+		// An empty volume shows the fixed costs, which would not matter with a realistic amount of data.
+		emptyPlain, emptyRound := c.copyBothWays(ssh, fmt.Sprint("empty-", i), 0)
+		plain, round := c.copyBothWays(ssh, fmt.Sprint("large-", i), sampleMiB)
+		ratios = append(ratios, (plain-emptyPlain)/(round-emptyRound))
+		c.t.Logf("ssh %.1f s (empty %.1f s), round %.1f s (empty %.1f s): the relative throughput is %.2f, or %.2f with the fixed costs",
+			plain, emptyPlain, round, emptyRound, ratios[i], plain/round)
 	}
 	if slices.Sort(ratios); ratios[samples/2] < 0.9 {
-		c.t.Fatalf("the relative throughputs are %.2f, want a median of at least 0.9", ratios)
+		c.t.Errorf("the relative throughputs are %.2f, want a median of at least 0.9", ratios)
 	}
 	for _, g := range []*guest{c.storage, c.standby} {
 		used := c.number(g.sh("awk '/RssAnon/ { print $2 / 1024 }' /proc/$(</run/tarn.pid)/status"))
-		if c.t.Logf("the daemon on %s uses %.0f MiB", c.addressOf(g), used); used > sampleMiB/2 {
+		if c.t.Logf("the daemon on %s uses %.0f MiB", c.addressOf(g), used); used > sampleMiB/4 {
 			c.t.Error("the memory grows with the stream")
 		}
 	}
 	c.t.Logf("without the data, %s; with it, %s", small, finalRound())
 }
 
-// copyBothWays fills a new volume, and returns the throughput of a round relative to that of ssh. It subtracts
-// the time of an idle round, and that of a login.
-func (c *copies) copyBothWays(name, ssh string) float64 {
+// copyBothWays fills a new volume, and returns the seconds of its copy through ssh and in a round.
+func (c *copies) copyBothWays(ssh, name string, mebibytes int) (plain, round float64) {
 	seconds := func(script string) float64 {
 		began := time.Now()
 		c.storage.sh(script)
 		return time.Since(began).Seconds()
 	}
-	idle, login := seconds("tarn pool sync tank"), seconds(ssh+" true")
 	snapshot := c.zpoolOf(c.storage) + "/csi/" + name + "@plain"
 	c.storage.call("csi.v1.Controller/CreateVolume", `{"name":"`+name+`","volume_capabilities":[`+capability+`],"parameters":{"protocol":"nfs"}}`)
-	c.storage.sh(fmt.Sprintf("head -c 8M /dev/urandom >/run/noise; for _ in $(seq %d); do cat /run/noise; done >/tank/csi/%s/data; zfs snapshot %s", sampleMiB/8, name, snapshot))
-	plain := seconds(fmt.Sprintf("zfs send -L -c %s | %s /usr/sbin/zfs receive -u %s/%s", snapshot, ssh, c.zpoolOf(c.standby), name))
-	round := seconds("tarn pool sync tank")
-	ratio := (plain - login) / (round - idle)
-	c.t.Logf("%d MiB: ssh %.1f s (login %.1f s), round %.1f s (idle %.1f s), relative throughput %.2f", sampleMiB, plain, login, round, idle, ratio)
-	return ratio
+	c.storage.sh(fmt.Sprintf("head -c 8M /dev/urandom >/run/noise; for _ in $(seq %d); do cat /run/noise; done >/tank/csi/%s/data; zfs snapshot %s", mebibytes/8, name, snapshot))
+	plain = seconds(fmt.Sprintf("zfs send -L -c %s | %s /usr/sbin/zfs receive -u %s/%s", snapshot, ssh, c.zpoolOf(c.standby), name))
+	return plain, seconds("tarn pool sync tank")
 }
