@@ -10,15 +10,9 @@ import (
 
 const sampleMiB, samples = 384, 3
 
-// throughput compares the first copies of volumes with `zfs send` through ssh, and the final rounds of
-// migrations without and with those volumes.
+// throughput compares the pauses of migrations, and then the first copies of volumes with `zfs send` through ssh.
 func (c *copies) throughput() {
-	finalRound := func() string {
-		out := c.storage.sh(c.migration() + " 2>&1 | tee /dev/stderr | grep 'final round'")
-		c.storage, c.standby = c.standby, c.storage
-		return out
-	}
-	small := finalRound()
+	c.comparePauses()
 	c.restart(c.storage, "replication: {standby: {interval: 1h, host: "+c.addressOf(c.standby)+"}}")
 	waitReady(c.t, c.storage, "")
 	c.onEach("/mnt/openssh/openssh", c.first, c.second)
@@ -44,7 +38,6 @@ func (c *copies) throughput() {
 			c.t.Error("the memory grows with the stream")
 		}
 	}
-	c.t.Logf("without the data, %s; with it, %s", small, finalRound())
 }
 
 // copyBothWays fills a new volume, and returns the seconds of its copy through ssh and in a round.
@@ -55,8 +48,35 @@ func (c *copies) copyBothWays(ssh, name string, mebibytes int) (plain, round flo
 		return time.Since(began).Seconds()
 	}
 	snapshot := c.zpoolOf(c.storage) + "/csi/" + name + "@plain"
-	c.storage.call("csi.v1.Controller/CreateVolume", `{"name":"`+name+`","volume_capabilities":[`+capability+`],"parameters":{"protocol":"nfs"}}`)
-	c.storage.sh(fmt.Sprintf("head -c 8M /dev/urandom >/run/noise; for _ in $(seq %d); do cat /run/noise; done >/tank/csi/%s/data; zfs snapshot %s", mebibytes/8, name, snapshot))
+	c.fill(name, mebibytes)
+	c.storage.sh("zfs snapshot " + snapshot)
 	plain = seconds(fmt.Sprintf("zfs send -L -c %s | %s /usr/sbin/zfs receive -u %s/%s", snapshot, ssh, c.zpoolOf(c.standby), name))
 	return plain, seconds("tarn pool sync tank")
+}
+
+// fill creates an NFS volume if necessary, and stores data in it that does not compress.
+func (c *copies) fill(name string, mebibytes int) {
+	c.storage.call("csi.v1.Controller/CreateVolume", `{"name":"`+name+`","volume_capabilities":[`+capability+`],"parameters":{"protocol":"nfs"}}`)
+	c.storage.sh(fmt.Sprintf("head -c 8M /dev/urandom >/run/noise; for _ in $(seq %d); do cat /run/noise; done >/tank/csi/%s/data", mebibytes/8, name))
+}
+
+// comparePauses migrates the same volumes without and with much data.
+func (c *copies) comparePauses() {
+	var took [2]time.Duration
+	for i, mebibytes := range []int{0, 768} {
+		c.fill("stored", mebibytes)
+		for range 2 {
+			d, err := time.ParseDuration(c.storage.sh(c.migration() + " 2>&1 | tee /dev/stderr | awk '/final round: sent/ { print $NF }'"))
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			took[i] += d
+			c.storage, c.standby = c.standby, c.storage
+			waitReady(c.t, c.storage, "")
+		}
+	}
+	ratio := took[1].Seconds() / took[0].Seconds()
+	if c.t.Logf("two final rounds take %s without the data, and %.2f times as long with it", took[0], ratio); ratio > 1.5 {
+		c.t.Error("the pause grows with the data")
+	}
 }
