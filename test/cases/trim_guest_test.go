@@ -22,6 +22,8 @@ func TestTrimReturnsSpace(t *testing.T) {
 		// The filesystem needs several steps.
 		v := newVol(t, inV1(daemonConn{d}), creation("trim-"+fsType, "iscsi", 1200*mib, asFilesystem(fsType)))
 		zvol := host.Pool.Name + "/trim/" + v.word
+		// ext4 zeroes its inode tables in the background, which would hide the freed space. With zle, zeros take no space.
+		machine.Sh(t, "zfs", "set", "compression=zle", zvol)
 		stored := func() int64 {
 			machine.Sh(t, "zpool", "sync", host.Pool.Name)
 			return bytesOf(t, "logicalreferenced", zvol)
