@@ -254,9 +254,11 @@ func TestGuestInterruptedCopy(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("after %v: %v", pause, err)
 		}
-		_, err = w.Get(t.Context(), spec.Name)
+		if _, err = w.Get(t.Context(), spec.Name); err == nil {
+			break // The deadline can pass during the final rename. The copy must then be complete.
+		}
 		if !errors.Is(err, zfs.ErrNotExist) {
-			t.Fatalf("after %v there is a dataset of that name: %v", pause, err)
+			t.Fatalf("after %v: %v", pause, err)
 		}
 		if d, err := w.Get(t.Context(), zfs.PartialName(spec.Name)); err == nil {
 			if _, half := d.Value("receive_resume_token"); half {

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -125,7 +127,14 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 	h.volume = h.publish("nfs")
 	h.unpublish(h.volume)
 	h.at = strings.TrimSpace(machine.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", pool.Parent()+"/check-nfs"))
-	defer func() { h.must(h.controller().DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: h.volume})) }()
+	// After many changes of the exports, the kernel's cache holds the volume for some seconds.
+	defer machine.Eventually(t, "the deletion of the volume", func() bool {
+		_, err := h.controller().DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: h.volume})
+		if status.Code(err) != codes.Unavailable {
+			h.must(nil, err)
+		}
+		return err == nil
+	})
 	run := func(name string, test func(nfsHost)) {
 		t.Run(name, func(t *testing.T) {
 			h := h
