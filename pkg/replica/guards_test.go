@@ -240,7 +240,7 @@ func TestFailingRoundsDoNotFillThePool(t *testing.T) {
 
 func TestBandwidthIsLimited(t *testing.T) {
 	a, _ := newFakeHosts(t)
-	a.bytesPerSecond = 512 << 10 // the first half is sent at once
+	a.bytesPerSecond = 512 << 10 // the limiter allows a burst of 512 KiB, so 1 MiB takes a second
 	a.start()
 	a.create("share")
 	a.write("share", noise())

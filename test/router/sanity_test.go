@@ -6,6 +6,7 @@ import (
 
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
 
+	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/inprocess"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
@@ -45,8 +46,7 @@ func TestBothSuitesPassThroughTheRouter(t *testing.T) {
 		})
 	}
 	sanityv1.Run(t, kinds...)
-	// A Lease can remain, because the API server may get the request of a call that has timed out.
-	if ids := r.listAll(0); len(ids) > 0 {
-		t.Errorf("the volumes %q remain", ids)
+	if ids, leases := r.listAll(0), s.cluster.Count(fakekube.Leases); len(ids)+leases > 0 {
+		t.Errorf("the volumes %q and %d Leases remain", ids, leases)
 	}
 }

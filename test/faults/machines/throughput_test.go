@@ -23,8 +23,8 @@ func (c *copies) throughput() {
 	var ratios []float64
 	for i := range samples {
 		// An empty volume shows the fixed costs, which would not matter with a realistic amount of data.
-		emptyPlain, emptyRound := c.copyBothWays(ssh, fmt.Sprint("empty-", i), 0)
-		plain, round := c.copyBothWays(ssh, fmt.Sprint("large-", i), sampleMiB)
+		emptyPlain, emptyRound := c.timeCopies(ssh, fmt.Sprint("empty-", i), 0)
+		plain, round := c.timeCopies(ssh, fmt.Sprint("large-", i), sampleMiB)
 		ratios = append(ratios, (plain-emptyPlain)/(round-emptyRound))
 		c.t.Logf("ssh %.1f s (empty %.1f s), round %.1f s (empty %.1f s): the relative throughput is %.2f, or %.2f with the fixed costs",
 			plain, emptyPlain, round, emptyRound, ratios[i], plain/round)
@@ -40,8 +40,8 @@ func (c *copies) throughput() {
 	}
 }
 
-// copyBothWays fills a new volume, and returns the seconds of its copy through ssh and in a round.
-func (c *copies) copyBothWays(ssh, name string, mebibytes int) (plain, round float64) {
+// timeCopies fills a new volume, and returns the seconds of its copy through ssh and in a round.
+func (c *copies) timeCopies(ssh, name string, mebibytes int) (plain, round float64) {
 	seconds := func(script string) float64 {
 		began := time.Now()
 		c.storage.sh(script)
