@@ -186,11 +186,11 @@ func TestErrorResponses(t *testing.T) {
 // A request to a hung server ends when its context is done.
 func TestAServerThatDoesNotAnswer(t *testing.T) {
 	asked := make(chan struct{})
-	s := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	s := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		close(asked)
-		<-r.Context().Done()
+		<-t.Context().Done() // returning earlier would send a 200, which can overtake the cancellation
 	}))
-	defer s.Close()
+	t.Cleanup(s.Close)
 	c, _ := client(t, s)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-asked; cancel() }()
