@@ -1,0 +1,38 @@
+package ha
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+)
+
+// ErrBypassed means that a pool was imported from the disks below DRBD.
+var ErrBypassed = errors.New("imported without DRBD")
+
+// CheckImport returns ErrBypassed, with the remedy, if the host with this root directory has imported
+// a pool from other devices than its DRBD volumes. It returns nil if the pool is not imported, or if
+// volumes is 0. It runs no command and cannot block.
+//
+// Only a primary can be opened, and it holds its disks exclusively. The roles therefore show the devices.
+func CheckImport(root fs.FS, pool string, volumes int) error {
+	if volumes == 0 || !HasPool(root, pool) {
+		return nil
+	}
+	// The pool can be exported and DRBD demoted between two readings. The second round covers a pool
+	// that has also returned meanwhile.
+	for range 2 {
+		r, err := drbd.Read(root, volumes)
+		if err != nil {
+			return fmt.Errorf("cannot check that pool %s is on DRBD: %w", pool, err)
+		}
+		isOnDRBD := !slices.ContainsFunc(r, func(v drbd.Volume) bool { return !drbd.Resource{v}.IsPrimary() })
+		if isOnDRBD || !HasPool(root, pool) {
+			return nil
+		}
+	}
+	return fmt.Errorf("pool %[1]s is %[2]w, so this host's copy has changes that DRBD has not recorded: "+
+		"run `zpool export %[1]s`, and see \"Undo an import without DRBD\" in docs/high-availability.md", pool, ErrBypassed)
+}
