@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 )
@@ -28,8 +27,7 @@ func CheckImport(root fs.FS, pool string, volumes int) error {
 		if err != nil {
 			return fmt.Errorf("cannot check that pool %s is on DRBD: %w", pool, err)
 		}
-		isOnDRBD := !slices.ContainsFunc(r, func(v drbd.Volume) bool { return !drbd.Resource{v}.IsPrimary() })
-		if isOnDRBD || !HasPool(root, pool) {
+		if r.IsPromoted() || !HasPool(root, pool) {
 			return nil
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // File is the path of the cluster's description. It is the same on all machines.
@@ -67,6 +68,8 @@ type Host struct {
 	ReplicationAddress string `yaml:"replicationAddress"`
 	// Disks are replicated to the disks at the same positions on the other host.
 	Disks []string `yaml:"disks"`
+	// ProtectedCache is the user's statement that the write caches of Disks survive a power loss.
+	ProtectedCache bool `yaml:"protectedCache"`
 }
 
 // Read returns the cluster that a file describes. It returns nil if the file does not exist.
@@ -197,6 +200,11 @@ func (c *Cluster) Pair(name string) (self, peer Host, err error) {
 
 // Volumes returns the number of DRBD volumes, which is 0 with shared disks.
 func (c *Cluster) Volumes() int { return len(c.Hosts[0].Disks) }
+
+// Serves reports whether a configuration has a movable pool in the cluster's ZFS pool.
+func (c *Cluster) Serves(cfg config.Config) bool {
+	return cfg.HasMovablePools() && slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return zfs.PoolOf(p.Parent) == c.Pool })
+}
 
 // ManagesNFS reports whether Pacemaker starts and stops the NFS server.
 func (c *Cluster) ManagesNFS(cfg config.Config) bool { return c.NFSLocks && cfg.Serves(volume.NFS) }

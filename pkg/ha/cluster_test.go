@@ -105,7 +105,8 @@ func TestTimeoutsAscend(t *testing.T) {
 		order := []time.Duration{got.Silence, got.Vote, got.Watchdog, got.SelfFence, got.Fence}
 		// corosync needs 2.2 times its token timeout to form a new membership.
 		fenced := got.Silence*22/10 + got.SelfFence
-		if !slices.IsSorted(order) || len(slices.Compact(order)) != 5 || got.Rejoin <= fenced || got.Grace <= fenced {
+		if !slices.IsSorted(order) || len(slices.Compact(order)) != 5 || got.Rejoin <= fenced || got.Grace <= fenced ||
+			got.SelfFence <= got.Vote+4*time.Second+got.Watchdog {
 			t.Errorf("%s gives %+v", timeout, got)
 		}
 	}

@@ -10,6 +10,9 @@ const (
 	maxTimeout     = 15 * time.Second
 )
 
+// sbdDelay is how long SBD needs to detect a lost quorum (timeout_io and timeout_loop in sbd-inquisitor.c).
+const sbdDelay = 4 * time.Second
+
 // Timeouts holds the timeouts of all programs of a cluster. Each of the first five must be longer
 // than the one before.
 type Timeouts struct {
@@ -36,8 +39,9 @@ type Timeouts struct {
 // Timeouts derives all timeouts from Cluster.Timeout.
 func (c *Cluster) Timeouts() Timeouts {
 	t := c.Timeout
+	selfFence := max(6*t, 5*t+sbdDelay+time.Second) // longer than Vote, sbdDelay and Watchdog together
 	return Timeouts{
-		Silence: t, Vote: 2 * t, Watchdog: 3 * t, SelfFence: 6 * t, Fence: max(time.Minute, 9*t),
-		Rejoin: 9 * t, Grace: max(2*time.Minute, 12*t),
+		Silence: t, Vote: 2 * t, Watchdog: 3 * t, SelfFence: selfFence, Fence: max(time.Minute, 9*t),
+		Rejoin: selfFence + 3*t, Grace: max(2*time.Minute, 12*t),
 	}
 }

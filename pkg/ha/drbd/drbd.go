@@ -35,7 +35,13 @@ type Volume struct {
 	OutOfSyncBytes int64
 }
 
-// Resource holds the volumes of the pool. The index of a volume is also its minor device number.
+// IsPrimary reports whether this host may write to the volume.
+func (v Volume) IsPrimary() bool { return v.Role == primary }
+
+// IsStandAlone reports whether the volume has stopped trying to connect.
+func (v Volume) IsStandAlone() bool { return v.Connection == "StandAlone" }
+
+// Resource holds the volumes of the pool, in either Layout. The index of a volume is also its minor device number.
 type Resource []Volume
 
 // Devices returns the paths of a resource with the given number of volumes.
@@ -84,9 +90,17 @@ func Parse(text string, volumes int) (Resource, error) {
 	return r, nil
 }
 
-// IsPrimary reports whether this host may write.
-func (r Resource) IsPrimary() bool {
-	return slices.ContainsFunc(r, func(v Volume) bool { return v.Role == primary })
+// IsPrimary reports whether this host may write to any volume.
+func (r Resource) IsPrimary() bool { return slices.ContainsFunc(r, Volume.IsPrimary) }
+
+// IsPromoted reports whether this host may write to all volumes.
+func (r Resource) IsPromoted() bool {
+	return !slices.ContainsFunc(r, func(v Volume) bool { return !v.IsPrimary() })
+}
+
+// IsDown reports whether the kernel has none of the volumes.
+func (r Resource) IsDown() bool {
+	return !slices.ContainsFunc(r, func(v Volume) bool { return v.Disk != Down })
 }
 
 // PeerIsPrimary reports whether the other host is connected and may write.
@@ -100,9 +114,7 @@ func (r Resource) IsConnected() bool {
 }
 
 // IsStandAlone reports whether DRBD has stopped trying to connect, as it does after a split brain.
-func (r Resource) IsStandAlone() bool {
-	return slices.ContainsFunc(r, func(v Volume) bool { return v.Connection == "StandAlone" })
-}
+func (r Resource) IsStandAlone() bool { return slices.ContainsFunc(r, Volume.IsStandAlone) }
 
 // IsSuspended reports whether DRBD holds back I/O.
 func (r Resource) IsSuspended() bool {

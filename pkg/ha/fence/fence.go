@@ -30,9 +30,12 @@ type Pacemaker interface {
 	MarkStale(ctx context.Context, host string) error
 	ClearStale(ctx context.Context, host string) error
 	Ping(ctx context.Context, host string) error
+	IsStaleAt(ctx context.Context, other, host string) (bool, error)
+	IsFencing(ctx context.Context, host string) (bool, error)
+	Fence(ctx context.Context, host string) error
 }
 
-// Handler handles the events of one DRBD resource. Its methods must not run concurrently, even in
+// Handler handles the events of all disks of a pool. Its methods must not run concurrently, even in
 // different processes.
 type Handler struct {
 	Self, Peer string
@@ -42,8 +45,14 @@ type Handler struct {
 	Waiting func(reason error)
 }
 
+// ErrReplaced means that the other host has taken over while this host still has the pool. That happens
+// if a hypervisor pauses a machine together with its watchdog. The caller must reset this host.
+var ErrReplaced = errors.New("the other host has taken over")
+
 // finalError is a result that no retry can change.
 type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
 
 // Fence returns nil once this host may write alone. It waits until ctx ends for a lost host to be
 // fenced. It fails at once if this host's copy may be stale, or if the other host connects again.
@@ -65,25 +74,28 @@ func (h Handler) Fence(ctx context.Context) error {
 // copy of the configuration, so the first check keeps it from marking the healthy host. The network
 // can also fail during the change, so the second check confirms it.
 func (h Handler) attempt(ctx context.Context) error {
-	if err := h.checkDisks(); err != nil {
+	r, err := h.Disks()
+	if err != nil {
 		return err
 	}
-	if err := h.checkCluster(ctx); err != nil {
+	if err := h.checkDisks(r); err != nil {
+		return err
+	}
+	// Each disk calls the handler, and one mark covers all.
+	if s, err := h.checkCluster(ctx, r); err != nil || s.IsStale(h.Peer) {
 		return err
 	}
 	if err := h.Pacemaker.MarkStale(ctx, h.Peer); err != nil {
 		return err
 	}
-	return h.checkCluster(ctx)
+	_, err = h.checkCluster(ctx, r)
+	return err
 }
 
-func (h Handler) checkDisks() error {
-	r, err := h.Disks()
+func (h Handler) checkDisks(r drbd.Resource) error {
 	// A primary with one failed disk of a mirror still has every write.
-	hasData := r.IsPrimary() && slices.ContainsFunc(r, func(v drbd.Volume) bool { return v.Disk == drbd.UpToDate })
+	hasData := r.IsPromoted() && slices.ContainsFunc(r, func(v drbd.Volume) bool { return v.Disk == drbd.UpToDate })
 	switch {
-	case err != nil:
-		return err
 	case r.IsConnected():
 		return finalError{fmt.Errorf("%s is connected again", h.Peer)}
 	case r.Disk() != drbd.UpToDate && !hasData:
@@ -92,24 +104,51 @@ func (h Handler) checkDisks() error {
 	return nil
 }
 
-// checkCluster returns nil if the other host cannot take over without this host's configuration.
-func (h Handler) checkCluster(ctx context.Context) error {
+// checkCluster succeeds if the other host cannot take over without this host's configuration.
+func (h Handler) checkCluster(ctx context.Context, r drbd.Resource) (pacemaker.Status, error) {
 	s, err := h.Pacemaker.Status(ctx)
-	switch peer := s.Node(h.Peer); {
-	case err != nil:
-		return err
-	case s.IsStale(h.Self):
-		return finalError{fmt.Errorf("the copy on %s has missed writes of %s", h.Self, h.Peer)}
-	case !s.HasQuorum():
-		return errors.New("this host has no quorum")
-	case peer.IsUp():
-		return h.Pacemaker.Ping(ctx, h.Peer)
-	case !s.Options.Fencing:
-		return fmt.Errorf("fencing is disabled in Pacemaker, so %s may still be running", h.Peer)
-	case !peer.IsOff():
-		return fmt.Errorf("%s is not fenced yet", h.Peer)
+	if err != nil {
+		return s, err
 	}
-	return nil
+	peer, isStale := s.Node(h.Peer), s.IsStale(h.Self)
+	var silence error
+	// After a pause, this host's own configuration is outdated.
+	if !isStale && r.IsPromoted() && !peer.IsOff() {
+		isStale, silence = h.Pacemaker.IsStaleAt(ctx, h.Peer, h.Self)
+	}
+	switch {
+	case isStale && r.IsPromoted() && r.IsSuspended() && !s.IsStale(h.Peer):
+		return s, finalError{ErrReplaced}
+	case isStale:
+		return s, finalError{fmt.Errorf("the copy on %s has missed writes of %s", h.Self, h.Peer)}
+	case !s.HasQuorum():
+		return s, errors.New("this host has no quorum")
+	case peer.IsUp() && silence != nil:
+		return s, silence
+	case peer.IsUp():
+		return s, h.Pacemaker.Ping(ctx, h.Peer)
+	case !s.Options.Fencing:
+		return s, fmt.Errorf("fencing is disabled in Pacemaker, so %s may still be running", h.Peer)
+	case peer.IsOff() || peer.HasLeft():
+		return s, nil
+	}
+	return s, errors.Join(fmt.Errorf("%s is not fenced yet", h.Peer), h.requestFencing(ctx))
+}
+
+// requestFencing fences a lost host unless Pacemaker does. Pacemaker plans nothing while an action runs
+// (do_te_invoke in daemons/controld/controld_transition.c), and that action may wait for this handler.
+func (h Handler) requestFencing(ctx context.Context) error {
+	if isFencing, err := h.Pacemaker.IsFencing(ctx, h.Peer); err != nil || isFencing {
+		return err
+	}
+	if answers := h.Pacemaker.Ping(ctx, h.Peer) == nil; answers {
+		return nil
+	}
+	s, err := h.Pacemaker.Status(ctx)
+	if err != nil || !s.HasQuorum() || s.IsStale(h.Self) || !s.Node(h.Peer).Unclean || s.Options.Maintenance {
+		return err
+	}
+	return h.Pacemaker.Fence(ctx, h.Peer)
 }
 
 // Unfence allows the other host to take over again, if its copy is current.

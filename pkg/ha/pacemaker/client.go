@@ -3,6 +3,7 @@
 package pacemaker
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/xml"
@@ -16,6 +17,9 @@ import (
 
 // commandTimeout limits one command. Commands block while corosync forms a new membership.
 const commandTimeout = time.Minute
+
+// fenceTimeout exceeds the longest wait for a watchdog that ha.Timeouts allows.
+const fenceTimeout = 150 * time.Second
 
 // Runner runs child processes. *run.Runner implements it.
 type Runner interface {
@@ -96,6 +100,33 @@ func (c Client) Ping(ctx context.Context, host string) error {
 	return c.do(ctx, nil, "crmadmin", "--timeout=10s", "--status="+host)
 }
 
+// IsStaleAt reports whether the configuration on another host has the mark of MarkStale for a host.
+// It fails if Pacemaker does not answer there.
+func (c Client) IsStaleAt(ctx context.Context, other, host string) (bool, error) {
+	out, err := c.output(ctx, nil, "cibadmin", "--query", "--scope=constraints", "--timeout=5", "--node="+other)
+	return bytes.Contains(out, fmt.Appendf(nil, " id=%q", staleID(host))), err
+}
+
+// IsFencing reports whether the fencing of a host is under way.
+func (c Client) IsFencing(ctx context.Context, host string) (bool, error) {
+	out, err := c.output(ctx, nil, "stonith_admin", "--history="+host, "--verbose", "--output-as=xml")
+	return bytes.Contains(out, []byte(` status="pending"`)), err
+}
+
+// Fence fences a host, unless that has just been done, and waits for the result. Pacemaker merges the
+// request with its own (merge_duplicates in daemons/fenced/fenced_remote.c).
+func (c Client) Fence(ctx context.Context, host string) error {
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout+commandTimeout)
+	defer cancel()
+	_, err := c.Runner.Run(ctx, run.Cmd{Tool: "stonith_admin", Args: []string{"--reboot=" + host, "--tolerance=10", fmt.Sprintf("--timeout=%.0f", fenceTimeout.Seconds())}})
+	return err
+}
+
+// SetProperty stores a value among the cluster's options.
+func (c Client) SetProperty(ctx context.Context, name, value string) error {
+	return c.do(ctx, nil, "crm_attribute", "--type=crm_config", "--name="+name, "--update="+value)
+}
+
 // Ban keeps the pool away from a host, until Clear is called or the lifetime ends.
 func (c Client) Ban(ctx context.Context, host string, lifetime time.Duration) error {
 	return c.do(ctx, nil, "crm_resource", "--ban", "--resource="+PoolResource, "--node="+host, fmt.Sprintf("--lifetime=PT%.0fS", lifetime.Seconds()))
@@ -107,11 +138,17 @@ func (c Client) Clear(ctx context.Context, host string) error {
 }
 
 // Votes holds the votes of corosync.
-type Votes struct{ Expected, Witness int }
+type Votes struct {
+	Expected, Witness int
+	// WithoutWitness lists the members that would lose quorum if they were alone.
+	WithoutWitness []string
+}
 
 var (
 	expectedVotes = regexp.MustCompile(`(?m)^Expected votes:\s+(\d)$`)
 	witnessVotes  = regexp.MustCompile(`(?m)^\s*0\s+(\d)\s+Qdevice`)
+	// unsupported matches a member whose qdevice is not registered, not alive or not voting (corosync-quorumtool(8)).
+	unsupported = regexp.MustCompile(`(?m)^ *\d+ +\d +(?:NR|NA,\S+|A,NV,\S+) +(\S+)`)
 )
 
 // Votes returns the votes that the cluster should have, and those that the witness gives now.
@@ -123,7 +160,10 @@ func (c Client) Votes(ctx context.Context) (Votes, error) {
 		}
 		return 0
 	}
-	if v := (Votes{digit(expectedVotes), digit(witnessVotes)}); v.Expected > 0 {
+	if v := (Votes{Expected: digit(expectedVotes), Witness: digit(witnessVotes)}); v.Expected > 0 {
+		for _, m := range unsupported.FindAllSubmatch(out, -1) {
+			v.WithoutWitness = append(v.WithoutWitness, string(m[1]))
+		}
 		return v, nil
 	}
 	return Votes{}, fmt.Errorf("cannot read the votes: %w", cmp.Or(err, errors.New("corosync-quorumtool prints none")))

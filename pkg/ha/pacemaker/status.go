@@ -13,6 +13,7 @@ const (
 	PoolResource = "tarn-pool"
 	// DisksResource is the promotable clone of DRBD.
 	DisksResource = "tarn-disks"
+	diskResource  = "tarn-drbd"
 )
 
 // Status is Pacemaker's view of the cluster, as crm_mon(8) prints it in XML.
@@ -24,10 +25,12 @@ type Status struct {
 	Options struct {
 		Fencing      bool   `xml:"stonith-enabled,attr"`
 		Maintenance  bool   `xml:"maintenance-mode,attr"`
+		StopAll      bool   `xml:"stop-all-resources,attr"`
 		QuorumPolicy string `xml:"no-quorum-policy,attr"`
 	} `xml:"summary>cluster_options"`
 	Nodes     []Node     `xml:"nodes>node"`
 	Resources []Resource `xml:"resources>resource"`
+	Instances []Resource `xml:"resources>clone>resource"`
 	Bans      []Ban      `xml:"bans>ban"`
 	History   []struct {
 		Node      string `xml:"name,attr"`
@@ -40,9 +43,12 @@ type Status struct {
 
 // Node is a host of the cluster.
 type Node struct {
-	Name    string `xml:"name,attr"`
-	Online  bool   `xml:"online,attr"`
-	Standby bool   `xml:"standby,attr"`
+	Name        string `xml:"name,attr"`
+	Online      bool   `xml:"online,attr"`
+	Standby     bool   `xml:"standby,attr"`
+	Maintenance bool   `xml:"maintenance,attr"`
+	// ExpectedUp is false from an orderly stop or a fencing until the host has joined again.
+	ExpectedUp bool `xml:"expected_up,attr"`
 	// Pending is true while the host is a member of corosync, but Pacemaker has not joined.
 	Pending bool `xml:"pending,attr"`
 	// Unclean is true until a lost or failed host has been fenced.
@@ -52,17 +58,24 @@ type Node struct {
 // IsOff reports whether the host has been fenced, or has left the cluster in order.
 func (n Node) IsOff() bool { return !n.Online && !n.Pending && !n.Unclean }
 
+// HasLeft is like IsOff for a host on which corosync runs. Pacemaker does not fence such a host
+// (determine_online_status_fencing in lib/pengine/unpack.c).
+func (n Node) HasLeft() bool { return n.Pending && !n.ExpectedUp && !n.Unclean }
+
 // IsUp reports whether the host is a healthy member.
 func (n Node) IsUp() bool { return n.Online && !n.Pending && !n.Unclean }
 
-// Resource is a resource that is not part of a clone.
+// Resource is a resource, or an instance of a clone.
 type Resource struct {
-	ID     string `xml:"id,attr"`
-	Agent  string `xml:"resource_agent,attr"`
-	Role   string `xml:"role,attr"`
-	Failed bool   `xml:"failed,attr"`
-	Nodes  []Node `xml:"node"`
+	ID      string `xml:"id,attr"`
+	Agent   string `xml:"resource_agent,attr"`
+	Role    string `xml:"role,attr"`
+	Failed  bool   `xml:"failed,attr"`
+	Managed string `xml:"managed,attr"`
+	Nodes   []Node `xml:"node"`
 }
+
+func (r Resource) isFenceDevice() bool { return strings.HasPrefix(r.Agent, "stonith:") }
 
 // Ban is a constraint that keeps a resource away from a host.
 type Ban struct {
@@ -96,9 +109,27 @@ func (s Status) HasPool() bool {
 	return slices.ContainsFunc(s.Resources, func(r Resource) bool { return r.ID == PoolResource })
 }
 
-// HasFenceDevice reports whether the user has configured a fence device.
+func (s Status) all() []Resource { return slices.Concat(s.Resources, s.Instances) }
+
+// HasJoinedDisks reports whether DRBD's own agent runs the disks, which it can only do in one resource.
+func (s Status) HasJoinedDisks() bool {
+	return slices.ContainsFunc(s.Instances, func(r Resource) bool { return r.ID == diskResource && strings.Contains(r.Agent, "linbit") })
+}
+
+// HasFenceDevice reports whether the user has configured fence devices, and all of them work.
 func (s Status) HasFenceDevice() bool {
-	return slices.ContainsFunc(s.Resources, func(r Resource) bool { return strings.HasPrefix(r.Agent, "stonith:") })
+	return slices.ContainsFunc(s.all(), Resource.isFenceDevice) && s.BrokenFenceDevice() == ""
+}
+
+// BrokenFenceDevice returns the ID of a fence device that runs on no host, or "".
+func (s Status) BrokenFenceDevice() string {
+	for _, device := range s.all() {
+		works := func(r Resource) bool { return r.ID == device.ID && r.Role == "Started" && !r.Failed }
+		if device.isFenceDevice() && !slices.ContainsFunc(s.all(), works) {
+			return device.ID
+		}
+	}
+	return ""
 }
 
 // Active returns the healthy host that serves the pool, or "".
@@ -128,6 +159,12 @@ func (s Status) Obstacle(host string) string {
 		return "the setup is not finished on the second host"
 	case s.Options.Maintenance:
 		return "Pacemaker is in maintenance mode"
+	case s.Options.StopAll:
+		return "Pacemaker has the option stop-all-resources"
+	case n.Maintenance:
+		return host + " is in maintenance mode"
+	case s.unmanaged() != "":
+		return "Pacemaker does not manage " + s.unmanaged() + ", because of is-managed or maintenance"
 	case n.Unclean:
 		return host + " is lost, and not fenced yet"
 	case !n.IsUp():
@@ -140,6 +177,15 @@ func (s Status) Obstacle(host string) string {
 		return fmt.Sprintf("the constraint %s keeps the pool away from %s", s.Bans[ban].ID, host)
 	case s.hasFailed(host):
 		return "the pool has failed on " + host + " a short time ago"
+	}
+	return ""
+}
+
+func (s Status) unmanaged() string {
+	for _, r := range s.all() {
+		if (r.ID == PoolResource || r.ID == diskResource) && r.Managed == "false" {
+			return r.ID
+		}
 	}
 	return ""
 }
