@@ -112,7 +112,7 @@ func (r *release) packageFiles(f format) (files, error) {
 		content["/usr/share/"+path] = []byte(script + "\n")
 	}
 	for pattern, dir := range map[string]string{
-		"deploy/ocf/pool":          agentDir,
+		"deploy/ocf/*":             agentDir,
 		"deploy/package/tarn.yaml": "/etc/tarn",
 		"deploy/systemd/csi-*.env": "/etc/tarn",
 		"deploy/*/*.service":       "/usr/lib/systemd/system",
