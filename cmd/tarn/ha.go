@@ -9,11 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/hasetup"
 	"github.com/tarn-csi/tarn/pkg/command/hastatus"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 )
 
@@ -25,12 +28,20 @@ func haCommand() *cobra.Command {
 Pacemaker moves it to the other host. ` + ha.File + ` describes the machines.`,
 		Example: "  tarn ha setup\n  tarn ha status",
 	}
-	c.AddCommand(haSetupCommand(), haStatusCommand(), haMoveCommand())
+	c.AddCommand(haSetupCommand(), haStatusCommand(), haMoveCommand(), haVerifyCommand())
 	c.AddCommand(haHooks()...)
 	return c
 }
 
+// readCluster returns the last working description if the file has a typo. The status warns of that.
 func readCluster() (*ha.Cluster, error) {
+	if cluster, _ := (lastgood.Files{}).Cluster(); cluster != nil {
+		return cluster, nil
+	}
+	return readClusterFile()
+}
+
+func readClusterFile() (*ha.Cluster, error) {
 	cluster, err := ha.Read(ha.File)
 	if err == nil && cluster == nil {
 		err = fmt.Errorf("%s does not exist: write it as docs/high-availability.md shows, or copy it from the other host", ha.File)
@@ -52,9 +63,10 @@ refuses a disk that holds data.`,
 	}
 	var o hasetup.Options
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the steps and change nothing")
+	c.Flags().BoolVar(&o.SplitDisks, "split-disks", false, "give each disk of an older, stopped cluster its own DRBD resource")
 	yes := c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		cluster, err := readCluster()
+		cluster, err := readClusterFile()
 		if err != nil {
 			return err
 		}
@@ -78,8 +90,12 @@ func localView() (hastatus.View, error) {
 		return hastatus.View{}, err
 	}
 	host, err := os.Hostname()
-	return hastatus.View{Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: pacemaker.Client{Runner: run.New(quiet.Logger())}}, err
+	return hastatus.View{
+		Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: localPacemaker(), Directories: app.QueryPair, Holders: holders.Find,
+	}, err
 }
+
+func localPacemaker() pacemaker.Client { return pacemaker.Client{Runner: run.New(quiet.Logger())} }
 
 func haStatusCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -111,6 +127,7 @@ unless the pool is served and the other host can take over.`,
 		if err != nil {
 			return err
 		}
+		printWarnings(c, status.Warnings...)
 		if err := printAs(out, status, hastatus.Print); err != nil || status.Problem == "" {
 			return err
 		}
@@ -124,7 +141,10 @@ func haMoveCommand() *cobra.Command {
 		Use:   "move",
 		Short: "Make the other host active",
 		Long: `Make Pacemaker move the pool to the other host, and wait until that host serves it.
-The I/O of the pods pauses meanwhile. The command works on either host.`,
+The I/O of the pods pauses meanwhile. The command works on either host.
+
+It first checks that the other host has a current copy, ZFS, a daemon, its keys and
+its vote. On the active host, it also refuses while a process there uses the pool.`,
 		Example: "  tarn ha move",
 		Args:    cobra.NoArgs,
 	}
@@ -137,7 +157,7 @@ The I/O of the pods pauses meanwhile. The command works on either host.`,
 		if err != nil {
 			return err
 		}
-		to, err := view.Move(c.Context(), *timeout)
+		to, err := view.Move(c.Context(), *timeout, func(warnings []string) { printWarnings(c, warnings...) })
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"log/syslog"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,12 +18,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/agent"
+	"github.com/tarn-csi/tarn/pkg/ha/diskagent"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/fence"
-	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+	"github.com/tarn-csi/tarn/pkg/ha/handover"
+	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/ocf"
+	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 )
 
 const (
@@ -39,6 +43,15 @@ func haHooks() []*cobra.Command {
 	}
 	return []*cobra.Command{
 		hook("agent ACTION", "Run an action of the resource agent ocf:tarn:pool", 1, runAgent),
+		hook("disk-agent ACTION", "Run an action of the resource agent ocf:tarn:disks", 1, runDiskAgent),
+		hook("disable-caches DISKS", "Turn off the write caches of some disks", 1, func(c *cobra.Command, args []string) error {
+			cacheKeeper(c, args[0]).Once()
+			return nil
+		}),
+		hook("watch-caches DISKS", "Keep the write caches of some disks off", 1, func(c *cobra.Command, args []string) error {
+			cacheKeeper(c, args[0]).Run(c.Context())
+			return nil
+		}),
 		hook("fence-peer SELF PEER VOLUMES", "Wait until this host may write without the other", 3, fencePeer),
 		hook("unfence-peer SELF PEER VOLUMES", "Allow the other host to take over again", 3, func(c *cobra.Command, args []string) error {
 			return runHandler(c, args, unfenceTimeout, fence.Handler.Unfence)
@@ -61,32 +74,52 @@ func logEvent(c *cobra.Command, event string) {
 	}
 }
 
-func localAgent(c *cobra.Command) agent.Agent {
-	return agent.Agent{Execute: run.New(quiet.Logger()).Run, Root: os.DirFS("/"), ArrivalLock: ha.ArrivalLock, Log: func(event string) { logEvent(c, event) }}
+func cacheKeeper(c *cobra.Command, disks string) *writecache.Keeper {
+	return &writecache.Keeper{Disks: strings.Split(disks, ","), Disable: writecache.Disable, Log: func(event string) { logEvent(c, event) }}
 }
 
-func runAgent(c *cobra.Command, args []string) error {
-	host := localAgent(c)
-	connect := func(file string) (agent.Daemon, error) {
-		cfg := config.Default()
-		if err := cfg.Read(file); err != nil {
-			return nil, err
-		}
-		if err := cfg.Complete(); err != nil {
-			return nil, err
-		}
-		socket, err := app.AdminSocket(cfg)
-		return app.PoolClient{Socket: socket, Progress: host.Log}, err
+func localAgent(c *cobra.Command) agent.Agent {
+	return agent.Agent{
+		Execute: run.New(quiet.Logger()).Run, Root: os.DirFS("/"), ArrivalLock: ha.ArrivalLock, HungFile: lock.HostDir + "/ha-hung",
+		Release: holders.Release, Log: func(event string) { logEvent(c, event) },
 	}
-	if status := agent.Run(c.Context(), args[0], os.Getenv, host, connect, c.OutOrStdout(), c.ErrOrStderr()); status != 0 {
+}
+
+func runAction(c *cobra.Command, action string, run func(context.Context, ocf.Call) int) error {
+	if status := run(c.Context(), ocf.Call{Action: action, Getenv: os.Getenv, Stdout: c.OutOrStdout(), Stderr: c.ErrOrStderr()}); status != ocf.Success {
 		return exitCode(status)
 	}
 	return nil
 }
 
+func runAgent(c *cobra.Command, args []string) error {
+	name, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	host := localAgent(c)
+	host.Successor = handover.Judge{Host: name, Pacemaker: localPacemaker(), CheckStandby: func(ctx context.Context) error {
+		if view, err := localView(); err == nil {
+			return view.CheckStandby(ctx)
+		}
+		return nil // in a cluster that the user manages, Pacemaker alone decides
+	}}
+	return runAction(c, args[0], func(ctx context.Context, call ocf.Call) int {
+		return agent.Run(ctx, call, host, func(file string) agent.Daemon { return app.PoolClient{ConfigFile: file, Progress: host.Log} })
+	})
+}
+
+func runDiskAgent(c *cobra.Command, args []string) error {
+	host := localAgent(c)
+	return runAction(c, args[0], diskagent.Agent{Execute: host.Execute, Root: host.Root, Remove: os.Remove, Log: host.Log}.Run)
+}
+
 func fencePeer(c *cobra.Command, args []string) error {
 	if err := runHandler(c, args, fenceTimeout, fence.Handler.Fence); err != nil {
 		logEvent(c, "this host does not continue alone: "+err.Error())
+		if errors.Is(err, fence.ErrReplaced) { // an orderly reboot would wait for the suspended pool
+			return errors.Join(err, os.WriteFile("/proc/sysrq-trigger", []byte("b"), 0))
+		}
 		return err
 	}
 	logEvent(c, "this host continues alone; the copy on "+args[1]+" is marked as stale")
@@ -99,7 +132,7 @@ func runHandler(c *cobra.Command, args []string, timeout time.Duration, handle f
 		return fmt.Errorf("the number of volumes is %q: run `tarn ha setup` again", args[2])
 	}
 	h := fence.Handler{
-		Self: args[0], Peer: args[1], Pacemaker: pacemaker.Client{Runner: run.New(quiet.Logger())},
+		Self: args[0], Peer: args[1], Pacemaker: localPacemaker(),
 		Disks:   func() (drbd.Resource, error) { return drbd.Read(os.DirFS("/"), int(volumes)) },
 		Waiting: func(reason error) { logEvent(c, "I/O waits: "+reason.Error()) },
 	}

@@ -1,12 +1,16 @@
 package main
 
 import (
+	"context"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 )
 
 func serveCommand() *cobra.Command {
@@ -25,18 +29,37 @@ default, --mode all, runs both in one process.`,
 	}
 	flags := config.Bind(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		cfg, err := flags.Load()
+		file := c.Flags().Lookup("config").Value.String()
+		hasFallback := c.Flags().Changed("config") && lastgood.Files{}.Covers(file)
+		err := runDaemon(c.Context(), flags, hasFallback)
+		if err == nil || c.Context().Err() != nil || !hasFallback {
+			return err
+		}
+		// A highly available host without its daemon could neither give up the pool nor take it over.
+		c.PrintErrln("tarn: starting with the last working configuration:", err)
+		program, err := os.Executable()
 		if err != nil {
 			return err
 		}
-		log, err := app.NewLog(cfg, os.Stderr)
-		if err != nil {
-			return err
-		}
-		for _, warning := range cfg.Warnings {
-			log.Warn(warning)
-		}
-		return app.Run(c.Context(), cfg, log)
+		return unix.Exec(program, slices.Concat(os.Args, []string{"--config=" + lastgood.ConfigFile}), os.Environ())
 	}
 	return c
+}
+
+func runDaemon(ctx context.Context, flags *config.Flags, hasFallback bool) error {
+	cfg, err := flags.Load()
+	if err == nil && hasFallback {
+		err = lastgood.Files{}.CheckFit(cfg)
+	}
+	if err != nil {
+		return err
+	}
+	log, err := app.NewLog(cfg, os.Stderr)
+	if err != nil {
+		return err
+	}
+	for _, warning := range cfg.Warnings {
+		log.Warn(warning)
+	}
+	return app.Run(ctx, cfg, log)
 }

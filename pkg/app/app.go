@@ -259,6 +259,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer
+		d.watchFailover(background, hosted)
 		d.work.Go(func() error { return hosted.run(background) })
 	}
 	var ctrl *csi.Controller

@@ -3,15 +3,17 @@ package app
 import (
 	"context"
 	"os"
-
-	"github.com/sirupsen/logrus"
+	"os/exec"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 )
 
 // getService takes the name of a ZFS pool.
@@ -30,42 +32,24 @@ func isArriving() bool {
 	return held && err == nil // without access to the lock, the daemon only needs a second reconcile
 }
 
-// PoolClient calls a running controller for the resource agent. It implements agent.Daemon.
-type PoolClient struct {
-	// Socket is the result of AdminSocket.
-	Socket string
-	// Progress receives the steps and warnings of a drain.
-	Progress func(line string)
-}
-
-// Service implements agent.Daemon.
-func (c PoolClient) Service(ctx context.Context, zpool string) (move.Service, error) {
-	return getService.Call(ctx, c.Socket, zpool, nil)
-}
-
-// Drain implements agent.Daemon.
-func (c PoolClient) Drain(ctx context.Context, r move.DrainRequest) error {
-	_, err := DrainPool.Call(ctx, c.Socket, r, c.Progress)
-	return err
-}
-
-// failoverState returns the source of the metrics of high availability, or nil if this host does not
-// use it. A broken description of the cluster must not stop the volumes, so it is only logged.
-func failoverState(c config.Config, log logrus.FieldLogger) func() (ha.State, error) {
-	if !c.HasMovablePools() {
-		return nil
+// watchFailover reports this host's part in high availability, if it has one. It must run once all
+// ports are open, because it also saves the configuration as working.
+func (d *daemon) watchFailover(background context.Context, hosted *hostDirectory) {
+	var files lastgood.Files
+	cluster, err := files.Cluster()
+	if err != nil { // a broken description must not stop the volumes
+		d.log.WithError(err).Error("cannot read the description of the cluster")
+	} else if cluster == nil {
+		return
 	}
-	cluster, err := ha.Read(ha.File)
-	if err == nil && cluster == nil {
-		return nil
+	if err := files.Save(d.cfg); err != nil {
+		d.log.WithError(err).Error("cannot save the working configuration")
 	}
-	var host string
-	if err == nil {
-		host, err = os.Hostname()
+	w := &fitness.Watcher{
+		Host: hosted.host, Root: os.DirFS("/"), Cluster: files.Cluster, UsesLastGood: d.cfg.Origin.File == lastgood.ConfigFile,
+		KMS: d.volumes.Keys().KMSStatus, LookPath: exec.LookPath, CheckCache: writecache.Check, SectorBytes: fitness.SectorBytes,
+		LastVerified: func(ctx context.Context, pool string) (verify.Record, error) { return verify.Last(ctx, d.runner, pool) },
 	}
-	if err != nil {
-		log.WithError(err).Error("cannot monitor the high availability of the pool")
-		return func() (ha.State, error) { return ha.State{}, err }
-	}
-	return func() (ha.State, error) { return cluster.State(os.DirFS("/"), host) }
+	w.Start(background)
+	d.mon.sources.Failover, hosted.server.Fitness = w.State, w.Report
 }

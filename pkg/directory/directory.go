@@ -105,6 +105,18 @@ type Answer struct {
 	Server      string       `json:"server"`
 	Reports     []Report     `json:"reports"`
 	Subscribers []Subscriber `json:"subscribers"`
+	// Fitness is nil unless the host is highly available. Older hosts omit it.
+	Fitness *Fitness `json:"fitness,omitempty"`
 	// Err is the reason why the server does not answer, or nil.
 	Err error `json:"-"`
+}
+
+// Fitness is a host's report on whether it could serve its highly available pool.
+type Fitness struct {
+	// Obstacle is the reason why the host could not, or "".
+	Obstacle string `json:"obstacle,omitempty"`
+	// Warnings block nothing. Each names its remedy.
+	Warnings []string `json:"warnings,omitempty"`
+	// SectorBytes has the logical sector size of each replicated disk, or 0 if it is unknown.
+	SectorBytes []int `json:"sectorBytes,omitempty"`
 }

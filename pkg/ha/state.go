@@ -3,6 +3,7 @@ package ha
 import (
 	"fmt"
 	"io/fs"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
@@ -23,6 +24,19 @@ type State struct {
 	Copies []Copy `json:"copies"`
 	// Waiting is the reason why this host cannot serve I/O now, or "".
 	Waiting string `json:"waiting"`
+	// Upkeep is filled in only by the daemon.
+	Upkeep Upkeep `json:"upkeep,omitzero"`
+}
+
+// Upkeep holds the results of the slow checks of a host.
+type Upkeep struct {
+	// VolatileCaches counts the disks whose write cache is not known to be off or protected.
+	VolatileCaches int `json:"volatileCaches"`
+	// Verified is the end of the last verification, and IsDamaged is true if it left damage. Only the active host has them.
+	Verified  time.Time `json:"verified,omitzero"`
+	IsDamaged bool      `json:"damaged"`
+	// Warnings block nothing. Each names its remedy.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Copy is one host's copy of the pool.

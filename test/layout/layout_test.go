@@ -34,9 +34,11 @@ var layers = [][]string{
 
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/ha/agent", "pkg/monitoring"},
-	{"pkg/ha", "pkg/ha/fence"},
+	{"pkg/ha/fitness", "pkg/ha/lastgood"},
+	{"pkg/ha/verify"},
+	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
-	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/pacemaker", "proto/csi/v0"},
+	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/holders", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
 
 	// Services, which hold the policy.
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -67,11 +68,12 @@ type Checker struct {
 	locations directory.Locations
 
 	// Tests replace these functions.
-	lookPath  func(tool string) (string, error)
-	dial      func(ctx context.Context, network, address string) (net.Conn, error)
-	addresses func() ([]netip.Addr, error)
-	clock     func() (clockState, error)
-	euid      func() int
+	lookPath   func(tool string) (string, error)
+	checkCache func(disk string) error
+	dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	addresses  func() ([]netip.Addr, error)
+	clock      func() (clockState, error)
+	euid       func() int
 	// exported maps a protocol to a fake reader of the kernel's exports. Only tests set this
 	// field.
 	exported map[string]statusReader
@@ -89,12 +91,13 @@ type statusReader interface {
 func New(c config.Config, r Runner) *Checker {
 	return &Checker{
 		cfg: c, run: r, host: host{root: "/"},
-		lookPath:  exec.LookPath,
-		dial:      (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		addresses: InterfaceAddresses,
-		clock:     kernelClock,
-		euid:      os.Geteuid,
-		timeout:   probeTimeout, grace: probeGrace, settle: settleTime,
+		lookPath:   exec.LookPath,
+		checkCache: writecache.Check,
+		dial:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		addresses:  InterfaceAddresses,
+		clock:      kernelClock,
+		euid:       os.Geteuid,
+		timeout:    probeTimeout, grace: probeGrace, settle: settleTime,
 	}
 }
 

@@ -53,6 +53,7 @@ func (c *Checker) failoverProbes() []probe {
 	if !cluster.SharedDisks {
 		list = append(list,
 			probe{"ha replication", func(ctx context.Context, add func(...Finding)) { add(c.replication(ctx, cluster)) }},
+			c.simpleProbe("ha caches", func() Finding { return c.caches(cluster) }),
 			c.simpleProbe("ha copies", func() Finding { return c.copies(cluster) }))
 	}
 	return list
@@ -104,10 +105,16 @@ func (c *Checker) fencing(cluster *ha.Cluster, status pacemaker.Status, byWatchd
 		return fail(what, "see `systemctl status sbd`", "Pacemaker relies on the watchdog, but SBD does not run")
 	case status.HasFenceDevice():
 		return ok(what, "by a fence device")
+	case status.BrokenFenceDevice() != "" && byWatchdog:
+		return warn(what, "see `crm_mon -1`", "the fence device %s is stopped or has failed", status.BrokenFenceDevice())
+	case status.BrokenFenceDevice() != "":
+		return fail(what, "see `crm_mon -1`", "the fence device %s is stopped or has failed, and there is no watchdog", status.BrokenFenceDevice())
 	case !byWatchdog:
 		return fail(what, "add your fence device to Pacemaker, or set a watchdog in "+ha.File, "there is neither a watchdog nor a fence device")
+	case cluster.SharedDisks && ha.IsVirtual(os.DirFS(c.host.root)):
+		return warn(what, ha.PauseAdvice, ha.PauseRisk)
 	case cluster.Watchdog == ha.Softdog || identity == "Software Watchdog":
-		return warn(what, "use the watchdog of the hardware or the hypervisor", "by softdog, which cannot reset a host whose kernel hangs")
+		return warn(what, "use the hardware's watchdog, or the hypervisor's fence device", "by softdog, which cannot reset a host whose kernel hangs")
 	}
 	return ok(what, "by the watchdog")
 }
@@ -176,6 +183,8 @@ func (c *Checker) witness(ctx context.Context, cluster *ha.Cluster) Finding {
 	case votes.Witness == 0:
 		return fail(what, "start corosync-qnetd on "+cluster.Witness+" and corosync-qdevice here, and check the firewall for 5403/tcp",
 			"gives no vote, so the loss of either host stops the pool")
+	case len(votes.WithoutWitness) > 0:
+		return warn(what, "start corosync-qdevice there", "gives no vote to %s, which would be reset if this host stopped", votes.WithoutWitness[0])
 	}
 	return ok(what, "%s gives the third vote", cluster.Witness)
 }

@@ -3,17 +3,31 @@ package check
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"os"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 )
 
 // replication checks the settings with which DRBD loses no acknowledged write.
 func (c *Checker) replication(ctx context.Context, cluster *ha.Cluster) Finding {
+	text, _ := c.host.read(drbd.Layout{Pool: cluster.Pool}.File()[1:]) // drbdadm reports the error
+	layout := drbd.Layout{Pool: cluster.Pool, Volumes: cluster.Volumes(), Joined: text == "" || drbd.IsJoined(text)}
+	var found Finding
+	for _, minors := range layout.Groups() {
+		if found = c.resource(ctx, layout.Args("dump", layout.Resource(minors[0]))); Worst([]Finding{found}) != OK {
+			break
+		}
+	}
+	return found
+}
+
+func (c *Checker) resource(ctx context.Context, dump []string) Finding {
 	const what = "ha replication"
-	settings, err := c.output(ctx, "drbdadm", "dump", cluster.Pool)
+	settings, err := c.output(ctx, "drbdadm", dump...)
 	switch {
 	case err != nil:
 		return fail(what, repeatSetup, "%v", err)
@@ -25,6 +39,23 @@ func (c *Checker) replication(ctx context.Context, cluster *ha.Cluster) Finding 
 		return fail(what, repeatSetup, "DRBD allows two primaries, so both hosts can import the pool")
 	}
 	return ok(what, "synchronous, and I/O waits until a lost host is fenced")
+}
+
+// caches only warns, because a running cluster must keep passing the check.
+func (c *Checker) caches(cluster *ha.Cluster) Finding {
+	const what = "ha caches"
+	name, readErr := c.host.read("proc/sys/kernel/hostname")
+	self, _, err := cluster.Pair(name)
+	if err := errors.Join(readErr, err); err != nil {
+		return warn(what, repeatSetup, "%v", err)
+	}
+	if list := fitness.VolatileCaches(self, c.checkCache); len(list) > 0 {
+		return warn(what, fitness.CacheAdvice, "%v", list[0])
+	}
+	if self.ProtectedCache {
+		return ok(what, "declared as protected")
+	}
+	return ok(what, "the disks report no volatile write cache")
 }
 
 // copies checks that both copies of the pool are current.

@@ -21,6 +21,9 @@ const (
 	// minDiskBytes leaves room for ZFS's smallest pool.
 	minDiskBytes = 128 << 20
 
+	// maxSectorBytes is the smallest write of the pool, which has ashift=12.
+	maxSectorBytes = 4096
+
 	// DRBD's superblock is the last whole block of a disk (struct meta_data_on_disk in
 	// drivers/block/drbd/drbd_main.c).
 	blockBytes, magicOffset  = 4096, 60
@@ -84,6 +87,7 @@ func (s *setup) diskSteps() ([]step, error) {
 		return nil, err
 	}
 	var steps []step
+	var created []int
 	var seen []os.FileInfo
 	for i, disk := range s.Self.Disks {
 		info, err := os.Stat(s.path(disk))
@@ -101,33 +105,57 @@ func (s *setup) diskSteps() ([]step, error) {
 		case err != nil:
 			return nil, fmt.Errorf("cannot use the disk: %w", err)
 		case found == blank:
+			if err := s.checkSectors(disk); err != nil {
+				return nil, err
+			}
+			created = append(created, i)
 			steps = append(steps, step{"Create DRBD's metadata on the empty disk " + disk + ".", func(ctx context.Context) error { return s.createReplica(ctx, i) }})
 		case found == foreign || !isConfigured:
 			return nil, fmt.Errorf("%[1]s holds data: choose an empty disk, or erase this one with `blkdiscard --force --zeroout %[1]s` if you are sure", disk)
 		}
 	}
+	if len(created) > 0 {
+		steps = append(steps, step{"Start to copy the pool to the empty disks, if it exists.", func(ctx context.Context) error { return s.attach(ctx, created) }})
+	}
 	return steps, nil
+}
+
+func (s *setup) checkSectors(disk string) error {
+	size, err := s.sectorBytes(disk)
+	if err == nil && size > maxSectorBytes {
+		err = fmt.Errorf("%s has sectors of %d bytes, but DRBD and the pool write blocks of %d: format it with smaller sectors", disk, size, maxSectorBytes)
+	}
+	return err
 }
 
 // createReplica examines the disk again, because the user may have hesitated for a long time.
 func (s *setup) createReplica(ctx context.Context, volume int) error {
-	status, err := s.checkSource(ctx)
-	if err != nil {
+	if _, err := s.checkSource(ctx); err != nil {
 		return err
 	}
-	disk, name := s.Self.Disks[volume], fmt.Sprint(s.Pool, "/", volume)
+	disk := s.Self.Disks[volume]
 	if found, err := examine(s.path(disk)); err != nil || found != blank {
 		return errors.Join(fmt.Errorf("%s is no longer empty", disk), err)
 	}
-	if err := s.do(ctx, "drbdadm", "create-md", name); err != nil {
+	return s.drbdadm(ctx, "create-md", s.Layout().Volume(volume))
+}
+
+func (s *setup) attach(ctx context.Context, created []int) error {
+	status, err := s.checkSource(ctx)
+	if err != nil || !status.HasPool() {
 		return err
 	}
-	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
-	switch {
-	case err != nil || !status.HasPool():
+	err = await(ctx, func() error { // Pacemaker can be starting or stopping the disks
+		volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
+		for _, i := range created {
+			if err == nil && volumes[i].Disk == drbd.Diskless { // a running DRBD has detached the disk that this one replaces
+				err = s.drbdadm(ctx, "attach", s.Layout().Volume(i))
+			}
+		}
 		return err
-	case volumes[volume].Disk == drbd.Diskless: // a running DRBD has detached the disk that this one replaces
-		return s.do(ctx, "drbdadm", "attach", name)
+	})
+	if err != nil {
+		return err
 	}
 	// Pacemaker has failed to start DRBD without the metadata.
 	return s.do(ctx, "crm_resource", "--cleanup", "--resource="+pacemaker.DisksResource, "--node="+s.Self.Name)

@@ -18,6 +18,7 @@ import (
 const (
 	header       = "# Written by `tarn ha setup` from " + ha.File + ", and replaced when it runs again.\n"
 	corosyncFile = "/etc/corosync/corosync.conf"
+	unitDir      = "/etc/systemd/system/"
 	cibDir       = "/var/lib/pacemaker/cib"
 )
 
@@ -26,13 +27,24 @@ type file struct {
 	path, template string
 	// wanted is false if the file must not exist.
 	wanted bool
+	// isLive is true if the file may change while the cluster runs.
+	isLive bool
+}
+
+func (f file) live() file {
+	f.isLive = true
+	return f
+}
+
+func unitFile(unit string, wanted bool) file {
+	return file{unitDir + unit, unit, wanted, true}
 }
 
 func dropIn(unit string, wanted bool) file {
-	return file{"/etc/systemd/system/" + unit + ".d/tarn.conf", unit, wanted}
+	return file{unitDir + unit + ".d/tarn.conf", unit, wanted, false}
 }
 
-func (s *setup) drbdFile() string { return "/etc/drbd.d/tarn-" + s.Pool + ".res" }
+func (s *setup) drbdFile() string { return s.Layout().File() }
 
 // files returns corosync's file last, because that file marks the host as a member.
 func (s *setup) files() []file {
@@ -41,15 +53,19 @@ func (s *setup) files() []file {
 		sbd = "/etc/sysconfig/sbd"
 	}
 	return []file{
-		{s.drbdFile(), "drbd.res", !s.SharedDisks},
-		{sbd, "sbd", s.WatchdogDevice() != ""},
-		{"/etc/udev/rules.d/60-tarn-softdog.rules", "softdog.rules", s.Watchdog == ha.Softdog},
+		{s.drbdFile(), "drbd.res", !s.SharedDisks, true}, // DRBD reads the names of the disks only when it attaches them
+		{sbd, "sbd", s.WatchdogDevice() != "", false},
+		{"/etc/udev/rules.d/60-tarn-softdog.rules", "softdog.rules", s.Watchdog == ha.Softdog, false},
+		{unitDir + "sbd.service.d/tarn-driver.conf", "watchdog-driver.conf", s.WatchdogDriver != "", true},
+		unitFile(cacheUnit, s.disablesCaches()),
+		unitFile("tarn-ha-verify.service", !s.SharedDisks),
+		unitFile(verifyTimer, !s.SharedDisks),
 		dropIn("sbd.service", s.WatchdogDevice() != ""),
-		dropIn("corosync.service", s.WatchdogDevice() != ""),
-		dropIn("pacemaker.service", true),
+		dropIn("corosync.service", s.WatchdogDevice() != "").live(),
+		dropIn("pacemaker.service", true).live(),
 		dropIn("nfs-server.service", s.ManagesNFS),
 		dropIn("nfsdcld.service", s.ManagesNFS),
-		{corosyncFile, "corosync.conf", true},
+		{corosyncFile, "corosync.conf", true, false},
 	}
 }
 
@@ -104,14 +120,14 @@ func (s *setup) fileSteps(ctx context.Context) ([]step, error) {
 		default:
 			continue
 		}
-		changed = append(changed, f.path)
+		if s.rewritten = append(s.rewritten, f.template); !f.isLive {
+			changed = append(changed, f.path)
+		}
 	}
 	if !s.isMember() {
 		first, err := s.replaceSampleCluster()
 		return append(first, steps...), err
 	}
-	// DRBD reads the names of the disks only when it attaches them.
-	changed = slices.DeleteFunc(changed, func(path string) bool { return path == s.drbdFile() })
 	if len(changed) == 0 {
 		return steps, nil
 	}

@@ -24,16 +24,13 @@ var plainPath = regexp.MustCompile(`^/[A-Za-z0-9_./+-]+$`)
 
 // checkHost returns all reasons why this host cannot join the cluster.
 func (s *setup) checkHost(ctx context.Context) error {
-	problems := []error{s.checkPrograms(), s.checkExports()}
+	problems := []error{s.checkPrograms(), s.checkExports(), s.checkWatchdog()}
 	fail := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	for _, address := range []string{s.Self.Address, s.Self.ReplicationAddress} {
 		if !s.hasAddress(address) {
 			fail("%s does not have the address %s: correct %s", s.Self.Name, address, ha.File)
 			break
 		}
-	}
-	if device := s.WatchdogDevice(); device != "" && s.Watchdog != ha.Softdog && !s.exists(device) {
-		fail("the watchdog %s does not exist: enable the hardware's watchdog and load its driver, or set `watchdog: softdog`", device)
 	}
 	if address := net.JoinHostPort(s.Witness, witnessPort); !s.isMember() && !s.answers(ctx, address) {
 		fail("the witness does not answer at %s: run `tarn ha setup` there first, and check the firewall", address)
@@ -71,6 +68,8 @@ func (s *setup) checkPrograms() error {
 		return fmt.Errorf("programs are missing: run `apt install %s`", strings.Join(missing, " "))
 	case !s.exists(agentDir + "/tarn/pool"):
 		return fmt.Errorf("the resource agent %s/tarn/pool is missing: install Tarn's package", agentDir)
+	case !s.SharedDisks && !s.exists(agentDir+"/tarn/disks"):
+		return fmt.Errorf("the resource agent %s/tarn/disks is missing: install Tarn's package", agentDir)
 	case !plainPath.MatchString(s.Program):
 		return fmt.Errorf("the path %q of this program has special characters: install Tarn's package", s.Program)
 	}

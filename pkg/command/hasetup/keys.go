@@ -84,7 +84,12 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 // copyCommand returns the shell command that sends the shared files to a host.
 func (s *setup) copyCommand(to ha.Host) string {
 	var files []string
-	for _, file := range []string{ha.File, config.DefaultFile, clusterKeyFile, s.cfg.MasterKeyFile, s.cfg.Directory.CertDir} {
+	// Either host must be able to renew the certificates after the loss of the other, so both get the CA's key.
+	certDir := s.cfg.Directory.CertDir
+	if all := filepath.Join(s.cfg.StateDir, "certs"); filepath.Dir(certDir) == all {
+		certDir = all
+	}
+	for _, file := range []string{ha.File, config.DefaultFile, clusterKeyFile, s.cfg.MasterKeyFile, certDir} {
 		files = append(files, strings.TrimPrefix(file, "/"))
 	}
 	return fmt.Sprintf("tar -C / -c %s | ssh %s tar -C / -x", strings.Join(files, " "), to.Name)

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"text/template"
 	"time"
@@ -14,7 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 )
 
-const drbdPort = "7790"
+// drbdPort is the port of the first resource. Each further resource has the next port.
+const drbdPort = 7790
 
 //go:embed templates
 var templateFiles embed.FS
@@ -28,6 +30,14 @@ type values struct {
 	ManagesNFS bool
 	// Secret authenticates the hosts to each other in DRBD.
 	Secret string
+	// Joined is drbd.Layout.Joined.
+	Joined bool
+	// WatchdogDriver is the kernel module of the watchdog, or "".
+	WatchdogDriver string
+}
+
+func (v values) Layout() drbd.Layout {
+	return drbd.Layout{Pool: v.Pool, Volumes: v.Volumes(), Joined: v.Joined}
 }
 
 // ClusterName differs between clusters, because they can share one witness. The first host's address
@@ -52,16 +62,18 @@ func (v values) Devices() string { return strings.Join(drbd.Devices(v.Volumes())
 func (v values) Addresses() string {
 	return fmt.Sprintf("%q, %q", v.Hosts[0].Address, v.Hosts[1].Address)
 }
-func (values) NFSStateDir() string   { return ha.NFSStateDir }
-func (values) PoolResource() string  { return pacemaker.PoolResource }
-func (values) DisksResource() string { return pacemaker.DisksResource }
+func (values) File() string           { return ha.File }
+func (values) SplitBrainFile() string { return drbd.SplitBrainFile }
+func (values) NFSStateDir() string    { return ha.NFSStateDir }
+func (values) PoolResource() string   { return pacemaker.PoolResource }
+func (values) DisksResource() string  { return pacemaker.DisksResource }
 
-func drbdAddress(address string) string {
+func drbdAddress(address string, resource int) string {
 	family := "ipv4 "
 	if ha.IsIPv6(address) {
 		family = "ipv6 "
 	}
-	return family + net.JoinHostPort(address, drbdPort)
+	return family + net.JoinHostPort(address, strconv.Itoa(drbdPort+resource))
 }
 
 func (v values) render(name string) (string, error) {
@@ -70,6 +82,7 @@ func (v values) render(name string) (string, error) {
 		"next":        func(n int) int { return n + 1 },
 		"times":       func(a, b int) int { return a * b },
 		"list":        func(items ...string) []string { return items },
+		"join":        strings.Join,
 		"lower":       strings.ToLower,
 		"drbdAddress": drbdAddress,
 	}).ParseFS(templateFiles, "templates/"+name)

@@ -22,7 +22,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/command/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 )
 
 const (
@@ -34,6 +36,8 @@ const (
 // Options holds the command's flags.
 type Options struct {
 	DryRun bool
+	// SplitDisks changes a stopped cluster from the joined layout to a resource for each disk.
+	SplitDisks bool
 	// Confirm is called after the steps are printed. The setup ends unless it returns nil.
 	Confirm func(context.Context) error
 }
@@ -46,12 +50,17 @@ type setup struct {
 	out io.Writer
 	// next tells the user what remains to do. A step can change it.
 	next string
+	// rewritten lists the templates of the files that this run changes.
+	rewritten []string
 
 	root      string
 	hostname  string
 	addresses []netip.Addr
 	runner    pacemaker.Runner
 	lookPath  func(tool string) (string, error)
+	// disableCache is writecache.Disable, and sectorBytes is fitness.SectorBytes.
+	disableCache func(disk string) (changed bool, err error)
+	sectorBytes  func(disk string) (int, error)
 	// answers reports whether a host accepts connections at an address.
 	answers func(ctx context.Context, address string) bool
 }
@@ -76,6 +85,7 @@ func Run(ctx context.Context, cluster *ha.Cluster, o Options, runner pacemaker.R
 	s := &setup{
 		Options: o, values: values{Cluster: cluster, Program: program}, out: out,
 		root: "/", hostname: hostname, addresses: addresses, runner: runner, lookPath: exec.LookPath, answers: answers,
+		disableCache: writecache.Disable, sectorBytes: fitness.SectorBytes,
 	}
 	return s.run(ctx)
 }
@@ -128,7 +138,7 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 		return nil, err
 	}
 	s.ManagesNFS = s.Cluster.ManagesNFS(s.cfg)
-	if err := s.checkHost(ctx); err != nil {
+	if err := errors.Join(s.checkHost(ctx), s.chooseLayout(ctx)); err != nil {
 		return nil, err
 	}
 	keys, keyErr := s.keySteps(ctx)
@@ -137,7 +147,8 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 	if err := errors.Join(keyErr, diskErr, fileErr); err != nil {
 		return nil, err
 	}
-	return slices.Concat(keys, settings, files, s.startSteps(!s.isRunning(ctx)), disks, []step{s.lastStep()}), nil
+	upkeep, err := s.upkeepSteps()
+	return slices.Concat(s.cacheSteps(), keys, settings, files, s.startSteps(!s.isRunning(ctx)), upkeep, disks, []step{s.lastStep()}), err
 }
 
 func (s *setup) witnessSteps() ([]step, error) {
@@ -170,6 +181,10 @@ func (s *setup) do(ctx context.Context, tool string, args ...string) error {
 	defer cancel()
 	_, err := s.runner.Run(ctx, run.Cmd{Tool: tool, Args: args})
 	return err
+}
+
+func (s *setup) drbdadm(ctx context.Context, args ...string) error {
+	return s.do(ctx, "drbdadm", s.Layout().Args(args...)...)
 }
 
 // await repeats a check until it passes. After stepTimeout, it returns the last error.

@@ -35,6 +35,7 @@ func (s *setup) startSteps(isNew bool) []step {
 		steps = append(steps, s.command("systemctl", "disable", "--no-reload", "drbd"))
 	}
 	units := []string{"enable", "--no-reload", "tarn", "corosync", "pacemaker"}
+	units = append(units, s.upkeepUnits()...)
 	if s.WatchdogDevice() != "" {
 		units = append(units, "sbd")
 	} else if _, err := s.lookPath("sbd"); err == nil {
@@ -49,7 +50,8 @@ func (s *setup) startSteps(isNew bool) []step {
 	if isNew {
 		steps = append(steps, s.command("systemctl", "restart", "tarn"))
 	}
-	return append(steps, s.command("systemctl", "start", "pacemaker"))
+	// A power loss must not undo the links of the units, or the keys that the user has copied.
+	return append(steps, s.command("sync", "--file-system", "/etc", s.cfg.MasterKeyFile), s.command("systemctl", append([]string{"start", "pacemaker"}, s.upkeepUnits()...)...))
 }
 
 func (s *setup) lastStep() step {
@@ -72,6 +74,9 @@ func (s *setup) awaitCluster(ctx context.Context, needsPeer bool) (status pacema
 		}
 		return err
 	})
+	if err == nil {
+		err = s.followLayout(status)
+	}
 	return status, err
 }
 
@@ -85,7 +90,7 @@ func (s *setup) join(ctx context.Context) error {
 		return err
 	}
 	if !status.HasPool() && !s.SharedDisks {
-		if err := s.do(ctx, "drbdadm", "adjust", s.Pool); err != nil {
+		if err := s.drbdadm(ctx, "adjust", s.resources()); err != nil {
 			return err
 		}
 	}
@@ -120,7 +125,7 @@ func (s *setup) createPool(ctx context.Context) error {
 	var volumes drbd.Resource
 	err := await(ctx, func() (err error) {
 		if volumes, err = drbd.Read(os.DirFS(s.root), s.Volumes()); err == nil && !volumes.IsConnected() {
-			err = fmt.Errorf("DRBD has not reached %s: check the firewall for %s/tcp, and see `dmesg`", s.Peer.Name, drbdPort)
+			err = fmt.Errorf("DRBD has not reached %s: check the firewall for the TCP ports %d to %d, and see `dmesg`", s.Peer.Name, drbdPort, drbdPort+len(s.Layout().Groups())-1)
 		}
 		return err
 	})
@@ -132,7 +137,7 @@ func (s *setup) createPool(ctx context.Context) error {
 	isNew := true
 	for i, v := range volumes {
 		if v.Connection == "Connected" && v.Disk == drbd.Inconsistent && v.PeerDisk == drbd.Inconsistent {
-			err = errors.Join(err, s.do(ctx, "drbdadm", "new-current-uuid", "--clear-bitmap", fmt.Sprint(s.Pool, "/", i)))
+			err = errors.Join(err, s.drbdadm(ctx, "new-current-uuid", "--clear-bitmap", s.Layout().Volume(i)))
 		} else if v.Disk != drbd.UpToDate || v.PeerDisk != drbd.UpToDate {
 			isNew = false
 		}
@@ -140,14 +145,14 @@ func (s *setup) createPool(ctx context.Context) error {
 	if err != nil || !isNew {
 		return err
 	}
-	if err := s.do(ctx, "drbdadm", "primary", s.Pool); err != nil {
+	if err := s.drbdadm(ctx, "primary", s.resources()); err != nil {
 		return err
 	}
 	if err := s.fillDevices(ctx); err != nil {
 		return err
 	}
 	// udev reads a device after ZFS has closed it.
-	return await(ctx, func() error { return s.do(ctx, "drbdadm", "secondary", s.Pool) })
+	return await(ctx, func() error { return s.drbdadm(ctx, "secondary", s.resources()) })
 }
 
 func (s *setup) fillDevices(ctx context.Context) error {
@@ -158,7 +163,7 @@ func (s *setup) fillDevices(ctx context.Context) error {
 				return err // the pool exists
 			}
 		}
-		args := []string{"create", "-t", newPool, "-R", "/run/" + newPool, "-o", "ashift=12", "-O", "compression=on", s.Pool}
+		args := []string{"create", "-t", newPool, "-R", "/run/" + newPool, "-o", "ashift=12", "-O", "compression=on", "-O", trimProperty + "=enable", s.Pool}
 		for pair := range slices.Chunk(devices, 2) {
 			if len(pair) == 2 {
 				args = append(args, "mirror")

@@ -9,11 +9,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
+	"github.com/tarn-csi/tarn/pkg/ha/holders"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -34,6 +39,10 @@ type View struct {
 	Host      string
 	Root      fs.FS
 	Pacemaker Pacemaker
+	// Directories returns the answers of both daemons, in the order of Cluster.Hosts.
+	Directories func(context.Context, *ha.Cluster) ([]directory.Answer, error)
+	// Holders is holders.Find, except in tests.
+	Holders func(pool string) ([]holders.Holder, error)
 }
 
 // Status describes the cluster. Its JSON fields are a stable interface.
@@ -44,6 +53,11 @@ type Status struct {
 	Hosts  []Host `json:"hosts"`
 	// Problem is empty if the pool is served, and the other host could take over.
 	Problem string `json:"problem"`
+	// Warnings block nothing. Each names its remedy.
+	Warnings []string `json:"warnings,omitempty"`
+
+	// canMove is true if there is no problem, or only one that a move can cure.
+	canMove bool
 }
 
 // Host is one row of the status.
@@ -63,33 +77,78 @@ func (v View) Status(ctx context.Context) (Status, error) {
 		return Status{}, err
 	}
 	s := Status{Pool: local.Pool, Active: cluster.Active()}
-	var obstacle string
-	for _, h := range v.Cluster.Hosts {
-		row := Host{Name: h.Name, Obstacle: cluster.Obstacle(h.Name)}
+	answers, err := v.Directories(ctx, v.Cluster)
+	if err != nil {
+		s.Warnings = []string{"cannot tell whether the hosts have ZFS, a daemon and their keys: " + err.Error()}
+	}
+	var obstacle, weakness string
+	for i, h := range v.Cluster.Hosts {
+		row := describeHost(h.Name, cluster, local)
 		if unreachable != nil {
 			row.Obstacle = "Pacemaker does not answer on " + v.Host
 		}
-		for _, c := range local.Copies {
-			if c.Host != h.Name {
-				continue
-			}
-			if row.Copy = c.Text; !c.Current {
-				row.Obstacle = cmp.Or(row.Obstacle, "the copy on "+h.Name+" is not known to be current")
+		if err == nil {
+			f := fitness.Of(h.Name, answers[i], answers[1-i])
+			s.Warnings = append(s.Warnings, f.Warnings...)
+			if h.Name == s.Active {
+				weakness = cmp.Or(unannounced(answers[i]), f.Obstacle)
+			} else {
+				row.Obstacle = cmp.Or(row.Obstacle, f.Obstacle)
 			}
 		}
 		s.Hosts, obstacle = append(s.Hosts, row), cmp.Or(obstacle, row.Obstacle)
 	}
+	if unreachable == nil && v.Cluster.SharedDisks && !cluster.HasFenceDevice() && ha.IsVirtual(v.Root) {
+		s.Warnings = append(s.Warnings, ha.PauseRisk+": "+ha.PauseAdvice)
+	}
+	slices.Sort(s.Warnings)
+	s.Warnings = slices.Compact(s.Warnings)
 	switch {
 	case unreachable != nil:
 		s.Problem = unreachable.Error()
 	case s.Active == "":
 		s.Problem = "no host serves the pool: " + cmp.Or(local.Waiting, obstacle, "Pacemaker has not started it; see `crm_mon -1`")
 	default:
-		if reason := cmp.Or(local.Waiting, obstacle, v.witnessProblem(ctx)); reason != "" {
-			s.Problem = "the pool cannot fail over: " + reason
+		reason := cmp.Or(local.Waiting, obstacle, v.fencingProblem(cluster), v.witnessProblem(ctx))
+		if s.Problem, s.canMove = weakness, reason == ""; !s.canMove {
+			s.Problem = strings.TrimSuffix("the pool cannot fail over: "+reason+"; "+weakness, "; ")
 		}
 	}
 	return s, nil
+}
+
+func describeHost(name string, cluster pacemaker.Status, local ha.State) Host {
+	row := Host{Name: name, Obstacle: cluster.Obstacle(name)}
+	for _, c := range local.Copies {
+		if c.Host != name {
+			continue
+		}
+		if row.Copy = c.Text; !c.Current {
+			row.Obstacle = cmp.Or(row.Obstacle, "the copy on "+name+" is not known to be current")
+		}
+	}
+	return row
+}
+
+// unannounced names a protocol that the active host does not serve. A pool that only receives a copy
+// counts as exported, and has nothing to serve.
+func unannounced(active directory.Answer) string {
+	for _, r := range active.Reports {
+		if !r.State.Healthy() && r.State != directory.Exported {
+			return fmt.Sprintf("%s is not served, but %s: see `journalctl -u tarn` on %s", r.Name(), r.State, r.Host)
+		}
+	}
+	return ""
+}
+
+func (v View) fencingProblem(cluster pacemaker.Status) string {
+	switch device := cluster.BrokenFenceDevice(); {
+	case device != "":
+		return "the fence device " + device + " is stopped or has failed"
+	case v.Cluster.Watchdog == ha.NoWatchdog && !cluster.HasFenceDevice():
+		return "there is neither a watchdog nor a fence device"
+	}
+	return ""
 }
 
 func (v View) witnessProblem(ctx context.Context) string {
@@ -98,19 +157,28 @@ func (v View) witnessProblem(ctx context.Context) string {
 		return err.Error()
 	case votes.Witness == 0:
 		return "the witness " + v.Cluster.Witness + " gives no vote"
+	case len(votes.WithoutWitness) > 0:
+		return votes.WithoutWitness[0] + " lacks the vote of the witness: start corosync-qdevice there"
 	}
 	return ""
 }
 
-// Await returns the first status without a problem, or the last one when ctx ends.
-func (v View) Await(ctx context.Context) (Status, error) {
-	return v.await(ctx, func(s Status) bool { return s.Problem == "" })
+// CheckStandby returns the reason why the other host could not take the pool from this one, or nil.
+func (v View) CheckStandby(ctx context.Context) error {
+	s, err := v.Status(ctx)
+	for _, h := range s.Hosts {
+		if h.Name != v.Host && h.Obstacle != "" {
+			return errors.New(h.Obstacle)
+		}
+	}
+	return err
 }
 
-func (v View) await(ctx context.Context, isDone func(Status) bool) (last Status, _ error) {
+// Await returns the first status without a problem, or the last one when ctx ends.
+func (v View) Await(ctx context.Context) (last Status, _ error) {
 	for range backoff.Attempts(ctx) {
 		s, err := v.Status(ctx)
-		if err != nil || isDone(s) {
+		if err != nil || s.Problem == "" {
 			return s, err
 		}
 		if ctx.Err() == nil || last.Pool == "" { // otherwise the problem is only the timeout
@@ -118,30 +186,6 @@ func (v View) await(ctx context.Context, isDone func(Status) bool) (last Status,
 		}
 	}
 	return last, nil
-}
-
-// Move makes the other host active, and returns its name. It refuses unless that host can take over.
-func (v View) Move(ctx context.Context, timeout time.Duration) (to string, err error) {
-	before, err := v.Status(ctx)
-	if err != nil {
-		return "", err
-	}
-	if before.Problem != "" {
-		return "", fmt.Errorf("%s: wait with `tarn ha status --wait`", before.Problem)
-	}
-	// A ban that stayed would prevent the next failover. Its lifetime covers a command that is killed.
-	defer func() { err = errors.Join(err, v.Pacemaker.Clear(context.WithoutCancel(ctx), before.Active)) }()
-	if err := v.Pacemaker.Ban(ctx, before.Active, timeout); err != nil {
-		return "", err
-	}
-	wait, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	hasMoved := func(s Status) bool { return s.Active != "" && s.Active != before.Active }
-	after, err := v.await(wait, hasMoved)
-	if err == nil && !hasMoved(after) {
-		err = errors.New("the pool has not arrived on the other host: see `crm_mon -1`")
-	}
-	return after.Active, err
 }
 
 // Print writes a table of the hosts, and a summary.

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,6 +22,8 @@ type Service struct {
 	Problem string `json:"problem,omitempty"`
 	// Pending lists the pools and protocols that the directory does not announce, such as "tank.nfs".
 	Pending []string `json:"pending,omitempty"`
+	// IsRestoring is true if nothing is announced, although no server or export has failed.
+	IsRestoring bool `json:"restoring,omitempty"`
 	// HasExports is false if the kernel certainly serves no volume of this driver.
 	HasExports bool `json:"hasExports"`
 }
@@ -37,6 +40,7 @@ func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile
 	var s Service
 	tables, reports := m.publisher.ReadTables(ctx), m.Reports(ctx)
 	protocols := m.publisher.Protocols()
+	waitsForKeys := false
 	for _, protocol := range protocols {
 		table := tables[protocol]
 		s.HasExports = s.HasExports || len(table.ByUUID) > 0 || table.Err != nil && table.Down == nil
@@ -47,15 +51,39 @@ func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile
 			key := directory.Key{Pool: p.Name, Protocol: protocol}
 			if !slices.ContainsFunc(reports, func(r directory.Report) bool { return r.Key == key && r.State.Healthy() }) {
 				s.Pending = append(s.Pending, key.Name())
+				if !slices.Contains(p.ImportState().Restored, protocol) && p.ImportState().Attempts > 0 {
+					problem, isLocked := failedExports(p, protocol, last)
+					s.Problem, waitsForKeys = cmp.Or(s.Problem, problem), waitsForKeys || isLocked
+				}
 			} else if s.Problem == "" {
 				s.Problem = lostExports(ctx, p, protocol, table, last)
 			}
 		}
 	}
-	if s.Problem == "" && len(pools) > 0 && len(s.Pending) == len(pools)*len(protocols) {
+	if s.Problem == "" && !waitsForKeys && len(pools) > 0 && len(s.Pending) == len(pools)*len(protocols) {
+		s.IsRestoring = true
 		s.Problem = fmt.Sprintf("the directory does not announce pool %s: see `zpool status` and the daemon's log", zpool)
 	}
 	return s, nil
+}
+
+// failedExports returns a problem if no published volume of a protocol could be exported. Locked volumes
+// do not count, because they wait for their KMS on any host.
+func failedExports(p *pool.Pool, protocol string, last report.Reconcile) (problem string, isLocked bool) {
+	for _, seen := range last.Pools {
+		for _, v := range seen.Volumes {
+			switch {
+			case seen.Name != p.Name || v.Protocol != protocol || !v.Published():
+			case v.Locked:
+				isLocked = true
+			case v.Trouble == "":
+				return "", false
+			default:
+				problem = fmt.Sprintf("cannot export any %s volume of pool %s: %s", protocol, p.Name, v.Trouble)
+			}
+		}
+	}
+	return problem, isLocked
 }
 
 // lostExports returns a problem if a pool has published volumes of a protocol, and the kernel exports

@@ -147,7 +147,11 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 		default:
 			return nil, status.Error(codes.FailedPrecondition, "the host has not read its pools yet: try again")
 		}
-		data, err := json.Marshal(s.answer(allPools))
+		answer := s.answer(allPools)
+		if s.Fitness != nil {
+			answer.Fitness = s.Fitness()
+		}
+		data, err := json.Marshal(answer)
 		return wrapperspb.Bytes(data), err
 	}
 }

@@ -27,6 +27,9 @@ import (
 
 // Server is the directory of one storage host.
 type Server struct {
+	// Fitness completes the answer of the status method. It is optional, and must be set before Serve.
+	Fitness func() *directory.Fitness
+
 	warnings warnings
 	// epoch is a random prefix of every cache version, so no version repeats after a restart.
 	epoch  string

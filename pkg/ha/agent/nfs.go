@@ -27,14 +27,26 @@ func (a Agent) startNFS(ctx context.Context) error {
 		// SQLite commits a record by unlinking its journal, and does not sync that step (PRAGMA synchronous).
 		// Without sync=always, a power loss would drop the newest client and its locks.
 		err := a.do(ctx, "zfs", "create", "-o", "mountpoint="+ha.NFSStateDir, "-o", "reservation=32M", "-o", "sync=always", "-o", "sharenfs=off", dataset)
+		if err != nil && strings.Contains(err.Error(), "already exists") {
+			err = a.mountState(ctx, dataset)
+		}
 		if err != nil {
-			return fmt.Errorf("%s is not mounted at %s, and cannot be created: %w", dataset, ha.NFSStateDir, err)
+			return fmt.Errorf("cannot mount %s at %s: %w", dataset, ha.NFSStateDir, err)
 		}
 	}
 	if err := a.do(ctx, "systemctl", "start", "nfs-server.service"); err != nil {
 		return err
 	}
 	a.Log("started the NFS server")
+	return nil
+}
+
+// mountState mounts the dataset after the import has failed to, and restores its properties if necessary.
+func (a Agent) mountState(ctx context.Context, dataset string) error {
+	a.warn(a.do(ctx, "zfs", "set", "canmount=on", "mountpoint="+ha.NFSStateDir, dataset))
+	if err := a.do(ctx, "zfs", "mount", "-O", dataset); err != nil && !strings.Contains(err.Error(), "already mounted") {
+		return err
+	}
 	return nil
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 // If that keeps happening, the server runs anyway, because lost locks are better than no volumes.
 func (a Agent) StartNFSThreads(ctx context.Context) error {
 	// nfsdcld watches for the kernel's pipe once it is ready.
-	err := await(ctx, trackerTimeout, func(context.Context) error { return a.checkTracker("anon_inode:inotify") })
+	err := ocf.Await(ctx, trackerTimeout, func(context.Context) error { return a.checkTracker("anon_inode:inotify") })
 	for attempt := 1; ; attempt++ {
 		if err := a.do(ctx, "rpc.nfsd"); err != nil {
 			return err

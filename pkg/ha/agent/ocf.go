@@ -6,31 +6,18 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 )
 
-// The exit statuses of the OCF resource agent API 1.1.
-const (
-	success       = 0
-	failed        = 1
-	unimplemented = 3
-	// notInstalled keeps the resource away from this host, and notConfigured from all hosts.
-	notInstalled  = 5
-	notConfigured = 6
-	notRunning    = 7
-)
-
-// The defaults, which metadata.xml repeats.
-const (
-	defaultGrace = 2 * time.Minute
-	defaultLimit = 10 * time.Minute
-)
+// defaultGrace is repeated in metadata.xml.
+const defaultGrace = 2 * time.Minute
 
 //go:embed metadata.xml
 var metadata string
@@ -42,17 +29,21 @@ type Params struct {
 	Devices  []string
 	NFSLocks bool
 	Grace    time.Duration
-	// Limit is how long the action may take. It is a little below Pacemaker's timeout, so that the
-	// agent can still report the cause.
+	// Limit is how long the action may take.
 	Limit time.Duration
 }
 
-func readParams(getenv func(string) string) (Params, error) {
-	get := func(name string) string { return strings.TrimSpace(getenv("OCF_RESKEY_" + name)) }
-	p := Params{Pool: get("pool"), Config: cmp.Or(get("config"), config.DefaultFile), Devices: input.List(get("devices")), Limit: defaultLimit}
-	if milliseconds, ok := input.Int(get("CRM_meta_timeout")); ok && milliseconds > 0 {
-		p.Limit = time.Duration(milliseconds) * time.Millisecond / 20 * 19
+// volumes returns the number of DRBD devices if `tarn ha setup` has chosen them, and otherwise 0.
+func (p Params) volumes() int {
+	if slices.Equal(p.Devices, drbd.Devices(len(p.Devices))) {
+		return len(p.Devices)
 	}
+	return 0
+}
+
+func readParams(call ocf.Call) (Params, error) {
+	get := call.Param
+	p := Params{Pool: get("pool"), Config: cmp.Or(get("config"), config.DefaultFile), Devices: input.List(get("devices")), Limit: call.Limit()}
 	var ok bool
 	if p.NFSLocks, ok = input.Bool(cmp.Or(get("nfs_locks"), "false")); !ok {
 		return p, fmt.Errorf("the parameter nfs_locks must be %s", input.WantBool)
@@ -66,34 +57,20 @@ func readParams(getenv func(string) string) (Params, error) {
 	return p, nil
 }
 
-// Run runs an action and returns its exit status. The parameters come from getenv. a needs all fields
-// but Params and Daemon. connect returns the daemon of a configuration file.
-func Run(ctx context.Context, action string, getenv func(string) string, a Agent, connect func(configFile string) (Daemon, error), stdout, stderr io.Writer) int {
-	exit := func(status int, err error) int {
-		// Pacemaker shows a line with this prefix as the reason of the failure.
-		_, _ = fmt.Fprintln(stderr, "ocf-exit-reason:"+volume.EscapeLine(err.Error())) // the status reports the failure anyway
-		return status
-	}
-	if action == "meta-data" {
-		if _, err := io.WriteString(stdout, metadata); err != nil {
-			return exit(failed, err)
-		}
-		return success
+// Run runs an action and returns its exit status. a needs all fields but Params and Daemon. connect
+// returns the daemon of a configuration file, even if that file is broken.
+func Run(ctx context.Context, call ocf.Call, a Agent, connect func(configFile string) Daemon) int {
+	if call.Action == "meta-data" {
+		return call.Describe(metadata)
 	}
 	var err error
-	if a.Params, err = readParams(getenv); err != nil {
-		return exit(notConfigured, err)
+	if a.Params, err = readParams(call); err != nil {
+		return call.Exit(ocf.NotConfigured, err)
 	}
-	// A host without the pool must be able to say so, even if its configuration is broken.
-	if a.Daemon, err = connect(a.Config); err != nil && (a.isImported() || action != "monitor" && action != "stop") {
-		if a.isImported() {
-			return exit(failed, err) // any other status would mean that the pool is not here
-		}
-		return exit(notInstalled, err)
-	}
+	a.Daemon = connect(a.Config)
 	ctx, cancel := context.WithTimeout(ctx, a.Limit)
 	defer cancel()
-	switch action {
+	switch call.Action {
 	case "start":
 		err = a.Start(ctx)
 	case "stop":
@@ -101,14 +78,12 @@ func Run(ctx context.Context, action string, getenv func(string) string, a Agent
 	case "monitor":
 		err = a.Monitor(ctx)
 	case "validate-all":
+		return call.Exit(ocf.NotInstalled, a.Daemon.ConfigError())
 	default:
-		return exit(unimplemented, fmt.Errorf("the action %q is unknown: use start, stop, monitor, validate-all or meta-data", volume.Printable(action)))
+		return call.Unknown("start, stop, monitor")
 	}
-	switch {
-	case errors.Is(err, ErrNotRunning):
-		return notRunning
-	case err != nil:
-		return exit(failed, err)
+	if errors.Is(err, ErrNotRunning) {
+		return ocf.NotRunning
 	}
-	return success
+	return call.Exit(ocf.Failed, err)
 }

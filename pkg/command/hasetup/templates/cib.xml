@@ -23,6 +23,10 @@
       <nvpair id="tarn-pool-stickiness" name="resource-stickiness" value="100"/>
       <nvpair id="tarn-pool-threshold" name="migration-threshold" value="1"/>
       <nvpair id="tarn-pool-failure-timeout" name="failure-timeout" value="5min"/>
+{{- if not .SharedDisks}}
+      {{- /* By default, a paused host that resumes with the pool would also stop its successor. */}}
+      <nvpair id="tarn-pool-multiple-active" name="multiple-active" value="stop_unexpected"/>
+{{- end}}
     </meta_attributes>
     <operations>
       <op id="tarn-pool-start" name="start" interval="0" timeout="30min"/>
@@ -35,16 +39,24 @@
     <meta_attributes id="tarn-disks-options">
       <nvpair id="tarn-disks-promotable" name="promotable" value="true"/>
       <nvpair id="tarn-disks-max" name="clone-max" value="2"/>
-      <nvpair id="tarn-disks-notify" name="notify" value="true"/>
+      <nvpair id="tarn-disks-notify" name="notify" value="{{.Joined}}"/>
       <nvpair id="tarn-disks-failure-timeout" name="failure-timeout" value="5min"/>
     </meta_attributes>
+{{- if .Joined}}
     <primitive id="tarn-drbd" class="ocf" provider="linbit" type="drbd">
       <instance_attributes id="tarn-drbd-parameters">
         <nvpair id="tarn-drbd-resource" name="drbd_resource" value="{{.Pool}}"/>
         <nvpair id="tarn-drbd-unfence" name="unfence_if_all_uptodate" value="true"/>
       </instance_attributes>
+{{- else}}
+    <primitive id="tarn-drbd" class="ocf" provider="tarn" type="disks">
+      <instance_attributes id="tarn-drbd-parameters">
+        <nvpair id="tarn-drbd-pool" name="pool" value="{{.Pool}}"/>
+        <nvpair id="tarn-drbd-disks" name="disks" value="{{.Volumes}}"/>
+      </instance_attributes>
+{{- end}}
       <operations>
-{{- range list "start" "stop" "promote" "demote" "notify"}}
+{{- range list "start" "stop" "promote" "demote"}}
         <op id="tarn-drbd-{{.}}" name="{{.}}" interval="0" timeout="{{seconds $.Timeouts.Grace | times 2}}s"/>
 {{- end}}
         {{- /* Pacemaker needs a different interval for each role. */}}
