@@ -72,10 +72,16 @@ move: build ## Move a pool between two VMs while a third writes: TARN_MOVES (10)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/faults/machines
 
 .PHONY: failover
+failover: DISKS ?= $(if $(SCENARIOS),DRBD,DRBD|SharedDisks|Upgrade)
 failover: build ## Set up two hosts with DRBD or shared disks, and break them while a node writes (takes hours; SCENARIOS=LinkCut selects)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer ./test/faults/machines/burst
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(or $(DISKS),DRBD|SharedDisks))$$/($(SCENARIOS)|Records)' ./test/faults/machines
+	$(if $(findstring Upgrade,$(DISKS)),$(MAKE) build/failover-0.3.0)
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/faults/machines
+
+build/failover-0.3.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
+	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mv "$$source/build/failover" $@
 
 .PHONY: migrate
 migrate: build bin/tarn-0.2.0 ## Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)

@@ -22,6 +22,9 @@ const failoverPage = "docs/high-availability.md"
 // patience limits a wait for the cluster.
 const patience = 15 * time.Minute
 
+// guestIsGone is an exit status of hack/vm/exec.
+const guestIsGone = 125
+
 const disksPerHost = 2
 
 // These units are masked.
@@ -40,7 +43,12 @@ type cluster struct {
 	// emptyRoot is the root disk of a new machine.
 	emptyRoot string
 	// names adapts the page's examples to the guests.
-	names *strings.Replacer
+	names   *strings.Replacer
+	hasDRBD bool
+	// installer is the script that prepares a new machine.
+	installer string
+	// bursts holds the path of each burst, and the number of its acknowledged records.
+	bursts []string
 }
 
 // describeCluster creates the disks of the three machines, and boots none.
@@ -48,12 +56,12 @@ func describeCluster(t *testing.T, disksOfHost int) *cluster {
 	t.Helper()
 	dir := t.TempDir()
 	setup := filepath.Join(dir, "setup")
-	c := &cluster{dir: dir}
+	c := &cluster{dir: dir, installer: installTarn, hasDRBD: disksOfHost > 0}
 	machine := func(name, id string, disks int) *guest {
 		g := newGuest(t, name, "--coarse-time", "--share", setup, "--net", dir+":"+id)
 		g.flags = append(g.flags, "--root", c.rootFile(g))
 		for disk := range disks {
-			g.flags = append(g.flags, "--disk", c.diskFile(g, disk)+":768M")
+			g.flags = append(g.flags, "--disk", c.diskFile(g, disk)+":384M")
 		}
 		return g
 	}
@@ -131,9 +139,9 @@ func (c *cluster) lines(section string, n int) []string {
 }
 
 // standIns replaces the commands of the page that need a network. A reboot ends a guest.
-const standIns = `apt() { [ "$1" = install ] || ` + installPackage + `; }
+const standIns = `apt() { [[ $1 = install && $2 != ./* ]] || ` + installPackage + `; }
 ssh() { cat >/mnt/setup/copied.tar; sync; }
-reboot() { systemd-run --quiet --on-active=1 systemctl reboot; }
+reboot() { systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 systemctl reboot; }
 `
 
 // follow runs a block of the page, and answers each question with yes.
@@ -162,6 +170,7 @@ install -m 644 /mnt/setup/ha.yaml /etc/tarn
 zgenhostid -f $(hostname | md5sum | cut -c 1-8)
 echo 'ACTION=="add", SUBSYSTEM=="net", KERNEL=="e*", ATTR{mtu}="9000"' >/etc/udev/rules.d/90-jumbo-frames.rules
 echo 9000 >/sys/class/net/e*/mtu
+sync --file-system /etc
 `
 
 // onEach runs a script on several guests at once.
@@ -187,14 +196,17 @@ func (c *cluster) onEach(script string, guests ...*guest) {
 }
 
 // install boots three empty machines, and gives them the package and the lines of the cluster's description.
-// TARN_HA_TIMEOUT sets the cluster's timeout.
+// TARN_HA_TIMEOUT sets the cluster's timeout. TARN_CACHES=on leaves the volatile caches on.
 func (c *cluster) install(lines []string) {
 	description := strings.Join(lines, "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
+	if os.Getenv("TARN_CACHES") == "on" {
+		description = strings.ReplaceAll(description, "    disks:", "    protectedCache: true\n    disks:")
+	}
 	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(description), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 	c.bootAll(c.guests()...)
-	c.onEach(installTarn, c.guests()...)
+	c.onEach(c.installer, c.guests()...)
 }
 
 // setUp follows the page's steps for each machine.
@@ -208,7 +220,6 @@ printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]'
 	c.follow(c.first, "on-the-first-host", 0)
 	c.second.sh("tar -C / -xf /mnt/setup/copied.tar")
 	c.follow(c.second, "on-the-second-host", 0)
-	c.onEach("sync", c.first, c.second)
 }
 
 // equipNode gives the node its keys, and starts the workload there.
@@ -278,7 +289,7 @@ func (c *cluster) eventually(g *guest, script string) string {
 		if err == nil {
 			return out
 		}
-		if time.Now().After(end) {
+		if exit := new(exec.ExitError); time.Now().After(end) || errors.As(err, &exit) && exit.ExitCode() == guestIsGone {
 			c.t.Fatalf("%s: %s: %v\n%s", g.name, script, err, out)
 		}
 		time.Sleep(5 * time.Second)
@@ -288,6 +299,9 @@ func (c *cluster) eventually(g *guest, script string) string {
 // settle waits until both hosts have the pool's data, and finds the active host.
 func (c *cluster) settle(g *guest) {
 	c.t.Helper()
+	if c.hasDRBD { // this costs an emulated machine much less than the status
+		c.eventually(g, "[[ $(</proc/drbd) =~ (Primary.*UpToDate/UpToDate.*){2} ]]")
+	}
 	status := c.eventually(g, "tarn ha status --json")
 	if strings.Trim(field(c.t, status, "active"), `"`) != c.storage.name {
 		c.storage, c.standby = c.standby, c.storage
@@ -295,6 +309,21 @@ func (c *cluster) settle(g *guest) {
 	if hasPool(c.standby) {
 		c.t.Fatal("both hosts have the pool")
 	}
+}
+
+// move makes the standby active.
+func (c *cluster) move() {
+	c.t.Helper()
+	c.settle(c.storage)
+	c.storage.sh("tarn ha move")
+	c.settle(c.storage)
+}
+
+func (c *cluster) reboot(g *guest) {
+	c.t.Helper()
+	g.sh(standIns + "reboot")
+	c.awaitReset(g)
+	c.rejoin(g)
 }
 
 func hasPool(g *guest) bool {

@@ -31,7 +31,27 @@ func TestFailoverWithDRBD(t *testing.T) {
 	c.play(func() { c.install(c.lines("set-up", 0)) }, []scenario{
 		{"PlannedMove", c.plannedMove},
 		{"WriteLatency", c.writeLatency},
-		{"PowerLoss", func() { c.powerLosses(losses) }},
+		{"PausedHost", func() { c.pausedHost(false); c.pausedHost(true) }},
+		{"PacemakerStops", func() { c.unitStops("stop pacemaker") }},
+		{"CorosyncRestarts", func() { c.unitStops("restart corosync") }},
+		{"PeerLostDuringImport", c.peerLostDuringImport},
+		{"ShellInPool", c.shellInPool},
+		{"Administration", c.administration},
+		{"Typos", c.typos},
+		{"BrokenUnit", c.brokenUnit},
+		{"UnfitStandby", c.unfitStandby},
+		{"HungPool", c.hungPool},
+		{"ExportsFail", c.exportsFail},
+		{"SwitchReboot", c.switchReboot},
+		{"CacheReturns", c.cacheReturns},
+		{"EachLink", c.eachLink},
+		{"Verify", c.verifyCopies},
+		{"BareImport", c.bareImport},
+		{"Barriers", func() { c.barriers(numberFrom(t, "TARN_LOAD", "10")) }},
+		{"StandbyPowerLoss", func() { c.standbyPowerLosses(losses) }},
+		{"ActivePowerLoss", func() { c.activePowerLosses((losses + 1) / 2) }},
+		{"SitePowerLoss", func() { c.sitePowerLosses(min(losses, 3)) }},
+		{"TimedPowerLoss", func() { c.powerLosses(losses) }},
 		{"LinkCut", c.linkCut},
 		{"StaleHostAlone", c.staleHostAlone},
 		{"NetworkLoss", c.networkLoss},
@@ -44,13 +64,14 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"SourceLostDuringResync", c.sourceLostDuringResync},
 		// The daemon keeps announcing the pool, and the kernel keeps serving it.
 		{"FrozenHost", func() { c.selfFence("pkill -STOP 'corosync|pacemaker'") }},
-		{"DrainHangs", func() { c.selfFence("systemctl kill --signal=STOP tarn") }},
+		{"DaemonHangs", c.daemonHangs},
 		{"DeadNode", c.deadNode},
 		{"SplitBrain", c.splitBrain},
 		{"ChangeSetting", c.changeSetting},
 		{"LargerDisks", func() { c.replaceDisks(); c.replaceHost(); c.growPool() }},
 		{"ManyVolumes", func() { c.manyVolumes(published) }},
 		{"Records", c.verifyRecords},
+		{"FullPool", c.fullPool},
 		{"StaleCopy", c.staleCopy},
 		{"Undo", c.undo},
 	})
@@ -132,10 +153,12 @@ func (c *cluster) number(text string) float64 {
 	return n
 }
 
+const drbdPorts = "7790-7791"
+
 // These are tables for nft(8).
 const (
 	dropAll  = "table inet cut { chain i { type filter hook input priority 0; iif != lo drop; }; chain o { type filter hook output priority 0; oif != lo drop; }; }"
-	dropDRBD = "table inet cut { chain i { type filter hook input priority 0; tcp dport 7790 drop; tcp sport 7790 drop; }; }"
+	dropDRBD = "table inet cut { chain i { type filter hook input priority 0; tcp dport " + drbdPorts + " drop; tcp sport " + drbdPorts + " drop; }; }"
 )
 
 // cutLink stops the replication, and waits until the writers continue on one copy.
@@ -171,7 +194,7 @@ func (c *cluster) linkCut() {
 func (c *cluster) refusesAlone(g *guest) {
 	c.t.Helper()
 	c.eventually(g, "crm_mon -1 | grep OFFLINE && grep cs:WFConnection /proc/drbd && crmadmin --status $(hostname) 2>&1 | grep S_IDLE")
-	if out, err := g.try("drbdadm primary tank"); err == nil || hasPool(g) {
+	if out, err := g.try("drbdadm primary all"); err == nil || hasPool(g) {
 		c.t.Fatalf("%s has become active with a stale copy: %s", g.name, out)
 	}
 	c.t.Log(g.sh("{ tarn ha status || true; } | tee /dev/stderr | grep 'no host serves the pool: .*may lack writes'"))
@@ -194,12 +217,12 @@ func (c *cluster) staleHostAlone() {
 func (c *cluster) sourceLostDuringResync() {
 	c.holdingLock(func() {
 		c.cutLink()
-		c.standby.sh("drbdadm pause-sync tank")
+		c.standby.sh("drbdadm pause-sync all")
 		c.storage.sh("nft delete table inet cut")
 		c.eventually(c.standby, "grep cs:PausedSyncT /proc/drbd")
 		c.storage.stop("--kill")
 		c.refusesAlone(c.standby)
-		c.standby.sh("drbdadm resume-sync tank")
+		c.standby.sh("drbdadm resume-sync all")
 		c.rejoin(c.storage)
 	})
 }
@@ -260,16 +283,16 @@ func (c *cluster) movesAfter(script string) {
 }
 
 func (c *cluster) serverStops() {
-	c.movesAfter("systemctl stop nfs-server")
+	c.movesAfter("crm_attribute --name tarn-last-fault --delete; systemctl stop nfs-server")
 	c.storage.sh("crm_resource --cleanup") // Pacemaker would avoid the other host for five minutes
 	c.settle(c.storage)
 }
 
 // diskFails detaches a disk, as DRBD does after an I/O error.
 func (c *cluster) diskFails() {
-	c.movesAfter("drbdadm detach --force tank/0")
+	c.movesAfter("drbdadm detach --force tank-1")
 	c.eventually(c.storage, "{ tarn ha status || true; } | grep 'disk failed'")
-	c.standby.sh("drbdadm attach tank/0")
+	c.standby.sh("drbdadm attach tank-1")
 	c.settle(c.storage)
 }
 
@@ -289,14 +312,16 @@ func (c *cluster) idleNode() {
 	c.settle(c.storage)
 }
 
-// verifyRecords also scrubs the pool on both hosts.
+// verifyRecords reads the records from both hosts, and scrubs the pool on both.
 func (c *cluster) verifyRecords() {
+	var checksums string
 	for _, v := range c.volumes {
-		c.verify(v)
+		checksums += fmt.Sprintf("dd if=%s iflag=direct bs=%dK count=1 status=none | cksum\n", v.path, 4*c.verify(v))
 	}
-	const scrub = "zpool scrub -w tank; zpool status tank | tee /dev/stderr | grep 'repaired 0B .* with 0 errors'"
-	c.storage.sh(scrub + "; tarn ha move")
-	c.settle(c.storage)
-	c.storage.sh(scrub)
+	before := c.node.sh(checksums)
+	c.readBothCopies()
+	if after := c.node.sh(checksums); after != before {
+		c.t.Fatalf("the other host has other records:\n%s\nwant:\n%s", after, before)
+	}
 	fmt.Printf("failover: %d records verified, none lost, no I/O error, no remount, no lock lost\n", c.records)
 }

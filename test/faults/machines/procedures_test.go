@@ -10,7 +10,7 @@ import (
 // This file runs the maintenance procedures of failoverPage.
 
 // largerDiskBytes is the size of a replacement disk.
-const largerDiskBytes = 896 << 20
+const largerDiskBytes = 448 << 20
 
 // rollingReboot upgrades the standby host as the page says, and reboots the active host without a warning.
 func (c *cluster) rollingReboot() {
@@ -22,9 +22,7 @@ func (c *cluster) rollingReboot() {
 		c.eventually(host, "crm_mon -1 | grep standby")
 		c.follow(host, "upgrade-and-reboot", 1)
 
-		c.storage.sh(standIns + "reboot")
-		c.awaitReset(c.storage)
-		c.rejoin(c.storage)
+		c.reboot(c.storage)
 		if c.storage != host || strings.Contains(host.sh("journalctl -q -b -u pacemaker"), "was terminated") {
 			c.t.Error("a reboot must move the pool without fencing")
 		}
@@ -42,9 +40,7 @@ func (c *cluster) changeSetting() {
 		c.settle(c.second)
 	})
 	c.eventually(c.standby, "tarn check | grep 'SBD_WATCHDOG_TIMEOUT (45s), stonith-watchdog-timeout (1m30s)'")
-	c.standby.sh(standIns + "reboot")
-	c.awaitReset(c.standby)
-	c.rejoin(c.standby)
+	c.reboot(c.standby)
 }
 
 // splitBrain forces the standby host's copy while the link is cut.
@@ -52,14 +48,14 @@ func (c *cluster) splitBrain() {
 	c.holdingLock(func() {
 		c.cutLink()
 		c.standby.sh(`crm_attribute --name maintenance-mode --update true
-drbdadm primary --force tank
+drbdadm primary --force all
 for disk in /dev/drbd[01]; do dd if=/dev/zero of=$disk bs=256k count=2 oflag=direct; done
-until drbdadm secondary tank; do sleep 1; done
+until drbdadm secondary all; do sleep 1; done
 crm_attribute --name maintenance-mode --delete`)
 		c.storage.sh("nft delete table inet cut")
 		c.eventually(c.storage, "dmesg | grep 'Split-Brain detected' && ! tarn check")
 		c.follow(c.standby, "recover-from-split-brain", 0)
-		c.storage.sh("drbdadm connect tank")
+		c.storage.sh("drbdadm disconnect all; drbdadm connect all")
 		c.settle(c.storage)
 	})
 	// The zeros have replaced the pool's first labels, so the labels show whose writes were kept.
@@ -105,7 +101,7 @@ func (c *cluster) replaceHost() {
 		c.storage.sh(standIns + c.lines("on-the-first-host", 0)[2])
 		c.standby.sh("tar -C / -xf /mnt/setup/copied.tar")
 		c.follow(c.standby, "on-the-second-host", 0)
-		c.standby.sh("sync")
+		c.standby.sh("tarn cert")
 	})
 }
 

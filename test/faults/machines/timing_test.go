@@ -40,9 +40,9 @@ func (c *cluster) byHand() (disks, nfs float64) {
 // switchHosts runs the commands of a manual move, and returns the time at which the import ended.
 func (c *cluster) switchHosts() float64 {
 	c.storage.sh("systemctl stop nfs-server nfsdcld; tarn pool drain tank; zpool export tank")
-	c.eventually(c.storage, "drbdadm secondary tank") // udev reads a device after ZFS has closed it
+	c.eventually(c.storage, "drbdadm secondary all") // udev reads a device after ZFS has closed it
 	c.storage, c.standby = c.standby, c.storage
-	return c.number(c.storage.sh("drbdadm primary tank; zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
+	return c.number(c.storage.sh("drbdadm primary all; zpool import -o cachefile=none -d /dev/drbd0 -d /dev/drbd1 tank; " + now + "; systemctl start --no-block nfs-server"))
 }
 
 // logged returns the time of the active host's first log entry that matches, after a given time.
@@ -117,10 +117,9 @@ func (c *cluster) writeLatency() {
 	}
 	for range rounds {
 		measure(replicated)
-		c.standby.sh("drbdadm disconnect tank")
-		c.undisturbed()
+		c.cutLink()
 		measure(alone)
-		c.standby.sh("drbdadm connect tank")
+		c.storage.sh("nft delete table inet cut")
 		c.settle(c.storage)
 	}
 	for _, v := range volumes {
