@@ -64,7 +64,7 @@ guest: build ## Test the packages and the daemon on real ZFS, NFS and iSCSI in V
 .PHONY: machines
 machines: build ## Test reboot, power loss and node failure with two VMs
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/csi-call ./hack/csi-call
-	CGO_ENABLED=0 $(GO) test -tags vm -short -count 1 -timeout 40m -run '^TestPair$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -short -count 1 -timeout 40m -run '^Test(VolatileDisks|Pair)$$' ./test/faults/machines
 
 .PHONY: move
 move: build ## Move a pool between two VMs while a third writes: TARN_MOVES (10) planned moves and as many power losses

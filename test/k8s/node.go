@@ -84,7 +84,7 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	return c.kubectl(ctx, "get", "node", name, "-o", versions)
 }
 
-// signalMachine sends a signal to a node's QEMU, which is the only child of hack/vm/run.
+// signalMachine sends a signal to a node's QEMU, which is a child of hack/vm/run. The other children serve the disks.
 func (c *cluster) signalMachine(name string, signal syscall.Signal) error {
 	runner := c.daemons[slices.IndexFunc(c.daemons, func(d daemon) bool { return d.name == name })].cmd.Process.Pid
 	processes, err := os.ReadDir("/proc")
@@ -97,7 +97,8 @@ func (c *cluster) signalMachine(name string, signal syscall.Signal) error {
 			continue // a file of the kernel
 		}
 		// Another process may exit meanwhile.
-		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); err == nil && strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", runner)) {
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); err == nil && strings.HasPrefix(string(status), "Name:\tqemu") &&
+			strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", runner)) {
 			return syscall.Kill(pid, signal)
 		}
 	}

@@ -93,7 +93,7 @@ pools: [{name: tank, parent: tank/csi, addresses: [`+nodeAddress+`]}]`))
 
 func (c *cluster) joinRouter() {
 	for _, g := range []*guest{c.storage, c.standby} {
-		c.t.Log(g.sh(`{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router; sync`))
+		c.t.Log(g.sh(`{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`))
 	}
 	c.startRouter()
 	c.volumes = append(c.volumes, c.use(c.storage, "tank", "encrypted", "encrypted"))

@@ -66,10 +66,8 @@ func (g *guest) runCommand() (int, error) {
 		return 0, err
 	}
 	how := "sync"
-	for _, d := range g.disks {
-		if filepath.Dir(d.path) != g.dir {
-			how = "poweroff" // leave a persistent disk clean
-		}
+	if len(g.servers) > 0 {
+		how = "poweroff" // leave a persistent disk clean
 	}
 	if err := g.powerOff(how); err != nil {
 		fmt.Fprintln(os.Stderr, "vm:", err)
@@ -95,7 +93,7 @@ func (g *guest) watch() (stop func()) {
 	return func() { close(done); signal.Stop(signals) }
 }
 
-// serve accepts requests on a named guest's socket. The first line is exec, stop or kill.
+// serve accepts requests on a named guest's socket. The first line is exec, or a request from control.
 func (g *guest) serve() error {
 	if g.name == "" {
 		return nil
@@ -124,7 +122,7 @@ func (g *guest) answer(conn *net.UnixConn) {
 	if err != nil {
 		return
 	}
-	switch strings.TrimSpace(word) {
+	switch request := strings.TrimSpace(word); request {
 	case "exec":
 		stream, err := g.link.Open()
 		if err != nil {
@@ -135,12 +133,14 @@ func (g *guest) answer(conn *net.UnixConn) {
 			stream.Close() // kill the command when the caller disconnects
 		}()
 		io.Copy(conn, stream)
-	case "stop":
-		g.powerOff("poweroff")
-		<-g.gone
-	case "kill":
-		g.kill(&failure{exitDied, askedKill})
-		<-g.gone
+	default:
+		g.replying.RLock()
+		defer g.replying.RUnlock()
+		reply := replyDone
+		if err := g.perform(request); err != nil {
+			reply = err.Error()
+		}
+		io.WriteString(conn, reply)
 	}
 }
 
@@ -338,39 +338,4 @@ func waitFree(name string) error {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return fmt.Errorf("guest %s does not end", name)
-}
-
-// stop shuts down a named guest, or simulates a power loss.
-func stop(args []string) (int, error) {
-	word := "stop"
-	var names []string
-	for _, arg := range args {
-		switch {
-		case arg == "--kill":
-			word = "kill"
-		case strings.HasPrefix(arg, "-"):
-			return 0, usage("unknown option %s", arg)
-		default:
-			names = append(names, arg)
-		}
-	}
-	if len(names) == 0 {
-		return 0, usage("stop [--kill] NAME...")
-	}
-	for _, name := range names {
-		conn, err := dial(name, word)
-		if err != nil {
-			return 0, err
-		}
-		conn.SetReadDeadline(time.Now().Add(2 * offTime))
-		_, err = io.Copy(io.Discard, conn)
-		conn.Close()
-		if err != nil {
-			return 0, fmt.Errorf("guest %s did not stop: %w", name, err)
-		}
-		if err := waitFree(name); err != nil {
-			return 0, err
-		}
-	}
-	return 0, nil
 }

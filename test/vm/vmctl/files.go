@@ -63,11 +63,8 @@ func lock(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if free, err := tryLock(f); !free {
 		f.Close()
-		if err == syscall.EWOULDBLOCK {
-			return nil, nil
-		}
 		return nil, err
 	}
 	return f, nil

@@ -31,6 +31,12 @@ type guest struct {
 	leave   func()        // disconnects from the private network
 	unwatch func()        // ends watch
 	gone    chan struct{} // closed when qemu has ended
+	monitor *monitor
+	servers map[string]*diskServer // of the persistent disks, by the ID of the drive
+
+	replying    sync.RWMutex // keeps the supervisor alive until it has replied to its requests
+	controlling sync.Mutex   // guards disksHang and the monitor's commands
+	disksHang   bool
 
 	mu     sync.Mutex
 	reason error // why qemu was stopped; nil if it exited by itself
@@ -93,6 +99,9 @@ func (g *guest) prepare() error {
 		if g.leave, err = joinNetwork(m[1], m[2]); err != nil {
 			return err
 		}
+	}
+	if err := g.serveDisks(); err != nil {
+		return err
 	}
 	return g.writeBoot()
 }
@@ -182,28 +191,22 @@ func (g *guest) arguments(kvm bool) []string {
 		clock = " tsc=reliable tsc_early_khz=1000000 highres=off"
 		cpu = []string{"-accel", "tcg,thread=single,tb-size=512", "-cpu", "Nehalem", "-icount", "shift=2"}
 	}
-	args := []string{"-machine", machine, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none",
+	// With -no-reboot, qemu would flush the disks when the guest resets itself. The monitor kills qemu instead.
+	args := []string{"-machine", machine, "-nodefaults", "-no-user-config", "-display", "none", "-nic", "none",
 		"-smp", strconv.Itoa(g.cpus), "-m", strconv.Itoa(g.memory),
 		"-kernel", filepath.Join(g.image, "vmlinuz"), "-initrd", file("initrd"), "-append", kernelArguments + clock,
 		"-serial", "file:" + file("console.log"),
 		"-device", "virtio-serial-pci", "-chardev", "socket,id=agent,fd=3", "-device", "virtserialport,chardev=agent,name=agent",
+		"-chardev", "socket,id=monitor,fd=4", "-mon", "chardev=monitor,mode=control",
 	}
 	args = append(args, cpu...)
 
 	for i, d := range g.disks {
-		more := "discard=unmap"
-		if d.shared {
-			more += ",file.locking=off"
-		}
-		args = append(args, drive(fmt.Sprintf("disk%d", i), d.path, more)...)
+		args = append(args, g.drive(diskID(i), d.path, "discard=unmap")...)
 	}
-	// The root disk is the shared image with a temporary overlay for writes. It comes last on
-	// the bus, so that the data disks are vda, vdb and so on.
-	root := drive("root", filepath.Join(g.image, "root.ext4"), "snapshot=on")
-	if g.root != "" {
-		root = drive("root", g.root, "snapshot=off")
-	}
-	args = append(args, root...)
+	// Without --root, the root disk is the shared image with a temporary overlay for writes. It
+	// comes last on the bus, so that the data disks are vda, vdb and so on.
+	args = append(args, g.drive(rootID, filepath.Join(g.image, "root.ext4"), "snapshot=on")...)
 	args = append(args, share("tree", g.tree)...)
 	for i, dir := range g.shares {
 		args = append(args, share(fmt.Sprintf("share%d", i), dir)...)
@@ -233,11 +236,15 @@ func accelerator(kvm bool) []string {
 	return []string{"-accel", "tcg,thread=multi,tb-size=512", "-cpu", "Nehalem"}
 }
 
-// drive returns the qemu arguments for a disk. Writes are not flushed, because they must
-// survive only the end of qemu, not a host crash.
-func drive(id, path, more string) []string {
+// drive returns the qemu arguments for a disk. A persistent disk is reached through its server.
+// A temporary disk uses path and the options in more, and ignores flushes.
+func (g *guest) drive(id, path, more string) []string {
+	source := strings.ReplaceAll(path, ",", ",,") + ",cache=unsafe," + more
+	if s := g.servers[id]; s != nil {
+		source = "nbd:unix:" + s.socket + ",cache=writeback,discard=unmap"
+	}
 	return []string{
-		"-drive", fmt.Sprintf("if=none,id=%s,file=%s,format=raw,cache=unsafe,%s", id, strings.ReplaceAll(path, ",", ",,"), more),
+		"-drive", fmt.Sprintf("if=none,id=%s,format=raw,file=%s", id, source),
 		"-device", fmt.Sprintf("virtio-blk-pci,drive=%s,serial=%s", id, id),
 	}
 }
@@ -249,18 +256,29 @@ func share(tag, dir string) []string {
 	}
 }
 
-func (g *guest) start() error {
-	kvm := kvmWorks(g.setup, g.dir)
+// socketPair returns a connection between this process and a child.
+func socketPair(name string) (ours, theirs *os.File, err error) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	theirs := os.NewFile(uintptr(pair[1]), "agent")
-	defer theirs.Close()
 	if err := syscall.SetNonblock(pair[0], true); err != nil {
+		return nil, nil, errors.Join(err, syscall.Close(pair[0]), syscall.Close(pair[1]))
+	}
+	return os.NewFile(uintptr(pair[0]), name), os.NewFile(uintptr(pair[1]), name), nil
+}
+
+func (g *guest) start() (err error) {
+	kvm := kvmWorks(g.setup, g.dir)
+	var agentSocket, monitorSocket *os.File
+	if g.port, agentSocket, err = socketPair("agent"); err != nil {
 		return err
 	}
-	g.port = os.NewFile(uintptr(pair[0]), "agent")
+	defer agentSocket.Close()
+	if g.monitor, monitorSocket, err = newMonitor(); err != nil {
+		return err
+	}
+	defer monitorSocket.Close()
 
 	log, err := os.Create(filepath.Join(g.dir, "qemu.log"))
 	if err != nil {
@@ -268,10 +286,9 @@ func (g *guest) start() error {
 	}
 	defer log.Close()
 	g.qemu = exec.Command("qemu-system-x86_64", g.arguments(kvm)...)
-	g.qemu.ExtraFiles = []*os.File{theirs}
+	g.qemu.ExtraFiles = []*os.File{agentSocket, monitorSocket}
 	g.qemu.Stdout, g.qemu.Stderr = log, log
-	// Shield qemu from terminal signals, and kill it when this process dies.
-	g.qemu.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	g.qemu.SysProcAttr = tiedToParent()
 	if err := g.qemu.Start(); err != nil {
 		g.qemu = nil
 		return err
@@ -280,6 +297,10 @@ func (g *guest) start() error {
 		g.qemu.Wait()
 		close(g.gone)
 	}()
+	go g.monitor.read(func() { g.kill(&failure{exitDied, "the guest died: it reset itself"}) })
+	for id, s := range g.servers {
+		go g.watchDisk(id, s)
+	}
 	return nil
 }
 
@@ -292,10 +313,15 @@ func (g *guest) because(reason error) {
 	}
 }
 
-// kill ends qemu at once.
+// kill cuts the power of the guest and of its own disks, also in the middle of a flush.
 func (g *guest) kill(reason error) {
 	g.because(reason)
 	g.qemu.Process.Kill()
+	for _, s := range g.servers {
+		if s.shared == nil {
+			s.process.Kill()
+		}
+	}
 }
 
 // death waits for qemu to exit and returns the reason.
@@ -356,11 +382,12 @@ func (g *guest) powerOff(how string) error {
 	case <-time.After(offTime):
 		return fmt.Errorf("the guest did not %s within %v", how, offTime)
 	}
-	select { // the link ends a moment before qemu
+	select { // the link ends a moment before qemu, which flushes the disks
 	case <-g.gone:
+		return nil
 	case <-time.After(offTime):
+		return fmt.Errorf("qemu did not end within %v", offTime)
 	}
-	return nil
 }
 
 // end stops the guest if it still runs and removes its directory.
@@ -381,6 +408,16 @@ func (g *guest) clean() {
 	}
 	if g.listen != nil {
 		g.listen.Close()
+	}
+	if g.monitor != nil {
+		g.monitor.conn.Close()
+	}
+	g.replying.Lock()
+	defer g.replying.Unlock()
+	for _, s := range g.servers {
+		if err := s.end(); err != nil {
+			fmt.Fprintln(os.Stderr, "vm:", err)
+		}
 	}
 	if g.leave != nil {
 		g.leave()

@@ -58,7 +58,9 @@ func main() {
 	case "exec":
 		status, err = execIn(os.Args[2:])
 	case "stop":
-		status, err = stop(os.Args[2:])
+		err = control(command, "--kill", os.Args[2:])
+	case "pause", "resume":
+		err = control(command, "--disks", os.Args[2:])
 	default:
 		err = usage("unknown command %q", command)
 	}

@@ -31,6 +31,8 @@ type options struct {
 	slowTime bool
 	coarse   bool
 	command  []string
+
+	mediumDelayMS int // the time that a persistent data disk takes to write 64 KiB
 }
 
 // disk is the backing file of a guest disk. Without a path, it is temporary.
@@ -103,6 +105,12 @@ func parseRun(args []string) (*options, error) {
 		"--timeout": seconds(&o.timeout),
 		"--memory":  number("--memory", &o.memory),
 		"--cpus":    number("--cpus", &o.cpus),
+		"--medium-delay": func(v string) (err error) {
+			if o.mediumDelayMS, err = strconv.Atoi(v); err != nil || o.mediumDelayMS < 0 {
+				return usage("--medium-delay %s: a number of milliseconds", v)
+			}
+			return nil
+		},
 		"--shared-disk": func(v string) error {
 			err := o.addDisk(v)
 			if err == nil {
