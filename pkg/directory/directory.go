@@ -48,6 +48,10 @@ type Report struct {
 	// Import changes whenever the host imports the pool. It shows that a new GUID is the result of
 	// `zpool reguid`. It is empty if the pool is absent, and in the reports of older hosts.
 	Import string `json:"import,omitempty"`
+	// Replaces lists earlier imports of this ZFS pool on other hosts, as results of ImportName.
+	Replaces []string `json:"replaces,omitempty"`
+	// HasFailover is true if only Pacemaker may import the pool.
+	HasFailover bool `json:"failover,omitempty"`
 	Lineage
 	// Successor is the GUID of the pool to which a migration has handed this pool over.
 	Successor string `json:"successor,omitempty"`

@@ -107,6 +107,8 @@ func locate(last Location, heard []Location, servers, silent []string) Location 
 	switch {
 	case len(claims) > 1 && slices.ContainsFunc(claims, claims[0].isOtherPool):
 		return keep(Conflict, summary+"; these pools have different GUIDs, so export each one that the nodes have not been using")
+	case len(claims) > 1 && claims[0].Report.HasFailover:
+		return keep(Conflict, summary+": see `tarn ha status` on both hosts")
 	case len(claims) > 1:
 		return keep(Conflict, summary+": export the pool on all hosts but one")
 	case len(claims) == 1:

@@ -62,6 +62,12 @@ func Encode(r directory.Report) (*endpoint.ClusterLoadAssignment, error) {
 	if r.RouterPort != 0 {
 		fields["routerPort"] = r.RouterPort
 	}
+	if len(r.Replaces) > 0 {
+		fields["replaces"] = strings.Join(r.Replaces, " ")
+	}
+	if r.HasFailover {
+		fields["failover"] = true
+	}
 	if r.IsLeaving {
 		fields["leaving"] = true
 	}
@@ -148,6 +154,8 @@ func decodeMetadata(fields map[string]*structpb.Value) directory.Report {
 	if port := count(fields["routerPort"]); port <= math.MaxUint16 {
 		r.RouterPort = uint16(port)
 	}
+	r.Replaces = slices.Collect(strings.FieldsSeq(fields["replaces"].GetStringValue()))
+	r.HasFailover = fields["failover"].GetBoolValue()
 	r.IsLeaving = fields["leaving"].GetBoolValue()
 	if guids := strings.Fields(fields["guids"].GetStringValue()); len(guids) > 0 {
 		r.Lineage = directory.Lineage{Generation: count(fields["generation"]), Term: count(fields["term"]), GUIDs: guids}

@@ -36,6 +36,8 @@ func TestReportsSurviveEncoding(t *testing.T) {
 			Host:      rapid.String().Draw(t, "host"),
 			Identity:  rapid.MapOf(rapid.String(), rapid.String()).Draw(t, "identity"),
 		}
+		want.Replaces = rapid.SliceOf(rapid.StringMatching(`[a-z]+/[0-9]+`)).Draw(t, "replaces")
+		want.HasFailover = rapid.Bool().Draw(t, "failover")
 		want.IsLeaving = rapid.Bool().Draw(t, "leaving")
 		if want.GUIDs = rapid.SliceOf(rapid.StringMatching(`[0-9]+`)).Draw(t, "guids"); len(want.GUIDs) > 0 {
 			want.Generation, want.Term, want.Successor = uint64(rapid.Uint32().Draw(t, "generation")), uint64(rapid.Uint32().Draw(t, "term")), want.GUIDs[0]

@@ -15,9 +15,13 @@ import (
 // decide computes the location of each pool from the answers, and updates the entries and the
 // pins. It returns an error if it cannot determine whether a pool is in use. The caller must
 // hold t.mu.
-func (t *Table) decide(ctx context.Context, scope Scope, answers []directory.Answer) error {
-	answers = t.withoutSuperseded(answers)
+func (t *Table) decide(ctx context.Context, scope Scope, all []directory.Answer) error {
+	stale := t.findStale(scope, all)
+	answers := t.withoutSuperseded(without(all, stale))
 	refused, err := t.findRefused(ctx, scope, answers)
+	for pool, reports := range stale {
+		refused[pool] = append(refused[pool], reports...)
+	}
 	last := scope.Of(t.Locations())
 	for _, others := range refused {
 		for _, r := range others {
@@ -25,13 +29,17 @@ func (t *Table) decide(ctx context.Context, scope Scope, answers []directory.Ans
 		}
 	}
 	for key, location := range scope.Of(directory.Locate(last, without(answers, refused))) {
-		old, p := t.entries[key], t.pins[key.Pool]
-		e := entry{Key: key, Location: location, Published: old.Published, WasReported: old.isReported()}
-		if others := refused[key.Pool]; len(others) > 0 {
-			e.refuse(p, others)
+		old, p, reports := t.entries[key], t.pins[key.Pool], reportsOf(key.Pool, all)
+		e := entry{Key: key, Location: location, Published: old.Published, WasReported: old.isReported(), HasFailover: old.hasFailover(reports)}
+		switch others := refused[key.Pool]; {
+		case len(stale[key.Pool]) > 0:
+			e.refuse(directory.StaleReason(stale[key.Pool][0].Report), others)
+		case len(others) > 0:
+			e.refuse(p.refusal(others[0].Report), others)
 		}
 		if location.Status == directory.Located {
 			t.pins[key.Pool] = p.moveTo(location)
+			t.imports[key.Pool] = t.imports[key.Pool].Follow(location.Report, reports)
 		}
 		if !reflect.DeepEqual(e.Location, old.Location) {
 			logLocation(t.log, e)
@@ -108,11 +116,11 @@ func without(answers []directory.Answer, refused map[string][]hostReport) []dire
 	return answers
 }
 
-// refuse marks an entry whose name is claimed by other pools. The volumes keep their addresses,
+// refuse marks an entry whose name is claimed by other pools or stale imports. The volumes keep their addresses,
 // unless one of those pools is served there.
-func (e *entry) refuse(p pin, others []hostReport) {
+func (e *entry) refuse(reason string, others []hostReport) {
 	e.WasReported, e.isRefused = e.isReported(), e.Location.Status != directory.Located
-	e.Location.Status, e.Location.Reason = directory.Conflict, p.refusal(others[0].Report)
+	e.Location.Status, e.Location.Reason = directory.Conflict, reason
 	current := hostsOf(e.Location.Report.Addresses)
 	if !e.WasReported {
 		current = hostsOfPorts(e.Published)

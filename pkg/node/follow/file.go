@@ -15,6 +15,8 @@ type file struct {
 	Pools []entry `json:"pools"`
 	// Pins is keyed by pool. Older versions do not write it.
 	Pins map[string]pin `json:"pins,omitempty"`
+	// Imports is keyed by pool. It outlasts a pin.
+	Imports map[string]directory.Imports `json:"imports,omitempty"`
 }
 
 func (t *Table) load() error {
@@ -32,6 +34,7 @@ func (t *Table) load() error {
 		}
 	}
 	maps.Copy(t.pins, f.Pins)
+	maps.Copy(t.imports, f.Imports)
 	return nil
 }
 
@@ -48,7 +51,7 @@ func (e entry) impliedPin() pin {
 
 // save writes the entries to the file if they have changed.
 func (t *Table) save() error {
-	f := file{Pins: t.pins}
+	f := file{Pins: t.pins, Imports: t.imports}
 	for _, key := range sortedKeys(t.entries) {
 		f.Pools = append(f.Pools, t.entries[key])
 	}

@@ -33,7 +33,9 @@ type entry struct {
 	// is not enough, because it has no addresses if two hosts claim the pool during a move. The
 	// volumes must not fall back to the outdated Published addresses in that case.
 	WasReported bool `json:"wasReported,omitempty"`
-	// isRefused is true while a host serves another pool of this name, and the pinned pool is not located.
+	// HasFailover is true if the pool's latest reports had that flag.
+	HasFailover bool `json:"failover,omitempty"`
+	// isRefused is true while a host serves a stale import or another pool of this name, and the pinned pool is not located.
 	isRefused bool
 }
 
@@ -74,8 +76,9 @@ type Table struct {
 
 	mu      sync.Mutex
 	entries map[directory.Key]entry
-	// pins and staging are keyed by pool. staging counts the calls of Locate that await their Release.
+	// pins, imports and staging are keyed by pool. staging counts the calls of Locate that await their Release.
 	pins    map[string]pin
+	imports map[string]directory.Imports
 	staging map[string]int
 	// applied holds the addresses that the followers have accepted.
 	applied map[directory.Key][]netip.AddrPort
@@ -90,7 +93,7 @@ func Open(path string, followers map[string]attach.Follower, log logrus.FieldLog
 	t := &Table{
 		path: path, followers: followers, log: log, heard: make(chan struct{}),
 		entries: map[directory.Key]entry{}, applied: map[directory.Key][]netip.AddrPort{},
-		pins: map[string]pin{}, staging: map[string]int{},
+		pins: map[string]pin{}, imports: map[string]directory.Imports{}, staging: map[string]int{},
 	}
 	if err := errors.Join(t.load(), t.followAll(AllPools)); err != nil {
 		log.WithError(err).Warn("cannot restore the locations of pools; waiting for the directory")
@@ -132,7 +135,7 @@ func (t *Table) Locate(ctx context.Context, pool, protocol string, published []n
 	case e.isRefused:
 		err = e.refusalError()
 	case e.Location.Status == directory.Nowhere:
-		err = fault.New(fault.Unavailable, "no host serves pool %s: %s: import the pool on a storage host", pool, e.Location.Reason)
+		err = fault.New(fault.Unavailable, "no host serves pool %s: %s: %s", pool, e.Location.Reason, e.importAdvice())
 	case !e.isReported():
 		e, err = t.fallBack(ctx, e, published)
 	case len(e.Location.Report.Addresses) == 0:

@@ -61,8 +61,13 @@ func (s *Set) locate(settings config.RoutedPool, seen []sighting) Pool {
 		p.Err = fault.New(fault.Unavailable, "pool %q is unavailable: %s", p.Name, fmt.Sprintf(format, args...))
 		return p
 	}
+	var reports []directory.Report
+	for _, r := range seen {
+		reports = append(reports, r.Report)
+	}
+	s.imports[p.Name] = s.imports[p.Name].Observe(reports)
 	claims := slices.DeleteFunc(slices.Clone(seen), func(r sighting) bool {
-		return !r.State.Healthy() || s.newest[p.Name].Supersedes(r.Report)
+		return !r.State.Healthy() || s.newest[p.Name].Supersedes(r.Report) || s.imports[p.Name].IsStale(r.Report)
 	})
 	if len(claims) == 0 {
 		return refuse("%s", strings.Join(s.whyUnserved(settings, seen), "; "))
@@ -84,6 +89,7 @@ func (s *Set) locate(settings config.RoutedPool, seen []sighting) Pool {
 			return refuse("the host at %s had another ZFS pool with that name than %s: repair that host, or restart the routers if its pool is gone", server, claim.host.Name)
 		}
 	}
+	s.imports[p.Name] = s.imports[p.Name].Follow(claim.Report, reports)
 	if claim.host.Err != nil {
 		return refuse("%v", claim.host.Err)
 	}
@@ -109,6 +115,8 @@ func (s *Set) whyUnserved(p config.RoutedPool, seen []sighting) (reasons []strin
 			reasons = append(reasons, h.Err.Error())
 		case i < 0:
 			reasons = append(reasons, fmt.Sprintf("%s does not report it: run `tarn check` there", h.Name))
+		case s.imports[p.Name].IsStale(seen[i].Report):
+			reasons = append(reasons, directory.StaleReason(seen[i].Report))
 		case seen[i].State.Healthy():
 			reasons = append(reasons, fmt.Sprintf("%s has a copy from before a promotion", h.Name))
 		default:

@@ -50,3 +50,36 @@ func TestLocateRefusesUnlessOneListedHostServesThePool(t *testing.T) {
 		}
 	}
 }
+
+func TestLocateNeverReturnsToAReplacedImport(t *testing.T) {
+	host := func(name, id string, replaces ...string) *Host {
+		r := directory.Report{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Exported, Host: name}
+		if id != "" {
+			r.State, r.GUID, r.Import, r.Replaces = directory.Online, "1", id, replaces
+		}
+		return &Host{Server: name, Name: name, Reports: []directory.Report{r}}
+	}
+	s := New(Config{Routing: config.Routing{Pools: []config.RoutedPool{{Name: "tank", Hosts: []string{"a", "b"}}}}})
+	for i, step := range []struct {
+		hosts []*Host
+		want  string
+	}{
+		{[]*Host{host("a", "1"), host("b", "")}, "served by a"},
+		{[]*Host{host("b", "2")}, "served by b"},
+		{[]*Host{host("a", "1"), host("b", "2")}, "served by b"},
+		{[]*Host{host("a", "1")}, "reset a"},
+		{[]*Host{host("a", "3")}, "served by a"},
+		{[]*Host{host("a", "3"), host("b", "4", "a/3")}, "served by b"},
+	} {
+		s.hosts = step.hosts
+		s.locateAll()
+		p, err := s.Locate("tank")
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = "served by " + p.Host.Name
+		}
+		if !strings.Contains(got, step.want) {
+			t.Errorf("step %d: got %q, want %q", i, got, step.want)
+		}
+	}
+}

@@ -44,6 +44,8 @@ type Set struct {
 	pools []Pool
 	// newest holds the highest generation of each pool that this process has seen.
 	newest map[string]directory.Lineage
+	// imports is keyed by pool.
+	imports map[string]directory.Imports
 	// held has the GUID that each host last had under the name of a pool, until it reports the pool as exported.
 	held        map[holding]string
 	fingerprint string
@@ -51,7 +53,10 @@ type Set struct {
 
 // New returns a set in which no host has answered yet.
 func New(cfg Config) *Set {
-	s := &Set{cfg: cfg, started: make(chan struct{}), newest: map[string]directory.Lineage{}, held: map[holding]string{}}
+	s := &Set{
+		cfg: cfg, started: make(chan struct{}),
+		newest: map[string]directory.Lineage{}, imports: map[string]directory.Imports{}, held: map[holding]string{},
+	}
 	for _, server := range cfg.Routing.Servers() {
 		s.hosts = append(s.hosts, &Host{Server: server, Name: server, Err: errors.New("the router is starting")})
 	}
