@@ -83,6 +83,10 @@ func nextSteps(found move.DrainResult, stateDir string) string {
 	if found.HasSecrets {
 		text += fmt.Sprintf("First copy the files in %s to the other host, or the nodes cannot log in there.\n", filepath.Join(stateDir, "chap"))
 	}
+	if found.HasFailover {
+		return text + fmt.Sprintf("Pacemaker manages this pool, so never export or import it yourself. See `tarn ha status`.\n"+
+			"  To move it:    tarn ha move\n  To stay here:  tarn pool drain --undo %s\n", found.Pools[0])
+	}
 	return text + fmt.Sprintf("  On this host:       zpool export %[1]s\n  On the other host:  zpool import %[1]s\n  To stay here:       tarn pool drain --undo %[2]s\n",
 		found.Zpool, found.Pools[0]) +
 		"On a host that is also a node, import with -d DEVICE for each disk. A search would hang on the paused volumes.\n"

@@ -85,6 +85,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		}
 		pools = append(pools, v)
 	}
+	addFailover(pools, log)
 	host := storageHost{client, nfsd.NewReleaser(), blockdev.New(runner)}
 	var movable pool.MovableHost
 	if c.HasMovablePools() {

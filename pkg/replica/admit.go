@@ -24,7 +24,7 @@ func (p *Pool) admit(ctx context.Context, l local, sender state) error {
 	case !sender.IsActive || !volume.ValidUUID(theirs.ID) || sender.ParentGUID == "":
 		return refuse("the sender does not have an active copy of pool %s", p.Name)
 	case l.importID == "":
-		return refuse("its ZFS pool %s is not imported: import it, or name the active host of a failover pair", zfs.PoolOf(p.Parent))
+		return refuse("its ZFS pool %s is not imported: for a failover pair, name the active host from `tarn ha status`; otherwise import it", zfs.PoolOf(p.Parent))
 	case !l.exists():
 	case own.ID == "":
 		tree, err := p.tree(ctx)

@@ -13,6 +13,10 @@ const PropDriver = "tarn:driver"
 // CHAP master key, if the controller keeps that key in a Secret.
 const PropMasterKey = "tarn:masterkey"
 
+// PropImports is set on the parent dataset of a pool with high availability. It lists the last import
+// of each host, starting with the oldest.
+const PropImports = "tarn:imports"
+
 // PropRole is set on the parent dataset of a pool that has been copied to another host. Its value is JSON.
 const PropRole = "tarn:role"
 

@@ -102,10 +102,7 @@ func (c *Checker) absentPool(p config.Pool) (_ Finding, absent bool) {
 			return ok("pool "+p.Name, "is served by %s; this host stands by", l.Report.Host), true
 		}
 	}
-	advice := "run `zpool import " + zpoolOf(p) + "` on one host"
-	if c.cluster() != nil {
-		advice = "see `tarn ha status`, and never import the pool yourself"
-	}
+	advice := c.importAdvice(zpoolOf(p), "run `zpool import "+zpoolOf(p)+"` on one host")
 	return warn("pool "+p.Name, advice, "is not imported here, and no other host reports that it serves the pool"), true
 }
 

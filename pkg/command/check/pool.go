@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -57,6 +58,14 @@ func (c *Checker) isFirstInZpool(p config.Pool) bool {
 	return i < 0 || c.cfg.Pools[i].Name == p.Name
 }
 
+// importAdvice returns manual, unless Pacemaker manages the ZFS pool or ha.yaml is unreadable.
+func (c *Checker) importAdvice(zpool, manual string) string {
+	if cluster, err := ha.Read(c.host.path(ha.File)); err != nil || cluster != nil && cluster.Pool == zpool {
+		return "see `tarn ha status`, and never import the pool yourself"
+	}
+	return manual
+}
+
 // poolState reads a pool's state from /proc. It avoids the zpool command, which can hang if
 // the pool is unresponsive.
 func (c *Checker) poolState(name string) Finding {
@@ -67,7 +76,7 @@ func (c *Checker) poolState(name string) Finding {
 	state, err := c.host.read("proc/spl/kstat/zfs/" + name + "/state")
 	switch {
 	case err != nil:
-		return fail(what, "zpool import "+name, "is not imported")
+		return fail(what, c.importAdvice(name, "zpool import "+name), "is not imported")
 	case state == "ONLINE":
 		return ok(what, "%s", state)
 	case state == "DEGRADED":

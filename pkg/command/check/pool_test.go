@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
 
 const (
@@ -91,6 +92,7 @@ func TestPoolState(t *testing.T) {
 		{"suspended", state("SUSPENDED"), nil, Fail, []string{"zpool clear tank"}},
 		{"faulted", state("FAULTED"), nil, Fail, []string{"FAULTED"}},
 		{"not imported", storageFiles.without("proc/spl/kstat/zfs/tank/state", "proc/spl/kstat/zfs/tank/iostats"), nil, Fail, []string{"zpool import tank"}},
+		{"not imported with failover", storageFiles.without("proc/spl/kstat/zfs/tank/state").with(files{"etc/tarn/ha.yaml": fakeha.Description}), nil, Fail, []string{"tarn ha status"}},
 		{"no ZFS", files{}, nil, Fail, []string{"without the ZFS module"}},
 	}
 	checkRows(t, rows, func(c *Checker) Finding { return c.poolState("tank") })

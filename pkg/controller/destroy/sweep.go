@@ -57,7 +57,7 @@ func (ds *Destroyer) tombstoneSnapshots(ctx context.Context, p *pool.Pool, below
 		return ds.cfg.ZFS.SnapshotUses(ctx, below)
 	})
 	if err != nil {
-		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
+		return nil, pool.WrapParentError(p, err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	byDataset := map[string][]zfs.Dataset{}
 	for _, d := range slices.DeleteFunc(list, record.EndsWithVolume) {
@@ -83,7 +83,7 @@ func (ds *Destroyer) foreignSnapshotFilter(ctx context.Context, p *pool.Pool, be
 		return ds.cfg.ZFS.Snapshots(ctx, below)
 	})
 	if err != nil {
-		return nil, pool.WrapParentError(err, "list the snapshots of deleted volumes in pool %q", p.Name)
+		return nil, pool.WrapParentError(p, err, "list the snapshots of deleted volumes in pool %q", p.Name)
 	}
 	ours := map[string]bool{}
 	for _, d := range marked {

@@ -64,7 +64,7 @@ func (ob *Observer) ObservePool(ctx context.Context, p *pool.Pool) (obs Observat
 	switch {
 	case errors.Is(err, zfs.ErrNotExist):
 		return obs, &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable,
-			Message: fmt.Sprintf("pool %s is not imported: import it", name)}, nil
+			Message: fmt.Sprintf("pool %s is not imported: %s", name, p.Failover.ImportAdvice("import it"))}, nil
 	case err != nil:
 		return obs, nil, fmt.Errorf("cannot read the state of pool %s: %w", name, err)
 	case state == zfs.Suspended:

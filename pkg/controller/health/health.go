@@ -109,7 +109,7 @@ func (ob *Observer) poolHealth(ctx context.Context, p *pool.Pool, before map[str
 		}
 		keys, err := ob.cfg.Host.KeysMissing(ctx, p.Parent)
 		if err != nil {
-			return nil, pool.WrapParentError(err, "read the key states of pool %q", p.Name)
+			return nil, pool.WrapParentError(p, err, "read the key states of pool %q", p.Name)
 		}
 		obs.KeyMissing = func(dataset string) bool { return keys[dataset] }
 		if obs.Mounts, err = ob.cfg.Host.Mounts(ctx); err != nil {

@@ -58,7 +58,7 @@ func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[
 		}
 		below, err := ob.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return nil, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
+			return nil, pool.WrapParentError(p, err, "list the datasets of pool %q", p.Name)
 		}
 		found := record.GroupDescendants(below)
 		if slices.ContainsFunc(records, (*record.Volume).IsEncrypted) {

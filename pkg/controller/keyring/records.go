@@ -49,7 +49,7 @@ func (kr *Keyring) writeKeyRecords(ctx context.Context, sharers []zfs.Dataset, k
 // States returns the state of each encrypted dataset in a pool, by dataset name.
 func (kr *Keyring) States(ctx context.Context, p *pool.Pool) (map[string]zfs.KeyState, error) {
 	states, err := kr.cfg.ZFS.KeyStates(ctx, p.Parent)
-	return states, pool.WrapParentError(err, "read the key states of pool %q", p.Name)
+	return states, pool.WrapParentError(p, err, "read the key states of pool %q", p.Name)
 }
 
 // keySharers returns the volumes and tombstones that have the same encryption root as the

@@ -152,7 +152,7 @@ func (kr *Keyring) poolKeys(ctx context.Context, p *pool.Pool) ([]Entry, error) 
 		}
 		volumes, err := kr.cfg.ZFS.Children(ctx, p.Parent)
 		if err != nil {
-			return nil, pool.WrapParentError(err, "list pool %q", p.Name)
+			return nil, pool.WrapParentError(p, err, "list pool %q", p.Name)
 		}
 		tombstones, err := p.ListHidden(ctx, record.TombstoneDir)
 		if err != nil {

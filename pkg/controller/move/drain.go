@@ -58,6 +58,8 @@ type DrainResult struct {
 	Pools []string `json:"pools"`
 	// HasSecrets is true if this host stores CHAP credentials that the pool's next host needs.
 	HasSecrets bool `json:"hasSecrets,omitempty"`
+	// HasFailover is true if only Pacemaker may export and import the pool.
+	HasFailover bool `json:"hasFailover,omitempty"`
 }
 
 // Drain prepares a ZFS pool for `zpool export` while nodes use its volumes. It waits for running
@@ -129,6 +131,7 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 			return found, fault.New(fault.Unavailable, "cannot tell whether pool %q is on this host: see the daemon's log", p.Name)
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
+		found.HasFailover = p.Failover != nil
 		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.publisher.UsesCredentials()
 	}
 	if len(pools) == 0 {

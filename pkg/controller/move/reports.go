@@ -28,6 +28,7 @@ func (m *Mover) Reports(ctx context.Context) []directory.Report {
 		zpoolState, err := m.cfg.Host.PoolState(ctx, p.Parent)
 		for _, protocol := range m.publisher.Protocols() {
 			r := directory.Report{Key: directory.Key{Pool: p.Name, Protocol: protocol}, GUID: st.GUID, Import: st.ImportID}
+			r.Replaces, r.HasFailover = st.Replaces, p.Failover != nil
 			addRole(&r, st.Role)
 			for _, a := range p.Endpoints(protocol) {
 				r.Addresses = append(r.Addresses, a.String())

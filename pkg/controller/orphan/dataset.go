@@ -24,7 +24,7 @@ func (f *Finder) poolOrphans(ctx context.Context, p *pool.Pool, uuids, ids map[s
 			return nil, err
 		}
 		list, err := f.cfg.ZFS.Inventory(ctx, p.Parent)
-		return list, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
+		return list, pool.WrapParentError(p, err, "list the datasets of pool %q", p.Name)
 	})
 	if err != nil {
 		return nil, err

@@ -77,7 +77,7 @@ func (f *Finder) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, e
 		}
 		list, err := f.cfg.ZFS.Inventory(ctx, p.Parent)
 		if err != nil {
-			return found, pool.WrapParentError(err, "list the datasets of pool %q", p.Name)
+			return found, pool.WrapParentError(p, err, "list the datasets of pool %q", p.Name)
 		}
 		for _, rec := range records {
 			if v, why := rec.Recoverable(); why != "" {

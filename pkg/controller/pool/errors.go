@@ -34,9 +34,9 @@ func WrapError(err error, format string, args ...any) error {
 // WrapParentError is like WrapError, but for errors that concern a pool's parent dataset.
 // It reports a missing dataset as fault.Unavailable instead of fault.NotFound, because the
 // likely cause is a zpool that is not imported yet.
-func WrapParentError(err error, format string, args ...any) error {
+func WrapParentError(p *Pool, err error, format string, args ...any) error {
 	if errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrNoParent) {
-		return fault.New(fault.Unavailable, "cannot %s: %w: import the pool", fmt.Sprintf(format, args...), err)
+		return fault.New(fault.Unavailable, "cannot %s: %w: %s", fmt.Sprintf(format, args...), err, p.Failover.ImportAdvice("import the pool"))
 	}
 	return WrapError(err, format, args...)
 }

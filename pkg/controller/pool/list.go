@@ -32,7 +32,7 @@ func (p *Pool) AddHidden(ctx context.Context, from listing.ZFS, l index.Listing)
 func (p *Pool) ReadIndex(ctx context.Context, from listing.ZFS, l index.Listing) (_ []record.HiddenSnapshot, err error) {
 	l.Snapshots, err = op.Get(ctx, p.set.Read("read index", p.Name), func(ctx context.Context) ([]zfs.Dataset, error) {
 		list, err := from.Snapshots(ctx, p.Parent)
-		return list, WrapParentError(err, "list the snapshots of pool %q", p.Name)
+		return list, WrapParentError(p, err, "list the snapshots of pool %q", p.Name)
 	})
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (p *Pool) listHidden(ctx context.Context, read ChildrenReader, dir string) 
 	if errors.Is(err, zfs.ErrNoParent) {
 		return nil, nil
 	}
-	return list, WrapParentError(err, "list %s of pool %q", dir, p.Name)
+	return list, WrapParentError(p, err, "list %s of pool %q", dir, p.Name)
 }
 
 // ChildrenReader lists the datasets directly below parent, like ZFS.Children.
@@ -87,7 +87,7 @@ func (p *Pool) ListChildren(ctx context.Context, read ChildrenReader) (index.Lis
 func (p *Pool) ParseChildren(ctx context.Context, read ChildrenReader) (c listing.Children, err error) {
 	datasets, err := read(ctx, p.Parent)
 	if err != nil {
-		return c, WrapParentError(err, "list pool %q", p.Name)
+		return c, WrapParentError(p, err, "list pool %q", p.Name)
 	}
 	for _, d := range datasets {
 		if strings.HasPrefix(d.Name, p.Dataset(record.TombstonePrefix)) {

@@ -26,6 +26,7 @@ func (p *Pool) claim(ctx context.Context) error {
 	if err := p.Acquire(); err != nil {
 		return err
 	}
+	importID := p.ImportState().ImportID
 	d, err := p.ReadParent(ctx)
 	if err != nil {
 		return err
@@ -43,6 +44,7 @@ func (p *Pool) claim(ctx context.Context) error {
 			}
 		}
 	}
+	p.Failover.recordImport(ctx, p, d, importID)
 	p.cfg.OnOpen(ctx, p, d)
 	p.RecordUsage(d)
 	p.cacheInherited(d.Inherited())
@@ -69,6 +71,9 @@ func (p *Pool) Open(ctx context.Context) error {
 
 // ReadParent reads and validates the pool's parent dataset.
 func (p *Pool) ReadParent(ctx context.Context) (d zfs.Dataset, err error) {
+	if err := p.Failover.refusal(); err != nil {
+		return d, err
+	}
 	// Check the pool's state first, because a zfs command on a suspended pool can hang
 	// indefinitely.
 	if state, err := p.cfg.Host.PoolState(ctx, p.Parent); err == nil && state == zfs.Suspended {
@@ -76,7 +81,11 @@ func (p *Pool) ReadParent(ctx context.Context) (d zfs.Dataset, err error) {
 	}
 	d, err = p.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
-		return d, fault.New(fault.Unavailable, "pool %q: %w: import the pool, or create the parent dataset with `zfs create %s`", p.Name, err, p.Parent)
+		advice := "create the parent dataset with `zfs create " + p.Parent + "`"
+		if p.Failover == nil || p.ImportState().ImportID == "" {
+			advice = p.Failover.ImportAdvice("import the pool, or " + advice)
+		}
+		return d, fault.New(fault.Unavailable, "pool %q: %w: %s", p.Name, err, advice)
 	}
 	if d.Type() != zfs.Filesystem {
 		return d, fault.New(fault.Precondition, "pool %q: parent %s is a zvol; it must be a filesystem", p.Name, p.Parent)

@@ -18,7 +18,7 @@ func (p *Pool) ReadInherited(ctx context.Context) (zfs.Inherited, error) {
 		in = d.Inherited()
 	}
 	if err != nil {
-		return in, WrapParentError(err, "read the parent dataset of pool %q", p.Name)
+		return in, WrapParentError(p, err, "read the parent dataset of pool %q", p.Name)
 	}
 	p.cacheInherited(in)
 	return in, nil

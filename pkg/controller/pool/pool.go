@@ -30,15 +30,17 @@ type Config struct {
 	// Ports holds the ports that differ from the default port of their protocol.
 	Ports map[string]uint16
 	// CHAP selects the source of the nodes' credentials, for protocols that have them.
-	CHAP chap.Mode
+	CHAP     chap.Mode
+	Failover *Failover
 }
 
 // Pool is a configured pool and its last known state.
 type Pool struct {
 	record.Layout
-	// Addresses and CHAP are the fields of Config. Like the other exported fields, they never change.
+	// Addresses, CHAP and Failover are the fields of Config. Like the other exported fields, they never change.
 	Addresses []netip.Addr
 	CHAP      chap.Mode
+	Failover  *Failover
 	Index     *index.Index
 
 	ports map[string]uint16
@@ -72,7 +74,7 @@ type Pool struct {
 func newPool(c Config) *Pool {
 	return &Pool{
 		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, Index: &index.Index{}, ports: c.Ports,
-		err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
+		Failover: c.Failover, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
 	}
 }
 

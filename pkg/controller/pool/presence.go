@@ -29,6 +29,10 @@ type ImportState struct {
 	Attempts int
 	// Role is the zero value until the parent has been read.
 	Role record.Role
+	// Refusal is the reason why an imported pool counts as absent, or nil.
+	Refusal error
+	// Replaces lists the earlier imports of other hosts. It is empty without a Failover.
+	Replaces []string
 }
 
 // presence tracks whether a movable pool is on this host. Lock presence.mu before Pool.mu.
@@ -70,6 +74,8 @@ func (st ImportState) IsAbsent() bool {
 // AwayError returns an error if the pool is absent or drained.
 func (st ImportState) AwayError(pool string) error {
 	switch {
+	case st.Refusal != nil:
+		return st.Refusal
 	case st.Role.IsStandby:
 		return standbyError(pool)
 	case st.IsAbsent():
@@ -90,10 +96,16 @@ func (p *Pool) Locate() ImportState {
 	defer p.presence.mu.Unlock()
 	old, log := p.presence.ImportState, p.cfg.Log.WithField("pool", p.Name)
 	id, err := p.cfg.Movable.ImportID(p.Parent)
-	if err == nil && id == old.ImportID && old.Epoch > 0 {
+	var refusal error
+	if id != "" && id != old.ImportID {
+		if refusal = p.Failover.refusal(); refusal != nil {
+			id = ""
+		}
+	}
+	if err == nil && id == old.ImportID && (refusal == nil) == (old.Refusal == nil) && old.Epoch > 0 {
 		return old
 	}
-	now := ImportState{ImportID: id, Since: time.Now(), Epoch: old.Epoch + 1, Unserved: old.Epoch > 0}
+	now := ImportState{ImportID: id, Refusal: refusal, Since: time.Now(), Epoch: old.Epoch + 1, Unserved: old.Epoch > 0}
 	if err == nil {
 		now.Drained, err = p.hasDrainMark(id)
 	}
@@ -108,7 +120,9 @@ func (p *Pool) Locate() ImportState {
 	if old.Epoch > 0 {
 		p.forgetPool()
 	}
-	if now.IsAbsent() {
+	if refusal != nil {
+		log.WithError(refusal).Error("cannot serve the pool")
+	} else if now.IsAbsent() {
 		log.Info("the pool is not imported on this host; standing by")
 	}
 	return now

@@ -28,7 +28,7 @@ func (pr *Provisioner) Capacity(ctx context.Context, parameters map[string]strin
 	}
 	bytes, err := op.Get(ctx, pr.pools.Read("GetCapacity", params.Pool), func(ctx context.Context) (int64, error) {
 		n, err := pr.cfg.Host.Available(ctx, p.Parent)
-		return n + pr.bin.State(p).FreeableBytes, pool.WrapParentError(err, "read the available space of dataset %s", p.Parent)
+		return n + pr.bin.State(p).FreeableBytes, pool.WrapParentError(p, err, "read the available space of dataset %s", p.Parent)
 	})
 	if err != nil {
 		pr.cfg.Log.WithError(err).WithField("pool", params.Pool).Error("cannot read the pool's capacity")

@@ -79,7 +79,7 @@ func (pb *Publisher) ClaimDamaged(ctx context.Context, records []*record.Volume,
 // published volume and its UUID is damaged, DamagedAt returns the dataset name. Otherwise it
 // returns "".
 func (pb *Publisher) DamagedAt(ctx context.Context, source string) (string, error) {
-	name, err := pb.datasetAt(ctx, source)
+	name, err := pb.DatasetAt(ctx, source)
 	if err != nil || name == "" {
 		return "", err
 	}

@@ -20,7 +20,7 @@ import (
 // manages such a volume, and nodes may still be using it. Locks do not always reveal that
 // daemon, because it may be restarting or may be an older version.
 func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error {
-	name, err := pb.datasetAt(ctx, st.Source)
+	name, err := pb.DatasetAt(ctx, st.Source)
 	if err != nil || name == "" {
 		return err
 	}
@@ -40,8 +40,8 @@ func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error
 	return fault.New(fault.Precondition, "dataset %s is published but is outside the pools of this daemon: give each daemon its own `instance`, or add the pool to this daemon", name)
 }
 
-// datasetAt returns the dataset of a device or mount point, or "".
-func (pb *Publisher) datasetAt(ctx context.Context, source string) (string, error) {
+// DatasetAt returns the dataset of a device or mount point, or "".
+func (pb *Publisher) DatasetAt(ctx context.Context, source string) (string, error) {
 	if name, ok := strings.CutPrefix(source, zfs.DevicePath("")); ok {
 		return strings.ReplaceAll(name, "+", " "), nil
 	}

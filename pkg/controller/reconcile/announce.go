@@ -35,11 +35,11 @@ func (rc *Reconciler) moveState(ctx context.Context, p *pool.Pool) string {
 }
 
 // isAway reports whether a reconcile must skip a pool that is absent, drained or still being
-// imported. The second result is true if the pool has been absent for Config.StaleAfter, so
-// that its exports can be removed.
+// imported. The second result is true if the pool is refused or has been absent for Config.StaleAfter,
+// so that its exports can be removed.
 func (rc *Reconciler) isAway(ctx context.Context, p *pool.Pool) (away, stale bool) {
 	st := p.Locate()
-	return st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st), st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
+	return st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st), st.Refusal != nil || st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
 }
 
 // recordRestored records which of the running protocols had their exports restored by a reconcile.

@@ -109,6 +109,7 @@ func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *round, restored func()) {
 	defer restored()
 	if away, stale := rc.isAway(ctx, p); away {
+		state.recordPoolError(p, p.ImportState().Refusal)
 		if !stale {
 			state.unread.Store(true)
 		}

@@ -38,7 +38,7 @@ func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) 
 		now.Failed++
 	}
 	for _, p := range rc.pools.All() {
-		if p.ImportState().IsAbsent() {
+		if st := p.ImportState(); st.IsAbsent() && st.Refusal == nil {
 			continue
 		}
 		was := report.Pool{Name: p.Name, Parent: p.Parent}

@@ -83,7 +83,7 @@ func (r *round) recordPool(p *pool.Pool, records []*record.Volume, err error) {
 	r.records[p.Name], r.errs[p.Name] = records, err
 }
 
-// recordPoolError stores an error that occurred after the pool's volumes were restored.
+// recordPoolError stores an error that does not prevent the removal of stray exports.
 func (r *round) recordPoolError(p *pool.Pool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

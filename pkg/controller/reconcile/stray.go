@@ -2,9 +2,12 @@ package reconcile
 
 import (
 	"context"
+	"path"
+	"slices"
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -15,7 +18,7 @@ import (
 // longer exists. It stores the remaining exports in state.after.
 //
 // Unless allRead is true, the export of an unknown volume is not removed, because the volume could
-// be in a pool that is not imported.
+// be in a pool that is not imported. The exports of a refused pool are always removed.
 func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, allRead bool) {
 	state.after = map[string]publish.Table{}
 	for _, protocol := range rc.publisher.Protocols() {
@@ -41,7 +44,8 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[s
 			rec := known[st.UUID]
 			// Skip the export if its volume is published, is damaged, or might be in a pool that could
 			// not be read. reconcileVolume updates the exports of published volumes.
-			if rc.pools.Publications().Has(st.UUID) || rec == nil && !allRead || rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
+			if rc.pools.Publications().Has(st.UUID) || rec == nil && !allRead && !rc.isRefused(ctx, st) ||
+				rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
 				continue
 			}
 			entry := rc.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
@@ -58,6 +62,20 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[s
 		}
 		state.after[protocol] = table
 	}
+}
+
+// isRefused reports whether an export certainly serves a pool whose import is refused.
+func (rc *Reconciler) isRefused(ctx context.Context, st export.Status) bool {
+	return slices.ContainsFunc(rc.pools.All(), func(p *pool.Pool) bool {
+		if p.ImportState().Refusal == nil {
+			return false
+		}
+		name, err := rc.publisher.DatasetAt(ctx, st.Source)
+		if rc.logOnce.IsNewError("source "+st.UUID, err) {
+			rc.cfg.Log.WithError(err).WithField("uuid", st.UUID).Error("cannot find the dataset of an export")
+		}
+		return path.Dir(name) == p.Parent
+	})
 }
 
 // wasCorrect reports whether a round began with an open export for each published volume of a

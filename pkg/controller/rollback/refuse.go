@@ -100,7 +100,7 @@ func (rv *Reverter) checkSpace(ctx context.Context, s state) (string, error) {
 	}
 	available, err := rv.cfg.Host.Available(ctx, s.pool.Parent)
 	if err != nil || needed <= available {
-		return "", pool.WrapParentError(err, "read the free space of pool %q", s.pool.Name)
+		return "", pool.WrapParentError(s.pool, err, "read the free space of pool %q", s.pool.Name)
 	}
 	return fmt.Sprintf("the volume is thick, so the rollback briefly needs %s of free space, but pool %s has %s: free up space",
 		volume.Size(needed).Rounded(), s.pool.Name, volume.Size(available).Rounded()), nil

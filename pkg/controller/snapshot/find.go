@@ -103,7 +103,7 @@ func (s *Store) readAt(ctx context.Context, p *pool.Pool, id volume.SnapshotID, 
 		// The volume's dataset was not found. This also happens when the whole pool is unavailable,
 		// so check the pool before reporting that the snapshot does not exist.
 		if _, err := s.cfg.ZFS.Get(ctx, p.Parent); err != nil {
-			return nil, pool.WrapParentError(err, "read snapshot %s", id)
+			return nil, pool.WrapParentError(p, err, "read snapshot %s", id)
 		}
 		return nil, nil
 	}

@@ -40,7 +40,7 @@ func (s *Store) poolInventory(ctx context.Context, p *pool.Pool) ([]report.Snaps
 	}
 	history, err := s.cfg.ZFS.History(ctx, p.Parent)
 	if err != nil {
-		return nil, pool.WrapParentError(err, "list the snapshots of pool %q", p.Name)
+		return nil, pool.WrapParentError(p, err, "list the snapshots of pool %q", p.Name)
 	}
 	datasets := record.GroupDescendants(history).Datasets
 	var list []report.SnapshotEntry

@@ -81,7 +81,7 @@ func (s *Store) listSnapshots(ctx context.Context, name string) ([]*record.Snaps
 	return op.Get(ctx, s.pools.Read("ListSnapshots", name), func(ctx context.Context) ([]*record.Snapshot, error) {
 		datasets, err := s.cfg.ZFS.Snapshots(ctx, p.Parent)
 		if err != nil {
-			return nil, pool.WrapParentError(err, "list the snapshots of pool %q", name)
+			return nil, pool.WrapParentError(p, err, "list the snapshots of pool %q", name)
 		}
 		var list []*record.Snapshot
 		for _, d := range datasets {

@@ -47,11 +47,11 @@ func (room space) headroomShortfall(freeable int64) int64 {
 func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
 	freeing, err := b.cfg.Host.Freeing(ctx, p.Parent)
 	if err != nil {
-		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
+		return space{}, pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
 	}
 	d, err := b.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
-		return space{}, pool.WrapParentError(err, "read the free space of pool %q", p.Name)
+		return space{}, pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
 	}
 	p.RecordUsage(d)
 	mounted, _ := d.Value("mounted")
@@ -67,7 +67,7 @@ func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
 		available = min(available, quota-d.Bytes("used"))
 	}
 	return space{available, available + freeing, d.Bytes("used") + available},
-		pool.WrapParentError(err, "read the free space of pool %q", p.Name)
+		pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
 }
 
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must

@@ -108,7 +108,7 @@ func datasetNames(records []*record.Volume) []string {
 
 func (b *Bin) readDescendants(ctx context.Context, p *pool.Pool, below string) (record.Descendants, error) {
 	all, err := b.cfg.ZFS.Inventory(ctx, below)
-	return record.GroupDescendants(all), pool.WrapParentError(err, "list the trash of pool %q", p.Name)
+	return record.GroupDescendants(all), pool.WrapParentError(p, err, "list the trash of pool %q", p.Name)
 }
 
 // trashEntries describes the tombstones that have a trash mark in found, oldest first.

@@ -58,7 +58,11 @@ type Pool struct {
 
 // ImportID runs no command.
 func (s Pool) ImportID(ctx context.Context) (string, error) {
-	id := s.Pool.Locate().ImportID
+	st := s.Pool.Locate()
+	if st.Refusal != nil {
+		return "", st.Refusal
+	}
+	id := st.ImportID
 	if state, err := s.ZFS.PoolState(ctx, s.Pool.Parent); err == nil && state == zfs.Suspended {
 		return id, fault.New(fault.Unavailable, "pool %q is suspended: repair its devices and run `zpool clear`", s.Pool.Name)
 	}

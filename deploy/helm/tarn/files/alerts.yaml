@@ -190,7 +190,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No storage host serves pool {{ $labels.pool }}
-          description: I/O waits, and iSCSI volumes fail after directory.iscsiOutage. Import the pool on a storage host.
+          description: I/O waits, and iSCSI volumes fail after directory.iscsiOutage. With high availability, see `tarn ha status` and never import the pool yourself. Otherwise import it on a storage host.
       - alert: TarnPoolNotRedundant
         expr: tarn_ha_current_copies < 2
         for: 10m

@@ -75,7 +75,7 @@ func (t *Table) ensureRule(pool string) (rule, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.hosts[pool]) == 0 {
-		return rule{}, fmt.Errorf("cannot mount the volume: no storage host serves pool %s: import the pool on one host", pool)
+		return rule{}, fmt.Errorf("cannot mount the volume: no storage host serves pool %s: run `tarn check` on a storage host", pool)
 	}
 	if r := t.ruleOf(pool); r != nil {
 		_, err := t.chooseServer(*r)
