@@ -1,6 +1,7 @@
 package move_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -99,4 +100,16 @@ func TestOtherPoolsRecordNoImport(t *testing.T) {
 	if value, isSet := parent.Value(volume.PropImports); isSet {
 		t.Errorf("the pool has recorded %q", value)
 	}
+}
+
+// unmountedHost has no mounts, as after `zpool import -N`.
+type unmountedHost struct{ pool.Host }
+
+func (unmountedHost) Mounts(context.Context) (map[string]string, error) { return nil, nil }
+
+func TestImportWithoutDRBDLosesItsExportsBeforeItIsMounted(t *testing.T) {
+	m, f := newFailoverHost(t)
+	m.Config.Host, f.CheckImport = unmountedHost{m.Config.Host}, bypassed
+	m.Start()
+	m.WantOpened()
 }
