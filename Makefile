@@ -33,7 +33,7 @@ demo: build ## Provision, mount, write, read and delete volumes on a real pool o
 	hack/demo/run
 
 .PHONY: test
-test: size unit guest machines ## Check the binary's size, and run the unit, guest and machines tests
+test: size unit scheduler guest machines ## Check the binary's size, and run the unit, scheduler, guest and machines tests
 
 .PHONY: test-trixie
 test-trixie: export TARN_IMAGE := trixie
@@ -56,6 +56,11 @@ unit-mutants:
 .PHONY: unit-steps
 unit-steps:
 	CGO_ENABLED=0 $(GO) test -tags faults -timeout 30m ./pkg/base/failpoint ./test/faults/steps
+
+.PHONY: scheduler
+scheduler: ## Test the configuration for high availability with Pacemaker's scheduler
+	[ -x /usr/sbin/crm_simulate ] || { apt-get update -q && apt-get install -qy --no-install-recommends pacemaker-cli-utils; }
+	CGO_ENABLED=0 $(GO) test -tags pacemaker -count 1 -run '^TestScheduler$$' ./pkg/command/hasetup
 
 .PHONY: guest
 guest: build ## Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs

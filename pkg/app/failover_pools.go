@@ -8,18 +8,19 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // addFailover marks the pools that ha.yaml gives to Pacemaker. A broken file must not stop the volumes,
 // so it is only logged.
 func addFailover(pools []pool.Config, log logrus.FieldLogger) {
-	cluster, err := ha.Read(ha.File)
+	cluster, err := lastgood.Files{}.Cluster()
 	if err == nil && cluster == nil {
 		return
 	}
 	var host string
-	if err == nil {
+	if cluster != nil {
 		host, err = os.Hostname()
 	}
 	if err == nil {

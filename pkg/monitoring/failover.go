@@ -23,7 +23,7 @@ func (s sink) failover(state ha.State, err error) {
 		s.gauge(haCurrentCopies, float64(state.CurrentCopies()), state.Pool)
 		s.gauge(haVolatileCaches, float64(state.Upkeep.VolatileCaches), state.Pool)
 	}
-	if state.Active == state.Host {
+	if state.Active == state.Host && len(state.Copies) > 0 {
 		s.gauge(haVerified, float64(max(0, state.Upkeep.Verified.Unix())), state.Pool)
 		s.gauge(haDamaged, boolValue(state.Upkeep.IsDamaged), state.Pool)
 	}

@@ -64,7 +64,11 @@ func host() Sources {
 		Fleet: func() Fleet {
 			return Fleet{Hosts: []FleetHost{{Server: "192.0.2.10:9806"}}, IsLeader: true, Pools: []FleetPool{{Name: "tank", Status: directory.Located}}}
 		},
-		Failover: func() (ha.State, error) { return redundant(), nil },
+		Failover: func() (ha.State, error) {
+			s := redundant()
+			s.Active = s.Host
+			return s, nil
+		},
 		Replicas: func() []report.Replica {
 			return []report.Replica{{Pool: "tank", Role: report.RoleActive, Host: "192.0.2.11", Synced: time.Now(), IntervalSeconds: 300}}
 		},

@@ -66,6 +66,7 @@ func TestTheHeaderShowsTheWorstState(t *testing.T) {
 		}},
 		{"good", "healthy", failover(redundant(), nil)},
 		{fair, "pool tank not redundant", failover(ha.State{Pool: "tank", Copies: []ha.Copy{{Current: true}, {}}}, nil)},
+		{fair, "pool tank at risk", failover(ha.State{Pool: "tank", Upkeep: ha.Upkeep{Warnings: []string{"the cause"}}}, nil)},
 		{bad, "pool tank waits", failover(ha.State{Pool: "tank", Waiting: "the cause"}, nil)},
 		{fair, "failover state unknown", failover(ha.State{}, cause)},
 		{fair, "replication of pool tank", func(h hostState) {

@@ -67,6 +67,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="TarnStandbyStale", pool="away"}', value: 1}
           - {labels: '{alertname="TarnStandbyHoldsSpace", pool="away"}', value: 1}
+  - name: a cache that stays on, damage and a missed verification
+    interval: 1m
+    input_series:
+      - {series: 'tarn_ha_volatile_caches{instance="stubborn", zpool="tank"}', values: 2+0x9}
+      - {series: 'tarn_ha_volatile_caches{instance="reset", zpool="tank"}', values: 0 1 0+0x7}
+      - {series: 'tarn_ha_damaged{instance="a", zpool="tank"}', values: 1+0x9}
+      - {series: 'tarn_ha_verified_timestamp_seconds{instance="late", zpool="tank"}', values: -3100000+0x9}
+      - {series: 'tarn_ha_verified_timestamp_seconds{instance="a", zpool="tank"}', values: -2700000+0x9}
+    promql_expr_test:
+      - expr: count by (alertname, instance, alertstate) (ALERTS)
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="TarnVolatileWriteCache", instance="stubborn", alertstate="firing"}', value: 1}
+          - {labels: '{alertname="TarnCopyDamaged", instance="a", alertstate="firing"}', value: 1}
+          - {labels: '{alertname="TarnCopiesNotVerified", instance="late", alertstate="pending"}', value: 1}
   - name: a short resynchronization raises no alert
     interval: 1m
     input_series:

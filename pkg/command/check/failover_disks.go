@@ -69,6 +69,9 @@ func (c *Checker) copies(cluster *ha.Cluster) Finding {
 	if err != nil {
 		return fail(what, repeatSetup, "%v", err)
 	}
+	if err := ha.CheckImport(os.DirFS(c.host.root), cluster.Pool, cluster.Volumes()); err != nil {
+		return fail(what, "never import the pool yourself", "%v", err)
+	}
 	var list []string
 	for _, one := range state.Copies {
 		list = append(list, one.Host+": "+one.Text)

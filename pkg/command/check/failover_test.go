@@ -18,6 +18,7 @@ import (
 )
 
 const (
+	sharedDisks  = "pool: tank\nsharedDisks: true\nhosts: [{name: a, address: 192.0.2.10}, {name: b, address: 192.0.2.11}]\nwitness: 192.0.2.12"
 	rootMount    = "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n"
 	drbdSettings = "net {\n  protocol  C;\n}\ndisk {\n  fencing  resource-and-stonith;\n}\nhandlers {\n  fence-peer  \"tarn ha fence-peer\";\n  unfence-peer  x;\n}\n"
 	votes        = "Expected votes:   3\nTotal votes:      3\n    Nodeid      Votes    Qdevice Name\n         1          1    A,V,NMW a (local)\n         0          1            Qdevice\n"
@@ -43,6 +44,12 @@ func newClusterChecker(t *testing.T, f files, changed tools) *Checker {
 	maps.Copy(all, changed)
 	c := newTestChecker(t, clusterFiles.with(f), all)
 	c.cfg.Directory.Address = ":9806"
+	c.checkCache = func(string) error {
+		if c.host.exists("volatile") {
+			return errors.New("the cache is on")
+		}
+		return nil
+	}
 	return c
 }
 
@@ -55,7 +62,7 @@ func failoverFindings(t *testing.T, c *Checker) (list []Finding) {
 
 func TestASafeClusterPassesAndOtherHostsSeeNothing(t *testing.T) {
 	c := newClusterChecker(t, nil, nil)
-	if list := failoverFindings(t, c); len(list) != 8 || Worst(list) != OK {
+	if list := failoverFindings(t, c); len(list) != 9 || Worst(list) != OK {
 		t.Errorf("got %v", list)
 	}
 	want(t, nfsChecks{c}.refused("portal"), OK, "standby")
@@ -92,6 +99,12 @@ func TestEveryUnsafeStateOfAClusterIsFound(t *testing.T) {
 		{"ha copies", files{"proc/drbd": fakeha.Proc(fakeha.Alone)}, nil, Warn, []string{"b: outdated"}},
 		{"ha copies", files{"proc/drbd": fakeha.Proc(fakeha.BootedAlone)}, nil, Fail, []string{"may lack writes"}},
 		{"ha copies", files{"proc/drbd": fakeha.Proc(fakeha.SplitBrain)}, nil, Fail, []string{"Split-Brain"}},
+		{"ha copies", files{"proc/spl/kstat/zfs/tank/state": "ONLINE"}, nil, Fail, []string{"without DRBD"}},
+		{"ha caches", files{"volatile": "1"}, nil, Warn, []string{"tarn ha setup"}},
+		{"ha witness", nil, tools{"corosync-quorumtool": {out: votes + "         2          1         NR b\n"}}, Warn, []string{"no vote to b"}},
+		{"ha witness", nil, tools{"corosync-quorumtool": {out: votes + "         2          1   A,NV,NMW b\n"}}, Warn, []string{"no vote to b"}},
+		{"ha fencing", nil, tools{"cibadmin": properties("0", "60"), "crm_mon": clusterState(state{BrokenFenceDevice: true})}, Fail, []string{"pdu is stopped"}},
+		{"ha fencing", files{"etc/tarn/ha.yaml": sharedDisks, "proc/cpuinfo": "flags : fpu hypervisor\n"}, nil, Warn, []string{"paused virtual machine"}},
 		{"ha boot", files{"etc/zfs/zpool.cache": "\x00\x00\x00\x04tank"}, nil, Fail, []string{"cachefile=none"}},
 		{"ha boot", files{"etc/systemd/system/zfs-import.target.wants/zfs-import-scan.service": ""}, nil, Fail, []string{"disable zfs-import-scan"}},
 		{"ha keys", files{"proc/self/mountinfo": rootMount + "30 20 0:40 / /var/lib/tarn rw - zfs tank/state rw\n"}, nil, Fail, []string{"master.key is stored in pool tank"}},

@@ -23,6 +23,8 @@ import (
 // diskBytes is not a multiple of DRBD's block size, like that of many real disks.
 const diskBytes = minDiskBytes + 1024
 
+const drbdFile = "/etc/drbd.d/tarn-tank.res"
+
 // machine is a fake host with empty disks and Debian's packages.
 type machine struct {
 	t                *testing.T
@@ -34,6 +36,8 @@ type machine struct {
 	missing, failing string
 	isRunning        bool
 	options          Options
+	cacheErr         error
+	sectorBytes      int
 
 	commands []string
 	cib      string
@@ -44,7 +48,7 @@ func newMachine(t *testing.T, name string) *machine {
 		t: t, name: name, root: t.TempDir(), description: fakeha.Description, cluster: fakeha.Pacemaker{NoPool: true},
 		connected: fakeha.New, listening: []string{"192.0.2.12:5403"}, options: Options{Confirm: func(context.Context) error { return nil }},
 	}
-	for _, file := range []string{agentDir + "/tarn/pool", "/dev/watchdog", "/etc/hostid", "/etc/systemd/system/zfs-import.target.wants/zfs-import-scan.service"} {
+	for _, file := range []string{agentDir + "/tarn/pool", agentDir + "/tarn/disks", "/dev/watchdog", "/etc/hostid", "/etc/systemd/system/zfs-import.target.wants/zfs-import-scan.service"} {
 		m.write(file, "")
 	}
 	m.write(corosyncFile, "nodelist {\n\tnode {\n\t\tring0_addr: 127.0.0.1\n\t\t#ring1_addr: 192.168.1.101\n\t}\n}\n")
@@ -70,6 +74,10 @@ func (m *machine) write(name, text string) {
 	m.must(errors.Join(os.MkdirAll(filepath.Dir(m.root+name), 0o755), os.WriteFile(m.root+name, []byte(text), 0o600)))
 }
 
+func (m *machine) link(name, target string) {
+	m.must(errors.Join(os.MkdirAll(filepath.Dir(m.root+name), 0o755), os.Symlink(target, m.root+name)))
+}
+
 func (m *machine) read(name string) string {
 	text, err := readIfExists(m.root + name)
 	m.must(err)
@@ -88,7 +96,7 @@ func (m *machine) addMetadata(i int) {
 }
 
 func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
-	line := c.Tool + " " + strings.Join(c.Args, " ")
+	line := strings.Replace(c.Tool+" "+strings.Join(c.Args, " "), "--config-file="+drbdFile+" ", "", 1)
 	switch {
 	case c.Tool == "crm_mon":
 		return m.cluster.XML(), nil
@@ -96,10 +104,10 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 		return nil, nil
 	case strings.Contains(line, "is-active") || m.failing != "" && strings.HasPrefix(line, m.failing):
 		return nil, errors.New("the command fails")
-	case line == "systemctl start pacemaker":
+	case strings.HasPrefix(line, "systemctl start pacemaker"):
 		m.isRunning = true
 	case strings.HasPrefix(line, "drbdadm create-md"):
-		m.addMetadata(int(line[len(line)-1] - '0'))
+		m.addMetadata(strings.Count(line, "1"))
 	case strings.HasPrefix(line, "drbdadm adjust"):
 		m.write("/proc/drbd", fakeha.Proc(m.connected))
 	case strings.HasPrefix(line, "drbdadm new-current-uuid"):
@@ -109,6 +117,8 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 		m.write("/proc/spl/kstat/zfs/"+newPool+"/state", "")
 	case strings.HasPrefix(line, "zpool export"):
 		m.must(os.RemoveAll(m.root + "/proc/spl"))
+	case strings.HasPrefix(line, "zfs get"):
+		return []byte("-\n"), nil
 	case c.Tool == "cibadmin":
 		m.cib, m.cluster.NoPool = string(c.Stdin), false
 	}
@@ -126,7 +136,9 @@ func (m *machine) setUp() (string, error) {
 	s := &setup{
 		Options: m.options, values: values{Cluster: cluster, Program: "/usr/bin/tarn"}, out: &out, root: m.root, hostname: m.name,
 		addresses: []netip.Addr{netip.MustParseAddr(address)}, runner: m,
-		answers: func(_ context.Context, address string) bool { return slices.Contains(m.listening, address) },
+		disableCache: func(string) (bool, error) { return false, m.cacheErr },
+		sectorBytes:  func(string) (int, error) { return m.sectorBytes, nil },
+		answers:      func(_ context.Context, address string) bool { return slices.Contains(m.listening, address) },
 		lookPath: func(tool string) (string, error) {
 			if tool == m.missing {
 				return "", errors.New("not found")
@@ -165,13 +177,12 @@ func TestBothHostsGetTheSameCluster(t *testing.T) {
 		t.Errorf("the first host has run %q, or has kept the sample cluster", a.commands)
 	}
 	b.mustSetUp()
-	if !b.ran("zpool create -t tarn-new-pool -R /run/tarn-new-pool -o ashift=12 -O compression=on tank mirror /dev/drbd0 /dev/drbd1") || !b.ran("zfs create -p tarn-new-pool/csi") {
+	if !b.ran("zpool create -t tarn-new-pool -R /run/tarn-new-pool -o ashift=12 -O compression=on -O org.debian:periodic-trim=enable tank mirror /dev/drbd0 /dev/drbd1") || !b.ran("zfs create -p tarn-new-pool/csi") {
 		t.Errorf("the second host has run %q", b.commands)
 	}
 	if !b.ran("systemctl disable --no-reload zfs-import-scan") {
 		t.Error("the next boot would import the pool")
 	}
-	const drbdFile = "/etc/drbd.d/tarn-tank.res"
 	for _, file := range []string{corosyncFile, "/etc/default/sbd", "/etc/tarn/tarn.yaml", drbdFile} {
 		if first := strings.ReplaceAll(a.read(file), "-peer a b 2", "-peer b a 2"); first == "" || first != b.read(file) {
 			t.Errorf("%s differs:\n%s\n%s", file, first, b.read(file))
@@ -184,6 +195,7 @@ func TestBothHostsGetTheSameCluster(t *testing.T) {
 	for _, want := range []string{
 		"token: 5000", "sync_timeout: 10000", "SBD_WATCHDOG_TIMEOUT=15", `watchdog-timeout" value="30"`, `"stonith-timeout" value="60"`,
 		"protocol C;", "fencing resource-and-stonith;", "ping-timeout 50;", `name="nfs_locks" value="true"`,
+		"resource tank-1 {", "192.0.2.11:7791;", "max-buffers 32768;", `provider="tarn" type="disks"`,
 	} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no file has %s", want)
@@ -227,7 +239,7 @@ func TestARepeatedSetupChangesNothing(t *testing.T) {
 }
 
 func TestAnInterruptedSetupContinues(t *testing.T) {
-	for _, failing := range []string{"systemctl stop", "drbdadm create-md tank/1", "systemctl restart", "drbdadm primary", "zpool create", "zfs create", "zpool export", "cibadmin"} {
+	for _, failing := range []string{"systemctl stop", "drbdadm create-md tank-1", "systemctl restart", "drbdadm primary", "zpool create", "zfs create", "zpool export", "cibadmin"} {
 		_, b := secondHost(t)
 		b.failing = failing
 		if _, err := b.setUp(); err == nil {
@@ -315,6 +327,9 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{"does not fit", file("/etc/tarn/tarn.yaml", "pools: [{name: other, parent: other/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}")},
 		{"does not fit", file("/etc/tarn/tarn.yaml", "pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]")},
 		{"watchdog: softdog", func(m *machine) { m.must(os.Remove(m.root + "/dev/watchdog")) }},
+		{"protectedCache: true", func(m *machine) { m.cacheErr = errors.New("the cache is on") }},
+		{"sectors of 8192", func(m *machine) { m.sectorBytes = 8192 }},
+		{`in use by "watchdog-mux"`, func(m *machine) { m.write("/proc/7/comm", "watchdog-mux\n"); m.link("/proc/7/fd/3", "/dev/watchdog0") }},
 		{"apt install corosync-qdevice", func(m *machine) { m.missing = "corosync-qdevice" }},
 		{"witness does not answer", func(m *machine) { m.listening = nil }},
 		{"on b, run `tar", func(m *machine) { m.listening = append(m.listening, "192.0.2.11:9806") }}, // a replaced first host

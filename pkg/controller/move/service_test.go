@@ -1,11 +1,14 @@
 package move_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -68,4 +71,23 @@ func TestAStoppedServerIsAProblem(t *testing.T) {
 	m.Config.Exporters[volume.NFS] = rig.DownExporter{}
 	m.Start()
 	wantService(m, "[tank.nfs] true", rig.DownExporter{}.Ready(t.Context()).Error())
+}
+
+// fullDisk cannot write an export.
+type fullDisk struct{ rig.NopExporter }
+
+func (fullDisk) Ensure(context.Context, export.Volume) error { return syscall.ENOSPC }
+
+func TestAProtocolThatCannotBeExportedIsAProblemUnlessItWaitsForKeys(t *testing.T) {
+	m := rig.NewMovableHost(t)
+	m.Config.Exporters = map[string]export.Exporter{volume.NFS: fullDisk{}, volume.ISCSI: fullDisk{}}
+	m.Start()
+	wantService(m, "[tank.iscsi tank.nfs] false", "no space left")
+	last := m.Reconciler().Last()
+	for i := range last.Pools[0].Volumes {
+		last.Pools[0].Volumes[i].Locked = true
+	}
+	if s, err := m.Mover().Service(t.Context(), "tank", last); err != nil || s.Problem != "" || s.IsRestoring {
+		t.Errorf("with locked volumes: %+v, %v", s, err)
+	}
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -8,14 +9,19 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/ocf"
+	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
 
 const poolState = "proc/spl/kstat/zfs/tank/state"
@@ -29,7 +35,16 @@ type host struct {
 	drainErr, configErr  error
 	// failing is the start of a command that fails.
 	failing string
+	// A dead daemon starts again in its unit, or only outside it.
+	restarts, runsAlone bool
+	// syncTime is the duration of `zpool sync`, and drbd the state of the second disk.
+	syncTime time.Duration
+	drbd     string
+	// stays is the reason why the other host is no better.
+	stays                                  error
+	isFull, hasShell, wasHung, isUnmounted bool
 
+	mu    *sync.Mutex
 	lock  string
 	root  fstest.MapFS
 	began time.Time
@@ -37,29 +52,65 @@ type host struct {
 }
 
 func (h *host) Service(context.Context, string) (move.Service, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	switch {
 	case time.Since(h.began) < h.downFor:
 		return move.Service{}, errors.New("the daemon is not running")
 	case time.Since(h.began) < h.restoreTime:
-		return move.Service{Problem: "restoring", Pending: []string{"tank.nfs"}}, nil
+		return move.Service{Problem: "restoring", IsRestoring: true, Pending: []string{"tank.nfs"}}, nil
 	}
 	return h.service, nil
 }
 
 func (h *host) Drain(ctx context.Context, r move.DrainRequest) error {
-	if _, err := h.Service(ctx, r.Pool); err != nil || h.drainErr != nil || !r.Force {
+	if _, err := h.Service(ctx, r.Pool); err != nil || h.drainErr != nil {
 		return errors.Join(errors.New("cannot drain"), err, h.drainErr)
 	}
-	h.steps = append(h.steps, "drain")
+	h.steps = append(h.steps, map[bool]string{true: "drain", false: "patient drain"}[r.Force])
 	return nil
 }
 
-func (h *host) execute(_ context.Context, c run.Cmd) ([]byte, error) {
+func (h *host) ConfigError() error { return h.configErr }
+
+func (h *host) Claim(context.Context, string) error { return h.stays }
+
+func (h *host) Serve(context.Context) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.runsAlone {
+		h.downFor = 0
+	}
+	return nil
+}
+
+func (h *host) release(string) ([]holders.Holder, error) {
+	h.hasShell = false
+	return nil, nil
+}
+
+func (h *host) execute(ctx context.Context, c run.Cmd) ([]byte, error) {
 	line := c.Tool + " " + strings.Join(c.Args, " ")
 	if h.failing != "" && strings.HasPrefix(line, h.failing) {
 		return nil, errors.New("the command fails")
 	}
-	if held, err := lock.IsHeld(h.lock); err != nil || held != slices.Contains([]string{"import", "create", "start"}, c.Args[0]) {
+	switch verb := c.Args[0]; {
+	case verb == "sync":
+		retry.Sleep(ctx, h.syncTime)
+		return nil, nil
+	case verb == "list":
+		return []byte(map[bool]string{true: "0\n", false: "9999999\n"}[h.isFull]), nil
+	case verb == "export" && h.hasShell:
+		return nil, errors.New("pool is busy")
+	case verb == "create" && h.isUnmounted:
+		return nil, errors.New("dataset already exists")
+	case strings.HasSuffix(line, daemonUnit):
+		if h.steps = append(h.steps, verb); h.restarts {
+			h.downFor = 0
+		}
+		return nil, nil
+	}
+	if held, err := lock.IsHeld(h.lock); err != nil || held != slices.Contains([]string{"import", "create", "set", "mount", "start"}, c.Args[0]) {
 		return nil, errors.Join(errors.New("the daemon must wait exactly until the NFS server has started"), err)
 	}
 	h.steps = append(h.steps, line)
@@ -77,13 +128,18 @@ func (h *host) run(t *testing.T, action string, env map[string]string) (status i
 	if h.imported {
 		h.root[poolState] = &fstest.MapFile{}
 	}
-	if h.firstStart {
+	if h.firstStart || h.isUnmounted {
 		h.root["proc/self/mounts"].Data = nil
 	}
-	h.lock = t.TempDir() + "/lock"
+	h.root["proc/drbd"], h.root["proc/diskstats"] = &fstest.MapFile{Data: []byte(fakeha.Proc(fakeha.Active, cmp.Or(h.drbd, fakeha.Active)))}, &fstest.MapFile{}
+	h.lock, h.mu = t.TempDir()+"/lock", new(sync.Mutex)
+	a := Agent{Execute: h.execute, Root: h.root, ArrivalLock: h.lock, HungFile: h.lock + ".hung", Successor: h, Release: h.release, Log: func(string) {}}
+	if h.wasHung {
+		a.HungFile = t.TempDir()
+	}
 	var out, errOut strings.Builder
-	status = Run(t.Context(), action, func(name string) string { return env[strings.TrimPrefix(name, "OCF_RESKEY_")] },
-		Agent{Execute: h.execute, Root: h.root, ArrivalLock: h.lock, Log: func(string) {}}, func(string) (Daemon, error) { return h, h.configErr }, &out, &errOut)
+	getenv := func(name string) string { return env[strings.TrimPrefix(name, "OCF_RESKEY_")] }
+	status = Run(t.Context(), ocf.Call{Action: action, Getenv: getenv, Stdout: &out, Stderr: &errOut}, a, func(string) Daemon { return h })
 	return status, out.String(), errOut.String()
 }
 
@@ -93,6 +149,7 @@ func TestActions(t *testing.T) {
 		start      = importPool + ";systemctl start nfs-server.service"
 		stopNFS    = "systemctl stop .* nfs-server.service;systemctl stop .* nfsdcld.service"
 		export     = ";zpool export -f tank"
+		restart    = "kill;start"
 		dead       = time.Hour
 	)
 	cause := errors.New("the cause")
@@ -104,28 +161,46 @@ func TestActions(t *testing.T) {
 		steps string
 		took  time.Duration
 	}{
-		"start waits for the announcement":      {"start", host{restoreTime: 5 * time.Minute}, success, start, 5 * time.Minute},
-		"start creates the dataset for NFS":     {"start", host{firstStart: true}, success, importPool + ";zfs create .*reservation.*sync=always.* tank/tarn-nfs;systemctl start .*", 0},
-		"start repeats no import":               {"start", host{imported: true}, success, "systemctl start [^;]*", 0},
-		"start tolerates one pending protocol":  {"start", host{service: move.Service{Pending: []string{"tank.iscsi"}}}, success, start, defaultGrace},
-		"start fails before its timeout":        {"start", host{restoreTime: dead}, failed, start, 570 * time.Second},
-		"start imports nothing without Tarn":    {"start", host{downFor: dead}, failed, "", defaultGrace},
-		"start starts no server without a pool": {"start", host{failing: "zpool"}, failed, "", 0},
-		"start with a broken configuration":     {"start", host{configErr: cause}, notInstalled, "", 0},
-		"monitor on the standby host":           {"monitor", host{downFor: dead, configErr: cause}, notRunning, "", 0},
-		"monitor outlasts a restart":            {"monitor", host{imported: true, downFor: 100 * time.Second}, success, "", 100 * time.Second},
-		"monitor with a dead daemon":            {"monitor", host{imported: true, downFor: dead}, failed, "", defaultGrace},
-		"monitor with lost exports":             {"monitor", host{imported: true, service: move.Service{Problem: "lost"}}, failed, "", defaultGrace},
-		"monitor never hides an imported pool":  {"monitor", host{imported: true, configErr: cause}, failed, "", 0},
-		"stop ends NFS before the drain":        {"stop", host{imported: true}, success, stopNFS + ";drain" + export, 0},
-		"stop waits for a restart":              {"stop", host{imported: true, downFor: time.Minute}, success, stopNFS + ";drain" + export, time.Minute},
-		"stop on the standby host":              {"stop", host{downFor: dead, configErr: cause}, success, stopNFS, 0},
-		"stop with a dead daemon":               {"stop", host{imported: true, downFor: dead}, failed, stopNFS, defaultGrace},
-		"stop exports no pool that is in use":   {"stop", host{imported: true, drainErr: cause, service: move.Service{HasExports: true}}, failed, stopNFS, defaultGrace},
-		"stop exports an unserved pool":         {"stop", host{imported: true, drainErr: cause}, success, stopNFS + export, 0},
-		"stop reports a busy pool":              {"stop", host{imported: true, failing: "zpool"}, failed, stopNFS + ";drain", defaultGrace},
-		"validate-all":                          {"validate-all", host{}, success, "", 0},
-		"an unknown action":                     {"promote", host{}, unimplemented, "", 0},
+		"start waits for the announcement":       {"start", host{restoreTime: 5 * time.Minute}, ocf.Success, start, 5 * time.Minute},
+		"start creates the dataset for NFS":      {"start", host{firstStart: true}, ocf.Success, importPool + ";zfs create .*reservation.*sync=always.* tank/tarn-nfs;systemctl start .*", 0},
+		"start repeats no import":                {"start", host{imported: true}, ocf.Success, "systemctl start [^;]*", 0},
+		"start tolerates one pending protocol":   {"start", host{service: move.Service{Pending: []string{"tank.iscsi"}}}, ocf.Success, start, defaultGrace},
+		"start fails before its timeout":         {"start", host{restoreTime: dead}, ocf.Failed, start, 570 * time.Second},
+		"start imports nothing without Tarn":     {"start", host{downFor: dead}, ocf.Failed, restart, defaultGrace},
+		"start starts no server without a pool":  {"start", host{failing: "zpool"}, ocf.Failed, "", 0},
+		"validate a broken configuration":        {"validate-all", host{configErr: cause}, ocf.NotInstalled, "", 0},
+		"monitor on the standby host":            {"monitor", host{downFor: dead, configErr: cause}, ocf.NotRunning, "", 0},
+		"monitor outlasts a restart":             {"monitor", host{imported: true, downFor: 100 * time.Second}, ocf.Success, "", 100 * time.Second},
+		"monitor with a dead daemon":             {"monitor", host{imported: true, downFor: dead}, ocf.Failed, restart, 150 * time.Second},
+		"monitor with lost exports":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}}, ocf.Failed, "", defaultGrace},
+		"monitor ignores a typo":                 {"monitor", host{imported: true, configErr: cause}, ocf.Success, "", 0},
+		"stop ends NFS before the drain":         {"stop", host{imported: true}, ocf.Success, stopNFS + ";drain" + export, 0},
+		"stop waits for a restart":               {"stop", host{imported: true, downFor: 20 * time.Second}, ocf.Success, stopNFS + ";patient drain;drain" + export, 20 * time.Second},
+		"stop on the standby host":               {"stop", host{downFor: dead, configErr: cause}, ocf.Success, stopNFS, 0},
+		"stop with a dead daemon":                {"stop", host{imported: true, downFor: dead}, ocf.Failed, restart + ";" + stopNFS, 2 * defaultGrace},
+		"stop exports no pool that is in use":    {"stop", host{imported: true, drainErr: cause, service: move.Service{HasExports: true}}, ocf.Failed, stopNFS, defaultGrace},
+		"stop exports an unserved pool":          {"stop", host{imported: true, drainErr: cause}, ocf.Success, stopNFS + export, 0},
+		"stop reports a busy pool":               {"stop", host{imported: true, failing: "zpool"}, ocf.Failed, stopNFS + ";drain", defaultGrace},
+		"start mounts the dataset for NFS":       {"start", host{isUnmounted: true}, ocf.Success, importPool + ";zfs set canmount=on .*;zfs mount .*;systemctl start .*", 0},
+		"start serves the disks without NFS":     {"start", host{failing: "systemctl", service: move.Service{Problem: "down", Pending: []string{"tank.nfs"}}}, ocf.Success, importPool, defaultGrace},
+		"start restarts a stopped daemon":        {"start", host{downFor: dead, restarts: true}, ocf.Success, restart + ";" + start, 30 * time.Second},
+		"start imports no half of a mirror":      {"start", host{drbd: fakeha.CutOff}, ocf.Failed, "", 0},
+		"start refuses a bare import":            {"start", host{imported: true, drbd: fakeha.CutOff}, ocf.Failed, "", 0},
+		"monitor ignores a bare import":          {"monitor", host{imported: true, drbd: fakeha.CutOff}, ocf.NotRunning, "", 0},
+		"monitor restarts the daemon in place":   {"monitor", host{imported: true, downFor: dead, restarts: true}, ocf.Success, restart, defaultGrace},
+		"monitor keeps the only usable host":     {"monitor", host{imported: true, downFor: dead, stays: cause}, ocf.Success, restart, 150 * time.Second},
+		"monitor restarts NFS in place":          {"monitor", host{imported: true, service: move.Service{Problem: "down"}, stays: cause}, ocf.Success, "systemctl start nfs.*", defaultGrace},
+		"monitor keeps a full pool":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}, isFull: true}, ocf.Success, "systemctl start nfs.*", defaultGrace},
+		"monitor with a hung pool":               {"monitor", host{imported: true, syncTime: dead}, ocf.Failed, "", defaultGrace},
+		"monitor with a hung, last copy":         {"monitor", host{imported: true, syncTime: dead, stays: cause}, ocf.Success, "", defaultGrace},
+		"monitor waits for DRBD":                 {"monitor", host{imported: true, syncTime: dead, downFor: dead, drbd: fakeha.Suspended}, ocf.Success, "", defaultGrace},
+		"stop ignores a typo":                    {"stop", host{imported: true, configErr: cause}, ocf.Success, stopNFS + ";drain" + export, 0},
+		"stop ends a shell in the pool":          {"stop", host{imported: true, hasShell: true}, ocf.Success, stopNFS + ";drain" + export, 0},
+		"stop needs no working unit":             {"stop", host{imported: true, downFor: dead, runsAlone: true}, ocf.Success, restart + ";" + stopNFS + ";patient drain;drain" + export, time.Minute},
+		"stop gives up a hung pool early":        {"stop", host{imported: true, syncTime: dead, wasHung: true}, ocf.Failed, "", 30 * time.Second},
+		"stop exports a pool that has recovered": {"stop", host{imported: true, wasHung: true}, ocf.Success, stopNFS + ";drain" + export, 0},
+		"validate-all":                           {"validate-all", host{}, ocf.Success, "", 0},
+		"an unknown action":                      {"promote", host{}, ocf.Unimplemented, "", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -134,7 +209,7 @@ func TestActions(t *testing.T) {
 				if status != c.status || !regexp.MustCompile("^"+c.steps+"$").MatchString(steps) || (took-c.took).Abs() > 2*time.Second {
 					t.Errorf("status %d after %s and %q: %s", status, took, steps, stderr)
 				}
-				if hasReason := strings.HasPrefix(stderr, "ocf-exit-reason:"); hasReason != (status != success && status != notRunning) {
+				if hasReason := strings.HasPrefix(stderr, "ocf-exit-reason:"); hasReason != (status != ocf.Success && status != ocf.NotRunning) {
 					t.Errorf("the reason is %q", stderr)
 				}
 			})
@@ -144,14 +219,14 @@ func TestActions(t *testing.T) {
 
 func TestTheNFSServerIsLeftAloneByDefault(t *testing.T) {
 	h := &host{imported: true}
-	if status, _, _ := h.run(t, "stop", map[string]string{"pool": "tank"}); status != success || strings.Join(h.steps, ";") != "drain;zpool export -f tank" {
+	if status, _, _ := h.run(t, "stop", map[string]string{"pool": "tank"}); status != ocf.Success || strings.Join(h.steps, ";") != "drain;zpool export -f tank" {
 		t.Errorf("status %d after %q", status, h.steps)
 	}
 }
 
 func TestInvalidParametersAreRefused(t *testing.T) {
 	for _, env := range []map[string]string{{}, {"pool": "-a"}, {"pool": "tank/csi"}, {"pool": "tank", "grace": "soon"}, {"pool": "tank", "nfs_locks": "maybe"}} {
-		if status, _, stderr := new(host).run(t, "start", env); status != notConfigured || !strings.Contains(stderr, "the parameter") {
+		if status, _, stderr := new(host).run(t, "start", env); status != ocf.NotConfigured || !strings.Contains(stderr, "the parameter") {
 			t.Errorf("%v: status %d: %s", env, status, stderr)
 		}
 	}
@@ -174,8 +249,8 @@ func TestMetadataHasTheDefaults(t *testing.T) {
 	for _, p := range agent.Parameters {
 		env["OCF_RESKEY_"+p.Name] = p.Content.Default
 	}
-	listed, _ := readParams(func(name string) string { return env[name] })
-	if built, _ := readParams(func(string) string { return "" }); listed.Grace != built.Grace || listed.Config != built.Config || listed.NFSLocks != built.NFSLocks {
+	listed, _ := readParams(ocf.Call{Getenv: func(name string) string { return env[name] }})
+	if built, _ := readParams(ocf.Call{Getenv: func(string) string { return "" }}); listed.Grace != built.Grace || listed.Config != built.Config || listed.NFSLocks != built.NFSLocks {
 		t.Errorf("the metadata has %+v, and the program %+v", listed, built)
 	}
 }

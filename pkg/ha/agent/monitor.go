@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 	"github.com/tarn-csi/tarn/pkg/ha/stall"
@@ -70,7 +71,7 @@ func (a Agent) examine(ctx context.Context) error {
 	case a.handOver(ctx, lostExports, fault) != nil:
 		return fault
 	}
-	a.warn(a.startNFS(ctx))
+	a.warn(lock.Hold(ctx, a.ArrivalLock, a.startNFS))
 	return nil
 }
 

@@ -19,8 +19,13 @@ func (a Agent) Stop(ctx context.Context) error {
 	if _, err := os.Stat(a.HungFile); err == nil && a.probe(ctx, a.Grace/4) == stall.Hung {
 		return fmt.Errorf("cannot export pool %s, because it hangs", a.Pool)
 	}
-	hasRestarted := ocf.Await(ctx, a.Grace/4, a.checkDaemon) != nil
-	if hasRestarted && a.revive(ctx, a.Grace/4) != nil {
+	hasRestarted := false
+	err := ocf.Await(ctx, a.Grace/4, func(ctx context.Context) error {
+		err := a.checkDaemon(ctx)
+		hasRestarted = hasRestarted || err != nil
+		return err
+	})
+	if err != nil && a.revive(ctx, a.Grace/4) != nil {
 		defer a.substitute(ctx)()
 	}
 	a.release()

@@ -20,6 +20,8 @@ type cluster struct {
 	isCutOff, isCutOffByMark bool
 	// fencedAt is when a lost host becomes fenced.
 	fencedAt time.Time
+	// hasTakenOver is true if only the other host has the mark for this one. isBusy keeps Pacemaker from fencing by itself.
+	hasTakenOver, isBusy, isSlow bool
 }
 
 func (c *cluster) Status(context.Context) (pacemaker.Status, error) {
@@ -43,6 +45,20 @@ func (c *cluster) Ping(context.Context, string) error {
 	if c.isCutOff {
 		return errors.New("no answer")
 	}
+	return nil
+}
+
+func (c *cluster) IsStaleAt(ctx context.Context, other, _ string) (bool, error) {
+	if c.isSlow {
+		return false, errors.New("timeout")
+	}
+	return c.hasTakenOver, c.Ping(ctx, other)
+}
+
+func (c *cluster) IsFencing(context.Context, string) (bool, error) { return !c.isBusy, nil }
+
+func (c *cluster) Fence(_ context.Context, host string) error {
+	c.Lost, c.Off = "", host
 	return nil
 }
 
@@ -73,6 +89,16 @@ func TestAHostContinuesAloneOnlyIfTheOtherCannotTakeOver(t *testing.T) {
 		"this host is marked":               {cluster{Pacemaker: state{Off: "b", Stale: "a"}}, []string{fakeha.CutOff}, "missed writes", "a", false},
 		"this host has booted alone":        {cluster{Pacemaker: state{Off: "b"}}, []string{fakeha.BootedAlone}, "newer data", "", false},
 		"a standby host lacks a disk":       {cluster{Pacemaker: state{Off: "b"}}, []string{fakeha.CutOff, failedDisk(fakeha.CutOff)}, "newer data", "", false},
+		"one of two links is cut":           {cluster{}, []string{fakeha.Active, fakeha.Suspended}, "", "b", false},
+		"one promoted disk proves nothing":  {cluster{Pacemaker: state{Off: "b"}}, []string{fakeha.Alone, fakeha.BootedAlone}, "newer data", "", false},
+		"Pacemaker has stopped there":       {cluster{Pacemaker: state{Left: "b"}, isCutOff: true}, []string{fakeha.CutOff}, "", "b", false},
+		"the other host is rejoining":       {cluster{Pacemaker: state{Joining: "b"}}, suspended, "not fenced yet", "", true},
+		"Pacemaker waits for this handler":  {cluster{Pacemaker: state{Lost: "b"}, isCutOff: true, isBusy: true}, suspended, "", "b", false},
+		"a fencing is not repeated":         {cluster{Pacemaker: state{Lost: "b"}, isCutOff: true}, suspended, "not fenced yet", "", true},
+		"a host that answers is not fenced": {cluster{Pacemaker: state{Lost: "b"}, isBusy: true}, suspended, "not fenced yet", "", true},
+		"this host resumes":                 {cluster{hasTakenOver: true}, suspended, ErrReplaced.Error(), "", false},
+		"it resumes and misses the other":   {cluster{Pacemaker: state{Lost: "b"}, hasTakenOver: true}, suspended, ErrReplaced.Error(), "", false},
+		"it resumes and cannot ask":         {cluster{hasTakenOver: true, isSlow: true}, suspended, "timeout", "", true},
 		"the link has returned":             {cluster{}, []string{fakeha.Active}, "connected again", "", false},
 	} {
 		t.Run(name, func(t *testing.T) {

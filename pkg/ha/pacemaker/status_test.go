@@ -28,6 +28,8 @@ func TestObstaclesInRealOutput(t *testing.T) {
 		{node(`unclean="false"`, `unclean="true"`), "not fenced yet", false},
 		{node(`name="b"`, `name="c"`), "not fenced yet", false},
 		{node(`standby="false"`, `standby="true"`), "standby mode", false},
+		{node(`maintenance="false"`, `maintenance="true"`), "b is in maintenance", false},
+		{[2]string{`managed="true"`, `managed="false"`}, "does not manage tarn-pool", false},
 		{[2]string{`with_quorum="true"`, `with_quorum="false"`}, "no quorum", false},
 		{[2]string{`present="true"`, `present="false"`}, "no quorum", false},
 		{[2]string{`maintenance-mode="false"`, `maintenance-mode="true"`}, "maintenance mode", false},

@@ -40,9 +40,12 @@ func Proc(states ...string) string {
 type Pacemaker struct {
 	// Active is the host with the pool. Lost is not fenced yet, and Off is.
 	Active, Lost, Off string
+	// Left has stopped Pacemaker in order, and Joining has not. corosync runs on both.
+	Left, Joining string
 	// Stale is marked as stale, and Banned is banned by a move.
 	Stale, Banned                            string
 	NoQuorum, NoFencing, NoPool, FenceDevice bool
+	StopAll, JoinedDisks, BrokenFenceDevice  bool
 }
 
 // XML returns the output of crm_mon.
@@ -53,12 +56,15 @@ func (p Pacemaker) XML() []byte {
 			fmt.Fprintf(&text, format, args...)
 		}
 	}
-	add(true, `<pacemaker-result><summary><current_dc present="true" with_quorum="%t"/><cluster_options stonith-enabled="%t" no-quorum-policy="stop"/></summary><nodes>`, !p.NoQuorum, !p.NoFencing)
+	add(true, `<pacemaker-result><summary><current_dc present="true" with_quorum="%t"/><cluster_options stonith-enabled="%t" no-quorum-policy="stop" stop-all-resources="%t"/></summary><nodes>`, !p.NoQuorum, !p.NoFencing, p.StopAll)
 	for _, host := range []string{"a", "b"} {
-		add(true, `<node name=%q online="%t" standby="false" pending="false" unclean="%t"/>`, host, host != p.Lost && host != p.Off, host == p.Lost)
+		add(true, `<node name=%q online="%t" standby="false" pending="%t" expected_up="%t" unclean="%t"/>`,
+			host, host != p.Lost && host != p.Off, host == p.Left || host == p.Joining, host != p.Left && host != p.Off, host == p.Lost)
 	}
 	add(true, `</nodes><resources>`)
 	add(p.FenceDevice, `<resource id="bmc" resource_agent="stonith:fence_ipmilan" role="Started"/>`)
+	add(p.BrokenFenceDevice, `<resource id="pdu" resource_agent="stonith:fence_apc" role="Stopped"/>`)
+	add(p.JoinedDisks, `<clone id="tarn-disks"><resource id="tarn-drbd" resource_agent="ocf:linbit:drbd"/></clone>`)
 	add(!p.NoPool && p.Active == "", `<resource id="tarn-pool" resource_agent="ocf:tarn:pool" role="Stopped" failed="false"/>`)
 	add(p.Active != "", `<resource id="tarn-pool" resource_agent="ocf:tarn:pool" role="Started" failed="false"><node name=%q/></resource>`, p.Active)
 	add(true, `</resources><bans>`)

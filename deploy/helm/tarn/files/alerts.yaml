@@ -198,6 +198,27 @@ groups:
         annotations:
           summary: '{{ or $labels.storage_host $labels.instance }} knows of fewer than two current copies of pool {{ $labels.zpool }}'
           description: The pool cannot fail over. Run `tarn ha status`, and do not stop the active host.
+      - alert: TarnVolatileWriteCache
+        expr: tarn_ha_volatile_caches > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A power loss of {{ or $labels.storage_host $labels.instance }} can lose acknowledged writes of pool {{ $labels.zpool }}
+          description: Run `tarn ha setup` there to turn the disks' write caches off. Set `protectedCache` if they survive a power loss.
+      - alert: TarnCopyDamaged
+        expr: tarn_ha_damaged == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A copy of pool {{ $labels.zpool }} is damaged
+          description: Run `tarn ha verify` on the active host, and follow its steps.
+      - alert: TarnCopiesNotVerified
+        expr: time() - tarn_ha_verified_timestamp_seconds > 35 * 86400
+        for: 3d
+        labels: {severity: warning}
+        annotations:
+          summary: The copies of pool {{ $labels.zpool }} have missed their monthly verification
+          description: See `journalctl -u tarn-ha-verify` on the active host, and run `tarn ha verify` there.
       - alert: TarnStandbyStale
         expr: time() - tarn_replication_synced_timestamp_seconds > 2 * tarn_replication_interval_seconds + 900
         for: 15m

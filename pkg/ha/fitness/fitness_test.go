@@ -1,0 +1,100 @@
+package fitness
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+
+	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/test/fake/fakeha"
+)
+
+func has(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
+
+func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
+	cause := errors.New("the cause")
+	for i, c := range []struct {
+		missing, layout           string
+		typo, kms, tool, cache    error
+		result                    verify.Result
+		isProtected, usesLastGood bool
+		obstacle, warning         string
+		caches                    int
+	}{
+		{},
+		{missing: "sys/module/zfs", obstacle: "no ZFS module"},
+		{missing: "proc/drbd", obstacle: "without DRBD"},
+		{tool: cause, obstacle: "no zpool"},
+		{kms: cause, obstacle: "cannot use KMS"},
+		{cache: cause, warning: CacheAdvice, caches: 2},
+		{cache: cause, isProtected: true},
+		{typo: cause, warning: "last working description"},
+		{usesLastGood: true, warning: "last working configuration"},
+		{layout: "resource tank", warning: "Split the disks"},
+		{result: verify.Repaired, warning: "has repaired"},
+		{result: verify.ActiveDamaged, warning: "is damaged"},
+		{result: verify.StandbyDamaged, warning: "is damaged"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster, err := ha.Parse(fakeha.Description)
+			if err != nil {
+				t.Fatal(err)
+			}
+			cluster.Hosts[0].ProtectedCache = c.isProtected
+			root := fstest.MapFS{
+				"sys/module/zfs": {}, "proc/spl/kstat/zfs/tank/state": {}, "proc/drbd": {Data: []byte(fakeha.Proc(fakeha.Active))},
+				"etc/drbd.d/tarn-tank.res": {Data: []byte(c.layout)},
+			}
+			delete(root, c.missing)
+			w := &Watcher{
+				Host: "a", Root: root, UsesLastGood: c.usesLastGood,
+				Cluster:      func() (*ha.Cluster, error) { return cluster, c.typo },
+				KMS:          func() []kms.Status { return []kms.Status{{Err: c.kms}} },
+				LookPath:     func(string) (string, error) { return "", c.tool },
+				CheckCache:   func(string) error { return c.cache },
+				SectorBytes:  func(string) (int, error) { return 512, nil },
+				LastVerified: func(context.Context, string) (verify.Record, error) { return verify.Record{Result: c.result}, nil },
+			}
+			w.Start(t.Context())
+			synctest.Wait()
+			f := w.Report()
+			s, err := w.State()
+			if err != nil || !has(f.Obstacle, c.obstacle) || !has(strings.Join(f.Warnings, ";"), c.warning) ||
+				s.Upkeep.VolatileCaches != c.caches || s.Upkeep.IsDamaged != (c.warning == "is damaged") {
+				t.Errorf("case %d: %+v, %+v, %v", i, f, s.Upkeep, err)
+			}
+		})
+	}
+}
+
+func TestHostsAreCompared(t *testing.T) {
+	answer := func(pool, key string, sectorBytes int) directory.Answer {
+		return directory.Answer{
+			Reports: []directory.Report{{Key: directory.Key{Pool: pool}, State: directory.Online, Identity: map[string]string{"the master key": key}}},
+			Fitness: &directory.Fitness{SectorBytes: []int{sectorBytes}},
+		}
+	}
+	active := answer("tank", "k", 4096)
+	for _, c := range []struct {
+		standby           directory.Answer
+		obstacle, warning string
+	}{
+		{active, "", ""},
+		{directory.Answer{Err: errors.New("refused")}, "does not answer", ""},
+		{directory.Answer{Reports: active.Reports}, "", "cannot report"},
+		{answer("tank", "x", 4096), "the master key", ""},
+		{answer("tnak", "k", 4096), "their pools", ""},
+		{answer("tank", "k", 512), "", "sectors of 512 bytes"},
+		{answer("tank", "k", 0), "", ""},
+	} {
+		if f := Of("b", c.standby, active); !has(f.Obstacle, c.obstacle) || !has(strings.Join(f.Warnings, ";"), c.warning) {
+			t.Errorf("got %+v, want %q and %q", f, c.obstacle, c.warning)
+		}
+	}
+}
