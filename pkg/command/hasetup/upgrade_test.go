@@ -25,7 +25,7 @@ func olderHost(t *testing.T) *machine {
 func (m *machine) wantJoined(want bool) {
 	m.t.Helper()
 	text := m.read(drbdFile)
-	if strings.Contains(text, "volume 1 {") != want || strings.Contains(text, "verify-alg") == want || strings.Contains(m.cib, "linbit") != want {
+	if strings.Contains(text, "volume 1 {") != want || !strings.Contains(text, "verify-alg") || strings.Contains(m.cib, "linbit") != want {
 		m.t.Errorf("want joined to be %t:\n%s\n%s", want, text, m.cib)
 	}
 }

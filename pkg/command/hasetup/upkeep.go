@@ -69,7 +69,7 @@ func (s *setup) upkeepSteps() (steps []step, _ error) {
 	}
 	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
 	// `drbdadm adjust` could also detach a disk whose name has changed.
-	if err == nil && volumes.IsRedundant() && slices.Contains(s.rewritten, "drbd.res") {
+	if err == nil && volumes.IsRedundant() && (s.Joined || slices.Contains(s.rewritten, "drbd.res")) {
 		steps = append(steps, s.command("drbdadm", s.Layout().Args("disk-options", s.resources())...), s.command("drbdadm", s.Layout().Args("net-options", s.resources())...))
 	}
 	if err == nil && volumes.IsPromoted() && ha.HasPool(os.DirFS(s.root), s.Pool) {

@@ -15,9 +15,8 @@ resource {{$.Layout.Resource $group}} {
 		shared-secret "{{$.Secret}}";
 		# A resynchronization requests at most half as many pages in 100 ms, which gives 640 MiB/s.
 		max-buffers 32768;
-{{- if not $.Layout.Joined}}{{/* Hosts that differ in this setting do not connect. */}}
+		# Hosts that differ in this setting do not connect. A connected host adopts it from the other.
 		verify-alg crc32c;
-{{- end}}
 	}
 	disk {
 		# Without a connection, I/O waits until fence-peer succeeds.
