@@ -76,7 +76,7 @@ func (v Verifier) checkConfiguration(ctx context.Context, d device) error {
 	}
 	if d.algorithm == "" || !slices.Contains(strings.Fields(command), "--verify-alg="+d.algorithm) {
 		return fmt.Errorf("DRBD is not set up to compare the copies: on both hosts, add `verify-alg crc32c;` to the section net of "+
-			"/etc/drbd.d/tarn-%s.res, and then run `drbdadm net-options %s` on this host", v.Pool, d.resource)
+			"/etc/drbd.d/tarn-%s.res, and then run `drbdadm adjust %s` on this host", v.Pool, d.resource)
 	}
 	return nil
 }

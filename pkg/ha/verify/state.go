@@ -16,7 +16,7 @@ const (
 )
 
 func (v Verifier) hasPool() bool {
-	_, err := fs.Stat(v.Root, "proc/spl/kstat/zfs/"+v.Pool)
+	_, err := fs.Stat(v.Root, "proc/spl/kstat/zfs/"+v.Pool+"/state")
 	return err == nil
 }
 
