@@ -7,16 +7,17 @@ import (
 	"time"
 )
 
-const (
-	// spanBlocks limits the time between finding damage and repairing it. After a failover in that
-	// time, DRBD would copy the marked blocks from the damaged copy to the good one.
-	spanBlocks = 1 << 30 / blockBytes
-	// maxMarkedBytes limits the unused blocks that wait for a repair, during which the standby cannot take over.
-	maxMarkedBytes = 1 << 30
-)
+// spanBlocks limits the time between finding damage and repairing it. After a failover in that
+// time, DRBD would copy the marked blocks from the damaged copy to the good one.
+const spanBlocks = 1 << 30 / blockBytes
 
-// gapBlocks is the least unused space that is faster to skip than to compare.
-var gapBlocks int64 = 32 << 20 / blockBytes
+// Tests lower these limits.
+var (
+	// maxMarkedBytes limits the unused blocks in one repair, during which the standby cannot take over.
+	maxMarkedBytes int64 = 1 << 30
+	// gapBlocks is the least unused space that is faster to skip than to compare.
+	gapBlocks int64 = 32 << 20 / blockBytes
+)
 
 var (
 	// spanEnd polls faster than DRBD reconnects, because a lost connection also ends a comparison.
@@ -51,6 +52,7 @@ func (v Verifier) compare(ctx context.Context, all []device, d device, r *Record
 		return err
 	}
 	err = c.checkSpans(ctx)
+	// Marks must not outlast the run. A lost connection fails both steps with the same error.
 	if repairErr := v.repair(ctx, d); fmt.Sprint(repairErr) != fmt.Sprint(err) {
 		err = errors.Join(err, repairErr)
 	}

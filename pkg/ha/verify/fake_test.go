@@ -51,7 +51,7 @@ Dataset mos [META], ID 0
 // host simulates the active host with one DRBD device.
 type host struct {
 	Verifier
-	exported                           bool
+	exported, refuses                  bool
 	connection, role, peerDisk         string
 	show, connect, maps, stored        string
 	scan, poolState, dataErrors, calls string
@@ -167,6 +167,9 @@ func (h *host) simulate(c run.Cmd, line string) (out []byte, err error) {
 	case "drbdadm disconnect":
 		h.connection, h.peerDisk = standAlone, "Outdated"
 	case "drbdadm connect":
+		if h.refuses {
+			break
+		}
 		h.connection, h.peerDisk = connected, "UpToDate"
 		for block := range h.marked {
 			delete(h.differs, block)

@@ -98,6 +98,19 @@ func TestDifferencesAreRepaired(t *testing.T) {
 	}
 }
 
+func TestManyUnusedBlocksAreCopiedInParts(t *testing.T) {
+	defer func(old int64) { maxMarkedBytes = old }(maxMarkedBytes)
+	maxMarkedBytes = blockBytes
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		h.differs[freeBlock], h.differs[fakeBlocks-labelBlocks] = true, true
+		h.want(t.Context(), t, Record{Result: Clean, UnusedBytes: 2 * blockBytes}, "")
+		if strings.Count(h.calls, "disconnect") != 2 {
+			t.Errorf("want two repairs:\n%s", h.calls)
+		}
+	})
+}
+
 func TestInterruptLeavesNoMarksAndAConnection(t *testing.T) {
 	for _, command := range []string{"drbdsetup verify", "crm_resource", "drbdadm disconnect", "drbdadm connect"} {
 		onHost(t, command, func(t *testing.T, h *host) {
@@ -130,6 +143,10 @@ func TestFailures(t *testing.T) {
 		defer cancel()
 		h.want(ctx, t, Record{}, "deadline")
 		must(t, h.checkIdle())
+	})
+	onHost(t, "the handshake fails", func(t *testing.T, h *host) {
+		h.differs[usedBlock], h.refuses = true, true
+		h.want(t.Context(), t, damaged, "refused the connection")
 	})
 	onHost(t, "another run", func(t *testing.T, h *host) {
 		held, err := lock.TryFile(h.LockFile)
