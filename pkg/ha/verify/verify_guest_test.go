@@ -232,6 +232,10 @@ func TestOneResourceIsRepairedUnderAWriter(t *testing.T) {
 	p.configure(0, "verify-alg crc32c;")
 	p.drbdadm(0, "adjust end0-0")
 
+	// With several volumes in a resource, flushes can make DRBD drop its connection, which ends a run.
+	for minor := range 2 {
+		must(t, os.WriteFile(fmt.Sprintf("/sys/block/drbd%d/queue/write_cache", minor), []byte("write through"), 0))
+	}
 	file := p.store("file")
 	must(t, p.write("log", garbage[:100])) // leaves an unwritten block in the intent log
 	p.command("zpool sync verified")
