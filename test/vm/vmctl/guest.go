@@ -384,6 +384,9 @@ func (g *guest) powerOff(how string) error {
 	}
 	select { // the link ends a moment before qemu, which flushes the disks
 	case <-g.gone:
+		if !g.qemu.ProcessState.Success() {
+			return fmt.Errorf("the shutdown was interrupted: qemu ended with %v", g.qemu.ProcessState)
+		}
 		return nil
 	case <-time.After(offTime):
 		return fmt.Errorf("qemu did not end within %v", offTime)
