@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
@@ -55,7 +54,7 @@ type recordStore struct{ dir string }
 
 // open creates the directory and removes the temporary files of interrupted writes.
 func (rs recordStore) open() error {
-	if err := os.MkdirAll(rs.dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(rs.dir, 0o700); err != nil {
 		return fault.New(fault.Unavailable, "cannot create the directory of ephemeral volumes: %w", err)
 	}
 	if err := atomicfile.RemoveTempFiles(rs.dir, ""); err != nil {

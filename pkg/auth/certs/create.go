@@ -99,7 +99,7 @@ func createAuthority(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Create(filepath.Join(dir, AuthorityFile), slices.Concat(cert, key), 0o600)
@@ -148,7 +148,7 @@ func ensureTrust(dir string, ca *tls.Certificate) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Contains(old, cert) {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Replace(path, cert, 0o644)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
@@ -30,7 +29,7 @@ func (s Store) Put(uuid, node string, c Credentials) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
 	if err := atomicfile.Replace(s.path(uuid, node), raw, 0o600); err != nil {
@@ -70,7 +69,7 @@ func CreateKey(path string) (Key, error) {
 	if _, err := rand.Read(k); err != nil {
 		return nil, err
 	}
-	err = os.MkdirAll(filepath.Dir(path), 0o700)
+	err = atomicfile.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
 		err = atomicfile.Create(path, []byte(k.Hex()+"\n"), 0o600)
 	}

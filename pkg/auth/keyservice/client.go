@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -95,7 +94,7 @@ func request(ctx context.Context, node, address, path, token string, trusted *x5
 func store(file string, record any) error {
 	raw, err := atomicfile.EncodeRecord(record)
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(file), 0o700)
+		err = atomicfile.MkdirAll(filepath.Dir(file), 0o700)
 	}
 	if err == nil {
 		err = atomicfile.Replace(file, raw, 0o600)

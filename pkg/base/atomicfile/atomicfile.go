@@ -62,7 +62,24 @@ func Create(path string, content []byte, mode fs.FileMode) error {
 	if err := os.Link(pending.Name(), path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return SyncDir(dir)
+	// Remove the temporary name before the sync. Otherwise a power loss would restore it, as a
+	// second copy of a secret.
+	return errors.Join(removeName(pending.Name()), SyncDir(dir))
+}
+
+// Rename syncs a file that another program wrote, and durably renames it within its directory.
+func Rename(from, to string) error {
+	f, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(to))
 }
 
 func write(path string, content []byte, mode fs.FileMode) error {

@@ -84,7 +84,7 @@ func Read(server string, input io.Reader) (Credentials, error) {
 // It replaces nothing unless the API server accepts the credentials.
 func (c Credentials) Store(ctx context.Context, dir string, port int64) error {
 	service := config.Default().KeyService
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	trial, err := os.MkdirTemp(dir, ".join-")

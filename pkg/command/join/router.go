@@ -81,7 +81,7 @@ func (h Host) JoinRouter(ctx context.Context, s Secrets, start bool, out io.Writ
 
 func writeFiles(files []file) error {
 	for _, f := range files {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(f.path), 0o700), atomicfile.Replace(f.path, []byte(f.text), 0o600)); err != nil {
+		if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(f.path), 0o700), atomicfile.Replace(f.path, []byte(f.text), 0o600)); err != nil {
 			return fmt.Errorf("cannot write %s: %w", f.path, err)
 		}
 	}
@@ -125,6 +125,9 @@ func (h Host) restart(ctx context.Context, c config.Config) error {
 		if _, err := h.Runner.Run(ctx, run.Cmd{Tool: "systemctl", Args: args}); err != nil {
 			return fmt.Errorf("cannot %s %s: %w: on a host without Tarn's units, pass --start=false", args[0], args[len(args)-1], err)
 		}
+	}
+	if err := atomicfile.SyncUnitLinks(); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
@@ -50,7 +51,7 @@ func Start(ctx context.Context, r Runner, dir string) error {
 			return fmt.Errorf("cannot %s the units: %w", verb, err)
 		}
 	}
-	return nil
+	return atomicfile.SyncUnitLinks()
 }
 
 // extract copies a program from an image to file. It copies under a temporary name first, so
@@ -67,7 +68,7 @@ func extract(ctx context.Context, r Runner, image, file string) error {
 	container, partial := strings.TrimSpace(string(out)), file+".partial"
 	_, err = r.Run(ctx, run.Cmd{Tool: tool, Args: []string{"cp", container + ":/" + filepath.Base(file), partial}})
 	if err == nil {
-		err = os.Rename(partial, file)
+		err = atomicfile.Rename(partial, file)
 	}
 	_, removeErr := r.Run(ctx, run.Cmd{Tool: tool, Args: []string{"rm", container}})
 	return errors.Join(err, removeErr)

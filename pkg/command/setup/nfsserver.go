@@ -38,7 +38,7 @@ func (s *setup) hasNFSFile(name string) bool {
 
 func (s *setup) writeNFSFile(name, text string) error {
 	file := filepath.Join(s.nfs.Root, name)
-	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), atomicfile.Replace(file, []byte(text), 0o644))
+	return errors.Join(atomicfile.MkdirAll(filepath.Dir(file), 0o755), atomicfile.Replace(file, []byte(text), 0o644))
 }
 
 // agrees returns the flag if it is set. Otherwise it asks, but only in a run that is interactive

@@ -177,7 +177,7 @@ func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
 	if file.added != "" {
 		lines := strings.ReplaceAll("\n"+strings.TrimSpace(file.added), "\n", "\n     ")
 		steps = append(steps, step{"Add to " + s.file + ":" + lines, func(context.Context) error {
-			return errors.Join(os.MkdirAll(filepath.Dir(s.file), 0o755), atomicfile.Replace(s.file, []byte(file.text()), 0o644))
+			return errors.Join(atomicfile.MkdirAll(filepath.Dir(s.file), 0o755), atomicfile.Replace(s.file, []byte(file.text()), 0o644))
 		}})
 	}
 	outdated, _ := s.compare(ctx, cfg) // the final check reports a daemon that does not answer
@@ -206,9 +206,9 @@ func (s *setup) repairs(ctx context.Context, cfg config.Config) ([]step, error) 
 		switch {
 		case f.Status != check.Fail:
 		case f.Name == "nfs server":
-			steps = append(steps, s.command("systemctl", "enable", "--now", "nfs-server"))
+			steps = append(steps, s.enable("--now", "nfs-server"))
 		case f.Name == "iscsid":
-			steps = append(steps, s.command("systemctl", "enable", "--now", "iscsid"))
+			steps = append(steps, s.enable("--now", "iscsid"))
 		case kind == "parent" && f.Advice == "zfs create "+subject:
 			steps = append(steps, s.command("zfs", "create", "-p", subject))
 		case kind == "instance" && len(cfg.Pools) == 0: // this check is repeated after the pool is chosen
@@ -266,7 +266,7 @@ func (s *setup) unitSteps(ctx context.Context, cfg config.Config, changed bool) 
 	}
 	var steps []step
 	if !slices.Contains(state, "UnitFileState=enabled") {
-		steps = append(steps, s.command("systemctl", "enable", "tarn"))
+		steps = append(steps, s.enable("tarn"))
 	}
 	if changed || !slices.Contains(state, "ActiveState=active") {
 		steps = append(steps, s.command("systemctl", "restart", "tarn"))
@@ -287,6 +287,17 @@ func (s *setup) command(tool string, args ...string) step {
 	return step{tool + " " + strings.Join(args, " "), func(ctx context.Context) error {
 		_, err := s.output(ctx, tool, args...)
 		return err
+	}}
+}
+
+// enable returns the step that runs `systemctl enable` and makes its result durable.
+func (s *setup) enable(args ...string) step {
+	command := s.command("systemctl", append([]string{"enable"}, args...)...)
+	return step{command.text, func(ctx context.Context) error {
+		if err := command.do(ctx); err != nil {
+			return err
+		}
+		return atomicfile.SyncUnitLinks()
 	}}
 }
 

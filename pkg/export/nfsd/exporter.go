@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -296,7 +295,7 @@ func (e *Exporter) writeFile(path string, f exportFile) error {
 	if have, err := smallfile.Read(path); err == nil && string(have) == text {
 		return nil
 	}
-	if err := os.MkdirAll(e.paths.ExportsDir, 0o755); err != nil {
+	if err := atomicfile.MkdirAll(e.paths.ExportsDir, 0o755); err != nil {
 		return err
 	}
 	// Replace writes a temporary file into the exports directory. That is safe, because exportfs

@@ -47,7 +47,7 @@ func Rotate(ctx context.Context, path string) (id string, err error) {
 
 func rotate(path string) (string, error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return "", err
 		}
 		if err := atomicfile.Create(path, []byte(header), 0o600); err != nil {

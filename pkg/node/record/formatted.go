@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -32,7 +33,7 @@ func (rs Store) MarkFormatted(serial string) error {
 		return err
 	}
 	dir := filepath.Join(rs.Dir, FormattedDir)
-	err := os.MkdirAll(dir, 0o700)
+	err := atomicfile.MkdirAll(dir, 0o700)
 	if err == nil {
 		err = rs.write(filepath.Join(dir, serial), nil)
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -54,7 +53,7 @@ const (
 
 // Open creates the directory and removes the temporary files of interrupted writes.
 func (rs Store) Open() error {
-	if err := os.MkdirAll(rs.Dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(rs.Dir, 0o700); err != nil {
 		return fault.New(fault.Unavailable, "cannot create the state directory: %w", err)
 	}
 	for _, prefix := range []string{stagePrefix, publishPrefix} {

@@ -28,13 +28,14 @@ cache_off() { echo 'write through' >/sys/block/$(basename $(disk $1))/cache_type
 `
 
 // TestVolatileDisks is the control for all tests that cut a guest's power: unflushed writes must be lost, and no others.
+// The same boots check that the files of Tarn's commands survive.
 func TestVolatileDisks(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	machine := func(name string, flags ...string) *guest {
 		return newGuest(t, name, append([]string{"--memory", "512", "--disk", file(name) + ":8M", "--shared-disk", file("shared") + ":8M"}, flags...)...)
 	}
-	cut, reset := machine("cut", "--root", file("root")), machine("reset", "--medium-delay", "1")
+	cut, reset := machine("cut", "--root", file("root")), machine("reset", append(durableFlags(t), "--medium-delay", "1")...)
 	output(t, "", "cp", "--sparse=always", filepath.Join(output(t, "", cut.script("image")), "root.ext4"), file("root"))
 	output(t, "", "truncate", "--size=+8M", file("root"))
 	booted := make(chan error, 1)
@@ -57,6 +58,7 @@ done`
 	cut.sh(slots + "for d in disk0 disk1 root" + writes)
 	output(t, "", cut.script("stop"), "--kill", cut.name)
 	reset.sh(slots + `[ "$(get disk1 2)" = unsynced ]; for d in disk0` + writes)
+	files := writeDurableFiles(reset)
 	if _, err := reset.try("echo b >/proc/sysrq-trigger"); err == nil || !strings.Contains(err.Error(), "reset itself") {
 		t.Fatalf("got %v, want a report of the reset", err)
 	}
@@ -65,6 +67,7 @@ done`
 	}
 
 	reset.boot()
+	wantDurableFiles(reset, files)
 	reset.sh(slots + `for d in disk0 disk1; do [ -z "$(get $d 2)" ]; put $d 1 unsynced; done`)
 	output(t, "", reset.script("stop"), reset.name)
 	wantSlots(t, file("reset"), "unsynced")
