@@ -13,7 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -69,13 +68,14 @@ func (c PoolClient) ConfigError() error {
 	return err
 }
 
-// Serve implements agent.Daemon.
-func (c PoolClient) Serve(ctx context.Context) error {
-	program, err := os.Executable()
-	if err == nil {
-		_, err = run.New(quiet.Logger()).Run(ctx, run.Cmd{Tool: program, Args: []string{"serve", "--config=" + c.ConfigFile}})
+// Command implements agent.Daemon.
+func (c PoolClient) Command() ([]string, error) {
+	file := c.ConfigFile
+	if (lastgood.Files{}).Covers(file) {
+		file = lastgood.ConfigFile
 	}
-	return err
+	program, err := os.Executable()
+	return []string{program, "serve", "--config=" + file}, err
 }
 
 // QueryPair returns the answers of the directories of both hosts, in the order of the cluster's hosts.

@@ -40,7 +40,7 @@ func tools() map[string]func(*reader, []string) error {
 		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint", "get", "push"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
 			"rollback", "version", "promote"),
-		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set", "upgrade"),
+		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set", "upgrade", "sync"),
 		"systemctl":   verbs("start", "stop", "restart", "enable", "reenable", "disable", "status", "daemon-reload", "edit", "cat", "is-active"),
 		"apt":         verbs("install", "update", "full-upgrade", "remove", "purge"),
 		"apt-get":     verbs("install", "update"),
@@ -87,10 +87,10 @@ func tools() map[string]func(*reader, []string) error {
 		"reboot":     nil,
 
 		"sbd":           verbs("test-watchdog"),
-		"drbdadm":       verbs("resize", "primary", "connect", "disconnect"),
+		"drbdadm":       verbs("resize", "primary", "connect", "disconnect", "invalidate", "up"),
 		"cibadmin":      flags("--delete-all", "--force", "--xpath"),
 		"crm_attribute": flags("--name", "--update", "--delete"),
-		"crm_resource":  flags("--wait", "--show-metadata"),
+		"crm_resource":  flags("--wait", "--show-metadata", "--cleanup"),
 		"crm_standby":   flags("--update"),
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 )
 
 const (
@@ -52,8 +53,14 @@ func (s *setup) files() []file {
 	if s.exists("/etc/sysconfig/sbd") {
 		sbd = "/etc/sysconfig/sbd"
 	}
+	// DRBD reads the names of the disks only when it attaches them.
+	main := file{s.drbdFile(), "drbd-include.res", !s.SharedDisks, true}
+	if s.Joined {
+		main.template = "drbd.res"
+	}
 	return []file{
-		{s.drbdFile(), "drbd.res", !s.SharedDisks, true}, // DRBD reads the names of the disks only when it attaches them
+		{drbd.SplitFile, "drbd.res", !s.SharedDisks && !s.Joined, true},
+		main,
 		{sbd, "sbd", s.WatchdogDevice() != "", false},
 		{"/etc/udev/rules.d/60-tarn-softdog.rules", "softdog.rules", s.Watchdog == ha.Softdog, false},
 		{unitDir + "sbd.service.d/tarn-driver.conf", "watchdog-driver.conf", s.WatchdogDriver != "", true},
@@ -78,7 +85,7 @@ func readIfExists(path string) (string, error) {
 }
 
 func (s *setup) write(name, text string, mode fs.FileMode) error {
-	return errors.Join(os.MkdirAll(filepath.Dir(s.path(name)), 0o755), atomicfile.Replace(s.path(name), []byte(text), mode))
+	return errors.Join(atomicfile.MkdirAll(filepath.Dir(s.path(name)), 0o755), atomicfile.Replace(s.path(name), []byte(text), mode))
 }
 
 // isMember reports whether an earlier run has written corosync's configuration.
@@ -106,11 +113,13 @@ func (s *setup) fileSteps(ctx context.Context) ([]step, error) {
 			return nil, err
 		}
 		mode := fs.FileMode(0o644)
-		if f.path == s.drbdFile() {
-			mode = 0o600 // it has the secret
+		if f.path == s.drbdFile() || f.path == drbd.SplitFile && s.isMember() {
 			if err := s.checkSameVolumes(old); err != nil {
 				return nil, err
 			}
+		}
+		if f.template == "drbd.res" {
+			mode = 0o600 // it has the secret
 		}
 		switch {
 		case f.wanted && old != header+text:
@@ -143,7 +152,7 @@ func (s *setup) fileSteps(ctx context.Context) ([]step, error) {
 var reliesOnWatchdog = regexp.MustCompile(`name="stonith-watchdog-timeout" value="[1-9]`)
 
 func (s *setup) checkSameVolumes(old string) error {
-	if n := strings.Count(old, "meta-disk") / 2; old != "" && n != s.Volumes() {
+	if n := strings.Count(old, "meta-disk") / 2; n > 0 && n != s.Volumes() {
 		return fmt.Errorf("the pool was set up with %d disks on each host, and their number cannot change: to grow the pool, replace its disks with larger ones", n)
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -57,7 +56,7 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		if err := s.write(newClusterFile, "", 0o600); err != nil {
 			return err
 		}
-		return errors.Join(os.MkdirAll(filepath.Dir(s.path(clusterKeyFile)), 0o755), atomicfile.Create(s.path(clusterKeyFile), []byte(clusterKey), 0o400))
+		return errors.Join(atomicfile.MkdirAll(filepath.Dir(s.path(clusterKeyFile)), 0o755), atomicfile.Create(s.path(clusterKeyFile), []byte(clusterKey), 0o400))
 	})
 	add(s.cfg.MasterKeyFile, "Create the master key "+s.cfg.MasterKeyFile+". Back up this file.", func() error {
 		_, err := chap.CreateKey(s.path(s.cfg.MasterKeyFile))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 )
@@ -40,7 +41,7 @@ func (s *setup) chooseLayout(ctx context.Context) error {
 // keeps a host from undoing the split that the other host has begun.
 func (s *setup) followLayout(status pacemaker.Status) error {
 	switch {
-	case s.SharedDisks || !status.HasPool() || s.SplitDisks || s.Joined == status.HasJoinedDisks():
+	case s.SharedDisks || !status.HasPool() || s.SplitDisks && status.Options.StopAll || s.Joined == status.HasJoinedDisks():
 		return nil
 	case s.Joined:
 		return errors.New("the disks are split only on the other host: run `tarn ha setup --split-disks` here")
@@ -50,5 +51,5 @@ func (s *setup) followLayout(status pacemaker.Status) error {
 	if err != nil {
 		return err
 	}
-	return s.write(s.drbdFile(), header+text, 0o600)
+	return errors.Join(s.write(s.drbdFile(), header+text, 0o600), atomicfile.Remove(s.path(drbd.SplitFile)))
 }

@@ -62,6 +62,7 @@ func (v values) Devices() string { return strings.Join(drbd.Devices(v.Volumes())
 func (v values) Addresses() string {
 	return fmt.Sprintf("%q, %q", v.Hosts[0].Address, v.Hosts[1].Address)
 }
+func (values) SplitFile() string      { return drbd.SplitFile }
 func (values) File() string           { return ha.File }
 func (values) SplitBrainFile() string { return drbd.SplitBrainFile }
 func (values) NFSStateDir() string    { return ha.NFSStateDir }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,16 +27,16 @@ type hostState struct {
 }
 
 func (h hostState) xml(name string) string {
-	probe := func(id, agent string, status int) string {
-		return fmt.Sprintf(`<lrm_resource id=%[1]q class="ocf" provider="tarn" type=%[2]q><lrm_rsc_op id="%[1]s_last_0" operation="monitor" interval="0" call-id="1" op-status="0"
-rc-code="%[3]d" transition-key="1:1:%[3]d:%[4]s" transition-magic="0:%[3]d;1:1:%[3]d:%[4]s"/></lrm_resource>`, id, agent, status, strings.Repeat("x", 36))
-	}
 	score := ""
-	if h.score > 0 {
+	if h.score != 0 {
 		score = fmt.Sprintf(`<nvpair id="score-%s" name="master-tarn-drbd" value="%d"/>`, name, h.score)
 	}
-	return fmt.Sprintf(`<node_state id=%[1]q uname=%[1]q %[2]s><transient_attributes id=%[1]q><instance_attributes id="status-%[1]s">%[3]s</instance_attributes></transient_attributes>
-<lrm id=%[1]q><lrm_resources>%[4]s%[5]s</lrm_resources></lrm></node_state>`, name, h.attributes, score, probe("tarn-drbd", "disks", h.disks), probe("tarn-pool", "pool", h.pool))
+	return fmt.Sprintf(`<node_state id=%[1]q uname=%[1]q %[2]s><transient_attributes id=%[1]q><instance_attributes id="status-%[1]s">%[3]s</instance_attributes></transient_attributes></node_state>`,
+		name, h.attributes, score)
+}
+
+func (h hostState) probes(name string) []string {
+	return []string{fmt.Sprintf("--op-inject=tarn-drbd_monitor_0@%s=%d", name, h.disks), fmt.Sprintf("--op-inject=tarn-pool_monitor_0@%s=%d", name, h.pool)}
 }
 
 var plannedAction = regexp.MustCompile(`Resource action: tarn-\w+\s+((?:start|stop|promote|demote) on \w)|(Fencing \w)`)
@@ -49,13 +50,14 @@ func TestScheduler(t *testing.T) {
 		a, b        hostState
 		stale, want string
 	}{
-		"a healthy cluster":         {standby, active, "", ""},
-		"the active host is lost":   {hostState{lost, 0, 8, 0}, standby, "", "Fencing a, promote on b, start on b"},
-		"the survivor is stale":     {hostState{lost, 0, 8, 0}, standby, "b", "Fencing a"},
-		"the survivor has no score": {hostState{lost, 0, 8, 0}, hostState{member, 0, 0, 7}, "", "Fencing a"},
-		"Pacemaker has stopped":     {hostState{left, 0, 7, 7}, standby, "", "promote on b, start on b"},
-		"a disk has failed":         {hostState{member, 10, 8, 0}, standby, "", "stop on a, demote on a, promote on b, start on b"},
-		"a paused host resumes":     {active, active, "a", "stop on a, demote on a"},
+		"a healthy cluster":               {standby, active, "", ""},
+		"the active host is lost":         {hostState{lost, 0, 8, 0}, standby, "", "Fencing a, promote on b, start on b"},
+		"the survivor is stale":           {hostState{lost, 0, 8, 0}, standby, "b", "Fencing a"},
+		"the survivor is unusable":        {hostState{lost, 0, 8, 0}, hostState{member, -1, 0, 7}, "", "Fencing a"},
+		"Pacemaker has stopped":           {hostState{left, 0, 7, 7}, standby, "", "promote on b, start on b"},
+		"a disk has failed":               {hostState{member, 10, 8, 0}, standby, "", "stop on a, demote on a, promote on b, start on b"},
+		"its successor's score is erased": {active, hostState{member, 0, 8, 0}, "a", "stop on a, demote on a"},
+		"a paused host resumes":           {active, active, "a", "stop on a, demote on a"},
 	} {
 		ban := ""
 		if c.stale != "" {
@@ -76,7 +78,7 @@ func TestScheduler(t *testing.T) {
 			return out
 		}
 		var actions []string
-		plan := tool("crm_simulate", "--simulate")
+		plan := tool("crm_simulate", slices.Concat([]string{"--simulate"}, c.a.probes("a"), c.b.probes("b"))...)
 		for _, match := range plannedAction.FindAllStringSubmatch(string(plan), -1) {
 			actions = append(actions, match[1]+match[2])
 		}

@@ -156,7 +156,7 @@ func (s *setup) witnessSteps() ([]step, error) {
 		return nil, errors.New("this machine is the witness, but corosync-qnetd is missing: run `apt install corosync-qnetd`")
 	}
 	s.next = "This machine is the witness. Next: run `tarn ha setup` on " + s.Hosts[0].Name + "."
-	return []step{s.command("systemctl", "enable", "--now", "corosync-qnetd")}, nil
+	return []step{s.command("systemctl", "enable", "--now", "corosync-qnetd"), s.command("sync", "--file-system", "/etc")}, nil
 }
 
 func (s *setup) isFirst() bool { return s.Self.Name == s.Hosts[0].Name }
@@ -177,10 +177,15 @@ func (s *setup) command(tool string, args ...string) step {
 }
 
 func (s *setup) do(ctx context.Context, tool string, args ...string) error {
+	_, err := s.output(ctx, tool, args...)
+	return err
+}
+
+func (s *setup) output(ctx context.Context, tool string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	_, err := s.runner.Run(ctx, run.Cmd{Tool: tool, Args: args})
-	return err
+	out, err := s.runner.Run(ctx, run.Cmd{Tool: tool, Args: args})
+	return string(out), err
 }
 
 func (s *setup) drbdadm(ctx context.Context, args ...string) error {

@@ -23,7 +23,7 @@ import (
 // diskBytes is not a multiple of DRBD's block size, like that of many real disks.
 const diskBytes = minDiskBytes + 1024
 
-const drbdFile = "/etc/drbd.d/tarn-tank.res"
+const drbdFile, joinedFile = "/var/lib/tarn/drbd.res", "/etc/drbd.d/tarn-tank.res"
 
 // machine is a fake host with empty disks and Debian's packages.
 type machine struct {
@@ -36,6 +36,7 @@ type machine struct {
 	missing, failing string
 	isRunning        bool
 	options          Options
+	adjustment       string // the commands that drbdadm would run
 	cacheErr         error
 	sectorBytes      int
 
@@ -117,6 +118,8 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 		m.write("/proc/spl/kstat/zfs/"+newPool+"/state", "")
 	case strings.HasPrefix(line, "zpool export"):
 		m.must(os.RemoveAll(m.root + "/proc/spl"))
+	case strings.HasPrefix(line, "drbdadm --dry-run"):
+		return []byte(m.adjustment), nil
 	case strings.HasPrefix(line, "zfs get"):
 		return []byte("-\n"), nil
 	case c.Tool == "cibadmin":
@@ -401,7 +404,7 @@ func TestTheSecondHostGivesUpOnAMissingFirst(t *testing.T) {
 
 func TestTheWitnessOnlyStartsItsService(t *testing.T) {
 	m := newMachine(t, "witness")
-	if m.mustSetUp(); !slices.Equal(m.commands, []string{"systemctl enable --now corosync-qnetd"}) {
+	if m.mustSetUp(); !slices.Equal(m.commands, []string{"systemctl enable --now corosync-qnetd", "sync --file-system /etc"}) {
 		t.Errorf("got %q", m.commands)
 	}
 }

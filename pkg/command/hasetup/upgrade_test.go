@@ -13,7 +13,8 @@ import (
 func olderHost(t *testing.T) *machine {
 	_, m := secondHost(t)
 	m.mustSetUp()
-	m.write(drbdFile, header+"resource tank {"+strings.Repeat("meta-disk internal;", 4)+"}")
+	m.must(os.Remove(m.root + drbdFile))
+	m.write(joinedFile, header+"resource tank {"+strings.Repeat("meta-disk internal;", 4)+"}")
 	m.write(dropIn("pacemaker.service", true).path, header)
 	m.must(os.Remove(m.root + unitDir + cacheUnit))
 	m.write("/proc/drbd", fakeha.Proc(fakeha.Active))
@@ -24,7 +25,7 @@ func olderHost(t *testing.T) *machine {
 
 func (m *machine) wantJoined(want bool) {
 	m.t.Helper()
-	text := m.read(drbdFile)
+	text := m.read(drbdFile) + m.read(joinedFile)
 	if strings.Contains(text, "volume 1 {") != want || !strings.Contains(text, "verify-alg") || strings.Contains(m.cib, "linbit") != want {
 		m.t.Errorf("want joined to be %t:\n%s\n%s", want, text, m.cib)
 	}
@@ -36,12 +37,16 @@ func TestAnUpgradeKeepsTheLayoutAndOnlyWarnsOfACache(t *testing.T) {
 	if out := m.mustSetUp(); !strings.Contains(out, "Warning: a power loss") || m.ran("systemctl stop") {
 		t.Errorf("%s\n%q", out, m.commands)
 	}
-	for _, command := range []string{"systemctl restart " + cacheUnit, "drbdadm net-options tank", "zfs set org.debian:periodic-trim=enable tank"} {
+	for _, command := range []string{"systemctl restart " + cacheUnit, "drbdadm adjust tank", "zfs set org.debian:periodic-trim=enable tank"} {
 		if !m.ran(command) {
 			t.Errorf("%s was not run", command)
 		}
 	}
 	m.wantJoined(true)
+	m.adjustment = "drbdsetup-84 detach 1\n"
+	if m.mustSetUp(); m.ran("drbdadm adjust") {
+		t.Error("a running disk was detached")
+	}
 }
 
 func TestDisksAreSplitOnlyWhileTheyAreStopped(t *testing.T) {
@@ -75,6 +80,7 @@ func TestAHostDoesNotUndoTheSplitOfTheOther(t *testing.T) {
 func TestAReplacedHostTakesTheOlderLayout(t *testing.T) {
 	_, m := secondHost(t)
 	m.cluster = fakeha.Pacemaker{Active: "a", JoinedDisks: true}
+	m.options.SplitDisks = true // a running cluster is never split
 	if m.mustSetUp(); !m.ran("drbdadm create-md tank/1") {
 		t.Errorf("got %q", m.commands)
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 )
@@ -68,9 +67,8 @@ func (s *setup) upkeepSteps() (steps []step, _ error) {
 		steps = append(steps, s.command("systemctl", "restart", cacheUnit))
 	}
 	volumes, err := drbd.Read(os.DirFS(s.root), s.Volumes())
-	// `drbdadm adjust` could also detach a disk whose name has changed.
-	if err == nil && volumes.IsRedundant() && (s.Joined || slices.Contains(s.rewritten, "drbd.res")) {
-		steps = append(steps, s.command("drbdadm", s.Layout().Args("disk-options", s.resources())...), s.command("drbdadm", s.Layout().Args("net-options", s.resources())...))
+	if err == nil && !volumes.IsDown() && (s.Joined || slices.Contains(s.rewritten, "drbd.res")) {
+		steps = append(steps, step{"Apply DRBD's options.", s.applyOptions})
 	}
 	if err == nil && volumes.IsPromoted() && ha.HasPool(os.DirFS(s.root), s.Pool) {
 		steps = append(steps, step{"Enable the monthly trim, unless " + trimProperty + " is set.", s.enableTrim})
@@ -78,11 +76,22 @@ func (s *setup) upkeepSteps() (steps []step, _ error) {
 	return steps, err
 }
 
+// applyOptions changes nothing if DRBD would also attach or detach a disk, or drop its connection.
+func (s *setup) applyOptions(ctx context.Context) error {
+	plan, err := s.output(ctx, "drbdadm", s.Layout().Args("--dry-run", "adjust", s.resources())...)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(strings.Fields(plan), func(word string) bool { return word == "attach" || word == "detach" || word == "disconnect" }) {
+		_, err = fmt.Fprintln(s.out, "A disk or an address has changed, so DRBD's options apply at its next start.")
+		return err
+	}
+	return s.drbdadm(ctx, "adjust", s.resources())
+}
+
 func (s *setup) enableTrim(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	value, err := s.runner.Run(ctx, run.Cmd{Tool: "zfs", Args: []string{"get", "-Ho", "value", trimProperty, s.Pool}})
-	if err != nil || strings.TrimSpace(string(value)) != "-" {
+	value, err := s.output(ctx, "zfs", "get", "-Ho", "value", trimProperty, s.Pool)
+	if err != nil || strings.TrimSpace(value) != "-" {
 		return err
 	}
 	return s.do(ctx, "zfs", "set", trimProperty+"=enable", s.Pool)

@@ -58,6 +58,8 @@ type Status struct {
 
 	// canMove is true if there is no problem, or only one that a move can cure.
 	canMove bool
+	// unfenced is the reason why the cluster would not survive the reset of a host, or "".
+	unfenced string
 }
 
 // Host is one row of the status.
@@ -109,7 +111,8 @@ func (v View) Status(ctx context.Context) (Status, error) {
 	case s.Active == "":
 		s.Problem = "no host serves the pool: " + cmp.Or(local.Waiting, obstacle, "Pacemaker has not started it; see `crm_mon -1`")
 	default:
-		reason := cmp.Or(local.Waiting, obstacle, v.fencingProblem(cluster), v.witnessProblem(ctx))
+		s.unfenced = cmp.Or(v.fencingProblem(cluster), v.witnessProblem(ctx))
+		reason := cmp.Or(local.Waiting, obstacle, s.unfenced)
 		if s.Problem, s.canMove = weakness, reason == ""; !s.canMove {
 			s.Problem = strings.TrimSuffix("the pool cannot fail over: "+reason+"; "+weakness, "; ")
 		}
@@ -167,8 +170,8 @@ func (v View) witnessProblem(ctx context.Context) string {
 func (v View) CheckStandby(ctx context.Context) error {
 	s, err := v.Status(ctx)
 	for _, h := range s.Hosts {
-		if h.Name != v.Host && h.Obstacle != "" {
-			return errors.New(h.Obstacle)
+		if reason := cmp.Or(h.Obstacle, s.unfenced); h.Name != v.Host && reason != "" {
+			return errors.New(reason)
 		}
 	}
 	return err

@@ -100,6 +100,9 @@ func TestEveryProblemIsShownAndPreventsAMove(t *testing.T) {
 		if _, err := c.view(t, c.drbd).Move(t.Context(), time.Minute, func([]string) {}); err == nil || !strings.Contains(err.Error(), c.want) || c.bans > 0 {
 			t.Errorf("got %v after %d bans, want %q", err, c.bans, c.want)
 		}
+		if err := c.view(t, c.drbd).CheckStandby(t.Context()); err == nil && c.holders == nil {
+			t.Errorf("a fault would move the pool, although %s", c.want)
+		}
 	}
 }
 

@@ -30,8 +30,8 @@ type Daemon interface {
 	Drain(ctx context.Context, r move.DrainRequest) error
 	// ConfigError returns the reason why the daemon's configuration cannot be read, or nil.
 	ConfigError() error
-	// Serve runs a daemon as a child process until ctx ends.
-	Serve(ctx context.Context) error
+	// Command returns the command line of a daemon with the last working configuration.
+	Command() ([]string, error)
 }
 
 // Successor is implemented by handover.Judge.

@@ -75,14 +75,7 @@ func (h *host) ConfigError() error { return h.configErr }
 
 func (h *host) Claim(context.Context, string) error { return h.stays }
 
-func (h *host) Serve(context.Context) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.runsAlone {
-		h.downFor = 0
-	}
-	return nil
-}
+func (h *host) Command() ([]string, error) { return []string{"tarn", "serve"}, nil }
 
 func (h *host) release(string) ([]holders.Holder, error) {
 	h.hasShell = false
@@ -104,6 +97,11 @@ func (h *host) execute(ctx context.Context, c run.Cmd) ([]byte, error) {
 		return nil, errors.New("pool is busy")
 	case verb == "create" && h.isUnmounted:
 		return nil, errors.New("dataset already exists")
+	case c.Tool == "systemd-run":
+		if h.runsAlone {
+			h.downFor = 0
+		}
+		return nil, nil
 	case strings.HasSuffix(line, daemonUnit):
 		if h.steps = append(h.steps, verb); h.restarts {
 			h.downFor = 0
@@ -171,24 +169,25 @@ func TestActions(t *testing.T) {
 		"validate a broken configuration":        {"validate-all", host{configErr: cause}, ocf.NotInstalled, "", 0},
 		"monitor on the standby host":            {"monitor", host{downFor: dead, configErr: cause}, ocf.NotRunning, "", 0},
 		"monitor outlasts a restart":             {"monitor", host{imported: true, downFor: 100 * time.Second}, ocf.Success, "", 100 * time.Second},
-		"monitor with a dead daemon":             {"monitor", host{imported: true, downFor: dead}, ocf.Failed, restart, 150 * time.Second},
+		"monitor with a dead daemon":             {"monitor", host{imported: true, downFor: dead}, ocf.Failed, restart, 180 * time.Second},
 		"monitor with lost exports":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}}, ocf.Failed, "", defaultGrace},
 		"monitor ignores a typo":                 {"monitor", host{imported: true, configErr: cause}, ocf.Success, "", 0},
 		"stop ends NFS before the drain":         {"stop", host{imported: true}, ocf.Success, stopNFS + ";drain" + export, 0},
 		"stop waits for a restart":               {"stop", host{imported: true, downFor: 20 * time.Second}, ocf.Success, stopNFS + ";patient drain;drain" + export, 20 * time.Second},
 		"stop on the standby host":               {"stop", host{downFor: dead, configErr: cause}, ocf.Success, stopNFS, 0},
-		"stop with a dead daemon":                {"stop", host{imported: true, downFor: dead}, ocf.Failed, restart + ";" + stopNFS, 2 * defaultGrace},
+		"stop with a dead daemon":                {"stop", host{imported: true, downFor: dead}, ocf.Failed, restart + ";" + stopNFS, 270 * time.Second},
 		"stop exports no pool that is in use":    {"stop", host{imported: true, drainErr: cause, service: move.Service{HasExports: true}}, ocf.Failed, stopNFS, defaultGrace},
 		"stop exports an unserved pool":          {"stop", host{imported: true, drainErr: cause}, ocf.Success, stopNFS + export, 0},
 		"stop reports a busy pool":               {"stop", host{imported: true, failing: "zpool"}, ocf.Failed, stopNFS + ";drain", defaultGrace},
 		"start mounts the dataset for NFS":       {"start", host{isUnmounted: true}, ocf.Success, importPool + ";zfs set canmount=on .*;zfs mount .*;systemctl start .*", 0},
 		"start serves the disks without NFS":     {"start", host{failing: "systemctl", service: move.Service{Problem: "down", Pending: []string{"tank.nfs"}}}, ocf.Success, importPool, defaultGrace},
 		"start restarts a stopped daemon":        {"start", host{downFor: dead, restarts: true}, ocf.Success, restart + ";" + start, 30 * time.Second},
+		"start needs no working unit":            {"start", host{downFor: dead, runsAlone: true}, ocf.Success, restart + ";" + start, 75 * time.Second},
 		"start imports no half of a mirror":      {"start", host{drbd: fakeha.CutOff}, ocf.Failed, "", 0},
 		"start refuses a bare import":            {"start", host{imported: true, drbd: fakeha.CutOff}, ocf.Failed, "", 0},
 		"monitor ignores a bare import":          {"monitor", host{imported: true, drbd: fakeha.CutOff}, ocf.NotRunning, "", 0},
 		"monitor restarts the daemon in place":   {"monitor", host{imported: true, downFor: dead, restarts: true}, ocf.Success, restart, defaultGrace},
-		"monitor keeps the only usable host":     {"monitor", host{imported: true, downFor: dead, stays: cause}, ocf.Success, restart, 150 * time.Second},
+		"monitor keeps the only usable host":     {"monitor", host{imported: true, downFor: dead, stays: cause}, ocf.Success, restart, 180 * time.Second},
 		"monitor restarts NFS in place":          {"monitor", host{imported: true, service: move.Service{Problem: "down"}, stays: cause}, ocf.Success, "systemctl start nfs.*", defaultGrace},
 		"monitor keeps a full pool":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}, isFull: true}, ocf.Success, "systemctl start nfs.*", defaultGrace},
 		"monitor with a hung pool":               {"monitor", host{imported: true, syncTime: dead}, ocf.Failed, "", defaultGrace},

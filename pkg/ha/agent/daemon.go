@@ -7,7 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 )
 
-const daemonUnit = "tarn.service"
+const daemonUnit, spareUnit = "tarn.service", "tarn-spare.service"
 
 func (a Agent) checkDaemon(ctx context.Context) error {
 	_, err := a.Daemon.Service(ctx, a.Pool)
@@ -20,22 +20,18 @@ func (a Agent) revive(ctx context.Context, limit time.Duration) error {
 	a.Log("restarting " + daemonUnit + ", which does not answer")
 	a.warn(a.do(ctx, "systemctl", "kill", "--signal=KILL", daemonUnit))
 	a.warn(a.do(ctx, "systemctl", "start", "--no-block", daemonUnit))
-	return ocf.Await(ctx, limit, a.checkDaemon)
-}
-
-// substitute runs a daemon outside its broken unit, until end is called.
-func (a Agent) substitute(ctx context.Context) (end func()) {
-	a.Log("running a temporary daemon, because " + daemonUnit + " does not start")
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := a.Daemon.Serve(ctx); ctx.Err() == nil {
-			a.warn(err)
-		}
-	}()
-	return func() {
-		cancel()
-		<-done
+	if ocf.Await(ctx, limit/2, a.checkDaemon) == nil {
+		return nil
 	}
+	// The unit or its environment file is broken. Its next start ends the spare daemon.
+	a.Log("starting " + spareUnit + ", because " + daemonUnit + " does not start")
+	command, err := a.Daemon.Command()
+	if err != nil {
+		return err
+	}
+	a.warn(a.do(ctx, "systemd-run", append([]string{
+		"--unit=" + spareUnit, "--collect", "--no-block", "--property=Conflicts=" + daemonUnit, "--property=KillMode=mixed",
+		"--property=After=network-online.target " + daemonUnit, "--property=Before=pacemaker.service", "--property=LimitCORE=0",
+	}, command...)...))
+	return ocf.Await(ctx, limit/2, a.checkDaemon)
 }

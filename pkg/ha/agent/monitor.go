@@ -59,13 +59,13 @@ func (a Agent) examine(ctx context.Context) error {
 	}
 	a.warn(os.RemoveAll(a.HungFile))
 	switch {
+	case pace == stall.Slow:
+		a.warn(errors.Join(errors.New("the pool stays although a sync is late, because it is busy or waits for DRBD"), fault))
+		return nil
 	case fault == nil:
 		return nil
-	case pace == stall.Slow:
-		a.Log("the pool stays, because it is busy or waits for DRBD: " + fault.Error())
-		return nil
 	case !errors.As(fault, new(serviceError)):
-		return a.handOver(ctx, deadDaemon, a.revive(ctx, a.Grace/4))
+		return a.handOver(ctx, deadDaemon, a.revive(ctx, a.Grace/2))
 	case a.isFull(ctx):
 		a.Log("the pool stays, because it is full: " + fault.Error())
 	case a.handOver(ctx, lostExports, fault) != nil:

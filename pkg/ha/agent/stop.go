@@ -25,8 +25,8 @@ func (a Agent) Stop(ctx context.Context) error {
 		hasRestarted = hasRestarted || err != nil
 		return err
 	})
-	if err != nil && a.revive(ctx, a.Grace/4) != nil {
-		defer a.substitute(ctx)()
+	if err != nil {
+		a.warn(a.revive(ctx, a.Grace/2))
 	}
 	a.release()
 	if err := a.stopNFS(ctx); err != nil {

@@ -96,12 +96,10 @@ func (a Agent) warn(err error) {
 }
 
 func (a Agent) start(ctx context.Context, r drbd.Resource) error {
-	text, err := fs.ReadFile(a.Root, a.layout.File()[1:])
+	a.publish(ctx, score(r))
+	_, err := fs.Stat(a.Root, drbd.SplitFile[1:])
 	if err != nil {
-		return err
-	}
-	if drbd.IsJoined(string(text)) {
-		return errors.New("the disks are split only on the other host: run `tarn ha setup --split-disks` here")
+		return fmt.Errorf("%w: run `tarn ha setup --split-disks` on this host", err)
 	}
 	if err := a.do(ctx, "modprobe", "drbd"); err != nil {
 		return err

@@ -29,17 +29,21 @@ func label(path string) []byte { return []byte(pathPair + "\x00\x00\x00\x0a" + p
 type host struct {
 	disks [2]string
 	// up is the state after a start. The first refusals calls of drbdsetup fail.
-	up           string
-	refusals     int
-	config, path string
-	hasDiverged  bool
+	up          string
+	refusals    int
+	path        string
+	lacksFile   bool
+	hasDiverged bool
 }
 
 // run returns the exit status of an action, and the last words of its commands.
 func (h host) run(t *testing.T, action string) (int, string) {
 	root := fstest.MapFS{
-		"proc/drbd": {Data: []byte(fakeha.Proc(h.disks[:]...))}, "etc/drbd.d/tarn-tank.res": {Data: []byte(cmp.Or(h.config, drbd.SplitBrainFile))},
+		"proc/drbd": {Data: []byte(fakeha.Proc(h.disks[:]...))}, drbd.SplitFile[1:]: {},
 		"dev/a0": {}, "dev/a1": {Data: append(label("/dev/drbd0"), label(cmp.Or(h.path, "/dev/drbd1"))...)},
+	}
+	if h.lacksFile {
+		delete(root, drbd.SplitFile[1:])
 	}
 	if h.hasDiverged {
 		root[drbd.SplitBrainFile[1:]] = &fstest.MapFile{}
@@ -75,23 +79,23 @@ func TestActions(t *testing.T) {
 		status int
 		steps  string
 	}{
-		"start":                         {"start", host{disks: stopped, up: idle}, ocf.Success, "adjust all; update=10000"},
-		"start alone":                   {"start", host{disks: stopped, up: fakeha.BootedAlone}, ocf.Success, "adjust all; delete"},
-		"start without a disk":          {"start", host{disks: stopped, up: diskless}, ocf.Failed, "adjust all"},
-		"start after a bare import":     {"start", host{disks: stopped, up: idle, path: "/dev/sdb"}, ocf.Failed, ""},
-		"start with the old layout":     {"start", host{disks: stopped, up: idle, config: "resource tank"}, ocf.Failed, ""},
+		"start":                         {"start", host{disks: stopped, up: idle}, ocf.Success, "update=-1; adjust all; update=10000"},
+		"start alone":                   {"start", host{disks: stopped, up: fakeha.BootedAlone}, ocf.Success, "update=-1; adjust all; update=-1"},
+		"start without a disk":          {"start", host{disks: stopped, up: diskless}, ocf.Failed, "update=-1; adjust all"},
+		"start after a bare import":     {"start", host{disks: stopped, up: idle, path: "/dev/sdb"}, ocf.Failed, "update=-1"},
+		"start with the old layout":     {"start", host{disks: stopped, up: idle, lacksFile: true}, ocf.Failed, "update=-1"},
 		"promote retries":               {"promote", host{disks: disks{idle, idle}, refusals: 3}, ocf.Success, "primary 0; primary 1"},
 		"promote with one stale disk":   {"promote", host{disks: disks{idle, fakeha.BootedAlone}}, ocf.Failed, ""},
 		"demote a partial promotion":    {"demote", host{disks: disks{idle, fakeha.Active}, refusals: 3}, ocf.Success, "secondary 1"},
 		"demote a disk that stays open": {"demote", host{disks: disks{idle, fakeha.Active}, refusals: 9999}, ocf.Failed, ""},
-		"stop needs no configuration":   {"stop", host{disks: disks{idle, idle}, config: "typo"}, ocf.Success, "delete; down tank-0; down tank-1"},
+		"stop needs no configuration":   {"stop", host{disks: disks{idle, idle}, lacksFile: true}, ocf.Success, "update=-1; down tank-0; down tank-1"},
 		"stopped":                       {"monitor", host{disks: stopped}, ocf.NotRunning, ""},
-		"half stopped":                  {"monitor", host{disks: disks{idle, down}}, ocf.NotRunning, "delete"},
+		"half stopped":                  {"monitor", host{disks: disks{idle, down}}, ocf.NotRunning, "update=-1"},
 		"active":                        {"monitor", host{disks: disks{fakeha.Active, fakeha.Active}}, ocf.Promoted, "update=10000; unfence-peer tank-0"},
 		"one link is cut":               {"monitor", host{disks: disks{fakeha.Active, fakeha.Alone}}, ocf.Promoted, "update=10000"},
 		"half promoted":                 {"monitor", host{disks: disks{fakeha.Active, fakeha.CutOff}}, ocf.FailedPromoted, "update=10000"},
-		"a disk has failed":             {"monitor", host{disks: disks{fakeha.Active, diskless}}, ocf.Promoted, "update=10"},
-		"a disk is synchronizing":       {"monitor", host{disks: disks{idle, target}}, ocf.Success, "delete"},
+		"a disk has failed":             {"monitor", host{disks: disks{fakeha.Active, diskless}}, ocf.Promoted, "update=10; unfence-peer tank-0"},
+		"a disk is synchronizing":       {"monitor", host{disks: disks{idle, target}}, ocf.Success, "update=-1"},
 		"each host has one disk":        {"monitor", host{disks: disks{source, target}}, ocf.Success, "update=10"},
 		"DRBD has given up":             {"monitor", host{disks: disks{fakeha.Active, fakeha.SplitBrain}}, ocf.Promoted, "update=10000; connect tank-1"},
 		"a split brain stays":           {"monitor", host{disks: disks{fakeha.Active, fakeha.SplitBrain}, hasDiverged: true}, ocf.Promoted, "update=10000"},

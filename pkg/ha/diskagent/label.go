@@ -29,7 +29,7 @@ func (a Agent) checkLabels(ctx context.Context, r drbd.Resource) error {
 	}
 	disks := strings.Fields(string(out))
 	if len(disks) != len(r) {
-		return fmt.Errorf("%s has %d disks instead of %d: run `tarn ha setup` again", a.layout.File(), len(disks), len(r))
+		return fmt.Errorf("%s has %d disks instead of %d: run `tarn ha setup` again", drbd.SplitFile, len(disks), len(r))
 	}
 	for minor, disk := range disks {
 		if r[minor].Disk != drbd.Down {

@@ -12,7 +12,8 @@ import (
 
 // The promotion scores of a copy. The gap between the last two exceeds the pool's stickiness.
 const (
-	unusable = 0
+	// unusable is published too, because the setup's constraint lets a missing score count as complete.
+	unusable = -1
 	// partial means that the host needs some disks of the other host.
 	partial  = 10
 	complete = 10000
@@ -31,11 +32,7 @@ func score(r drbd.Resource) int {
 }
 
 func (a Agent) publish(ctx context.Context, score int) {
-	change := "--delete"
-	if score != unusable {
-		change = fmt.Sprint("--update=", score)
-	}
-	a.warn(a.do(ctx, "crm_attribute", "--promotion", "--lifetime=reboot", "--quiet", change))
+	a.warn(a.do(ctx, "crm_attribute", "--promotion", "--lifetime=reboot", "--quiet", fmt.Sprint("--update=", score)))
 }
 
 func (a Agent) monitor(ctx context.Context, r drbd.Resource) int {
@@ -72,7 +69,7 @@ func (a Agent) heal(ctx context.Context, r drbd.Resource) {
 		a.warn(a.Remove(drbd.SplitBrainFile))
 	}
 	// DRBD calls this handler only after a resynchronization, which not every outage needs.
-	if r.IsRedundant() && !r.PeerIsPrimary() {
+	if r.IsPeerCurrent() && !r.PeerIsPrimary() {
 		a.warn(a.drbdadm(ctx, "unfence-peer", a.layout.Resource(0)))
 	}
 }

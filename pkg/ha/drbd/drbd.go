@@ -141,6 +141,11 @@ func (r Resource) IsRedundant() bool {
 	return r.IsConnected() && r.Disk() == UpToDate && r.PeerDisk() == UpToDate
 }
 
+// IsPeerCurrent is like IsRedundant, but also true for a primary that has lost a disk of its own.
+func (r Resource) IsPeerCurrent() bool {
+	return r.IsRedundant() || r.IsPromoted() && r.IsConnected() && r.PeerDisk() == UpToDate
+}
+
 // OutOfSyncBytes returns the amount of data that differs between the hosts.
 func (r Resource) OutOfSyncBytes() (sum int64) {
 	for _, v := range r {

@@ -8,6 +8,10 @@ import (
 // SplitBrainFile is created by DRBD's handler when the copies have diverged.
 const SplitBrainFile = "/run/tarn-split-brain"
 
+// SplitFile has the resources of the split layout, and Layout.File only includes it. DRBD parses its
+// configuration for each call of a handler, so a typo there would block a takeover.
+const SplitFile = "/var/lib/tarn/drbd.res"
+
 // Layout assigns the disks of a pool to DRBD's resources.
 type Layout struct {
 	Pool    string
@@ -21,8 +25,8 @@ type Layout struct {
 // File returns the path of the configuration.
 func (l Layout) File() string { return "/etc/drbd.d/tarn-" + l.Pool + ".res" }
 
-// IsJoined reports whether the text of File has the joined layout, which lacks a handler for a split brain.
-func IsJoined(text string) bool { return text != "" && !strings.Contains(text, SplitBrainFile) }
+// IsJoined reports whether the text of File has the joined layout.
+func IsJoined(text string) bool { return strings.Contains(text, "meta-disk") }
 
 // Resource returns the name of the resource that has a disk.
 func (l Layout) Resource(minor int) string {
@@ -52,11 +56,11 @@ func (l Layout) Groups() (groups [][]int) {
 	return groups
 }
 
-// Args returns the arguments of a drbdadm that reads only File. drbdadm remembers that file for the kernel's
+// Args returns the arguments of a drbdadm that reads only SplitFile. drbdadm remembers that file for the kernel's
 // calls of the handlers (register_resource in user/v84/drbdadm_main.c), so a typo in another file is harmless.
 func (l Layout) Args(args ...string) []string {
 	if l.Joined { // its agent reads /etc/drbd.conf
 		return args
 	}
-	return append([]string{"--config-file=" + l.File()}, args...)
+	return append([]string{"--config-file=" + SplitFile}, args...)
 }

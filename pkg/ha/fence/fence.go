@@ -158,7 +158,7 @@ func (h Handler) Unfence(ctx context.Context) error {
 		return err
 	}
 	r, err := h.Disks()
-	if err != nil || !r.IsRedundant() {
+	if err != nil || !r.IsPeerCurrent() {
 		return err
 	}
 	return h.Pacemaker.ClearStale(ctx, h.Peer)

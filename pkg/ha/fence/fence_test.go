@@ -126,7 +126,7 @@ func TestFenceWaitsForPacemakerAndLogsOnce(t *testing.T) {
 }
 
 func TestTheMarkStaysUntilAllDisksAreCurrent(t *testing.T) {
-	for state, want := range map[string]string{fakeha.Active: "", fakeha.SyncSource: "b", fakeha.Suspended: "b"} {
+	for state, want := range map[string]string{fakeha.Active: "", strings.Replace(fakeha.Active, "ds:UpToDate", "ds:Diskless", 1): "", fakeha.SyncSource: "b", fakeha.Suspended: "b"} {
 		c := &cluster{Pacemaker: fakeha.Pacemaker{Stale: "b"}}
 		if err := c.handler(fakeha.Active, state).Unfence(t.Context()); err != nil || c.Stale != want {
 			t.Errorf("%s: got %v and the mark %q", state, err, c.Stale)

@@ -36,7 +36,7 @@ func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
 		{cache: cause, isProtected: true},
 		{typo: cause, warning: "last working description"},
 		{usesLastGood: true, warning: "last working configuration"},
-		{layout: "resource tank", warning: "Split the disks"},
+		{layout: "meta-disk internal;", warning: "Split the disks"},
 		{result: verify.Repaired, warning: "has repaired"},
 		{result: verify.ActiveDamaged, warning: "is damaged"},
 		{result: verify.StandbyDamaged, warning: "is damaged"},

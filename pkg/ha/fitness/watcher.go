@@ -114,7 +114,7 @@ func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u ha.Upkeep) {
 		warn(w.recordErr != nil, "cannot read the last verification: %v", w.recordErr)
 	}
 	warn(typo != nil, "%s uses its last working description of the cluster: %v", w.Host, typo)
-	warn(w.UsesLastGood, "%s uses its last working configuration: see `tarn check` there, correct the file, and restart Tarn", w.Host)
+	warn(w.UsesLastGood, "%s uses its last working configuration: see `journalctl -u tarn` there, correct the file, and restart tarn.service", w.Host)
 	layout, err := fs.ReadFile(w.Root, drbd.Layout{Pool: c.Pool}.File()[1:])
 	warn(err == nil && c.Volumes() > 1 && drbd.IsJoined(string(layout)), `the disks share one DRBD resource, which loses its connection at times: see "Split the disks" in docs/upgrade.md`)
 	return u

@@ -88,5 +88,5 @@ func (f Files) copy(from, to string, works func(text string) bool) error {
 	if err != nil || !works(text) {
 		return err
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(f.path(to)), 0o700), atomicfile.Replace(f.path(to), []byte(text), 0o600))
+	return errors.Join(atomicfile.MkdirAll(filepath.Dir(f.path(to)), 0o700), atomicfile.Replace(f.path(to), []byte(text), 0o600))
 }

@@ -75,8 +75,7 @@ func (v Verifier) checkConfiguration(ctx context.Context, d device) error {
 		return err
 	}
 	if d.algorithm == "" || !slices.Contains(strings.Fields(command), "--verify-alg="+d.algorithm) {
-		return fmt.Errorf("DRBD is not set up to compare the copies: on both hosts, add `verify-alg crc32c;` to the section net of "+
-			"/etc/drbd.d/tarn-%s.res, and then run `drbdadm adjust %s` on this host", v.Pool, d.resource)
+		return fmt.Errorf("resource %s of DRBD lacks verify-alg: run `tarn ha setup` on both hosts", d.resource)
 	}
 	return nil
 }

@@ -228,7 +228,7 @@ func (p *pair) want(result Result, damagedBlocks int64) Record {
 func TestOneResourceIsRepairedUnderAWriter(t *testing.T) {
 	p := newPair(t, []int{0, 1})
 	_, err := p.Run(t.Context())
-	wantError(t, err, "add `verify-alg crc32c;`")
+	wantError(t, err, "lacks verify-alg")
 	p.configure(0, "verify-alg crc32c;")
 	p.drbdadm(0, "adjust end0-0")
 

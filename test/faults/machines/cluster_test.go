@@ -140,7 +140,7 @@ func (c *cluster) lines(section string, n int) []string {
 
 // standIns replaces the commands of the page that need a network. A reboot ends a guest.
 const standIns = `apt() { [[ $1 = install && $2 != ./* ]] || ` + installPackage + `; }
-ssh() { cat >/mnt/setup/copied.tar; sync; }
+ssh() { cat >/mnt/setup/copied.tar; sync -f /mnt/setup; }
 reboot() { systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 systemctl reboot; }
 `
 
@@ -213,7 +213,7 @@ func (c *cluster) install(lines []string) {
 func (c *cluster) setUp() {
 	c.follow(c.node, "on-the-witness", 0)
 
-	c.first.sh(`tarn kms rotate --key-file /etc/tarn/kms.keys; cp /etc/tarn/kms.keys /mnt/setup; sync
+	c.first.sh(`tarn kms rotate --key-file /etc/tarn/kms.keys; cp /etc/tarn/kms.keys /mnt/setup; sync -f /mnt/setup
 printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]' 'httpAddress: 9805' >>/etc/tarn/tarn.yaml`)
 	c.second.sh("install -m 600 /mnt/setup/kms.keys /etc/tarn")
 	c.onEach("systemctl enable --now tarn-kms", c.first, c.second)
@@ -224,7 +224,7 @@ printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]'
 
 // equipNode gives the node its keys, and starts the workload there.
 func (c *cluster) equipNode() {
-	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync")
+	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync -f /mnt/setup")
 	c.node.sh("echo GenerateName=yes >/etc/iscsi/initiatorname.iscsi; systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
 	c.startWorkload()
 }

@@ -55,7 +55,7 @@ dd if=/dev/urandom of=/tank/late bs=4k count=1 conv=fsync && mkdir /mnt/setup/ac
 
 // typos loses the active host while the files of both hosts are broken. That host then boots with them.
 func (c *cluster) typos() {
-	const files = " /etc/tarn/tarn.yaml /etc/tarn/ha.yaml /etc/drbd.d/global_common.conf"
+	const files = " /etc/tarn/tarn.yaml /etc/tarn/ha.yaml /etc/drbd.d/global_common.conf /etc/drbd.d/tarn-tank.res"
 	c.onEach("echo 'httpAdress: 1' | tee -a"+files+"; sync"+files+"; systemctl restart tarn", c.first, c.second)
 	c.eventually(c.storage, "[ $(tarn ha status 2>&1 | grep -c 'warning.*last working') = 4 ]")
 	c.monitorPasses()
@@ -74,6 +74,7 @@ func (c *cluster) monitorPasses() {
 func (c *cluster) brokenUnit() {
 	c.holdingLock(func() {
 		c.storage.sh("echo TARN_ARGS=--typo >/etc/tarn/tarn.env; systemctl restart tarn; tarn ha move; rm /etc/tarn/tarn.env; sync /etc/tarn")
+		c.storage.sh("systemctl is-active tarn-spare; systemctl restart tarn; ! systemctl is-active tarn-spare")
 		c.settle(c.storage)
 	})
 }

@@ -71,6 +71,14 @@
 {{- if not .SharedDisks}}
   <rsc_colocation id="tarn-pool-with-disks" rsc="{{.PoolResource}}" with-rsc="{{.DisksResource}}" with-rsc-role="Promoted" score="INFINITY"/>
   <rsc_order id="tarn-pool-after-disks" first="{{.DisksResource}}" first-action="promote" then="{{.PoolResource}}" then-action="start"/>
+{{- if not .Joined}}
+  {{- /* A paused host that resumes erases the scores of its successor (peer_update_callback in controld_callbacks.c). */}}
+  <rsc_location id="tarn-disks-without-score" rsc="{{.DisksResource}}">
+    <rule id="tarn-disks-without-score-rule" role="Promoted" score="10000">
+      <expression id="tarn-disks-without-score-test" attribute="master-tarn-drbd" operation="not_defined"/>
+    </rule>
+  </rsc_location>
+{{- end}}
 {{- end}}
 </constraints>
 </configuration>
