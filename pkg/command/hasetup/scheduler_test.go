@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -31,13 +30,17 @@ func (h hostState) xml(name string) string {
 	if h.score != 0 {
 		score = fmt.Sprintf(`<nvpair id="score-%s" name="master-tarn-drbd" value="%d"/>`, name, h.score)
 	}
-	return fmt.Sprintf(`<node_state id=%[1]q uname=%[1]q %[2]s><transient_attributes id=%[1]q><instance_attributes id="status-%[1]s">%[3]s</instance_attributes></transient_attributes></node_state>`,
-		name, h.attributes, score)
+	return fmt.Sprintf(`<node_state id=%[1]q uname=%[1]q %[2]s><transient_attributes id=%[1]q><instance_attributes id="status-%[1]s">%[3]s</instance_attributes></transient_attributes>
+<lrm id=%[1]q><lrm_resources>%[4]s%[5]s</lrm_resources></lrm></node_state>`, name, h.attributes, score, probe("tarn-drbd", "disks", h.disks), probe("tarn-pool", "pool", h.pool))
 }
 
-func (h hostState) probes(name string) []string {
-	return []string{fmt.Sprintf("--op-inject=tarn-drbd_monitor_0@%s=%d", name, h.disks), fmt.Sprintf("--op-inject=tarn-pool_monitor_0@%s=%d", name, h.pool)}
+// probe returns the record of a probe. Its digest is that of a resource without parameters.
+func probe(id, agent string, status int) string {
+	return fmt.Sprintf(`<lrm_resource id=%[1]q class="ocf" provider="tarn" type=%[2]q><lrm_rsc_op id="%[1]s_last_0" operation="monitor" interval="0" call-id="1" op-status="0"
+op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" rc-code="%[3]d" transition-key="1:1:%[3]d:%[4]s" transition-magic="0:%[3]d;1:1:%[3]d:%[4]s"/></lrm_resource>`, id, agent, status, strings.Repeat("x", 36))
 }
+
+var parameters = regexp.MustCompile(`(?s)<instance_attributes.*?</instance_attributes>`)
 
 var plannedAction = regexp.MustCompile(`Resource action: tarn-\w+\s+((?:start|stop|promote|demote) on \w)|(Fencing \w)`)
 
@@ -67,7 +70,7 @@ func TestScheduler(t *testing.T) {
 			"<cib ", `<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" have-quorum="1" dc-uuid="b" `,
 			"</cluster_property_set>", `<nvpair id="watchdog" name="have-watchdog" value="true"/></cluster_property_set>`,
 			"<resources>", `<nodes><node id="a" uname="a"/><node id="b" uname="b"/></nodes><resources>`,
-			"</constraints>", ban+"</constraints>", "</cib>", "<status>"+c.a.xml("a")+c.b.xml("b")+"</status></cib>").Replace(m.cib))
+			"</constraints>", ban+"</constraints>", "</cib>", "<status>"+c.a.xml("a")+c.b.xml("b")+"</status></cib>").Replace(parameters.ReplaceAllString(m.cib, "")))
 		tool := func(program string, args ...string) []byte {
 			command := exec.Command("/usr/sbin/"+program, append(args, "--xml-file="+m.root+"/cib.xml")...)
 			command.Env = []string{"CIB_shadow_dir=" + m.root}
@@ -78,7 +81,7 @@ func TestScheduler(t *testing.T) {
 			return out
 		}
 		var actions []string
-		plan := tool("crm_simulate", slices.Concat([]string{"--simulate"}, c.a.probes("a"), c.b.probes("b"))...)
+		plan := tool("crm_simulate", "--simulate")
 		for _, match := range plannedAction.FindAllStringSubmatch(string(plan), -1) {
 			actions = append(actions, match[1]+match[2])
 		}

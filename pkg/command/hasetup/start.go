@@ -69,7 +69,9 @@ func (s *setup) lastStep() step {
 // cluster's configuration, which a new host receives from the other.
 func (s *setup) awaitCluster(ctx context.Context, needsPeer bool) (status pacemaker.Status, err error) {
 	err = await(ctx, func() (err error) {
-		if status, err = (pacemaker.Client{Runner: s.runner}).Status(ctx); err == nil && needsPeer && !s.hasBothHosts(status) {
+		if status, err = (pacemaker.Client{Runner: s.runner}).Status(ctx); err == nil && status.Options.QuorumPolicy == "" {
+			err = errors.New("the cluster is still starting: see `systemctl status pacemaker sbd`") // crm_mon then succeeds, but lists nothing
+		} else if err == nil && needsPeer && !s.hasBothHosts(status) {
 			err = fmt.Errorf("%s has not joined: start it or run `tarn ha setup` there, and check the firewall for 5405/udp", s.Peer.Name)
 		}
 		return err

@@ -18,7 +18,7 @@ import (
 var (
 	// exemptCommands stop with the NFS server, or use the pool only briefly.
 	exemptCommands = []string{"nfsdcld", "rpc.mountd", "systemd-udevd", "(udev-worker)"}
-	exemptCgroups  = regexp.MustCompile(`(?m)/(tarn|systemd-udevd)\.service(/|$)`)
+	exemptCgroups  = regexp.MustCompile(`(?m)/(tarn|tarn-spare|systemd-udevd)\.service(/|$)`)
 
 	// statLine matches the command, state and flags in /proc/PID/stat.
 	statLine = regexp.MustCompile(`(?s)^\d+ \((.*)\) (\S)(?: \S+){5} (\d+) `)
