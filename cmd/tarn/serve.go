@@ -30,7 +30,7 @@ default, --mode all, runs both in one process.`,
 	flags := config.Bind(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		file := c.Flags().Lookup("config").Value.String()
-		hasFallback := c.Flags().Changed("config") && lastgood.Files{}.Covers(file)
+		hasFallback := c.Flags().Changed("config") && lastgood.Files{}.HasChanged(file)
 		err := runDaemon(c.Context(), flags, hasFallback)
 		if err == nil || c.Context().Err() != nil || !hasFallback {
 			return err

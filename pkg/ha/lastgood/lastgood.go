@@ -44,6 +44,16 @@ func (f Files) Covers(file string) bool {
 	return file == config.DefaultFile && clusterErr == nil && savedErr == nil
 }
 
+// HasChanged is like Covers, but false if the two files are equal. A failure then has another cause.
+func (f Files) HasChanged(file string) bool {
+	if !f.Covers(file) {
+		return false
+	}
+	text, err := input.ReadText(f.path(file), config.MaxFileBytes)
+	saved, savedErr := input.ReadText(f.path(ConfigFile), config.MaxFileBytes)
+	return savedErr == nil && (err != nil || text != saved)
+}
+
 // Running returns the configuration of a daemon that was started with a file.
 func (f Files) Running(file string) (config.Config, error) {
 	if f.Covers(file) {

@@ -33,8 +33,11 @@ func start(t *testing.T, f Files, running, file, description string) config.Conf
 func TestATypoReplacesNoWorkingFile(t *testing.T) {
 	f := Files{t.TempDir()}
 	start(t, f, settings, settings, fakeha.Description)
+	if f.HasChanged(config.DefaultFile) {
+		t.Error("the working file has a fallback")
+	}
 	start(t, f, settings, settings+"httpAdress: 1\n", fakeha.Description+"wittness: 1\n")
-	if c, err := f.Cluster(); c == nil || err == nil || !strings.Contains(err.Error(), "wittness") {
+	if c, err := f.Cluster(); c == nil || err == nil || !f.HasChanged(config.DefaultFile) || !strings.Contains(err.Error(), "wittness") {
 		t.Errorf("got %v, %v", c, err)
 	}
 	otherPool := strings.Replace(settings, "tank/", "tnak/", 1)

@@ -169,8 +169,9 @@ func (c *cluster) peerLostDuringImport() {
 
 func (c *cluster) hungPool() {
 	output(c.t, "", c.storage.script("pause"), "--disks", c.storage.name)
-	c.awaitReset(c.storage)
-	c.rejoin(c.storage)
+	c.takesOver()
+	c.standby.stop("--kill") // after the reset, QEMU waits for the hung disks
+	c.rejoin(c.standby)
 	c.t.Log(c.storage.sh("journalctl -q -b -u pacemaker | grep 'has stored nothing'"))
 }
 
