@@ -96,7 +96,11 @@ func TestEveryCommandOfTheGuideHasATest(t *testing.T) {
 }
 
 func TestEveryCommandOfTheUpgradeHasATest(t *testing.T) {
-	wantTested(t, upgrade, "upgradePage", commands(t, upgrade))
+	untested := commands(t, upgrade)
+	for _, call := range regexp.MustCompile(`\bfollow\([\w.]+, "(.+?)"`).FindAllStringSubmatch(read(t, "../faults/machines/upgrade_test.go"), -1) {
+		delete(untested, call[1])
+	}
+	wantTested(t, upgrade, "upgradePage", untested)
 }
 
 func TestEveryCommandForManyHostsHasATest(t *testing.T) {
