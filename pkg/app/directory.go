@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/command/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -45,6 +47,7 @@ type hostDirectory struct {
 	volumes  *controller.Service
 	host     string
 	config   config.Config
+	late     lateAddresses
 	log      logrus.FieldLogger
 	// sidecars wraps the listener of the CSI socket, so that run can disconnect the CSI sidecars
 	// when the host loses its last pool.
@@ -67,6 +70,9 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 		return nil, err
 	}
 	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
+	if d.late, err = newLateAddresses(c.Pools, check.InterfaceAddresses); err != nil {
+		return nil, err
+	}
 	if d.listener, err = net.Listen("tcp", c.Directory.Address); err != nil {
 		return nil, fmt.Errorf("cannot listen on --directory-address: %w", err)
 	}
@@ -109,7 +115,7 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
 		d.reports[i].IsLeaving, d.reports[i].RouterPort = d.leaving[r.Pool] > 0, d.config.Routing.Port
 	}
-	return d.server.Publish(d.reports)
+	return errors.Join(d.late.narrow(d.reports), d.server.Publish(d.reports))
 }
 
 // addKeyIDs adds the current key ID of each KMS to a host's identity. A KMS that has never answered

@@ -200,11 +200,13 @@ func (c *cluster) switchReboot() {
 	c.awaitReset(c.first)
 	c.awaitReset(c.second)
 	c.bootAll(c.first, c.second)
-	c.onEach(unplug, c.first, c.second)
+	c.onEach(unplug+"; systemctl restart tarn", c.first, c.second)
 	c.refuses(c.first, "tarn ha status", "no quorum")
 	c.refuses(c.second, "tarn ha status", "no quorum")
 	c.onEach("ip address restore </run/addresses", c.first, c.second)
-	c.settle(c.first)
+	if c.settle(c.first); c.storage == c.first { // its address comes first, which would hide a report with both
+		c.move()
+	}
 	c.undisturbed()
 }
 
