@@ -21,7 +21,8 @@ func poolCommand() *cobra.Command {
 		Long:    "Move a pool to another storage host while pods keep running, or keep a standby there.",
 		Example: "  tarn pool drain tank",
 	}
-	c.AddCommand(drainCommand(), migrateCommand(), poolStatusCommand(), syncCommand(), verifyStandbyCommand(), promoteCommand(), forgetCommand())
+	c.AddCommand(drainCommand(), migrateCommand(), poolStatusCommand(), syncCommand(), verifyStandbyCommand(), promoteCommand(), forgetCommand(),
+		acceptCommand(), resendCommand(), restoreVanishedCommand(), discardVanishedCommand())
 	return c
 }
 

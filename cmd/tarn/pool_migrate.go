@@ -87,7 +87,7 @@ func describeTransfer(p replica.Progress) string {
 }
 
 func describeMigration(r replica.MigrateRequest, s replica.Survey) string {
-	text := bulletList("Not copied", s.LeftBehind)
+	text := bulletList("Not copied", s.LeftBehind) + bulletList("Different on the target", s.Differences)
 	switch {
 	case len(s.Obstacles) > 0:
 		return text + bulletList("Pool "+r.Pool+" cannot migrate yet", s.Obstacles)
@@ -116,7 +116,8 @@ func forgetCommand() *cobra.Command {
 		Use:   "forget POOL",
 		Short: "Free the snapshots that a pool keeps for its copies",
 		Long: `Destroy the snapshots that the active pool shares with its copies on other hosts.
-The copies stay usable, but their next round sends most of the data again.`,
+The copies stay usable, but their next round sends most of the data again.
+The command also confirms that a migrated or promoted pool needs no standby.`,
 		Example: "  tarn pool forget tank",
 	}, func(c *cobra.Command, socket, name string) error {
 		count, err := app.ForgetCopies.Call(c.Context(), socket, name, nil)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -48,6 +47,7 @@ func printReplicas(w io.Writer, list []report.Replica) error {
 		}
 		rows = append(rows, []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()})
 		notes += bulletList("Problems of pool "+r.Pool, r.Warnings(time.Now())) +
+			bulletList("Vanished volumes of pool "+r.Pool, r.Vanished) +
 			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+r.Pool, r.Diverged)
 	}
 	if err := printRows(w, rows); err != nil {
@@ -77,7 +77,7 @@ func verifyStandbyCommand() *cobra.Command {
 		Use:   "verify POOL",
 		Short: "Check that this host could serve its standby",
 		Long: `Read all volumes of a standby, unwrap their keys, and check the servers of this host.
-The command changes nothing. The exit status is 1 if it finds a fault.`,
+The next round replaces each damaged volume. The exit status is 1 if it finds a fault.`,
 		Example: "  tarn pool verify tank",
 	}, func(c *cobra.Command, socket, name string) error {
 		s, err := app.VerifyStandby.Call(c.Context(), socket, name, nil)
@@ -116,23 +116,25 @@ and all pods of the pool must restart. The command refuses while the active host
 answers. It shows the age of the copy, and asks before it changes anything.`,
 		Example: "  tarn pool promote tank",
 	}
-	yes := c.Flags().Bool("yes", false, "do not ask for confirmation")
+	confirm := bindYes(c)
+	again := c.Flags().Bool("again", false, "start a new generation on an active copy that the nodes ignore")
 	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
 		c.PrintErrln("checking that no other host serves the pool, which can take two minutes")
-		s, err := app.PlanPromotion.Call(c.Context(), socket, name, nil)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprint(c.OutOrStdout(), describeStandby(s)); err != nil {
-			return err
-		}
-		if !*yes {
-			c.PrintErr("All later writes are lost, and the pods must restart. Type yes to promote this copy: ")
-			if !readsYes(c.Context(), c.InOrStdin()) {
-				return errors.New("the copy was not promoted: answer yes, or pass --yes")
+		method := app.PromoteAgain
+		if !*again {
+			method = app.PromotePool
+			s, err := app.PlanPromotion.Call(c.Context(), socket, name, nil)
+			if err != nil {
+				return err
+			}
+			if _, err := fmt.Fprint(c.OutOrStdout(), describeStandby(s)); err != nil {
+				return err
 			}
 		}
-		r, err := app.PromotePool.Call(c.Context(), socket, name, nil)
+		if err := confirm("All later writes are lost, and the pods must restart. Type yes to promote this copy: ", "the copy was not promoted"); err != nil {
+			return err
+		}
+		r, err := method.Call(c.Context(), socket, name, nil)
 		if err == nil {
 			_, err = fmt.Fprintf(c.OutOrStdout(), stepsAfterPromotion, r.Pool, r.Generation)
 		}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
@@ -32,7 +33,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 	own, others := c.Replication.Split(interfaces)
 	cfg := replica.Config{
 		Driver: c.DriverName, ZFS: client, Keys: d.volumes.Keys(), Hosts: others, BytesPerSecond: c.Replication.BandwidthBytes, Log: d.log,
-		Silence: replica.DefaultSilence,
+		Silence: replica.DefaultSilence, Devices: blockdev.New(d.runner),
 		Connect: func(host netip.AddrPort) peer.Client {
 			return peer.Client{Address: host.String(), TLS: d.tlsFiles.Client(host.String()), Dial: dialerFrom(own, host.Addr()).DialContext}
 		},
@@ -40,7 +41,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 	for _, settings := range c.Pools {
 		p := d.volumes.Pools().Find(settings.Name)
 		cfg.Pools = append(cfg.Pools, replica.PoolConfig{
-			Layout: p.Layout, Standby: c.Replication.StandbyOf(p.Name, others), Interval: c.Replication.Standby.Interval,
+			Layout: p.Layout, Standby: c.Replication.StandbyOf(p.Name, others), Interval: c.Replication.Standby.Interval, IsStandbyHost: c.Replication.IsStandbyHost(p.Name, own),
 			Served: served.Pool{
 				Pool: p, Controller: d.volumes, Directory: hosted, ZFS: client, FilesystemID: nfsd.FilesystemID,
 				Settings: func() map[string]string { return c.Identity(settings, d.volumes.Publisher().MasterKey()) },

@@ -13,15 +13,30 @@ import (
 
 // These are the calls of the commands below `tarn pool`. A request of type string is the name of a pool.
 const (
-	MigratePool   admin.Method[replica.MigrateRequest, replica.Progress, replica.Survey] = "pool/migrate"
-	SyncPool      admin.Method[string, admin.None, report.Replica]                       = "pool/sync"
-	ForgetCopies  admin.Method[string, admin.None, int]                                  = "pool/forget"
-	VerifyStandby admin.Method[string, admin.None, Standby]                              = "pool/verify"
-	PlanPromotion admin.Method[string, admin.None, Standby]                              = "pool/plan-promotion"
-	PromotePool   admin.Method[string, admin.None, report.Replica]                       = "pool/promote"
+	MigratePool     admin.Method[replica.MigrateRequest, replica.Progress, replica.Survey] = "pool/migrate"
+	SyncPool        admin.Method[string, admin.None, report.Replica]                       = "pool/sync"
+	ForgetCopies    admin.Method[string, admin.None, int]                                  = "pool/forget"
+	VerifyStandby   admin.Method[string, admin.None, Standby]                              = "pool/verify"
+	PlanPromotion   admin.Method[string, admin.None, Standby]                              = "pool/plan-promotion"
+	PromotePool     admin.Method[string, admin.None, report.Replica]                       = "pool/promote"
+	PromoteAgain    admin.Method[string, admin.None, report.Replica]                       = "pool/promote-again"
+	PlanAcceptance  admin.Method[string, admin.None, []string]                             = "pool/plan-acceptance"
+	AcceptSender    admin.Method[string, admin.None, []string]                             = "pool/accept"
+	ResendVolume    VolumeRepair                                                           = "pool/resend"
+	RestoreVanished VolumeRepair                                                           = "pool/restore"
+	DiscardVanished VolumeRepair                                                           = "pool/discard"
 	// listReplicas reads the pools again if its request is true.
 	listReplicas admin.Method[bool, admin.None, []report.Replica] = "pool/status"
 )
+
+// VolumeRepair is a call for one volume of a copied pool.
+type VolumeRepair = admin.Method[PoolVolume, admin.None, admin.None]
+
+// PoolVolume names a volume.
+type PoolVolume struct {
+	Pool   string `json:"pool"`
+	Volume string `json:"volume"`
+}
 
 // Standby describes a standby copy, and compares it with the cluster.
 type Standby struct {
@@ -84,6 +99,27 @@ func handleReplication(commands *admin.Server, s *replica.Service, k8s *cluster,
 	handlePool(commands, s, VerifyStandby, compared((*replica.Pool).Verify))
 	handlePool(commands, s, PlanPromotion, compared((*replica.Pool).PlanPromotion))
 	handlePool(commands, s, ForgetCopies, (*replica.Pool).Forget)
+	handlePool(commands, s, PromoteAgain, withStatus((*replica.Pool).PromoteAgain))
+	handleRepairs(commands, s)
+}
+
+func handleRepairs(commands *admin.Server, s *replica.Service) {
+	accept := func(dryRun bool) poolHandler[[]string] {
+		return func(p *replica.Pool, ctx context.Context) ([]string, error) { return p.Repairs().Accept(ctx, dryRun) }
+	}
+	handlePool(commands, s, PlanAcceptance, accept(true))
+	handlePool(commands, s, AcceptSender, accept(false))
+	for method, repair := range map[VolumeRepair]func(replica.Repairs, context.Context, string) error{
+		ResendVolume: replica.Repairs.Resend, RestoreVanished: replica.Repairs.Restore, DiscardVanished: replica.Repairs.Discard,
+	} {
+		method.Handle(commands, func(ctx context.Context, r PoolVolume, _ func(admin.None)) (admin.None, error) {
+			p, err := s.Pool(r.Pool)
+			if err == nil {
+				err = repair(p.Repairs(), ctx, r.Volume)
+			}
+			return admin.None{}, err
+		})
+	}
 }
 
 type poolHandler[Result any] func(*replica.Pool, context.Context) (Result, error)

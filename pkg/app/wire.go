@@ -109,6 +109,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		Events:            client,
 		Host:              host,
 		Movable:           movable,
+		Replicates:        c.Replicates(),
 		StaleAfter:        staleAfter,
 		IsNFSStarting:     func() bool { return movable != nil && isArriving() },
 		Secrets:           chap.Store{Dir: filepath.Join(c.StateDir, "chap")},

@@ -90,9 +90,18 @@ func (r Replication) Split(interfaces []net.Addr) (own []netip.Addr, others []ne
 // StandbyOf returns the one of the other hosts that has the standing copy of a pool, or the zero value.
 func (r Replication) StandbyOf(pool string, others []netip.AddrPort) netip.AddrPort {
 	for _, host := range others {
-		if host.Addr().String() == r.Standby.Host && (len(r.Standby.Pools) == 0 || slices.Contains(r.Standby.Pools, pool)) {
+		if r.Standby.isAt(pool, host.Addr()) {
 			return host
 		}
 	}
 	return netip.AddrPort{}
+}
+
+// IsStandbyHost reports whether the standby of a pool is configured to be at one of this host's addresses.
+func (r Replication) IsStandbyHost(pool string, own []netip.Addr) bool {
+	return slices.ContainsFunc(own, func(a netip.Addr) bool { return r.Standby.isAt(pool, a) })
+}
+
+func (s Standby) isAt(pool string, host netip.Addr) bool {
+	return host.String() == s.Host && (len(s.Pools) == 0 || slices.Contains(s.Pools, pool))
 }

@@ -55,6 +55,8 @@ type Config struct {
 	// Events lets an idle reconcile skip its listings. It can be nil.
 	Events  reconcile.EventSource
 	Secrets publish.SecretStore
+	// Replicates is true if other hosts may send pools to this one.
+	Replicates bool
 	// Movable is nil unless pools can move between hosts. If it is set, a pool that is not
 	// imported is not an error. The exports of such a pool are removed after StaleAfter.
 	Movable    pool.MovableHost
@@ -145,7 +147,7 @@ func (s *Service) newPools(heartbeat *op.Heartbeat) (*pool.Set, error) {
 	cfg := s.cfg
 	isEnabled := func(protocol string) bool { return cfg.Exporters[protocol] != nil }
 	return pool.NewSet(cfg.Pools, pool.Options{
-		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable,
+		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, Replicates: cfg.Replicates,
 		Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance, Heartbeat: heartbeat, Log: cfg.Log,
 		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled),
 		// The publisher is built after the pools, so these functions look it up when they run.

@@ -13,11 +13,13 @@ var (
 	replicaGeneration = desc("tarn_replication_generation", "Promotions that this copy of the pool has gone through or followed.", "pool")
 	replicaSynced     = desc("tarn_replication_synced_timestamp_seconds", "Time up to which the standby has every volume, or 0 before the first complete round.", "pool")
 	replicaInterval   = desc("tarn_replication_interval_seconds", "Time between the rounds that this host sends to its standby.", "pool")
-	replicaHeld       = desc("tarn_replication_held_bytes", "Space that only the snapshots for other hosts use.", "pool")
+	replicaHeld       = desc("tarn_replication_held_bytes", "Space that the snapshots for other hosts cost.", "pool")
+	replicaConcerns   = desc("tarn_replication_concerns", "Conditions of the copies that need an administrator, such as a missing standby or a vanished volume.", "pool")
 )
 
 func (s sink) replicas(list []report.Replica) {
 	for _, r := range list {
+		s.gauge(replicaConcerns, float64(len(r.Concerns)), r.Pool)
 		if r.Role == report.RoleAbsent {
 			continue
 		}

@@ -24,37 +24,34 @@ func (p *Pool) admit(ctx context.Context, l local, sender state) error {
 	case !sender.IsActive || !volume.ValidUUID(theirs.ID) || sender.ParentGUID == "":
 		return refuse("the sender does not have an active copy of pool %s", p.Name)
 	case l.importID == "":
-		return refuse("its ZFS pool %s is not imported: for a failover pair, name the active host from `tarn ha status`; otherwise import it", zfs.PoolOf(p.Parent))
+		return refuse("the receiver's ZFS pool %s is not imported: for a failover pair, name the active host from `tarn ha status`; otherwise import it", zfs.PoolOf(p.Parent))
 	case !l.exists():
-	case own.ID == "":
-		tree, err := p.tree(ctx)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(tree, func(e *manifest.Entry) bool { return !isContainer(e) }) {
-			return refuse("its parent %s is not empty: configure a parent that does not exist yet", p.Parent)
-		}
 	case own.ID != theirs.ID:
-		return refuse("its parent %s has another pool with the name %s: configure a parent that does not exist yet", p.Parent, p.Name)
+		tree, err := p.tree(ctx)
+		switch {
+		case err != nil:
+			return err
+		case !slices.ContainsFunc(tree, func(e *manifest.Entry) bool { return !e.IsContainer() }) && l.isActive() && own.Synced.IsZero() && own.Term == 0:
+			// An empty pool has no data to lose.
+		case own.ID == "":
+			return refuse("the receiver's parent %s is not empty: configure a parent that does not exist yet", p.Parent)
+		default:
+			return refuse("the receiver's parent %s has another pool with the name %s: see `tarn pool status` on the sender", p.Parent, p.Name)
+		}
 	case own.Supersedes(theirs.Lineage):
-		return refuse("it has a later generation of pool %s than the sender", p.Name)
-	case theirs.Supersedes(own.Lineage):
-	case l.isActive():
-		return refuse("both hosts have an active copy of pool %s: stop the pods, and remove one of the copies", p.Name)
-	case own.Source != sender.ParentGUID || own.SourceRevision > theirs.Revision:
-		return refuse("its copy of pool %s may be newer, because the sender is a restored backup: switch the sender off and promote that copy, or remove the copy", p.Name)
+		return refuse("the receiver has a later generation of pool %s than the sender", p.Name)
+	case l.isActive() && !theirs.Supersedes(own.Lineage):
+		return refuse("both hosts have an active copy of pool %[1]s: "+chooseActive, p.Name)
+	case mayBeNewer(own, sender):
+		return refuse("the standby of pool %[1]s may be newer than the sender, which can be a restored backup: "+chooseCopy, p.Name)
 	}
 	identity := p.Served.Identity()
 	for _, name := range slices.Sorted(maps.Keys(identity)) {
 		if value, known := sender.Identity[name]; known && value != identity[name] {
-			return refuse("its %s is %q, but the sender has %q: give both hosts the same settings and keys", name, identity[name], value)
+			return refuse("the receiver's %s is %q, but the sender has %q: give both hosts the same settings and keys", name, identity[name], value)
 		}
 	}
 	return nil
-}
-
-func isContainer(e *manifest.Entry) bool {
-	return e.Path == record.TombstoneDir || e.Path == record.IncomingDir
 }
 
 // following returns the role of a standby that follows an admitted sender.
@@ -68,6 +65,9 @@ func following(l local, sender state, host netip.Addr) record.Role {
 		role.HasDiverged, role.Handover = true, record.Handover{}
 	case role.Handover.To != "":
 		role.Handover = record.Handover{From: role.Handover.From, To: sender.PoolGUID}
+	}
+	if !slices.Contains(sender.Role.Rounds, role.Round) {
+		role.Round = ""
 	}
 	role.IsStandby, role.Lineage, role.FinalRound = true, sender.Role.Lineage, ""
 	role.Source, role.SourceRevision, role.Host, role.Mountpoint = sender.ParentGUID, sender.Role.Revision, host.String(), sender.Mountpoint
@@ -95,7 +95,16 @@ func (p *Pool) checkMountpoint(ctx context.Context, mountpoint string) error {
 
 // checkReady returns an error if this host could not serve the volumes of its copy.
 func (p *Pool) checkReady(ctx context.Context, l local, volumes []*record.Volume) error {
-	return errors.Join(p.checkMountpoint(ctx, l.role.Mountpoint), p.Served.CheckReady(ctx, volumes))
+	return errors.Join(p.checkMountpoints(ctx, l, volumes), p.Served.CheckReady(ctx, volumes))
+}
+
+func (p *Pool) checkMountpoints(ctx context.Context, l local, volumes []*record.Volume) error {
+	err := p.checkMountpoint(ctx, l.role.Mountpoint)
+	for _, r := range volumes {
+		dir, _ := r.Dataset.Own(volume.PropMountpoint)
+		err = errors.Join(err, p.checkMountpoint(ctx, dir))
+	}
+	return err
 }
 
 // checkSubscribed returns an error unless the nodes follow this host's directory.

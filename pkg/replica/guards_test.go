@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -76,10 +77,24 @@ func TestMigrationIsCalledOff(t *testing.T) {
 		"do not know the target: node-1": func(a, b *host, _ func()) { a.whileDrained = func() { b.nodes = nil } },
 		"tank/share (shop/db) is direct": func(a, _ *host, _ func()) { a.objections = []string{"tank/share is direct"} },
 		"vault/old is mounted":           func(_, b *host, _ func()) { b.fake().Mounted = map[string]string{"vault/old": "/tank/csi"} },
-		"its master key is":              func(_, b *host, _ func()) { b.masterKey = "another" },
+		"the receiver's master key is":   func(_, b *host, _ func()) { b.masterKey = "another" },
 		"cannot send the encrypted":      func(a, _ *host, _ func()) { a.fake().Unsafe = errors.New("too old") },
 		"cannot receive an encrypted":    func(_, b *host, _ func()) { b.fake().Unsafe = errors.New("too old") },
-		"the target has room for":        func(a, _ *host, _ func()) { a.set("share", "refreservation=2000000000") },
+		"does not have the active copy": func(a, _ *host, _ func()) { // an import has ended the drain
+			a.whileDrained = func() {
+				a.write("share", "last")
+				a.alter = func(_ zfs.SendSpec, r io.Reader) io.Reader { a.reimports.Add(1); return r }
+			}
+		},
+		"pool feature large_dnode for tank/csi/share": func(a, _ *host, _ func()) { a.set("share", "dnodesize=auto") },
+		"pool feature zstd_compress":                  func(a, _ *host, _ func()) { a.set("share", "compression=zstd-3") },
+		"outside the target's altroot":                func(_, b *host, _ func()) { b.fake().Properties["altroot"] = "/mnt" },
+		"vault/srv is mounted": func(a, b *host, _ func()) {
+			a.set("share", "mountpoint=/srv")
+			b.fake().Mounted = map[string]string{"vault/srv": "/srv"}
+		},
+		"only the target still has the volumes share": func(a, _ *host, _ func()) { a.whileDrained = func() { a.lose("share") } },
+		"the target has room for":                     func(a, _ *host, _ func()) { a.set("share", "refreservation=2000000000") },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			a, b := newFakeHosts(t)
@@ -106,6 +121,8 @@ func TestDryRunOnlyReads(t *testing.T) {
 	a, b := newFakeHosts(t)
 	a.create("share")
 	a.snapshot("share@foreign")
+	a.must(errors.Join(a.SetAll(t.Context(), a.parent, settings("quota=1000000 sharesmb=off")), b.SetAll(t.Context(), "vault", settings("org:backup=no"))))
+	a.fake().Properties["feature@longname"] = "active"
 	a.must(a.Create(t.Context(), zfs.Spec{Name: a.child("mine")}))
 	for _, h := range []*host{a, b} {
 		h.fake().SetAround(func(command string, do func() error) error {
@@ -116,7 +133,8 @@ func TestDryRunOnlyReads(t *testing.T) {
 		})
 	}
 	s, err := a.pool.Migrate(t.Context(), replica.MigrateRequest{To: " 192.0.2.3", DryRun: true}, func(replica.Progress) {})
-	want := replica.Survey{Volumes: 1, DataBytes: 5, LeftBehind: []string{"the dataset tank/csi/mine, which is not a volume", "the snapshots of other tools (1)"}}
+	want := replica.Survey{Volumes: 1, DataBytes: 5, LeftBehind: []string{"the dataset tank/csi/mine, which is not a volume", "the snapshots of other tools (1)", "the property quota of tank/csi"}}
+	want.Differences = []string{"the target lacks the pool feature longname, and would refuse a volume that has used it", "volumes can inherit org:backup=no on the target"}
 	if err != nil || !reflect.DeepEqual(s, want) {
 		t.Errorf("got %+v, %v, want %+v", s, err, want)
 	}
@@ -134,7 +152,7 @@ func TestOnlyTheActiveCopyOverwritesAStandby(t *testing.T) {
 		"a restored backup": func(a, _ *host) { replace(a, a.fake().Peek(a.parent).LocalPrefix("tarn:")) },
 		"may be newer": func(a, _ *host) { // the host starts from an image of its disks
 			role, _ := a.fake().Peek(a.parent).Own(volume.PropRole)
-			a.must(a.SetAll(a.t.Context(), a.parent, settings("tarn:role="+strings.Replace(role, `"revision":2`, `"revision":0`, 1))))
+			a.must(a.SetAll(a.t.Context(), a.parent, settings("tarn:role="+strings.Replace(role, `"revision":3`, `"revision":0`, 1))))
 		},
 		"is not empty": func(_, b *host) { replace(b, nil); b.create("share") },
 		"both hosts have an active copy": func(_, b *host) {
@@ -290,9 +308,14 @@ func TestPromotionNoticesAHostBehindAFirewall(t *testing.T) {
 	b.start()
 	a.sync()
 	a.isFiltered.Store(true)
-	a.must(a.pool.Check(t.Context()))
+	b.start() // forgets the calls so far
 	result := make(chan error, 1)
 	go func() { result <- b.pool.Promote(t.Context()) }()
+	select {
+	case err := <-result:
+		t.Fatalf("the promotion has not waited: %v", err)
+	case <-time.After(b.silence / 10):
+	}
 	rig.WaitFor(t, func() bool { return a.pool.Check(t.Context()) != nil || len(result) > 0 })
 	wantError(t, <-result, "still calls")
 }
@@ -357,4 +380,22 @@ func TestLateHandoverDoesNotActivateAHalfPromotedCopy(t *testing.T) {
 	b.reboot()
 	wantError(t, a.migrate(t.Context(), time.Hour), "does not have the final round")
 	b.must(b.pool.Promote(t.Context()))
+}
+
+func TestInheritedEncryptionNeverArrivesInPlain(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.must(a.ChangeKey(t.Context(), a.parent, zfs.NewKey()))
+	a.create("share")
+	wantError(t, a.pool.Sync(t.Context()), "vault/copy is not encrypted")
+	b.wantData("share", "")
+}
+
+func TestUnfinishedRekeyIsNotSent(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("secret")
+	key, err := record.ReadKey(a.get("secret"))
+	key.Pending = new(recordOf(zfs.NewKey()).Current)
+	a.must(errors.Join(err, a.WriteRecord(t.Context(), a.get("secret"), key)))
+	wantError(t, a.pool.Sync(t.Context()), "its rekey is unfinished")
+	b.wantData("secret", "")
 }

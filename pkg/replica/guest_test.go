@@ -3,11 +3,14 @@
 package replica_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +28,8 @@ import (
 // realPool stores the data of a volume with its length, in a file or at the start of the disk.
 type realPool struct {
 	*zfs.Client
-	t *testing.T
+	t    *testing.T
+	pool *machine.Pool
 }
 
 // open unlocks and mounts a dataset while fn runs.
@@ -33,7 +37,7 @@ func (p realPool) open(dataset string, mountFlags uintptr, fn func(path string))
 	d, err := p.Lookup(p.t.Context(), dataset)
 	if rig.Must(p.t, err); d.KeyMissing() {
 		key, err := record.ReadKey(d)
-		rig.Must(p.t, errors.Join(err, p.LoadKey(p.t.Context(), d.EncryptionRoot(), key.Current.Ciphertext)))
+		rig.Must(p.t, errors.Join(err, new(host).TryKeys(p.t.Context(), d.EncryptionRoot(), key, p.LoadKey)))
 	}
 	if d.Type() == zfs.Volume {
 		fn(machine.Device(p.t, strings.ReplaceAll(dataset, " ", "+")))
@@ -79,19 +83,58 @@ func (p realPool) Read(dataset string) string {
 	return string(data)
 }
 
-func newRealHosts(t *testing.T) (a, b *host) {
+func (p realPool) Hold(snapshot string) { machine.Sh(p.t, "zfs", "hold", "tool", snapshot) }
+
+func (p realPool) Checkpoint() (rewind func()) {
+	machine.Sh(p.t, "zpool", "checkpoint", p.pool.Name)
+	return func() { p.reimport(func() {}, "--rewind-to-checkpoint") }
+}
+
+// reimport calls fn while the pool is exported.
+func (p realPool) reimport(fn func(), options ...string) {
+	machine.Eventually(p.t, "the export", func() bool { return machine.Run("zpool", "export", p.pool.Name) == nil })
+	fn()
+	machine.Sh(p.t, "zpool", slices.Concat([]string{"import", "-N", "-d", p.pool.Dir()}, options, []string{p.pool.Name})...)
+}
+
+// newRealHosts passes the options to `zpool create` for the receiver.
+func newRealHosts(t *testing.T, options ...string) (a, b *host) {
 	client, err := zfs.New(run.New(quiet.Logger()), time.Minute)
 	rig.Must(t, err)
 	client.UseModule()
-	for _, name := range []string{"sender", "receiver"} {
-		p := &machine.Pool{Name: name, Bytes: 512 << 20}
+	sender := &machine.Pool{Name: "sender", Bytes: 512 << 20, Options: []string{"-o", "ashift=9"}}
+	receiver := &machine.Pool{Name: "receiver", Bytes: 512 << 20, Options: options}
+	for _, p := range []*machine.Pool{sender, receiver} {
 		rig.Must(t, p.Up())
-		t.Cleanup(func() { machine.Eventually(t, "the end of pool "+name, func() bool { return p.Down() == nil }) })
+		t.Cleanup(func() { machine.Eventually(t, "the end of pool "+p.Name, func() bool { return p.Down() == nil }) })
 	}
-	return newHosts(t, realPool{client, t}, realPool{client, t}, "sender/csi", "receiver/the copy")
+	return newHosts(t, realPool{client, t, sender}, realPool{client, t, receiver}, "sender/csi", "receiver/the copy")
 }
 
 func TestChangesOnZFS(t *testing.T) {
 	a, b := newRealHosts(t)
 	followsChanges(t, a, b)
+}
+
+// fillPool reserves the free space of a ZFS pool.
+func fillPool(h *host) (undo func()) {
+	pool := zfs.PoolOf(h.parent)
+	machine.Eventually(h.t, "a full pool", func() bool {
+		root, err := h.Get(h.t.Context(), pool)
+		h.must(err)
+		return machine.Run("zfs", "set", fmt.Sprint("refreservation=", root.Bytes("available")), pool) == nil
+	})
+	return func() { machine.Sh(h.t, "zfs", "set", "refreservation=none", pool) }
+}
+
+// TestHistoriesOnZFS plays one history, or 50 in the long form. TARN_SEED is the first one.
+func TestHistoriesOnZFS(t *testing.T) {
+	first, err := strconv.ParseUint(cmp.Or(os.Getenv("TARN_SEED"), "1"), 10, 64)
+	rig.Must(t, err)
+	for seed := first; seed == first || seed < first+50 && !testing.Short(); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			a, b := newRealHosts(t)
+			playHistory(a, b, seed, 3, fillPool)
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	logtest "github.com/sirupsen/logrus/hooks/test"
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
@@ -36,6 +38,8 @@ type storage interface {
 	ChangeKey(ctx context.Context, root string, key []byte) error
 	Write(dataset, data string)
 	Read(dataset string) string
+	Hold(snapshot string)
+	Checkpoint() (rewind func())
 }
 
 // host implements replica.ZFS, replica.Keys and replica.Served.
@@ -46,7 +50,13 @@ type host struct {
 	pool          *replica.Pool
 	parent, certs string
 	address       netip.AddrPort
-	other         *host
+	// other is the host's standby or sender. third can be nil.
+	other, third *host
+	// configure changes the settings of the next start. It can be nil.
+	configure func(*replica.Config)
+	log       *logtest.Hook
+	// reimports counts the imports of the ZFS pool, and changesLeft the changes until the daemon is killed.
+	reimports, changesLeft atomic.Int64
 	// stop ends the daemon.
 	stop func()
 
@@ -61,6 +71,7 @@ type host struct {
 	isFiltered atomic.Bool
 	// alter changes the streams that the host sends.
 	alter             func(zfs.SendSpec, io.Reader) io.Reader
+	onSend            func(context.Context)
 	masterKey         string
 	nodes, objections []string
 	bytesPerSecond    int64
@@ -85,12 +96,40 @@ func newHosts(t *testing.T, first, second storage, firstParent, secondParent str
 	}
 	a.must(a.Create(t.Context(), zfs.Spec{Name: a.parent, Properties: settings("tarn:driver=" + rig.Driver + " atime=off")}))
 	a.must(a.Create(t.Context(), record.ContainerSpec(a.child(record.TombstoneDir))))
+	a.must(a.Create(t.Context(), record.ContainerSpec(a.child(record.IncomingDir))))
 	return a, b
 }
 
 func newFakeHosts(t *testing.T) (a, b *host) {
 	return newHosts(t, fakestream.New("tank"), fakestream.New("vault"), "tank/csi", "vault/copy")
 }
+
+// addThird returns a host without its parent, which h and its other host can call.
+func (h *host) addThird() *host {
+	c := &host{storage: fakestream.New("far"), t: h.t, parent: "far/csi", certs: h.certs, address: netip.MustParseAddrPort("192.0.2.4:1"), other: h, third: h.other}
+	c.stop, c.onDrain, c.whileDrained = func() {}, func() {}, func() {}
+	h.third, h.other.third = c, c
+	for _, each := range []*host{h, h.other, c} {
+		each.start()
+	}
+	h.t.Cleanup(func() { c.stop() })
+	return c
+}
+
+// swapPeers makes the third host the standby.
+func (h *host) swapPeers() {
+	h.other, h.third = h.third, h.other
+	h.start()
+}
+
+func (h *host) ReleaseDevice(context.Context, string) error {
+	if _, isFake := h.storage.(*fakestream.Pool); isFake {
+		return errors.New("a device is stacked on it")
+	}
+	return nil
+}
+
+func (h *host) Users(string) ([]string, error) { return []string{"device md127"}, nil }
 
 func (h *host) fake() *fakestream.Pool { return h.storage.(*fakestream.Pool) }
 
@@ -99,22 +138,35 @@ func (h *host) start() {
 	h.stop()
 	files, err := certs.Open(h.certs, quiet.Logger())
 	h.must(err)
-	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		if h.other.isOff.Load() || h.other.isFiltered.Load() || h.isOff.Load() {
+	peers, addresses := map[string]*host{}, []netip.AddrPort{}
+	for _, to := range []*host{h.third, h.other} {
+		if to != nil {
+			peers[to.address.String()], addresses = to, append(addresses, to.address)
+		}
+	}
+	log, hook := logtest.NewNullLogger()
+	h.log = hook
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		to := peers[address]
+		if to.isOff.Load() || to.isFiltered.Load() || h.isOff.Load() {
 			return nil, unix.EHOSTUNREACH
 		}
-		if address := h.other.listener.Load().(string); address != "" {
+		if address := to.listener.Load().(string); address != "" {
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
 		return nil, unix.ECONNREFUSED
 	}
-	service := replica.New(replica.Config{
-		Driver: rig.Driver, ZFS: h, Keys: h, Hosts: []netip.AddrPort{h.other.address}, BytesPerSecond: h.bytesPerSecond, Silence: h.silence, Log: quiet.Logger(),
+	cfg := replica.Config{
+		Driver: rig.Driver, ZFS: h, Keys: h, Devices: h, Hosts: addresses, BytesPerSecond: h.bytesPerSecond, Silence: h.silence, Log: log,
 		Connect: func(to netip.AddrPort) peer.Client {
 			return peer.Client{Address: to.String(), TLS: files.Client(to.String()), Dial: dial}
 		},
 		Pools: []replica.PoolConfig{{Layout: record.Layout{Name: "tank", Parent: h.parent}, Served: h, Standby: h.other.address, Interval: time.Second}},
-	})
+	}
+	if h.configure != nil {
+		h.configure(&cfg)
+	}
+	service := replica.New(cfg)
 	server := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: files.HostServer(), Log: quiet.Logger()}
 	service.Handle(server)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -143,6 +195,9 @@ func (h *host) Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader)
 	h.mu.Lock()
 	h.sent = append(h.sent, s)
 	h.mu.Unlock()
+	if h.onSend != nil {
+		h.onSend(ctx)
+	}
 	return h.storage.Send(ctx, s, func(r io.Reader) error {
 		if h.alter != nil {
 			r = h.alter(s, r)
@@ -174,7 +229,7 @@ func (h *host) TryKeys(ctx context.Context, root string, k record.Key, try func(
 	return k.Current.WrongKeyError()
 }
 
-func (h *host) ImportID(context.Context) (string, error) { return "1", nil }
+func (h *host) ImportID(context.Context) (string, error) { return fmt.Sprint(h.reimports.Load()), nil }
 
 func (h *host) Identity() map[string]string { return map[string]string{"master key": h.masterKey} }
 

@@ -5,6 +5,8 @@ package replica_test
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +15,7 @@ import (
 )
 
 func TestScenariosOnZFS(t *testing.T) {
-	for _, name := range []string{"Interruptions", "Rollbacks", "WayBack", "Keys"} {
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) {
 			a, b := newRealHosts(t)
 			scenarios[name](t, a, b)
@@ -29,9 +31,9 @@ func TestFullPoolsOnZFS(t *testing.T) {
 		h.must(errors.Join(err, h.SetAll(t.Context(), h.parent, settings(fmt.Sprint("quota=", parent.Bytes("used")+room)))))
 	}
 	a.create("disk", "share")
-	machine.Sh(t, "zfs", "set", "sync=disabled", "copies=3", "receiver")
+	machine.Sh(t, "zfs", "set", "sync=disabled", "receiver")
 	a.write("share", noise())
-	a.set("share", "refquota=2097152 xattr=sa") // the copy needs more than that
+	a.set("share", "refquota=2097152 xattr=sa")
 	a.must(a.pool.Sync(t.Context()))
 	if value, _ := b.get("disk").Value("sync"); value != "standard" {
 		t.Errorf("the copy has sync=%s", value)

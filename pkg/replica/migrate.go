@@ -101,6 +101,7 @@ func (m migration) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	k.sender.Restarts = new(send.Restarts) // roundAttempts is the limit
 	if err := m.converge(ctx, k); err != nil {
 		return err
 	}

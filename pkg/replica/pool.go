@@ -1,13 +1,13 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -45,13 +45,16 @@ type Pool struct {
 	// isParked is true if this process has parked the standby. It is protected by changing.
 	isParked bool
 	// later is the lineage of the last copy that has superseded this one. It is protected by changing.
-	later record.Lineage
-	// lastAsked is the time at which another host last read the state of this one, or nil.
-	lastAsked atomic.Pointer[time.Time]
+	later   record.Lineage
+	callers callers
+	memory  receive.Memory
 
 	mu       sync.Mutex
 	incoming *incomingRound
-	status   report.Replica
+	// interrupt ends the last call of changeSlowly. It can be nil.
+	interrupt context.CancelCauseFunc
+	status    report.Replica
+	concerns  [concernKinds][]string
 }
 
 // local is one reading of the parent dataset.
@@ -91,11 +94,23 @@ func (p *Pool) read(ctx context.Context) (l local, err error) {
 func (p *Pool) change(ctx context.Context, fn func(context.Context, *local) error) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	return p.changeSlowly(ctx, fn)
+	return p.locked(ctx, fn)
 }
 
-// changeSlowly is like change, but has no time limit.
+// changeSlowly is like change, but has no time limit. A promotion interrupts it.
 func (p *Pool) changeSlowly(ctx context.Context, fn func(context.Context, *local) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	err := p.locked(ctx, func(ctx context.Context, l *local) error {
+		p.mu.Lock()
+		p.interrupt = cancel
+		p.mu.Unlock()
+		return fn(ctx, l)
+	})
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (p *Pool) locked(ctx context.Context, fn func(context.Context, *local) error) error {
 	if err := p.changing.Acquire(ctx, exclusive); err != nil {
 		return fmt.Errorf("cannot wait for another operation on pool %s: %w", p.Name, err)
 	}
@@ -129,7 +144,7 @@ func (p *Pool) store(ctx context.Context, l *local, role record.Role) error {
 }
 
 func (p *Pool) copyOf(l local) receive.Copy {
-	return receive.Copy{ZFS: p.cfg.ZFS, Keys: p.cfg.Keys, Parent: p.Parent, HasDiverged: l.role.HasDiverged}
+	return receive.Copy{ZFS: p.cfg.ZFS, Keys: p.cfg.Keys, Parent: p.Parent, HasDiverged: l.role.HasDiverged, Devices: p.cfg.Devices, Memory: &p.memory, Log: p.log}
 }
 
 // park removes the exports and mount points of a standby, unless that has been done.
@@ -155,7 +170,7 @@ func (p *Pool) activate(ctx context.Context, l *local, lineage record.Lineage) e
 	if err := p.copyOf(*l).Unpark(ctx, l.role.Mountpoint); err != nil {
 		return fmt.Errorf("cannot mount the copy at %s: %w", l.role.Mountpoint, err)
 	}
-	if err := p.store(ctx, l, record.Role{Lineage: lineage.With(guid), FinalRound: l.role.FinalRound}); err != nil {
+	if err := p.store(ctx, l, record.Role{Lineage: lineage.With(guid), FinalRound: l.role.FinalRound, Host: l.role.Host}); err != nil {
 		return err
 	}
 	p.log.WithField("generation", lineage.Generation).Info("activated the copy of the pool")

@@ -1,16 +1,17 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Contents describes what a standby would serve.
@@ -23,9 +24,12 @@ type Contents struct {
 	Faults []string `json:"faults,omitempty"`
 }
 
-// Verify checks the keys and reads all data of a standby. It changes nothing, but rounds wait for it.
+// Verify checks the keys and reads all data of a standby. Rounds wait for it, and then replace the damaged volumes.
 func (p *Pool) Verify(ctx context.Context) (c Contents, err error) {
 	err = p.changeSlowly(ctx, func(ctx context.Context, l *local) error {
+		if !l.role.IsStandby {
+			return p.notStandbyError()
+		}
 		c, err = p.contents(ctx, *l, true)
 		return err
 	})
@@ -33,14 +37,15 @@ func (p *Pool) Verify(ctx context.Context) (c Contents, err error) {
 }
 
 func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, error) {
-	if !l.role.IsStandby {
-		return Contents{}, p.notStandbyError()
-	}
 	tree, problems, err := p.copyOf(l).Inspect(ctx, readData)
 	if err != nil {
 		return Contents{}, err
 	}
-	p.show(l)
+	if p.show(l); readData {
+		if err := p.Measure(ctx); err != nil {
+			return Contents{}, err
+		}
+	}
 	c := Contents{Replica: p.Status(), Volumes: map[string]int64{}, Snapshots: []string{}}
 	for _, r := range p.records(tree) {
 		c.Volumes[r.ID.String()] = r.SizeBytes
@@ -55,7 +60,7 @@ func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, 
 	for _, problem := range problems {
 		c.Faults = append(c.Faults, problem.Name+": "+problem.Text)
 	}
-	if err := p.checkReady(ctx, l, nil); err != nil {
+	if err := errors.Join(p.checkMountpoints(ctx, l, p.records(tree)), p.Served.CheckReady(ctx, nil)); err != nil {
 		c.Faults = append(c.Faults, err.Error())
 	}
 	return c, nil
@@ -63,7 +68,7 @@ func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, 
 
 // PlanPromotion returns the contents of a standby, or the reason why Promote would refuse it.
 func (p *Pool) PlanPromotion(ctx context.Context) (c Contents, err error) {
-	err = p.whileAlone(ctx, func(ctx context.Context, l *local, _ record.Lineage) error {
+	err = p.whileAlone(ctx, false, func(ctx context.Context, l *local, _ record.Lineage) error {
 		c, err = p.contents(ctx, *l, false)
 		return err
 	})
@@ -72,21 +77,35 @@ func (p *Pool) PlanPromotion(ctx context.Context) (c Contents, err error) {
 
 // Promote makes a standby the active copy of a new generation, and waits until it is served. The writes since
 // the last round are lost, and mounted volumes fail. It refuses while a host that may serve the pool answers.
-func (p *Pool) Promote(ctx context.Context) error {
-	err := p.whileAlone(ctx, func(ctx context.Context, l *local, next record.Lineage) error {
+func (p *Pool) Promote(ctx context.Context) error { return p.promote(ctx, false) }
+
+// PromoteAgain starts a new generation on the active copy, after the nodes have followed another copy.
+func (p *Pool) PromoteAgain(ctx context.Context) error { return p.promote(ctx, true) }
+
+// identityOf returns the value of volume.PropGeneration.
+func identityOf(generation uint64, promotion string) string {
+	return fmt.Sprint(generation, ".", promotion)
+}
+
+func (p *Pool) promote(ctx context.Context, again bool) error {
+	err := p.whileAlone(ctx, again, func(ctx context.Context, l *local, next record.Lineage) error {
 		if err := p.checkMountpoint(ctx, l.role.Mountpoint); err != nil {
 			return err
 		}
 		// A late handover must not activate volumes that already have their new identity.
 		role := l.role
+		if again { // an ordinary promotion can finish this after a crash
+			role = demoted(*l, role.Lineage)
+			role.Later, role.Host = next, l.role.Host
+		}
 		role.FinalRound, role.Handover.Round = "", ""
 		if err := p.store(ctx, l, role); err != nil {
 			return err
 		}
-		if err := p.park(ctx, l); err != nil {
-			return err
+		if err := p.park(ctx, l); err != nil { // the mounts that remain belong to this copy
+			p.log.WithError(err).Warn("cannot release the volumes before the promotion")
 		}
-		if err := p.copyOf(*l).Renew(ctx, next.Generation); err != nil {
+		if err := p.copyOf(*l).Renew(ctx, identityOf(next.Generation, next.Promotion)); err != nil {
 			return err
 		}
 		return p.activate(ctx, l, next)
@@ -97,41 +116,41 @@ func (p *Pool) Promote(ctx context.Context) error {
 	return p.Served.AwaitServed(ctx)
 }
 
-// whileAlone calls fn for a standby, with the lineage of its promotion, if no other host may be active.
-func (p *Pool) whileAlone(ctx context.Context, fn func(context.Context, *local, record.Lineage) error) error {
+// whileAlone calls fn with the lineage of a promotion, if no other host may be active. This copy must be active with
+// again, and otherwise a standby.
+func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Context, *local, record.Lineage) error) error {
 	before, err := p.read(ctx)
-	if err != nil {
+	switch isActiveCopy := before.isActive() && before.role.IsCopied(); {
+	case err != nil:
 		return err
-	}
-	if !before.role.IsStandby {
+	case again && !isActiveCopy:
+		return fault.New(fault.Precondition, "--again needs an active copy of pool %s that has had a standby: see `tarn pool status`", p.Name)
+	case !again && isActiveCopy:
+		return fmt.Errorf("%w; if the nodes ignore this active copy because another one was promoted, add --again", p.notStandbyError())
+	case !again && !before.role.IsStandby:
 		return p.notStandbyError()
 	}
-	next, err := p.nextLineage(before.role, p.askAll(ctx))
-	if err == nil {
-		err = p.awaitSilence(ctx)
-	}
+	answers := p.askAll(ctx, p.ask)
+	next, err := p.nextLineage(before.role, answers)
 	if err != nil {
 		return err
 	}
+	if isSilent, err := p.callers.awaitSilence(ctx, answers, p.cfg.Silence); !isSilent {
+		return cmp.Or(err, fault.New(fault.Precondition, "another host still calls this one, and may serve pool %s: switch it off, or open replication.port in its firewall", p.Name))
+	}
 	p.setIncoming(nil)
+	p.mu.Lock()
+	if p.interrupt != nil {
+		p.interrupt(fault.New(fault.Aborted, "a promotion of pool %s has begun", p.Name))
+	}
+	p.mu.Unlock()
 	return p.change(ctx, func(ctx context.Context, l *local) error {
-		if p.setIncoming(nil); !reflect.DeepEqual(l.role, before.role) {
+		isSame := reflect.DeepEqual(l.role, before.role) || again && l.isActive() && l.role.Term == before.role.Term // rounds change an active role
+		if p.setIncoming(nil); !isSame {
 			return fault.New(fault.Aborted, "the role of pool %s has just changed: see `tarn pool status`", p.Name)
 		}
 		return fn(ctx, l, next)
 	})
-}
-
-// awaitSilence detects an active host whose firewall drops the calls of this one.
-func (p *Pool) awaitSilence(ctx context.Context) error {
-	last := p.lastAsked.Load()
-	if last != nil && !retry.Sleep(ctx, p.cfg.Silence-time.Since(*last)) {
-		return ctx.Err()
-	}
-	if p.lastAsked.Load() != last {
-		return fault.New(fault.Precondition, "another host still calls this one, and may serve pool %s: switch it off, or open replication.port in its firewall", p.Name)
-	}
-	return nil
 }
 
 // nextLineage returns a lineage that supersedes all known copies.
@@ -144,6 +163,10 @@ func (p *Pool) nextLineage(role record.Role, answers []answer) (record.Lineage, 
 			// The kernel serves the volumes without Tarn's process.
 			return next, fault.New(fault.Precondition, "%s is running and may serve pool %s (%v): switch it off, or repair it", a.host.Addr(), p.Name, a.err)
 		case a.Role.ID != role.ID:
+		case a.IsActive && !role.IsStandby:
+			return next, fault.New(fault.Precondition, "%s serves pool %s too: run `tarn pool accept %[2]s` on the host that must give way", a.host.Addr(), p.Name)
+		case a.IsActive && mayBeNewer(role, a.state):
+			return next, fault.New(fault.Precondition, "%s still serves pool %s, possibly with older data: compare both in `tarn pool status` there, and switch it off to promote this copy", a.host.Addr(), p.Name)
 		case a.IsActive:
 			return next, fault.New(fault.Precondition, "%s still serves pool %s: run `tarn pool migrate` there, which loses no write", a.host.Addr(), p.Name)
 		case role.FinalRound != "" && a.Role.Handover.Round == role.FinalRound:
@@ -152,6 +175,10 @@ func (p *Pool) nextLineage(role record.Role, answers []answer) (record.Lineage, 
 			next = next.Merge(a.Role.Lineage).Merge(a.Role.Later)
 		}
 	}
-	next.Generation, next.Term = next.Generation+1, next.Term+1
+	step := uint64(1)
+	if !role.IsStandby { // each other host may have been promoted unnoticed
+		step += uint64(len(answers))
+	}
+	next.Generation, next.Term, next.Promotion = next.Generation+step, next.Term+step, volume.NewUUID()
 	return next, nil
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"net/netip"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -19,6 +18,10 @@ const (
 	commit   peer.Method[envelope[commitment], manifest.Outcome] = "v1/commit"
 	takeOver peer.Method[envelope[handover], none]               = "v1/take-over"
 	join     peer.Method[envelope[state], state]                 = "v1/join"
+
+	// Version 0.3.0 lacks these calls. A promotion does not take describe for a sign of an active host.
+	describe peer.Method[envelope[detail], description]  = "v1/describe"
+	restore  peer.Method[envelope[offer], manifest.Plan] = "v1/restore"
 )
 
 type none struct{}
@@ -39,6 +42,8 @@ type state struct {
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Identity holds the settings that must be equal on both hosts.
 	Identity map[string]string `json:"identity,omitempty"`
+	// ListsRounds is false for version 0.3.0.
+	ListsRounds bool `json:"listsRounds,omitempty"`
 }
 
 // proposal describes a migration that has not begun.
@@ -49,6 +54,8 @@ type proposal struct {
 	Encryption []manifest.Encryption `json:"encryption"`
 	// NeededBytes is the least space that the copy needs.
 	NeededBytes int64 `json:"neededBytes"`
+	// Mountpoints are those of the parent and of single volumes.
+	Mountpoints []string `json:"mountpoints,omitempty"`
 }
 
 // offer begins a round.
@@ -84,11 +91,13 @@ type handover struct {
 func (s *Service) Handle(server *peer.Server) {
 	getState.Handle(server, func(ctx context.Context, c peer.Call[envelope[none]]) (state, error) {
 		if p, _ := s.Pool(c.Request.Pool); p != nil {
-			p.lastAsked.Store(new(time.Now()))
+			p.callers.note(c.From)
 			return p.currentState(ctx)
 		}
 		return state{}, nil // hosts need not have the same pools
 	})
+	handle(s, server, describe, receiver.describe)
+	handle(s, server, restore, receiver.restore)
 	handle(s, server, inspect, receiver.inspect)
 	handle(s, server, join, receiver.join)
 	handle(s, server, prepare, receiver.prepare)
@@ -124,5 +133,5 @@ func (p *Pool) currentState(ctx context.Context) (state, error) {
 
 func (p *Pool) stateOf(ctx context.Context, l local) (state, error) {
 	guid, err := p.cfg.ZFS.PoolProperty(ctx, p.Parent, "guid")
-	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity()}, err
+	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true}, err
 }

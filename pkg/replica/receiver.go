@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"path"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -66,7 +67,10 @@ func (r receiver) inspect(ctx context.Context, m proposal) (reasons []string, er
 			return nil, err
 		}
 	}
-	found := []error{r.checkSubscribed(m.Nodes), r.checkMountpoint(ctx, m.Sender.Mountpoint), r.Served.CheckReady(ctx, nil)}
+	found := []error{r.checkSubscribed(m.Nodes), r.checkNoneVanished(), r.Served.CheckReady(ctx, nil)}
+	for _, dir := range slices.Compact(append([]string{m.Sender.Mountpoint}, m.Mountpoints...)) {
+		found = append(found, r.checkMountpoint(ctx, dir))
+	}
 	for _, e := range m.Encryption {
 		if err := r.copyOf(l).CheckEncryption(above, e); err != nil {
 			found = append(found, fmt.Errorf("the target cannot receive an encrypted volume: %w", err))
@@ -83,14 +87,22 @@ func (r receiver) inspect(ctx context.Context, m proposal) (reasons []string, er
 	return reasons, nil
 }
 
-// follow makes this host a standby of the sender, and then calls fn.
-func (r receiver) follow(ctx context.Context, sender state, fn func(context.Context, *local) error) error {
+// follow makes this host a standby of the sender, and then calls fn. round can be empty.
+func (r receiver) follow(ctx context.Context, sender state, round string, fn func(context.Context, *local) error) error {
 	return r.change(ctx, func(ctx context.Context, l *local) error {
 		if err := r.admit(ctx, *l, sender); err != nil {
+			if l.role.IsStandby {
+				r.setConcerns(ofConflicts, fmt.Sprintf("this standby refuses the rounds of %s: %v", r.from, err))
+			}
 			return err
 		}
 		r.setIncoming(nil)
-		if err := r.store(ctx, l, following(*l, sender, r.from)); err != nil {
+		r.setConcerns(ofConflicts)
+		role := following(*l, sender, r.from)
+		if slices.Contains(sender.Role.Rounds, round) {
+			role.Round = round
+		}
+		if err := r.store(ctx, l, role); err != nil {
 			return err
 		}
 		if err := r.park(ctx, l); err != nil {
@@ -102,7 +114,7 @@ func (r receiver) follow(ctx context.Context, sender state, fn func(context.Cont
 
 // join precedes each round, so that the sender takes no snapshots for a host that would refuse them.
 func (r receiver) join(ctx context.Context, sender state) (own state, err error) {
-	err = r.follow(ctx, sender, func(ctx context.Context, l *local) error {
+	err = r.follow(ctx, sender, "", func(ctx context.Context, l *local) error {
 		own, err = r.stateOf(ctx, *l)
 		return err
 	})
@@ -113,8 +125,27 @@ func (r receiver) prepare(ctx context.Context, o offer) (plan manifest.Plan, err
 	if err := o.Manifest.Validate(); err != nil {
 		return plan, err
 	}
-	err = r.follow(ctx, o.Sender, func(ctx context.Context, l *local) error {
+	err = r.follow(ctx, o.Sender, o.Manifest.Round, func(ctx context.Context, l *local) error {
 		round, err := r.copyOf(*l).Prepare(ctx, l.parent, o.Manifest)
+		if err == nil {
+			plan = round.Plan
+			r.setIncoming(round)
+		}
+		return err
+	})
+	return plan, err
+}
+
+// restore begins a round that returns a vanished volume to this active copy.
+func (r receiver) restore(ctx context.Context, o offer) (plan manifest.Plan, err error) {
+	if err := o.Manifest.Validate(); err != nil {
+		return plan, err
+	}
+	err = r.change(ctx, func(ctx context.Context, l *local) error {
+		if !l.isActive() || l.role.ID != o.Sender.Role.ID {
+			return r.notActiveError()
+		}
+		round, err := r.copyOf(*l).PrepareRestore(ctx, l.parent, o.Manifest)
 		if err == nil {
 			plan = round.Plan
 			r.setIncoming(round)
@@ -146,11 +177,18 @@ func (r receiver) commit(ctx context.Context, c commitment) (outcome manifest.Ou
 			return err
 		}
 		r.setIncoming(nil)
+		if round.IsRestore {
+			outcome, err = round.CommitRestore(ctx)
+			return err
+		}
 		if !l.role.IsStandby { // the ZFS pool may have been on another host meanwhile
 			return r.notStandbyError()
 		}
-		if outcome, err = round.Commit(ctx); err != nil || !round.IsComplete(outcome) {
+		if outcome, err = round.Commit(ctx); err != nil {
 			return err
+		}
+		if r.showFindings(round.Findings); !round.IsComplete(outcome) {
+			return nil
 		}
 		role := l.role
 		role.Synced, role.HasDiverged = round.Manifest.Taken, false
@@ -172,7 +210,15 @@ func (r receiver) checkHandover(ctx context.Context, l local) error {
 		return err
 	}
 	volumes := r.records(tree)
-	return errors.Join(manifest.Summarize(problems), r.checkReady(ctx, l, volumes), r.checkSubscribed(nodesOf(volumes)))
+	return errors.Join(manifest.Summarize(problems), r.checkNoneVanished(), r.checkReady(ctx, l, volumes), r.checkSubscribed(nodesOf(volumes)))
+}
+
+// checkNoneVanished prevents a handover that would bring old data back without a decision.
+func (r receiver) checkNoneVanished() error {
+	if names := r.Status().Vanished; len(names) > 0 {
+		return fault.New(fault.Precondition, "only the target still has the volumes %s: run `tarn pool restore` or `tarn pool discard` there", volume.ShortList(names))
+	}
+	return nil
 }
 
 // takeOver activates the copy, and waits until it is served. It is idempotent.
@@ -181,7 +227,7 @@ func (r receiver) takeOver(ctx context.Context, h handover) (none, error) {
 	err := r.change(context.WithoutCancel(ctx), func(ctx context.Context, l *local) error {
 		switch {
 		case h.Round == "" || l.role.FinalRound != h.Round:
-			return fault.New(fault.Precondition, "it does not have the final round of pool %s: see `tarn pool status` there", r.Name)
+			return fault.New(fault.Precondition, "the target does not have the final round of pool %s: see `tarn pool status` there", r.Name)
 		case l.isActive():
 			r.show(*l)
 			return nil

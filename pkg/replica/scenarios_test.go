@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"io"
 	"math/rand/v2"
 	"strings"
@@ -16,6 +17,7 @@ import (
 // scenarios run on the fake and on real ZFS.
 var scenarios = map[string]func(t *testing.T, a, b *host){
 	"Changes": followsChanges, "Interruptions": resumesStreams, "Rollbacks": followsRollbacks, "WayBack": keepsDivergedData, "Keys": followsKeys,
+	"Rewind": refusesARewoundSender, "Vanished": keepsVanishedVolumes, "Arrived": keepsWhatHasArrived, "SnapshotTool": keepsForeignSnapshots, "Properties": copiesProperties,
 }
 
 func TestScenarios(t *testing.T) {
@@ -184,4 +186,22 @@ func followsKeys(t *testing.T, a, b *host) {
 	b.sync()
 	a.wantUsable()
 	a.wantDiverged("lost")
+}
+
+func copiesProperties(t *testing.T, a, b *host) {
+	b.must(b.SetAll(t.Context(), zfs.PoolOf(b.parent), settings("sharesmb=on")))
+	a.must(a.SetAll(t.Context(), a.parent, settings("xattr=sa com.sun:auto-snapshot=true dedup=on org:gone=soon")))
+	a.create("share")
+	a.sync()
+	b.wantValues(b.child("share"), "sharenfs=off sharesmb=off")
+	b.wantValues(b.parent, "dedup=on com.sun:auto-snapshot=")
+	a.must(errors.Join(a.Inherit(t.Context(), a.parent, "dedup"), a.Inherit(t.Context(), a.parent, "org:gone")))
+	a.must(a.migrate(t.Context(), time.Hour))
+	parent, err := a.Get(t.Context(), a.parent)
+	a.must(err)
+	xattr, _ := parent.Value("xattr") // some versions print sa as on
+	b.wantValues(b.parent, "com.sun:auto-snapshot=true dedup=off org:gone= xattr="+xattr)
+	b.must(b.Inherit(t.Context(), b.parent, "com.sun:auto-snapshot"))
+	b.must(b.migrate(t.Context(), time.Hour))
+	a.wantValues(a.parent, "com.sun:auto-snapshot=")
 }

@@ -23,14 +23,19 @@ type link struct {
 	local       local
 	own, remote state
 	purpose     purpose
+	sender      send.Sender
 }
 
 // connect makes a host follow this one. The caller must hold p.sending.
 func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) {
-	if err := p.compareWith(ctx, host); err != nil {
+	other := p.ask(ctx, host)
+	if other.err != nil {
+		return nil, other.err
+	}
+	if err := p.yieldTo(ctx, other.state); err != nil {
 		return nil, err
 	}
-	k := &link{p: p, host: host}
+	k := &link{p: p, host: host, sender: p.sender}
 	err := p.change(ctx, func(ctx context.Context, l *local) (err error) {
 		if !l.isActive() {
 			return p.notActiveError()
@@ -45,8 +50,13 @@ func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) 
 		k.local, k.own.Role = *l, l.role
 		return err
 	})
-	if err == nil {
-		k.remote, err = call(ctx, p, host, join, k.own)
+	if err != nil {
+		return nil, err
+	}
+	if k.remote, err = call(ctx, p, host, join, k.own); err == nil {
+		p.setConcerns(ofConflicts)
+	} else if conflict := p.explainConflict(ctx, k.own, other); conflict != "" {
+		p.setConcerns(ofConflicts, conflict)
 	}
 	return k, err
 }
@@ -55,12 +65,31 @@ func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) 
 // reached its end.
 func (k *link) round(ctx context.Context, why purpose, progress *send.Progress) (send.Result, error) {
 	k.purpose = why
-	result, err := k.p.sender.Round(ctx, k, k.local.parent, manifest.PairPrefix(k.own.ParentGUID, k.remote.ParentGUID), progress)
+	result, err := k.sender.Round(ctx, k, k.local.parent, manifest.PairPrefix(k.own.ParentGUID, k.remote.ParentGUID), progress)
 	return result, cmp.Or(err, manifest.Summarize(result.Problems))
 }
 
-func (k *link) Prepare(ctx context.Context, m manifest.Manifest) (manifest.Plan, error) {
-	return call(ctx, k.p, k.host, prepare, offer{k.own, m})
+// Prepare stores the round's name after its snapshots, and before the receiver gets any of their data. Each earlier
+// state of this copy therefore lacks the name.
+func (k *link) Prepare(ctx context.Context, m manifest.Manifest) (plan manifest.Plan, err error) {
+	err = k.p.change(ctx, func(ctx context.Context, l *local) error {
+		if !l.isActive() || l.importID != k.local.importID {
+			return k.p.notActiveError()
+		}
+		role := l.role
+		role.Lineage = role.With(k.remote.PoolGUID)
+		role.Rounds, role.IsAlone = manifest.AddRound(role.Rounds, k.remote.Role.Round, m.Round), false
+		err := k.p.store(ctx, l, role)
+		k.own.Role = l.role
+		return err
+	})
+	if err != nil {
+		return plan, err
+	}
+	if plan, err = call(ctx, k.p, k.host, prepare, offer{k.own, m}); err == nil {
+		k.remote.Role.Round = m.Round
+	}
+	return plan, err
 }
 
 func (k *link) Receive(ctx context.Context, s manifest.Stream, data io.Reader) error {
@@ -77,17 +106,36 @@ func (p *Pool) lockSending(ctx context.Context) (unlock func(), err error) {
 	return func() { p.sending.Release(1) }, p.sending.Acquire(ctx, 1)
 }
 
-// Sync runs one round to the standing copy.
-func (p *Pool) Sync(ctx context.Context) error {
-	if !p.Standby.IsValid() {
-		return fault.New(fault.Precondition, "pool %s has no standing copy: set replication.standby.host", p.Name)
+// standbyOf returns the host that gets the rounds of an active copy, or the zero value.
+func (p *Pool) standbyOf(role record.Role) netip.AddrPort {
+	for _, host := range p.cfg.Hosts {
+		// Version 0.3.0 has not stored the previous host.
+		if p.IsStandbyHost && role.Term > 0 && !role.IsAlone && (host.Addr().String() == role.Host || len(p.cfg.Hosts) == 1) {
+			return host
+		}
+	}
+	return p.Standby
+}
+
+// Sync runs one round to the standby.
+func (p *Pool) Sync(ctx context.Context) error { return p.syncWith(ctx, "") }
+
+// syncWith sends the volume resend in full, unless it is empty.
+func (p *Pool) syncWith(ctx context.Context, resend string) error {
+	l, err := p.read(ctx)
+	if err != nil {
+		return err
+	}
+	host := p.standbyOf(l.role)
+	if !host.IsValid() {
+		return fault.New(fault.Precondition, "this host sends pool %s to no standby: set replication.standby.host to another host", p.Name)
 	}
 	unlock, err := p.lockSending(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	err = p.sync(ctx)
+	err = p.sync(ctx, host, resend)
 	p.updateStatus(func(s *report.Replica) {
 		if s.Problem = ""; err != nil {
 			s.Problem = err.Error()
@@ -96,12 +144,18 @@ func (p *Pool) Sync(ctx context.Context) error {
 	return err
 }
 
-func (p *Pool) sync(ctx context.Context) error {
-	k, err := p.connect(ctx, p.Standby)
+func (p *Pool) sync(ctx context.Context, host netip.AddrPort, resend string) error {
+	k, err := p.connect(ctx, host)
 	if err != nil {
 		return err
 	}
+	if k.sender.Resend = resend; resend != "" && !k.remote.ListsRounds {
+		return fault.New(fault.Precondition, "the standby on %s cannot receive a volume again: upgrade Tarn there", host.Addr())
+	}
 	result, err := k.round(ctx, standing, new(send.Progress))
+	if result.Round != "" {
+		p.setConcerns(ofStandby, result.Concerns...)
+	}
 	if err != nil {
 		return err
 	}
@@ -111,7 +165,7 @@ func (p *Pool) sync(ctx context.Context) error {
 			return p.notActiveError()
 		}
 		role := l.role
-		role.Synced, role.Host = result.Taken, p.Standby.Addr().String()
+		role.Synced, role.Host = result.Taken, host.Addr().String()
 		return p.store(ctx, l, role)
 	})
 }
@@ -137,7 +191,9 @@ func (p *Pool) Forget(ctx context.Context) (count int, err error) {
 			err = fmt.Errorf("cannot destroy %s: %w", name, failure)
 		}
 		count = len(names)
-		return cmp.Or(err, p.Measure(ctx))
+		role := l.role
+		role.IsAlone = true
+		return cmp.Or(err, p.store(ctx, l, role), p.Measure(ctx))
 	})
 	return count, err
 }

@@ -70,9 +70,10 @@ type Served interface {
 
 // Config holds the settings and dependencies that all pools share.
 type Config struct {
-	Driver string
-	ZFS    ZFS
-	Keys   Keys
+	Driver  string
+	ZFS     ZFS
+	Keys    Keys
+	Devices receive.Devices
 	// Hosts are the other hosts that may send and receive pools.
 	Hosts []netip.AddrPort
 	// Connect returns the client for one of the Hosts.
@@ -92,6 +93,9 @@ type PoolConfig struct {
 	// Standby is the host that gets a round every Interval. It can be the zero value.
 	Standby  netip.AddrPort
 	Interval time.Duration
+	// IsStandbyHost is true if the configuration names this host for the standby. While this host is active, the
+	// previous active host gets the rounds.
+	IsStandbyHost bool
 }
 
 // Service holds the pools of one host.
@@ -103,9 +107,12 @@ func New(cfg Config) *Service {
 	for _, c := range cfg.Pools {
 		s.pools = append(s.pools, &Pool{
 			PoolConfig: c, cfg: cfg, log: cfg.Log.WithField("pool", c.Name),
-			sender:  send.Sender{ZFS: cfg.ZFS, Parent: c.Parent, StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share, Limiter: limiter},
+			sender: send.Sender{
+				ZFS: cfg.ZFS, Parent: c.Parent, StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share,
+				Limiter: limiter, Restarts: new(send.Restarts), HasOneReceiver: len(cfg.Hosts) == 1,
+			},
 			sending: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(exclusive),
-			status: report.Replica{Pool: c.Name, Role: report.RoleAbsent},
+			status: report.Replica{Pool: c.Name, Role: report.RoleAbsent}, callers: callers{started: time.Now()},
 		})
 	}
 	return s
@@ -153,7 +160,7 @@ func (s *Service) Run(ctx context.Context, started func()) {
 	checks.Wait()
 	started()
 	for _, p := range s.pools {
-		if p.Standby.IsValid() {
+		if p.Standby.IsValid() || p.IsStandbyHost {
 			loops.Go(func() { p.keepStandby(ctx) })
 		}
 	}

@@ -3,18 +3,42 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/replica/receive"
 )
 
 // Status returns the last known state of the pool. It runs no command.
 func (p *Pool) Status() report.Replica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status
+	s := p.status
+	s.Concerns = slices.Concat(p.concerns[:]...)
+	return s
+}
+
+// concernKind is the source of some of report.Replica.Concerns.
+type concernKind int
+
+const (
+	ofConflicts concernKind = iota
+	ofRole
+	ofDatasets
+	// ofStandby is for the concerns that the standby has returned with the last round.
+	ofStandby
+	concernKinds
+)
+
+// setConcerns replaces the concerns of one kind, and logs them if they are new.
+func (p *Pool) setConcerns(kind concernKind, texts ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(texts) > len(p.concerns[kind]) {
+		p.log.WithField("concerns", strings.Join(texts, "; ")).Error("the copies of the pool need attention")
+	}
+	p.concerns[kind] = texts
 }
 
 func (p *Pool) updateStatus(update func(*report.Replica)) {
@@ -28,6 +52,7 @@ func (p *Pool) show(l local) {
 	if p.isParked = p.isParked && l.role.IsStandby; l.exists() {
 		p.Served.SetRole(l.role)
 	}
+	standby := p.standbyOf(l.role)
 	p.updateStatus(func(s *report.Replica) {
 		old := *s
 		*s = report.Replica{Pool: p.Name, Role: report.RoleAbsent, Generation: l.role.Generation, HeldBytes: old.HeldBytes, Diverged: old.Diverged, AvailableBytes: l.parent.Bytes("available")}
@@ -37,8 +62,8 @@ func (p *Pool) show(l local) {
 			if l.role.Handover.Round != "" {
 				s.Problem = fmt.Sprintf("the handover is not confirmed: repeat `tarn pool migrate %s --to %s`", p.Name, l.role.Host)
 			}
-		case l.exists() && p.Standby.IsValid():
-			s.Role, s.Host, s.IntervalSeconds = report.RoleActive, p.Standby.Addr().String(), p.Interval.Seconds()
+		case l.exists() && standby.IsValid():
+			s.Role, s.Host, s.IntervalSeconds = report.RoleActive, standby.Addr().String(), p.Interval.Seconds()
 			if l.role.Host == s.Host {
 				s.Synced = l.role.Synced
 			}
@@ -48,7 +73,17 @@ func (p *Pool) show(l local) {
 		case l.exists():
 			s.Role = report.RoleActive
 		}
+		if s.Role == old.Role || old.Role == report.RoleAbsent {
+			s.Vanished, s.Damaged = old.Vanished, old.Damaged
+		} else {
+			clear(p.concerns[:])
+		}
 	})
+	if hadCopy := l.role.Term > 0 || !l.role.Synced.IsZero(); l.isActive() && !standby.IsValid() && (hadCopy || p.IsStandbyHost) && !l.role.IsAlone {
+		p.setConcerns(ofRole, fmt.Sprintf("pool %s has no standby: set replication.standby.host to another host, or confirm this with `tarn pool forget %[1]s`", p.Name))
+	} else {
+		p.setConcerns(ofRole)
+	}
 }
 
 // Measure updates the parts of Status that need a listing of the pool.
@@ -63,32 +98,13 @@ func (p *Pool) Measure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.updateStatus(func(s *report.Replica) {
-		s.HeldBytes, s.Diverged = 0, nil
-		for _, e := range tree {
-			s.HeldBytes += heldBytes(e)
-			if strings.HasPrefix(e.Path, record.DivergedPrefix) {
-				s.Diverged = append(s.Diverged, e.Name)
-			}
-		}
-	})
+	p.showFindings(p.copyOf(l).Examine(tree))
 	return nil
 }
 
-// heldBytes returns the space that the snapshots of rounds hold in a dataset. A snapshot's used space omits shared
-// blocks, so the result for several of them is an upper bound.
-func heldBytes(e *manifest.Entry) int64 {
-	var own, others int64
-	count := 0
-	for _, s := range e.Snapshots {
-		if record.EndsWithVolume(s) {
-			own, count = own+s.Bytes("used"), count+1
-		} else {
-			others += s.Bytes("used")
-		}
-	}
-	if count < 2 {
-		return own
-	}
-	return max(own, e.Bytes("usedbysnapshots")-others)
+func (p *Pool) showFindings(f receive.Findings) {
+	p.updateStatus(func(s *report.Replica) {
+		s.HeldBytes, s.Diverged, s.Vanished, s.Damaged = f.HeldBytes, f.Diverged, f.Vanished, f.Damaged
+		p.concerns[ofDatasets] = f.Concerns()
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica/fit"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -23,6 +24,8 @@ type Survey struct {
 	Obstacles []string `json:"obstacles,omitempty"`
 	// LeftBehind lists what the migration does not copy.
 	LeftBehind []string `json:"leftBehind,omitempty"`
+	// Differences lists the other ways in which the target differs.
+	Differences []string `json:"differences,omitempty"`
 }
 
 // survey checks both hosts and the nodes, and changes nothing.
@@ -36,12 +39,17 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 		return Survey{}, err
 	}
 	volumes := p.records(tree)
-	s := Survey{Volumes: len(volumes), LeftBehind: leftBehind(tree)}
+	pool, err := p.cfg.ZFS.PoolProperties(ctx, p.Parent)
+	if err != nil {
+		return Survey{}, err
+	}
+	source := fit.Source{Place: fit.NewPlace(pool, l.parent), Parent: l.parent, Volumes: tree.Volumes()}
+	s := Survey{Volumes: len(volumes), LeftBehind: append(leftBehind(tree), source.PropertiesLeftBehind()...)}
 	if own.Identity["chap"] == string(chap.Secrets) {
 		s.LeftBehind = append(s.LeftBehind, "the passwords of chap: secrets: copy the folder chap of the state directory to the target first")
 	}
 	own.Role.ID = cmp.Or(own.Role.ID, volume.NewUUID())
-	m := proposal{Sender: own, Nodes: nodesOf(volumes)}
+	m := proposal{Sender: own, Nodes: nodesOf(volumes), Mountpoints: source.Mountpoints()}
 	for _, e := range tree.Volumes() {
 		bytes := e.Bytes("referenced")
 		if e.Origin != nil {
@@ -54,6 +62,12 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	}
 	if s.Obstacles, err = call(ctx, p, host, inspect, m); err != nil {
 		return s, err
+	}
+	if target, err := call(ctx, p, host, describe, detail{IsFull: true}); err != nil {
+		s.Differences = []string{"the features and properties of the target were not compared: " + err.Error()}
+	} else {
+		obstacles, differences := source.Compare(target.Place)
+		s.Obstacles, s.Differences = append(s.Obstacles, obstacles...), differences
 	}
 	s.Obstacles = append(s.Obstacles, p.volumeObstacles(tree.Volumes(), l.parent.Bytes("available"))...)
 	for _, text := range p.Served.Objections(ctx, m.Nodes) {
@@ -87,7 +101,7 @@ func (p *Pool) volumeObstacles(volumes manifest.Tree, availableBytes int64) (lis
 func leftBehind(tree manifest.Tree) (list []string) {
 	foreign := 0
 	for _, e := range tree {
-		if !e.IsVolume() && !isContainer(e) {
+		if !e.IsVolume() && !e.IsContainer() {
 			list = append(list, "the dataset "+e.Name+", which is not a volume")
 		}
 		for _, s := range e.Snapshots {

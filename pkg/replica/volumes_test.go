@@ -121,7 +121,15 @@ func (h *host) destroyAfter(name, guid string) {
 	}
 }
 
+// remove destroys a volume as DeleteVolume does.
 func (h *host) remove(name string) {
+	s, _ := record.DestroyedSetting(h.get(record.IncomingDir), record.UUIDOf(h.get(name)))
+	h.must(h.SetAll(h.t.Context(), h.child(record.IncomingDir), []zfs.Setting{s}))
+	h.lose(name)
+}
+
+// lose destroys a volume as `zfs destroy -r` does.
+func (h *host) lose(name string) {
 	h.destroyAfter(name, "")
 	h.must(h.Destroy(h.t.Context(), h.child(name)))
 }
@@ -223,6 +231,34 @@ func (h *host) migrate(ctx context.Context, maxPause time.Duration) error {
 		return errors.New(strings.Join(s.Obstacles, "; "))
 	}
 	return err
+}
+
+// wantConcern expects some texts in the status after a check. Without texts, it expects no concern.
+func (h *host) wantConcern(texts ...string) {
+	h.t.Helper()
+	h.must(errors.Join(h.pool.Check(h.t.Context()), h.pool.Measure(h.t.Context())))
+	got := strings.Join(h.pool.Status().Concerns, "\n")
+	if (got == "") != (len(texts) == 0) || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(got, text) }) {
+		h.t.Fatalf("%s has the concerns %q, want %q", h.parent, got, texts)
+	}
+}
+
+// wantValues expects the properties of a dataset, in the form of settings. An unset property has an empty value.
+func (h *host) wantValues(dataset, want string) {
+	h.t.Helper()
+	d, err := h.Get(h.t.Context(), dataset)
+	h.must(err)
+	for _, s := range settings(want) {
+		if got, _ := d.Value(s.Name); got != s.Value {
+			h.t.Errorf("%s has %s=%s, want %s", dataset, s.Name, got, s.Value)
+		}
+	}
+}
+
+func (h *host) accept() {
+	h.t.Helper()
+	_, err := h.pool.Repairs().Accept(h.t.Context(), false)
+	h.must(err)
 }
 
 func wantError(t *testing.T, err error, text string) {

@@ -32,9 +32,10 @@ func (p *Pool) watch(ctx context.Context, checked func()) {
 	var lastImport string
 	op.Every(ctx, time.Second, func() bool {
 		if id, err := p.Served.ImportID(ctx); err == nil && id != lastImport || time.Since(lastCheck) >= checkInterval {
+			lastImport, lastCheck = id, time.Now()
 			err = p.Check(ctx)
 			checked()
-			if lastImport, lastCheck = id, time.Now(); err == nil && time.Since(lastMeasure) >= measureInterval {
+			if err == nil && time.Since(lastMeasure) >= measureInterval {
 				lastMeasure, err = time.Now(), p.Measure(ctx)
 			}
 			if ctx.Err() == nil && p.logOnce.IsNewError("check", err) {
@@ -45,22 +46,49 @@ func (p *Pool) watch(ctx context.Context, checked func()) {
 	})
 }
 
-// Check reads the pool's role, and demotes an active copy that another host has superseded.
+// Check reads the pool's role, demotes an active copy that another host has superseded, and reports conflicts.
 func (p *Pool) Check(ctx context.Context) error {
 	if !p.changing.TryAcquire(exclusive) {
 		return nil // a waiting call would block the streams of a round, and the holder keeps the role current
 	}
 	l, err := p.refresh(ctx)
 	p.changing.Release(exclusive)
-	if err != nil || !l.isActive() || l.role.ID == "" {
+	if err != nil || l.role.IsStandby || l.importID == "" {
 		return err
 	}
-	for _, a := range p.askAll(ctx) {
-		if a.err == nil { // a host that is down must not stop this one
-			err = errors.Join(err, p.yieldTo(ctx, a.state))
+	failures := make([]error, len(p.cfg.Hosts))
+	answers := p.askAll(ctx, func(ctx context.Context, host netip.AddrPort) answer {
+		if !l.role.IsCopied() {
+			return p.askQuietly(ctx, host)
+		}
+		// Act on each answer at once. A host that is down must neither stop nor delay this one.
+		a := p.ask(ctx, host)
+		if a.err == nil && a.Role.Supersedes(l.role.Lineage) {
+			failures[slices.Index(p.cfg.Hosts, host)] = p.yieldTo(ctx, a.state)
+		}
+		return a
+	})
+	return errors.Join(append(failures, p.reportConflicts(ctx, answers))...)
+}
+
+func (p *Pool) reportConflicts(ctx context.Context, answers []answer) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	// This reading must be later than the answers, because a round can begin at any time.
+	own, err := p.currentState(ctx)
+	if err != nil {
+		return err
+	}
+	var conflicts []string
+	if own.IsActive || !slices.ContainsFunc(answers, func(a answer) bool { return a.IsActive }) {
+		for _, a := range answers {
+			if conflict := p.explainConflict(ctx, own, a); conflict != "" {
+				conflicts = append(conflicts, conflict)
+			}
 		}
 	}
-	return err
+	p.setConcerns(ofConflicts, conflicts...)
+	return nil
 }
 
 func (p *Pool) refresh(ctx context.Context) (local, error) {
@@ -87,22 +115,14 @@ func (p *Pool) ask(ctx context.Context, host netip.AddrPort) answer {
 	return answer{host, s, err}
 }
 
-func (p *Pool) askAll(ctx context.Context) []answer {
+func (p *Pool) askAll(ctx context.Context, ask func(context.Context, netip.AddrPort) answer) []answer {
 	answers := make([]answer, len(p.cfg.Hosts))
 	var calls sync.WaitGroup
 	for i, host := range p.cfg.Hosts {
-		calls.Go(func() { answers[i] = p.ask(ctx, host) })
+		calls.Go(func() { answers[i] = ask(ctx, host) })
 	}
 	calls.Wait()
 	return answers
-}
-
-func (p *Pool) compareWith(ctx context.Context, host netip.AddrPort) error {
-	a := p.ask(ctx, host)
-	if a.err != nil {
-		return a.err
-	}
-	return p.yieldTo(ctx, a.state)
 }
 
 // yieldTo demotes the active copy if another copy has a later state. The demoted copy keeps its own
@@ -144,7 +164,7 @@ func (p *Pool) keepStandby(ctx context.Context) {
 			}
 		}
 		if ctx.Err() == nil && p.logOnce.IsNewError("round", err) {
-			p.log.WithError(err).WithField("host", p.Standby.String()).Warn("cannot update the standby, will retry")
+			p.log.WithError(err).WithField("host", p.Status().Host).Warn("cannot update the standby, will retry")
 		}
 		if !retry.Sleep(ctx, max(pause, time.Second)) {
 			return
@@ -157,8 +177,8 @@ func (p *Pool) hasVolumesToCopy(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	l, err := p.read(ctx)
-	if err != nil || !l.isActive() || l.role.ID != "" {
-		return err == nil && l.isActive(), err
+	if isDue := err == nil && l.isActive() && p.standbyOf(l.role).IsValid(); !isDue || l.role.IsCopied() {
+		return isDue, err
 	}
 	list, err := p.cfg.ZFS.Descendants(ctx, p.Parent)
 	return slices.ContainsFunc(list, record.IsMarked), err

@@ -20,6 +20,14 @@ const PropImports = "tarn:imports"
 // PropRole is set on the parent dataset of a pool that has been copied to another host. Its value is JSON.
 const PropRole = "tarn:role"
 
+// These prefixes start the properties of the dataset .incoming of a copied pool. No volume inherits from it.
+const (
+	// PropDestroyed is followed by the start of a UUID, and lists recently destroyed volumes.
+	PropDestroyed = "tarn:destroyed."
+	// PropParent is followed by the name of a user property that the parent of a standby gets when it becomes active.
+	PropParent = "tarn:parent."
+)
+
 // The properties of a volume.
 const (
 	// PropName stores the name that the orchestrator gave the volume. Its presence marks the
@@ -52,12 +60,15 @@ const (
 	PropRollback = "tarn:rollback"
 	// PropFilesystemID stores the ID in the NFS file handles of a volume whose pool has been copied.
 	PropFilesystemID = "tarn:fsid"
-	// PropGeneration is the generation that the pool got when it was last promoted with this volume.
+	// PropGeneration identifies the last promotion of the pool with this volume.
 	PropGeneration = "tarn:generation"
 	// PropMountpoint holds a volume's own mountpoint while its pool is a standby.
 	PropMountpoint = "tarn:mountpoint"
-	// PropReplaces marks a received dataset as complete. Its value is the name that the dataset will get.
+	// PropReplaces marks a received dataset or snapshot as complete. Its value is the name that it will get.
 	PropReplaces = "tarn:replaces"
+	// PropVanished marks a volume of a standby that the sender has lost. PropDamaged marks one with unreadable data.
+	PropVanished = "tarn:vanished"
+	PropDamaged  = "tarn:damaged"
 )
 
 // These properties exist only on snapshots. They are set when the snapshot is created,

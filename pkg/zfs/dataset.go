@@ -1,6 +1,7 @@
 package zfs
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,6 +73,9 @@ func (d Dataset) Own(name string) (string, bool) {
 }
 
 func (p Property) isOwn() bool { return p.Source == "local" || p.Source == "received" }
+
+// PropertyNames returns the sorted names of all properties that were read.
+func (d Dataset) PropertyNames() []string { return slices.Sorted(maps.Keys(d.properties)) }
 
 // OwnPropertyNames returns the sorted names of the local and received properties that start
 // with prefix.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -44,4 +45,13 @@ func (c *Client) ImportID(dataset string) (string, error) {
 func (c *Client) PoolProperty(ctx context.Context, dataset, property string) (string, error) {
 	out, err := c.run.Run(ctx, run.Cmd{Tool: "zpool", Args: []string{"get", "-H", "-p", "-o", "value", property, PoolOf(dataset)}})
 	return strings.TrimSpace(string(out)), err
+}
+
+// MountpointFor returns the value of mountpoint that mounts a filesystem at dir. ZFS puts the pool's altroot before
+// each path (zpoolprops(7)). If no value has that effect, the results are dir and false.
+func MountpointFor(dir, altroot string) (string, bool) {
+	if below, ok := strings.CutPrefix(dir+"/", strings.TrimSuffix(altroot, "/")+"/"); ok && path.IsAbs(dir) {
+		return path.Join("/", below), true
+	}
+	return dir, !path.IsAbs(dir)
 }

@@ -23,6 +23,12 @@ import (
 // ErrBadStream means that a stream is damaged or incomplete. ZFS keeps the intact part for a later attempt.
 var ErrBadStream = errors.New("the stream is damaged or incomplete")
 
+// ErrMismatch means that an incremental stream does not fit the dataset, although both have its base.
+var ErrMismatch = errors.New("the stream does not fit the dataset")
+
+// ErrQuota is the kind of ErrNoSpace that a quota causes during Receive.
+var ErrQuota = fmt.Errorf("%w: a quota is exceeded", ErrNoSpace)
+
 // pipeBytes is the capacity of the pipe to or from zfs. It is the default limit of pipe(7).
 const pipeBytes = 1 << 20
 
@@ -99,12 +105,14 @@ type ReceiveSpec struct {
 }
 
 // Receive stores a stream. It never mounts, rolls back or destroys anything, and an interrupted receive can be
-// resumed. Errors include ErrBadStream and ErrNoSpace. After an error, one Read of the stream may still be running.
+// resumed. Errors include ErrBadStream, ErrMismatch and ErrNoSpace. After an error, one Read of the stream may still be running.
 func (c *Client) Receive(ctx context.Context, s ReceiveSpec, stream io.Reader) error {
 	buffered := bufio.NewReader(stream)
-	if guid, err := PeekStream(buffered); err != nil {
+	guid, version, err := peekBegin(buffered)
+	if err != nil {
 		return err
-	} else if guid != s.GUID {
+	}
+	if guid != s.GUID {
 		return fmt.Errorf("%w: it has the snapshot with the GUID %s instead of %s", ErrBadStream, guid, s.GUID)
 	}
 	read, write, err := newStreamPipe()
@@ -122,16 +130,31 @@ func (c *Client) Receive(ctx context.Context, s ReceiveSpec, stream io.Reader) e
 	}
 	_, err = c.run.Run(ctx, run.Cmd{Tool: "zfs", Args: append(args, s.Snapshot), InputFile: read})
 	if err != nil {
-		text := run.Stderr(err)
-		cause := receiveCause(text, parent(s.Snapshot))
-		if strings.Contains(text, "checksum mismatch") || strings.Contains(text, "incomplete stream") || strings.Contains(text, "failed to read from stream") {
-			cause = ErrBadStream
-		}
-		// The other lines repeat the token.
-		first, _, _ := strings.Cut(text, "\n")
-		err = &causeError{cause: cause, err: errors.New(cmp.Or(first, err.Error()))}
+		err = receiveError(cmp.Or(run.Stderr(err), err.Error()), parent(s.Snapshot), version)
 	}
 	return errors.Join(err, read.Close())
+}
+
+// receiveError interprets a message of zfs_receive_one in libzfs_sendrecv.c.
+func receiveError(text, dataset string, version uint64) error {
+	has := func(parts ...string) bool {
+		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
+	}
+	first, _, _ := strings.Cut(text, "\n") // the other lines repeat the token
+	cause := receiveCause(text, dataset)
+	switch {
+	case has("checksum mismatch", "incomplete stream", "failed to read from stream"):
+		cause = ErrBadStream
+	case has("kernel modules must be upgraded"): // libzfs prints this for any EINVAL of a resumable receive
+		cause, first = ErrMismatch, "ZFS refuses the stream for "+dataset+" as invalid"
+	case has("requires -L", "IV set guid", "match incremental source", "invalid backup stream"):
+		cause = ErrMismatch
+	case has("space quota exceeded"):
+		cause = ErrQuota
+	case has("pool must be upgraded"):
+		first = fmt.Sprintf("the stream needs the pool features %s: enable them with `zpool set feature@NAME=enabled %s`", strings.Join(featuresOf(version), ", "), PoolOf(dataset))
+	}
+	return &causeError{cause: cause, err: errors.New(first)}
 }
 
 // The layout of the first record of a stream (struct drr_begin in include/sys/zfs_ioctl.h).
@@ -144,16 +167,21 @@ const (
 // PeekStream returns the GUID of the snapshot in a stream, and consumes nothing. It refuses the compound
 // streams of `zfs send -p` and `-R`, which can set any property and change other datasets.
 func PeekStream(r *bufio.Reader) (guid string, err error) {
+	guid, _, err = peekBegin(r)
+	return guid, err
+}
+
+func peekBegin(r *bufio.Reader) (guid string, version uint64, err error) {
 	begin, err := r.Peek(beginBytes)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrBadStream, err)
+		return "", 0, fmt.Errorf("%w: %w", ErrBadStream, err)
 	}
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		if order.Uint32(begin) == 0 && order.Uint64(begin[atMagic:]) == streamMagic && order.Uint64(begin[atVersion:])&kindMask == singleSnapshot {
-			return strconv.FormatUint(order.Uint64(begin[atGUID:]), 10), nil
+			return strconv.FormatUint(order.Uint64(begin[atGUID:]), 10), order.Uint64(begin[atVersion:]), nil
 		}
 	}
-	return "", fmt.Errorf("%w: it does not begin with a single snapshot", ErrBadStream)
+	return "", 0, fmt.Errorf("%w: it does not begin with a single snapshot", ErrBadStream)
 }
 
 // AbortReceive discards the state of an interrupted receive. It destroys a dataset that has no snapshot yet.

@@ -50,9 +50,3 @@ func (d Dataset) ResumeToken() string {
 	token, _ := d.Value(resumeToken)
 	return token
 }
-
-// IsDefault reports whether neither the dataset nor an ancestor sets a property.
-func (d Dataset) IsDefault(name string) bool {
-	p := d.properties[name]
-	return !p.isOwn() && p.Source != "inherited"
-}

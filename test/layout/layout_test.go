@@ -42,7 +42,7 @@ var layers = [][]string{
 
 	// Services, which hold the policy.
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
-	{"pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
+	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
 	{"pkg/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
 	{"pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},

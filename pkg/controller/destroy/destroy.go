@@ -3,6 +3,7 @@ package destroy
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -37,6 +38,8 @@ type Destroyer struct {
 	// that must be kept. Only the reconcile of that pool uses the inner map.
 	held    map[*pool.Pool]map[string]bool
 	logOnce op.LogOnce
+	// listLocks has a semaphore for each list of destroyed volumes.
+	listLocks sync.Map
 }
 
 // New returns a Destroyer.
@@ -90,6 +93,17 @@ func (ds *Destroyer) DestroyOrHide(ctx context.Context, p *pool.Pool, r *record.
 // Destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
 func (ds *Destroyer) Destroy(ctx context.Context, r *record.Volume) error {
+	unnoted := ds.noteForCopies(ctx, r)
+	if err := ds.destroyWhenIdle(ctx, r); err != nil || unnoted == nil {
+		return err
+	}
+	if err := ds.noteForCopies(ctx, r); err != nil { // a full pool may have room now
+		ds.pools.Log(r.ID).WithError(err).Warn("cannot record the deletion; a standby will report the volume as vanished")
+	}
+	return nil
+}
+
+func (ds *Destroyer) destroyWhenIdle(ctx context.Context, r *record.Volume) error {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	if err := ds.keys.PassKeyToRoot(ctx, r.Dataset); err != nil {

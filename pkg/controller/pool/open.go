@@ -82,7 +82,9 @@ func (p *Pool) ReadParent(ctx context.Context) (d zfs.Dataset, err error) {
 	d, err = p.cfg.ZFS.Get(ctx, p.Parent)
 	if err != nil {
 		advice := "create the parent dataset with `zfs create " + p.Parent + "`"
-		if p.Failover == nil || p.ImportState().ImportID == "" {
+		if p.cfg.Replicates && errors.Is(err, zfs.ErrNotExist) {
+			advice = "waiting for the first round from the active host; for a new pool, see `tarn check`"
+		} else if p.Failover == nil || p.ImportState().ImportID == "" {
 			advice = p.Failover.ImportAdvice("import the pool, or " + advice)
 		}
 		return d, fault.New(fault.Unavailable, "pool %q: %w: %s", p.Name, err, advice)

@@ -27,7 +27,8 @@ type Options struct {
 	ZFS          ZFS
 	Host         Host
 	// Movable is nil unless pools can move between hosts.
-	Movable MovableHost
+	Movable    MovableHost
+	Replicates bool // another host may create a missing parent
 	// MountsVolumes is true if an enabled protocol serves filesystems, which this host must mount.
 	MountsVolumes bool
 	// Operation is the timeout of a call that changes a pool or an export.

@@ -29,8 +29,12 @@ type Role struct {
 	// Source is the GUID of the parent dataset that a standby follows. Host is the other host of the last round.
 	Source string `json:"source,omitempty"`
 	Host   string `json:"host,omitempty"`
-	// SourceRevision is the last known Revision of the Source. It grows with each round to a standing copy.
+	// SourceRevision is the last known Revision of the Source. It grows with each round.
 	SourceRevision uint64 `json:"sourceRevision,omitempty"`
+	// Round is the last round that a standby has begun. A sender that does not list it has gone back in time.
+	Round string `json:"round,omitempty"`
+	// IsAlone is true if an administrator has given up the other copies.
+	IsAlone bool `json:"alone,omitempty"`
 	// Mountpoint is the mount point that a standby gets when it becomes active.
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Synced is the start of the last complete round. An active pool counts only the rounds to its standing copy.
@@ -50,8 +54,12 @@ type Lineage struct {
 	// Generation counts the promotions. Term counts the promotions and the migrations.
 	Generation uint64 `json:"generation,omitempty"`
 	Term       uint64 `json:"term,omitempty"`
-	// GUIDs lists the ZFS pools that have been active.
+	// Promotion is random, and distinguishes two promotions to the same generation. Version 0.3.0 omits it.
+	Promotion string `json:"promotion,omitempty"`
+	// GUIDs lists the ZFS pools that have had a copy.
 	GUIDs []string `json:"guids,omitempty"`
+	// Rounds lists the latest rounds to each other copy, oldest first.
+	Rounds []string `json:"rounds,omitempty"`
 }
 
 // Handover names the ZFS pool that a migration has demoted, and the ZFS pool with all of its writes.
@@ -67,7 +75,12 @@ func (l Lineage) IsCopied() bool { return l.ID != "" }
 
 // Supersedes reports whether l is a later state of the same pool.
 func (l Lineage) Supersedes(other Lineage) bool {
-	return l.ID == other.ID && cmp.Or(cmp.Compare(l.Generation, other.Generation), cmp.Compare(l.Term, other.Term)) > 0
+	return l.ID == other.ID && !l.Rivals(other) && cmp.Or(cmp.Compare(l.Generation, other.Generation), cmp.Compare(l.Term, other.Term)) > 0
+}
+
+// Rivals reports whether two copies were promoted independently to the same generation.
+func (l Lineage) Rivals(other Lineage) bool {
+	return l.Generation == other.Generation && l.Promotion != other.Promotion && l.Promotion != "" && other.Promotion != ""
 }
 
 // With returns the lineage with the GUID of a ZFS pool added.

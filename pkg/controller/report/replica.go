@@ -18,11 +18,16 @@ type Replica struct {
 	Synced time.Time `json:"synced,omitzero"`
 	// IntervalSeconds is zero unless this host keeps a standing copy current.
 	IntervalSeconds float64 `json:"intervalSeconds,omitempty"`
-	// HeldBytes is the space that only the snapshots for other hosts use.
+	// HeldBytes is the space that the rounds cost.
 	HeldBytes      int64 `json:"heldBytes"`
 	AvailableBytes int64 `json:"availableBytes"`
 	// Diverged lists the datasets with data that the active copy lacks.
 	Diverged []string `json:"diverged,omitempty"`
+	// Vanished lists the volumes that only this standby still has. Damaged lists those that it cannot read.
+	Vanished []string `json:"vanished,omitempty"`
+	Damaged  []string `json:"damaged,omitempty"`
+	// Concerns are the conditions other than Problem that need an administrator. Each names its remedy.
+	Concerns []string `json:"concerns,omitempty"`
 	// Problem is the error of the last round, or describes an unfinished handover.
 	Problem string `json:"problem,omitempty"`
 }
@@ -51,11 +56,12 @@ func (r Replica) Warnings(now time.Time) (list []string) {
 	if r.Problem != "" {
 		list = append(list, r.Problem)
 	}
+	list = append(list, r.Concerns...)
 	if r.IntervalSeconds > 0 && now.Sub(r.Synced).Seconds() > 2*r.IntervalSeconds+staleGrace.Seconds() {
 		list = append(list, fmt.Sprintf("the standby on %s is stale (%s)", r.Host, r.Age(now)))
 	}
 	if r.Role == RoleActive && r.HeldBytes > r.AvailableBytes/4 {
-		list = append(list, fmt.Sprintf("the snapshots for other hosts hold %s: update their copies, or run `tarn pool forget %s`", volume.Size(r.HeldBytes).Rounded(), r.Pool))
+		list = append(list, fmt.Sprintf("the snapshots for other hosts hold %s: update their copies, add space, or run `tarn pool forget %s`", volume.Size(r.HeldBytes).Rounded(), r.Pool))
 	}
 	return list
 }

@@ -4,7 +4,6 @@
 package manifest
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 )
 
 // Manifest is the state that a round gives the copy. Streams carry only data, so the names and
-// properties come from here. The copy loses each volume that the manifest omits.
+// properties come from here.
 type Manifest struct {
 	// Round is the name of the snapshots that this round has taken.
 	Round string    `json:"round"`
@@ -24,6 +23,11 @@ type Manifest struct {
 	// Parent holds the properties that the volumes inherit.
 	Parent  map[string]string `json:"parent"`
 	Volumes []Volume          `json:"volumes"`
+	// Notes holds the properties for record.IncomingDir: the lists of destroyed volumes, and the user properties of the
+	// parent. It is nil if the sender has version 0.3.0.
+	Notes map[string]string `json:"notes,omitzero"`
+	// Resend names a volume that must be sent in full.
+	Resend string `json:"resend,omitempty"`
 	// Skipped lists the volumes that the round could not read. Their copies stay as they are.
 	Skipped []Problem `json:"skipped,omitempty"`
 }
@@ -36,6 +40,8 @@ type Volume struct {
 	IsDisk     bool              `json:"disk,omitempty"`
 	Encryption Encryption        `json:"encryption,omitempty"`
 	Properties map[string]string `json:"properties"`
+	// KeyRoot is equal for the volumes that share a key.
+	KeyRoot string `json:"keyRoot,omitempty"`
 	// Origin is the GUID of the snapshot from which a clone was made, if that snapshot is in the pool.
 	Origin string `json:"origin,omitempty"`
 	// Snapshots are sorted oldest first, and end with the snapshot of the round.
@@ -142,14 +148,14 @@ type Outcome struct {
 	// Newest has the GUID of the newest snapshot of each volume, by UUID.
 	Newest   map[string]string `json:"newest"`
 	Problems []Problem         `json:"problems,omitempty"`
-}
-
-// PairPrefix returns the start of the names of the snapshots that two parent datasets share. It is the same
-// in both directions. Rounds to other hosts keep these snapshots.
-func PairPrefix(guid, otherGUID string) string {
-	sum := sha256.Sum256([]byte(min(guid, otherGUID) + " " + max(guid, otherGUID)))
-	return fmt.Sprintf("%s%x.", record.RoundPrefix, sum[:4])
+	// Concerns need an administrator on the receiver, but leave the copy current.
+	Concerns []string `json:"concerns,omitempty"`
 }
 
 // Prefix returns the PairPrefix of the round.
-func (m Manifest) Prefix() string { return m.Round[:strings.LastIndexByte(m.Round, '.')+1] }
+func (m Manifest) Prefix() string { return prefixOf(m.Round) }
+
+// HasDestroyed reports whether the sender has destroyed a volume on purpose.
+func (m Manifest) HasDestroyed(uuid string) bool {
+	return volume.ValidUUID(uuid) && record.ListsDestroyed(m.Notes[record.DestroyedProperty(uuid)], uuid)
+}

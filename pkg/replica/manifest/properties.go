@@ -18,10 +18,6 @@ var inheritable = []string{
 	"snapdir", "special_small_blocks", "sync", "volmode", "xattr",
 }
 
-// behaviour lists the properties that applications depend on. A copy gets even their defaults, because its own
-// ZFS pool may have other values, such as sync=disabled.
-var behaviour = []string{"aclinherit", "aclmode", "acltype", "atime", "exec", "readonly", "setuid", "sync", "xattr"}
-
 // Resets holds the defaults of the copied properties that zfs-inherit(8) cannot clear.
 var Resets = map[string]string{"quota": "none", "refquota": "none", "reservation": "none", "refreservation": "none", "canmount": "on"}
 
@@ -33,9 +29,34 @@ func isParentProperty(name string) bool {
 	return name == volume.PropMasterKey || slices.Contains(inheritable, name)
 }
 
+// IsForeignProperty reports whether a name is that of a user property of another tool.
+func IsForeignProperty(name string) bool {
+	return isUserProperty(name) && !strings.HasPrefix(name, volume.PropPrefix)
+}
+
+// IsNote reports whether a property belongs to Manifest.Notes.
+func IsNote(name string) bool {
+	ofParent, ok := strings.CutPrefix(name, volume.PropParent)
+	return ok && (ofParent == "" || IsForeignProperty(ofParent)) || strings.HasPrefix(name, volume.PropDestroyed) && isUserProperty(name)
+}
+
+// NotesOf returns Manifest.Notes. The bare volume.PropParent shows that the parent's user properties are known.
+func NotesOf(parent, incoming zfs.Dataset) map[string]string {
+	notes := map[string]string{volume.PropParent: "known"}
+	for _, name := range incoming.OwnPropertyNames(volume.PropDestroyed) {
+		notes[name], _ = incoming.Own(name)
+	}
+	for _, name := range parent.PropertyNames() {
+		if value, ok := parent.Value(name); ok && IsForeignProperty(name) {
+			notes[volume.PropParent+name] = value
+		}
+	}
+	return notes
+}
+
 // IsCopied reports whether a round copies a property of a volume.
 func IsCopied(name string) bool {
-	return isUserProperty(name) && name != volume.PropReplaces || slices.Contains(inheritable, name) || Resets[name] != ""
+	return isUserProperty(name) && name != volume.PropReplaces && name != volume.PropDamaged || slices.Contains(inheritable, name) || Resets[name] != ""
 }
 
 // PropertiesOf returns the properties that the copy of a dataset or snapshot must have.
@@ -59,10 +80,11 @@ func PropertiesOf(d zfs.Dataset) map[string]string {
 }
 
 // ParentPropertiesOf returns the properties that the copy of a parent must have, including inherited ones.
+// It includes the defaults too, because the other ZFS pool can have values such as sync=disabled.
 func ParentPropertiesOf(parent zfs.Dataset) map[string]string {
 	properties := map[string]string{}
 	for _, name := range append(slices.Clone(inheritable), volume.PropMasterKey) {
-		if value, ok := parent.Value(name); ok && (!parent.IsDefault(name) || slices.Contains(behaviour, name)) {
+		if value, ok := parent.Value(name); ok {
 			properties[name] = value
 		}
 	}

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -70,6 +71,17 @@ func NewTree(parent string, list []zfs.Dataset) Tree {
 // IsVolume reports whether the entry is a volume or a tombstone, even a damaged one.
 func (e *Entry) IsVolume() bool { return IsVolumeName(e.Path) && record.IsMarked(e.Dataset) }
 
+// IsContainer reports whether the entry is one of the datasets that each pool has.
+func (e *Entry) IsContainer() bool {
+	return e.Path == record.TombstoneDir || e.Path == record.IncomingDir
+}
+
+// Has reports whether the entry itself has a property.
+func (e *Entry) Has(property string) bool {
+	_, has := e.Own(property)
+	return has
+}
+
 // UUID returns the stored UUID, or "".
 func (e *Entry) UUID() string { return record.UUIDOf(e.Dataset) }
 
@@ -96,6 +108,17 @@ func (e *Entry) Encryption() Encryption {
 	}
 	return OwnKey
 }
+
+// Find returns the entry with a path, or nil.
+func (t Tree) Find(path string) *Entry {
+	if i := slices.IndexFunc(t, func(e *Entry) bool { return e.Path == path }); i >= 0 {
+		return t[i]
+	}
+	return nil
+}
+
+// Incoming returns record.IncomingDir, which has no name if it is missing.
+func (t Tree) Incoming() zfs.Dataset { return cmp.Or(t.Find(record.IncomingDir), &Entry{}).Dataset }
 
 // Volumes returns the volumes and tombstones.
 func (t Tree) Volumes() Tree {

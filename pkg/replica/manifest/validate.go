@@ -36,7 +36,7 @@ func (m Manifest) validate() error {
 	if !roundPattern.MatchString(m.Round) || m.Taken.IsZero() || m.Volumes == nil {
 		return errors.New("it lacks the round or the list of volumes")
 	}
-	if err := checkProperties(m.Parent, isParentProperty); err != nil {
+	if err := errors.Join(checkProperties(m.Parent, isParentProperty), checkProperties(m.Notes, IsNote)); err != nil {
 		return err
 	}
 	seen := map[string]bool{}

@@ -2,10 +2,7 @@ package receive
 
 import (
 	"context"
-	"strconv"
-	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -16,7 +13,11 @@ var Unmounted = zfs.Setting{Name: "mountpoint", Value: "none"}
 
 // Park takes the mount points from a pool that has become a standby. It is idempotent.
 func (c Copy) Park(ctx context.Context) error {
-	err := c.eachVolume(ctx, func(e *manifest.Entry) error {
+	list, err := c.ZFS.Descendants(ctx, c.Parent)
+	if err != nil {
+		return err
+	}
+	err = forEach(manifest.NewTree(c.Parent, list).Volumes(), func(e *manifest.Entry) error {
 		dir, own := e.Own("mountpoint")
 		if !own {
 			return nil
@@ -34,58 +35,78 @@ func (c Copy) Park(ctx context.Context) error {
 
 // Unpark reverses Park, with the given mount point for the parent. It is idempotent.
 func (c Copy) Unpark(ctx context.Context, mountpoint string) error {
-	if err := c.ZFS.SetAll(ctx, c.Parent, []zfs.Setting{{Name: "mountpoint", Value: mountpoint}}); err != nil {
+	pool, err := c.ZFS.PoolProperties(ctx, c.Parent)
+	if err != nil {
 		return err
 	}
-	return c.eachVolume(ctx, func(e *manifest.Entry) error {
-		dir, parked := e.Own(volume.PropMountpoint)
-		if !parked {
-			return nil
-		}
-		if err := c.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: "mountpoint", Value: dir}}); err != nil {
-			return err
-		}
-		return c.ZFS.Inherit(ctx, e.Name, volume.PropMountpoint)
-	})
-}
-
-func (c Copy) eachVolume(ctx context.Context, fn func(*manifest.Entry) error) error {
+	parent, err := c.ZFS.Get(ctx, c.Parent)
+	if err != nil {
+		return err
+	}
 	list, err := c.ZFS.Descendants(ctx, c.Parent)
 	if err != nil {
 		return err
 	}
-	return forEach(manifest.NewTree(c.Parent, list).Volumes(), fn)
+	tree := manifest.NewTree(c.Parent, list)
+	if err := c.completeParent(ctx, parent, tree.Incoming()); err != nil {
+		return err
+	}
+	// Setting even the same value would fail while a volume's mount is busy.
+	if dir, _ := parent.Value("mountpoint"); dir != mountpoint {
+		if err := c.setMountpoint(ctx, c.Parent, mountpoint, pool["altroot"]); err != nil {
+			return err
+		}
+	}
+	return forEach(tree.Volumes(), func(e *manifest.Entry) error { return c.unparkVolume(ctx, e, pool["altroot"]) })
 }
 
-// Renew prepares the copy for a promotion. It removes what an interrupted round has left, drops the
-// publications, and gives each volume an identity that no node has mounted. It is idempotent.
-func (c Copy) Renew(ctx context.Context, generation uint64) error {
-	noSender := &Round{Copy: c}
-	removePartials := func(ctx context.Context, l listing) (bool, error) {
-		return c.remove(ctx, l, func(e *manifest.Entry) bool { return l.partials[strings.TrimPrefix(e.Path, partialPrefix)] == e })
-	}
-	l, err := c.apply(ctx, c.finishPartials, noSender.abortStale, removePartials)
-	if err != nil {
-		return err
-	}
-	return forEach(l.Volumes(), func(e *manifest.Entry) error {
-		properties := withoutPublications(e.Dataset)
-		properties[volume.PropGeneration] = strconv.FormatUint(generation, 10)
-		if e.Type() == zfs.Filesystem {
-			properties[volume.PropFilesystemID] = record.FilesystemIDSetting(volume.NewUUID(), e.UUID()).Value
+// completeParent turns inherited sharing off, and applies the user properties of the sender's parent. On a standby,
+// those would start snapshot tools.
+func (c Copy) completeParent(ctx context.Context, parent, incoming zfs.Dataset) error {
+	var set []zfs.Setting
+	for _, name := range sharing {
+		value, isSet := parent.Value(name)
+		if _, isOwn := parent.Own(name); isSet && !isOwn && value != "off" {
+			set = append(set, zfs.Setting{Name: name, Value: "off"})
 		}
-		// Nodes remember formatted disks by their serial, which changes. No node may resume a mkfs without that memory.
-		if content, stored := record.StoredContent(e.Dataset); stored {
-			content.Formatter = ""
-			changed, err := content.ChangedSettings(e.Dataset)
-			if err != nil {
+	}
+	wanted := incoming.LocalPrefix(volume.PropParent)
+	if _, isKnown := wanted[""]; !isKnown {
+		return c.setAll(ctx, c.Parent, set)
+	}
+	for _, name := range parent.OwnPropertyNames("") {
+		if _, isWanted := wanted[name]; !isWanted && manifest.IsForeignProperty(name) {
+			if err := c.ZFS.Inherit(ctx, c.Parent, name); err != nil {
 				return err
 			}
-			for _, s := range changed {
-				properties[s.Name] = s.Value
-			}
 		}
-		_, err := c.setProperties(ctx, e.Dataset, properties)
+	}
+	for name, value := range wanted {
+		if have, _ := parent.Value(name); name != "" && have != value {
+			set = append(set, zfs.Setting{Name: name, Value: value})
+		}
+	}
+	if err := c.setAll(ctx, c.Parent, set); err != nil {
 		return err
-	})
+	}
+	return c.ZFS.Inherit(ctx, incoming.Name, volume.PropParent)
+}
+
+// setMountpoint puts a directory outside the altroot below it.
+func (c Copy) setMountpoint(ctx context.Context, dataset, dir, altroot string) error {
+	value, _ := zfs.MountpointFor(dir, altroot)
+	return c.ZFS.SetAll(ctx, dataset, []zfs.Setting{{Name: "mountpoint", Value: value}})
+}
+
+// unparkVolume also removes the properties that only a standby has.
+func (c Copy) unparkVolume(ctx context.Context, e *manifest.Entry, altroot string) (err error) {
+	if dir, isParked := e.Own(volume.PropMountpoint); isParked {
+		err = c.setMountpoint(ctx, e.Name, dir, altroot)
+	}
+	for _, name := range []string{volume.PropMountpoint, volume.PropVanished, volume.PropDamaged} {
+		if err == nil && e.Has(name) {
+			err = c.ZFS.Inherit(ctx, e.Name, name)
+		}
+	}
+	return err
 }

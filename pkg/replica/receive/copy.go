@@ -13,6 +13,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -55,12 +56,19 @@ type ZFS interface {
 	CheckKey(ctx context.Context, root string, key []byte) error
 	UnloadKey(ctx context.Context, root string) error
 	CheckEncryptedStreams() error
+	PoolProperties(ctx context.Context, dataset string) (map[string]string, error)
 }
 
 // Keys is the part of keyring.Keyring that a copy needs.
 type Keys interface {
 	WriteRecord(ctx context.Context, d zfs.Dataset, k record.Key) error
 	TryKeys(ctx context.Context, root string, k record.Key, try func(context.Context, string, []byte) error) error
+}
+
+// Devices is the part of blockdev.Host that a copy needs.
+type Devices interface {
+	ReleaseDevice(ctx context.Context, device string) error
+	Users(device string) ([]string, error)
 }
 
 // Copy is the parent dataset of a standby. Only calls of Round.Receive for different volumes may overlap.
@@ -70,6 +78,9 @@ type Copy struct {
 	Parent string
 	// HasDiverged keeps each dataset that a round would destroy or roll back, under record.DivergedPrefix.
 	HasDiverged bool
+	Devices     Devices
+	Memory      *Memory
+	Log         logrus.FieldLogger
 }
 
 func (c Copy) child(path string) string { return c.Parent + "/" + path }

@@ -1,6 +1,7 @@
 package receive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -16,6 +17,19 @@ import (
 // the record shows that a stream is needed.
 func hasSameKey(v manifest.Volume, e *manifest.Entry) bool {
 	return v.Encryption != manifest.OwnKey || v.Properties[volume.PropKey] == record.KeyProperties(e.Dataset)[volume.PropKey]
+}
+
+// findSplitKeys finds the volumes that share a key on this host, but not on the sender. That happens after a clone
+// was sent in full. Their streams would keep replacing each other's key.
+func (r *Round) findSplitKeys(_ context.Context, l listing) (bool, error) {
+	senderRoots := map[string]string{}
+	for _, e := range l.Volumes() {
+		if v, root := r.wanted[e.UUID()], e.EncryptionRoot(); v.Encryption == manifest.OwnKey {
+			senderRoots[root] = cmp.Or(senderRoots[root], v.KeyRoot)
+			r.hasSplitKey[v.UUID] = senderRoots[root] != v.KeyRoot
+		}
+	}
+	return false, nil
 }
 
 // withKey calls receive for a stream that has the given key, which can be nil.

@@ -3,11 +3,11 @@ package receive
 import (
 	"context"
 	"fmt"
-	"maps"
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // completePartials gives each fully received dataset the properties of its volume, and marks it as complete.
@@ -18,11 +18,15 @@ func (r *Round) completePartials(ctx context.Context, l listing) (bool, error) {
 		if e == nil {
 			return false, nil
 		}
-		properties := maps.Clone(v.Properties)
-		delete(properties, "refreservation")
-		properties[volume.PropReplaces] = v.Name
-		return r.setProperties(ctx, e.Dataset, properties)
+		return r.completePartial(ctx, v, e.Dataset)
 	})
+}
+
+func (c Copy) completePartial(ctx context.Context, v manifest.Volume, d zfs.Dataset) (changed bool, err error) {
+	properties := propertiesFor(v, d)
+	delete(properties, "refreservation")
+	properties[volume.PropReplaces] = v.Name
+	return c.setProperties(ctx, d, properties)
 }
 
 // finishPartials puts the complete datasets in the place of their volumes. It needs no manifest, so a
@@ -39,7 +43,7 @@ func (c Copy) finishPartials(ctx context.Context, l listing) (changed bool, err 
 		}
 	}
 	var renames sync.Mutex // zfs finds the origin of a promoted clone by its name
-	return len(complete) > 0, forEach(complete, func(e *manifest.Entry) error {
+	finish := func(e *manifest.Entry) error {
 		if old := l.volumes[e.UUID()]; old != nil {
 			renames.Lock()
 			defer renames.Unlock()
@@ -49,6 +53,10 @@ func (c Copy) finishPartials(ctx context.Context, l listing) (changed bool, err 
 		}
 		name, _ := e.Own(volume.PropReplaces)
 		return c.ZFS.Rename(ctx, e.Name, c.child(name))
+	}
+	return len(complete) > 0, forEach(complete, func(e *manifest.Entry) error {
+		c.noteCleanup(e, finish(e))
+		return ctx.Err()
 	})
 }
 
@@ -60,5 +68,5 @@ func (c Copy) displace(ctx context.Context, l listing, old manifest.Entry, parti
 		}
 		old.Snapshots = old.Snapshots[old.Index(partial.OriginGUID)+1:]
 	}
-	return c.retire(ctx, l, &old)
+	return c.retire(ctx, &old, c.mustKeep(l, &old))
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -35,7 +36,22 @@ func hasChangedSince(e *manifest.Entry, guid string) bool {
 
 // canExtend reports whether streams can complete a dataset without a rollback.
 func canExtend(v manifest.Volume, e *manifest.Entry) bool {
-	return e.Newest() != "" && commonBase(v, historyOf(e, v.UUID)) == e.Newest() && (e.ResumeToken() != "" || !isWritten(e.Dataset))
+	base := commonBase(v, historyOf(e, v.UUID))
+	i := e.Index(base)
+	return i >= 0 && (e.ResumeToken() != "" || !isWritten(e.Dataset)) &&
+		!slices.ContainsFunc(e.Snapshots[i+1:], func(s zfs.Dataset) bool { return !canStay(v, e, base, s) })
+}
+
+// canStay reports whether streams can follow a snapshot that is newer than the common base. ZFS accepts a stream
+// after empty snapshots, unless the stream is raw (recv_begin_check_existing_impl).
+func canStay(v manifest.Volume, e *manifest.Entry, base string, s zfs.Dataset) bool {
+	return record.IsForeignSnapshot(s) && !isWritten(s) && (v.Encryption != manifest.OwnKey || v.IsCurrentAt(base) && hasSameKey(v, e))
+}
+
+// mustRestart reports whether the volume needs a full stream, for which a dataset is of no use.
+func (r *Round) mustRestart(l listing, uuid string, e *manifest.Entry) bool {
+	old := l.volumes[uuid]
+	return r.restarts[uuid] || old != nil && (isDamaged(old) || r.hasSplitKey[uuid]) && (e == old || e.Origin != nil)
 }
 
 // historyOf returns the snapshots that a dataset will have as the volume with the given UUID.
@@ -54,24 +70,29 @@ func isReplacement(e *manifest.Entry, uuid string) bool {
 // plan fills in r.Plan and r.pending.
 func (r *Round) plan(ctx context.Context, l listing) error {
 	// names has the snapshots that exist or will have arrived, by GUID.
-	names := map[string]string{}
+	names, isUnreadable := map[string]string{}, map[string]bool{}
 	for _, entries := range []map[string]*manifest.Entry{l.volumes, l.partials} {
 		for _, e := range entries {
 			for _, s := range e.Snapshots {
-				names[manifest.GUID(s)] = s.Name
+				names[manifest.GUID(s)], isUnreadable[s.Name] = s.Name, isDamaged(e)
 			}
 		}
 	}
 	r.Plan.Held = slices.Sorted(maps.Keys(names))
+	maps.DeleteFunc(names, func(_, name string) bool { return isUnreadable[name] }) // a clone would share the damage
 	for _, v := range r.intact() {
 		r.fail(v, r.planVolume(ctx, v, l, names))
 	}
+	r.before, r.restarts = l, nil
 	return ctx.Err()
 }
 
 // planVolume chooses the dataset that receives a volume, and plans its streams.
 func (r *Round) planVolume(ctx context.Context, v manifest.Volume, l listing, names map[string]string) error {
 	old, e := l.volumes[v.UUID], l.partials[v.UUID]
+	if e == nil && r.mustRestart(l, v.UUID, old) {
+		old, v.Origin = nil, ""
+	}
 	if e == nil && old != nil && canExtend(v, old) {
 		e = old
 	}
@@ -79,7 +100,7 @@ func (r *Round) planVolume(ctx context.Context, v manifest.Volume, l listing, na
 		r.planPartial(v, old, names)
 		return nil
 	}
-	from := e.Newest()
+	from := commonBase(v, historyOf(e, v.UUID))
 	if token := e.ResumeToken(); token != "" {
 		base, to, err := r.ZFS.ResumePoint(ctx, token)
 		if err != nil {
@@ -130,6 +151,6 @@ func (r *Round) addAfter(v manifest.Volume, dataset, from string, next stream, n
 // otherwise look like the snapshot of another tool.
 func (r *Round) add(v manifest.Volume, dataset string, t manifest.Transfer, s stream, names map[string]string) {
 	t.UUID, s.GUID, s.Snapshot = v.UUID, t.To, dataset+"@"+r.Manifest.Prefix()+t.To
-	names[t.To] = s.Snapshot
+	names[t.To], s.isIncremental = s.Snapshot, t.From != ""
 	r.Plan.Transfers, r.pending[v.UUID] = append(r.Plan.Transfers, t), append(r.pending[v.UUID], s)
 }

@@ -21,28 +21,47 @@ const busyTimeout = 15 * time.Second
 // isPinned reports whether ZFS would refuse to destroy a snapshot.
 func isPinned(s zfs.Dataset) bool { return len(s.Clones()) > 0 || s.Bytes("userrefs") > 0 }
 
-// remove retires the datasets that are unwanted, and destroys the obsolete datasets without clones.
-func (c Copy) remove(ctx context.Context, l listing, isUnwanted func(*manifest.Entry) bool) (changed bool, err error) {
+// fate is the decision about one dataset.
+type fate int
+
+const (
+	unchanged fate = iota
+	// destroyed becomes diverged if mustKeep is true.
+	destroyed
+	diverged
+)
+
+// remove applies the fate of each dataset, and destroys the obsolete datasets without clones.
+func (c Copy) remove(ctx context.Context, l listing, fateOf func(*manifest.Entry) fate) (changed bool, err error) {
 	gone := map[string]bool{}
 	for _, e := range slices.Backward(l.Tree) { // clones come first
-		isObsolete := strings.HasPrefix(e.Path, obsoletePrefix) && !strings.Contains(e.Path, "/")
-		if !isObsolete && !isUnwanted(e) {
-			continue
+		f := fateOf(e)
+		if isObsolete(e) && (!hasClones(e, gone) || c.mustKeep(l, e)) {
+			f = destroyed
 		}
-		hasClones := slices.ContainsFunc(e.Snapshots, func(s zfs.Dataset) bool {
-			return slices.ContainsFunc(s.Clones(), func(clone string) bool { return !gone[clone] })
-		})
-		switch {
-		case c.mustKeep(l, e) || hasClones && !isObsolete:
-			changed, err = true, c.retire(ctx, l, e)
-		case !hasClones:
-			changed, gone[e.Name], err = true, true, c.destroy(ctx, e)
-		}
-		if err != nil {
-			return false, fmt.Errorf("cannot remove %s: %w", e.Name, err)
+		if f != unchanged {
+			isDestroyed, err := c.removeOne(ctx, l, e, f, gone)
+			changed, gone[e.Name] = true, c.noteCleanup(e, err) && isDestroyed
 		}
 	}
-	return changed, nil
+	return changed, ctx.Err()
+}
+
+func (c Copy) removeOne(ctx context.Context, l listing, e *manifest.Entry, f fate, gone map[string]bool) (isDestroyed bool, err error) {
+	if keep := f == diverged || c.mustKeep(l, e); keep || hasClones(e, gone) {
+		return false, c.retire(ctx, e, keep)
+	}
+	return true, c.destroy(ctx, e)
+}
+
+func isObsolete(e *manifest.Entry) bool {
+	return strings.HasPrefix(e.Path, obsoletePrefix) && !strings.Contains(e.Path, "/")
+}
+
+func hasClones(e *manifest.Entry, gone map[string]bool) bool {
+	return slices.ContainsFunc(e.Snapshots, func(s zfs.Dataset) bool {
+		return slices.ContainsFunc(s.Clones(), func(clone string) bool { return !gone[clone] })
+	})
 }
 
 // mustKeep reports whether a dataset can have data that exists nowhere else, or that another tool manages.
@@ -52,19 +71,24 @@ func (c Copy) mustKeep(l listing, e *manifest.Entry) bool {
 		slices.ContainsFunc(l.Tree, func(other *manifest.Entry) bool { return strings.HasPrefix(other.Name, e.Name+"/") })
 }
 
-// retire frees the name and the reservation of a dataset.
-func (c Copy) retire(ctx context.Context, l listing, e *manifest.Entry) error {
+func retiredProperties(e *manifest.Entry) map[string]string {
 	properties := withoutPublications(e.Dataset)
 	delete(properties, "refreservation")
 	delete(properties, volume.PropMountpoint)
 	if e.Type() == zfs.Filesystem {
 		properties["canmount"] = "noauto"
 	}
-	if _, err := c.setProperties(ctx, e.Dataset, properties); err != nil {
+	return properties
+}
+
+// retire frees the name and the reservation of a dataset. With keep, Tarn never destroys it.
+func (c Copy) retire(ctx context.Context, e *manifest.Entry, keep bool) error {
+	if _, err := c.setProperties(ctx, e.Dataset, retiredProperties(e)); err != nil {
 		return err
 	}
 	prefix := obsoletePrefix
-	if c.mustKeep(l, e) {
+	if keep {
+		c.Log.WithField("dataset", e.Name).Warn("keeping a dataset as diverged")
 		prefix = record.DivergedPrefix
 	}
 	if id, isVolume := (record.Layout{Parent: c.Parent}).VolumeOf(e.Name); isVolume {
@@ -76,6 +100,11 @@ func (c Copy) retire(ctx context.Context, l listing, e *manifest.Entry) error {
 // destroy renames a volume first, so that a crash cannot leave a volume without its snapshots. A full pool
 // refuses the rename, but must still get its space back.
 func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
+	if e.ResumeToken() != "" {
+		if err := c.ZFS.AbortReceive(ctx, e.Name); err != nil || len(e.Snapshots) == 0 {
+			return err
+		}
+	}
 	name, snapshots := e.Name, slices.Clone(e.Snapshots)
 	if e.IsVolume() {
 		obsolete := c.child(obsoletePrefix + manifest.GUID(e.Dataset))
@@ -92,9 +121,31 @@ func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
 	if err != nil {
 		return err
 	}
+	if err = c.ZFS.Destroy(ctx, name); !errors.Is(err, zfs.ErrBusy) {
+		return err
+	}
+	if _, isKnown := c.Memory.leftovers.Load(manifest.GUID(e.Dataset)); !isKnown {
+		err = c.destroyBusy(ctx, name, e.Name)
+	}
+	if err != nil && e.Type() == zfs.Volume {
+		for _, link := range []string{name, e.Name} {
+			if users, unknown := c.Devices.Users(zfs.DevicePath(link)); unknown == nil && len(users) > 0 {
+				return fmt.Errorf("%s uses the disk: stop that use", strings.Join(users, ", "))
+			}
+		}
+	}
+	return err
+}
+
+// destroyBusy deactivates the logical volumes that the host has found in a zvol, and waits for udev. The
+// device's link can still have the dataset's former name.
+func (c Copy) destroyBusy(ctx context.Context, name, former string) (err error) {
 	wait, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(wait) {
+		if err := errors.Join(c.Devices.ReleaseDevice(ctx, zfs.DevicePath(former)), c.Devices.ReleaseDevice(ctx, zfs.DevicePath(name))); err != nil {
+			return err
+		}
 		if err = c.ZFS.Destroy(ctx, name); !errors.Is(err, zfs.ErrBusy) {
 			break
 		}

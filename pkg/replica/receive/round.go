@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -19,22 +17,33 @@ type Round struct {
 	Copy
 	Manifest manifest.Manifest
 	Plan     manifest.Plan
+	// Findings describes the copy after Commit.
+	Findings Findings
+	// IsRestore is true for a round of PrepareRestore.
+	IsRestore bool
 
 	// wanted holds the volumes of the manifest by UUID.
 	wanted map[string]manifest.Volume
 	// availableBytes is the free space at the start of the round.
 	availableBytes int64
+	// restarts has the UUIDs of the volumes that start again with a full stream. Only Prepare uses it.
+	restarts    map[string]bool
+	hasSplitKey map[string]bool
+	// before is the listing from which the streams were planned.
+	before listing
 
 	mu sync.Mutex
 	// pending holds the streams that have yet to arrive, by UUID.
 	pending  map[string][]stream
 	problems []manifest.Problem
+	// refusals has the error of the first pending stream, by UUID.
+	refusals map[string]error
 }
 
 // stream is a planned transfer with its destination.
 type stream struct {
 	zfs.ReceiveSpec
-	isResumed bool
+	isResumed, isIncremental bool
 	// keyHolder is an existing dataset that has the key of the destination, or "".
 	keyHolder string
 }
@@ -44,20 +53,28 @@ func (s stream) dataset() string {
 	return name
 }
 
-// Prepare begins a round. The manifest must be valid.
-func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
-	r := &Round{Copy: c, Manifest: m, wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}, availableBytes: parent.Bytes("available")}
+func (c Copy) newRound(parent zfs.Dataset, m manifest.Manifest) *Round {
+	r := &Round{
+		Copy: c, Manifest: m, availableBytes: parent.Bytes("available"),
+		wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}, refusals: map[string]error{},
+		restarts: map[string]bool{}, hasSplitKey: map[string]bool{},
+	}
 	for _, v := range m.Volumes {
-		r.wanted[v.UUID] = v
+		_, isMismatched := c.Memory.mismatched.LoadAndDelete(v.UUID)
+		r.wanted[v.UUID], r.restarts[v.UUID] = v, isMismatched || v.Name == m.Resend
 		r.fail(v, c.CheckEncryption(parent, v.Encryption))
 	}
-	if err := c.setParent(ctx, parent, m.Parent); err != nil {
-		return nil, err
-	}
-	l, err := c.apply(ctx, c.createContainers, c.finishPartials, r.abortStale, r.shortenPartials, r.removeUnwanted, r.renameVolumes, r.rewind)
+	return r
+}
+
+// Prepare begins a round. The manifest must be valid.
+func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
+	r := c.newRound(parent, m)
+	l, err := c.apply(ctx, c.createContainers, c.finishPartials, r.findSplitKeys, r.abortStale, r.shortenPartials, r.markVanished, r.removeUnwanted, r.renameVolumes, r.rewind)
 	if err != nil {
 		return nil, err
 	}
+	r.fail(manifest.Volume{Name: c.Parent}, errors.Join(c.setNotes(ctx, l.Incoming(), m.Notes), c.setParent(ctx, parent, m.Parent)))
 	return r, r.plan(ctx, l)
 }
 
@@ -105,41 +122,13 @@ func (r *Round) eachIntact(ctx context.Context, change func(manifest.Volume) (ch
 	return hasChanged.Load(), err
 }
 
-// Receive stores the next planned stream of a volume.
-func (r *Round) Receive(ctx context.Context, header manifest.Stream, data io.Reader) error {
-	r.mu.Lock()
-	pending := r.pending[header.UUID]
-	r.mu.Unlock()
-	if len(pending) == 0 || pending[0].GUID != header.To {
-		return fault.New(fault.Invalid, "the round has no such stream")
-	}
-	s := pending[0]
-	if err := r.withKey(ctx, s, header.Key, func() error { return r.receive(ctx, s, data) }); err != nil {
-		return err
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.pending[header.UUID] = pending[1:]
-	return nil
-}
-
-func (r *Round) receive(ctx context.Context, s stream, data io.Reader) error {
-	switch err := r.ZFS.Receive(ctx, s.ReceiveSpec, data); {
-	case errors.Is(err, zfs.ErrNoSpace):
-		return fault.New(fault.Exhausted, "%s on the receiver is full: free up space there: %w", r.Parent, err)
-	case err != nil && s.isResumed && !errors.Is(err, zfs.ErrBadStream) && ctx.Err() == nil:
-		return errors.Join(err, r.ZFS.AbortReceive(ctx, s.dataset())) // the next round would fail in the same way
-	default:
-		return err
-	}
-}
-
 // Commit completes the volumes whose streams have all arrived, and reads them back.
 func (r *Round) Commit(ctx context.Context) (manifest.Outcome, error) {
-	l, err := r.apply(ctx, r.completePartials, r.finishPartials, r.removeUnwanted, r.updateVolumes)
+	l, err := r.apply(ctx, r.explainRefusals, r.completePartials, r.finishPartials, r.removeUnwanted, r.updateVolumes)
 	if err != nil {
 		return manifest.Outcome{}, err
 	}
+	r.Findings = r.Examine(l.Tree)
 	newest := map[string]string{}
 	for _, v := range r.intact() {
 		if guid, err := readBack(v, l.volumes[v.UUID]); err != nil {
@@ -148,12 +137,12 @@ func (r *Round) Commit(ctx context.Context) (manifest.Outcome, error) {
 			newest[v.UUID] = guid
 		}
 	}
-	return manifest.Outcome{Newest: newest, Problems: r.problems}, nil
+	return manifest.Outcome{Newest: newest, Problems: r.problems, Concerns: r.Findings.Concerns()}, nil
 }
 
 // IsComplete reports whether the round has given the copy the state of every volume.
 func (r *Round) IsComplete(o manifest.Outcome) bool {
-	return len(r.Manifest.Skipped) == 0 && len(o.Newest) == len(r.Manifest.Volumes)
+	return len(r.Manifest.Skipped)+len(o.Problems) == 0 && len(o.Newest) == len(r.Manifest.Volumes)
 }
 
 // readBack returns the GUID of the snapshot that a volume equals, or an error if it differs from the manifest.
@@ -161,11 +150,14 @@ func readBack(v manifest.Volume, e *manifest.Entry) (string, error) {
 	if e == nil || e.Path != v.Name {
 		return "", errors.New("another dataset of the copy has its name")
 	}
+	if isDamaged(e) {
+		return "", errors.New("its copy is damaged")
+	}
 	base := commonBase(v, e.Snapshots)
 	if !v.IsCurrentAt(base) || hasChangedSince(e, base) {
 		return "", errors.New("the copy has other data")
 	}
-	if set, cleared := difference(e.Dataset, v.Properties); len(set)+len(cleared) > 0 {
+	if !hasProperties(e.Dataset, propertiesFor(v, e.Dataset)) {
 		return "", errors.New("ZFS has not stored its properties")
 	}
 	for _, s := range v.Snapshots {

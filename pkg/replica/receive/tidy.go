@@ -2,25 +2,28 @@ package receive
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // This file has the steps that make room for the streams of a round.
 
-func (c Copy) createContainers(ctx context.Context, l listing) (bool, error) {
+func (c Copy) createContainers(ctx context.Context, l listing) (changed bool, err error) {
 	for _, path := range []string{record.TombstoneDir, record.IncomingDir} {
-		if !slices.ContainsFunc(l.Tree, func(e *manifest.Entry) bool { return e.Path == path }) {
+		if l.Find(path) == nil {
+			changed = true
 			if err := c.ZFS.Create(ctx, record.ContainerSpec(c.child(path))); err != nil {
 				return false, err
 			}
 		}
 	}
-	return false, nil // no step uses their entries
+	return changed, nil
 }
 
 func (r *Round) isSkipped(uuid, path string) bool {
@@ -34,16 +37,13 @@ func (r *Round) abortStale(ctx context.Context, l listing) (changed bool, err er
 			if e.ResumeToken() == "" {
 				continue
 			}
-			from, to, err := r.ZFS.ResumePoint(ctx, e.ResumeToken())
-			if err == nil && !canResume(r.wanted[uuid], e, from, to) {
-				changed, err = true, r.ZFS.AbortReceive(ctx, e.Name)
-			}
-			if err != nil {
-				return false, err
+			if from, to, damage := r.ZFS.ResumePoint(ctx, e.ResumeToken()); damage != nil || !canResume(r.wanted[uuid], e, from, to) || r.mustRestart(l, uuid, e) {
+				r.noteCleanup(e, r.ZFS.AbortReceive(ctx, e.Name))
+				changed = true
 			}
 		}
 	}
-	return changed, nil
+	return changed, ctx.Err()
 }
 
 func canResume(v manifest.Volume, e *manifest.Entry, from, to string) bool {
@@ -62,7 +62,7 @@ func (r *Round) shortenPartials(ctx context.Context, l listing) (bool, error) {
 		if base < 0 || slices.ContainsFunc(e.Snapshots[base+1:], isPinned) {
 			return false, nil
 		}
-		return true, r.rollBack(ctx, e, base)
+		return true, r.rollBack(ctx, e, e.Snapshots[base+1:], e.Snapshots[base])
 	})
 }
 
@@ -77,13 +77,30 @@ func (r *Round) removeUnwanted(ctx context.Context, l listing) (bool, error) {
 		}
 	}
 	canWait := missingBytes > 0 && missingBytes < r.availableBytes
-	return r.remove(ctx, l, func(e *manifest.Entry) bool {
-		if uuid := strings.TrimPrefix(e.Path, partialPrefix); l.partials[uuid] == e {
-			return e.ResumeToken() == "" && !canExtend(r.wanted[uuid], e) && !r.isSkipped(uuid, "")
+	return r.remove(ctx, l, func(e *manifest.Entry) fate {
+		uuid := strings.TrimPrefix(e.Path, partialPrefix)
+		switch {
+		case l.partials[uuid] == e:
+			return r.fateOfPartial(l, uuid)
+		case !r.isAbsent(e) || canWait && !isNameNeeded[e.Path]:
+		case r.isDeleted(e):
+			return destroyed
+		case r.HasDiverged || isNameNeeded[e.Path]:
+			return diverged
 		}
-		_, isWanted := r.wanted[e.UUID()]
-		return e.IsVolume() && !isWanted && !r.isSkipped(e.UUID(), e.Path) && (!canWait || isNameNeeded[e.Path])
+		return unchanged
 	})
+}
+
+func (r *Round) fateOfPartial(l listing, uuid string) fate {
+	e := l.partials[uuid]
+	switch v, isWanted := r.wanted[uuid]; {
+	case e.ResumeToken() != "" || r.isSkipped(uuid, "") || canExtend(v, e) && !r.mustRestart(l, uuid, e):
+		return unchanged
+	case !isWanted && !r.Manifest.HasDestroyed(uuid) && (l.volumes[uuid] == nil || e.Has(volume.PropReplaces)):
+		return diverged // it has the volume's only or newest data
+	}
+	return destroyed
 }
 
 // renameVolumes follows moves into and out of the trash. A rename can free the name for another one.
@@ -96,7 +113,7 @@ func (r *Round) renameVolumes(ctx context.Context, l listing) (changed bool, err
 		progress = false
 		for _, v := range r.Manifest.Volumes {
 			if e := l.volumes[v.UUID]; e != nil && !isTaken[v.Name] {
-				r.fail(v, r.ZFS.Rename(ctx, e.Name, r.child(v.Name)))
+				r.fail(v, r.rename(ctx, v, e))
 				isTaken[e.Path], isTaken[v.Name], progress, changed = false, true, true, true
 			}
 		}
@@ -104,31 +121,55 @@ func (r *Round) renameVolumes(ctx context.Context, l listing) (changed bool, err
 	return changed, ctx.Err()
 }
 
-// rewind lets streams extend the volumes that only seem to have changed. Snapshot tools add empty
-// snapshots, and a mount changes access times.
+// rename sets the mark of the trash first, because a controller destroys an unmarked tombstone.
+func (c Copy) rename(ctx context.Context, v manifest.Volume, e *manifest.Entry) error {
+	if mark, isTrash := v.Properties[volume.PropDeleted]; isTrash {
+		if err := c.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: volume.PropDeleted, Value: mark}}); err != nil {
+			return err
+		}
+	}
+	return c.ZFS.Rename(ctx, e.Name, c.child(v.Name))
+}
+
+// rewind lets streams extend the volumes that only seem to have changed. They have empty snapshots, or a
+// mount has changed their access times.
 func (r *Round) rewind(ctx context.Context, l listing) (bool, error) {
 	return r.eachIntact(ctx, func(v manifest.Volume) (bool, error) {
 		e := l.volumes[v.UUID]
-		if e == nil || canExtend(v, e) || l.partials[v.UUID] != nil {
+		if e == nil || canExtend(v, e) || l.partials[v.UUID] != nil || r.mustRestart(l, v.UUID, e) {
 			return false, nil
 		}
 		base := e.Index(commonBase(v, e.Snapshots))
-		newer := e.Snapshots[base+1:]
-		mustStay := func(s zfs.Dataset) bool {
-			return isWritten(s) || isPinned(s) || r.HasDiverged && !record.IsRoundSnapshot(s.Name)
-		}
-		if base < 0 || slices.ContainsFunc(newer, mustStay) || r.HasDiverged && isWritten(e.Dataset) {
+		if base < 0 || slices.ContainsFunc(e.Snapshots[base+1:], isWritten) || r.HasDiverged && isWritten(e.Dataset) {
 			return false, nil
 		}
-		return true, r.rollBack(ctx, e, base)
+		var obstacles []zfs.Dataset
+		newest := e.Snapshots[base]
+		for _, s := range e.Snapshots[base+1:] {
+			switch {
+			case canStay(v, e, manifest.GUID(e.Snapshots[base]), s):
+				newest = s
+			case r.HasDiverged && !record.IsRoundSnapshot(s.Name), isPinned(s) && !record.IsForeignSnapshot(s):
+				return false, nil
+			case isPinned(s):
+				return false, fmt.Errorf("ZFS cannot receive an encrypted stream after %s, which has a hold or a clone: release that snapshot", s.Name)
+			default:
+				obstacles = append(obstacles, s)
+			}
+		}
+		return true, r.rollBack(ctx, e, obstacles, newest)
 	})
 }
 
-// rollBack returns a dataset to the snapshot at a position.
-func (c Copy) rollBack(ctx context.Context, e *manifest.Entry, position int) error {
-	base := e.Snapshots[position]
-	if err := c.destroySnapshots(ctx, e.Snapshots[position+1:]); err != nil || !hasChangedSince(e, manifest.GUID(base)) {
+// rollBack destroys some snapshots of a dataset, and returns it to the newest of the others.
+func (c Copy) rollBack(ctx context.Context, e *manifest.Entry, obstacles []zfs.Dataset, newest zfs.Dataset) error {
+	for _, s := range obstacles {
+		if record.IsForeignSnapshot(s) {
+			c.Log.WithField("snapshot", s.Name).Warn("destroying a snapshot of another tool that blocks a stream; exclude the standby from that tool")
+		}
+	}
+	if err := c.destroySnapshots(ctx, obstacles); err != nil || !hasChangedSince(e, manifest.GUID(newest)) {
 		return err
 	}
-	return c.ZFS.Rollback(ctx, base.Name)
+	return c.ZFS.Rollback(ctx, newest.Name)
 }

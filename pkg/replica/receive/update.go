@@ -13,6 +13,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
+// sharing lists the properties with which ZFS would export a volume to everybody.
+var sharing = []string{"sharenfs", "sharesmb"}
+
 // difference returns the changes that give a dataset the wanted properties. It ignores the key record,
 // which must change only with a stream.
 func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cleared []string) {
@@ -22,9 +25,13 @@ func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cle
 		have[volume.PropReplaces] = name
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		value, ok := have[name]
-		if s := settable(d, name, wanted[name]); (!ok || value != wanted[name] && !isSame(s, value)) && !isKey(name) {
-			set = append(set, s)
+		if value, ok := have[name]; (!ok || value != wanted[name]) && !isKey(name) {
+			set = append(set, zfs.Setting{Name: name, Value: wanted[name]})
+		}
+	}
+	for _, name := range sharing {
+		if value, _ := d.Own(name); value != "off" && wanted[volume.PropUUID] != "" && d.Type() == zfs.Filesystem && !d.Snapshot() {
+			set = append(set, zfs.Setting{Name: name, Value: "off"})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
@@ -39,20 +46,31 @@ func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cle
 	return set, cleared
 }
 
-// settable returns the setting that ZFS accepts for a wanted value. It refuses a refquota below the referenced
-// space. A full volume can exceed its quota, and another layout of disks can need more space for the same data.
-func settable(d zfs.Dataset, name, value string) zfs.Setting {
-	if bytes, err := strconv.ParseInt(value, 10, 64); name == "refquota" && err == nil {
-		value = strconv.FormatInt(max(bytes, d.Bytes("referenced")), 10)
+// toleratedLoss is the fraction of its free space that a volume may lose on other disks.
+const toleratedLoss = 0.1
+
+// propertiesFor returns the properties for the current copy of a volume. Another layout of disks can need more space
+// for the same data, so the quota grows by that amount. ZFS also refuses a refquota below the referenced space.
+func propertiesFor(v manifest.Volume, d zfs.Dataset) map[string]string {
+	properties := maps.Clone(v.Properties)
+	if quota, err := strconv.ParseInt(properties["refquota"], 10, 64); err == nil {
+		used := d.Bytes("referenced")
+		room := max(quota-v.Snapshots[len(v.Snapshots)-1].DataBytes, 0)
+		if float64(quota-used) < (1-toleratedLoss)*float64(room) {
+			properties["refquota"] = strconv.FormatInt(used+room, 10)
+		}
 	}
-	return zfs.Setting{Name: name, Value: value}
+	return properties
 }
 
-// isSame reports whether a value that ZFS prints is the result of a setting. Depending on its version, ZFS prints
-// xattr=on for dir or for sa.
-func isSame(s zfs.Setting, printed string) bool {
-	both := []string{s.Value, printed}
-	return s.Value == printed || s.Name == "xattr" && slices.Contains(both, "on") && !slices.Contains(both, "off")
+// hasProperties reports whether setProperties has succeeded. Depending on its version, ZFS prints xattr=on for
+// dir or for sa.
+func hasProperties(d zfs.Dataset, wanted map[string]string) bool {
+	set, cleared := difference(d, wanted)
+	return len(cleared) == 0 && !slices.ContainsFunc(set, func(s zfs.Setting) bool {
+		printed, isSet := d.Own(s.Name)
+		return s.Name != "xattr" || !isSet || printed == "off" || s.Value == "off"
+	})
 }
 
 func (c Copy) setProperties(ctx context.Context, d zfs.Dataset, wanted map[string]string) (changed bool, err error) {
@@ -62,10 +80,24 @@ func (c Copy) setProperties(ctx context.Context, d zfs.Dataset, wanted map[strin
 			return true, err
 		}
 	}
-	if len(set) > 0 {
-		return true, c.ZFS.SetAll(ctx, d.Name, set)
+	return len(set)+len(cleared) > 0, c.setAll(ctx, d.Name, set)
+}
+
+// setAll accepts an empty list.
+func (c Copy) setAll(ctx context.Context, name string, list []zfs.Setting) error {
+	if len(list) == 0 {
+		return nil
 	}
-	return len(cleared) > 0, nil
+	return c.ZFS.SetAll(ctx, name, list)
+}
+
+// setNotes stores manifest.Manifest.Notes.
+func (c Copy) setNotes(ctx context.Context, incoming zfs.Dataset, notes map[string]string) error {
+	properties := manifest.PropertiesOf(incoming)
+	maps.DeleteFunc(properties, func(name, _ string) bool { return manifest.IsNote(name) })
+	maps.Copy(properties, notes)
+	_, err := c.setProperties(ctx, incoming, properties)
+	return err
 }
 
 func withoutPublications(d zfs.Dataset) map[string]string {
@@ -79,14 +111,11 @@ func (c Copy) setParent(ctx context.Context, parent zfs.Dataset, wanted map[stri
 	var list []zfs.Setting
 	for name, value := range wanted {
 		s := zfs.Setting{Name: name, Value: value}
-		if have, _ := parent.Value(name); !isSame(s, have) {
+		if have, _ := parent.Value(name); have != value {
 			list = append(list, s)
 		}
 	}
-	if len(list) == 0 {
-		return nil
-	}
-	return c.ZFS.SetAll(ctx, c.Parent, list)
+	return c.setAll(ctx, c.Parent, list)
 }
 
 // raiseQuotas follows an expansion before the streams, which could otherwise exceed the old size.
@@ -94,12 +123,9 @@ func (c Copy) raiseQuotas(ctx context.Context, v manifest.Volume, e *manifest.En
 	set, _ := difference(e.Dataset, v.Properties)
 	set = slices.DeleteFunc(set, func(s zfs.Setting) bool {
 		bytes := v.Dataset(c.Parent).Bytes(s.Name)
-		return !strings.HasSuffix(s.Name, "quota") || e.Bytes(s.Name) == 0 || bytes > 0 && bytes < e.Bytes(s.Name)
+		return !strings.HasSuffix(s.Name, "quota") || e.Bytes(s.Name) == 0 || bytes > 0 && bytes < max(e.Bytes(s.Name), e.Bytes("referenced"))
 	})
-	if len(set) == 0 {
-		return nil
-	}
-	return c.ZFS.SetAll(ctx, e.Name, set)
+	return c.setAll(ctx, e.Name, set)
 }
 
 // updateVolumes gives the received volumes their snapshots and properties.
@@ -110,7 +136,8 @@ func (r *Round) updateVolumes(ctx context.Context, l listing) (bool, error) {
 			stale = append(stale, staleSnapshots(v, e)...)
 		}
 	}
-	if err := r.destroySnapshots(ctx, slices.DeleteFunc(stale, isPinned)); err != nil {
+	// A single snapshot can be in use. The next round finds it again.
+	if _, err := r.ZFS.DestroyEach(ctx, manifest.Names(slices.DeleteFunc(stale, isPinned))); err != nil {
 		return false, err
 	}
 	return r.eachIntact(ctx, func(v manifest.Volume) (bool, error) {
@@ -122,7 +149,7 @@ func (r *Round) updateVolumes(ctx context.Context, l listing) (bool, error) {
 		if err != nil {
 			return true, err
 		}
-		changed, err := r.setProperties(ctx, e.Dataset, v.Properties)
+		changed, err := r.setProperties(ctx, e.Dataset, propertiesFor(v, e.Dataset))
 		return renamed || changed, err
 	})
 }
@@ -148,6 +175,13 @@ func (r *Round) updateSnapshots(ctx context.Context, v manifest.Volume, e *manif
 			wanted = v.Snapshots[i]
 		} else if !isPinned(d) || record.IsForeignSnapshot(d) || record.IsRoundSnapshot(d.Name) {
 			continue
+		}
+		if name, _ := d.Own(volume.PropReplaces); name == wanted.Name && name != manifest.ShortName(d) {
+			// A promotion needs the mark until the snapshot has its name.
+			if err := r.nameSnapshot(ctx, e, d); err != nil {
+				return true, err
+			}
+			d.Name = e.Name + "@" + name
 		}
 		isSet, err := r.setProperties(ctx, d, wanted.Properties)
 		name := e.Name + "@" + wanted.Name

@@ -3,10 +3,12 @@ package receive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -15,7 +17,7 @@ import (
 )
 
 // Inspect returns the volumes and tombstones of the copy, and the problems of those that this host cannot
-// unlock. With readData, it also reads the newest snapshot of each, which makes ZFS verify its checksums.
+// unlock. With readData, it also reads their snapshots, and marks the damaged volumes for the next round.
 func (c Copy) Inspect(ctx context.Context, readData bool) (manifest.Tree, []manifest.Problem, error) {
 	l, err := c.list(ctx)
 	if err != nil {
@@ -25,8 +27,10 @@ func (c Copy) Inspect(ctx context.Context, readData bool) (manifest.Tree, []mani
 	var problems []manifest.Problem
 	err = forEach(l.Volumes(), func(e *manifest.Entry) error {
 		err := c.checkKey(ctx, e)
-		if err == nil && readData {
-			err = c.readData(ctx, e)
+		if readData {
+			err = errors.Join(err, c.verify(ctx, e))
+		} else if err == nil && isDamaged(e) {
+			err = errors.New("`tarn pool verify` has found damaged data")
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -39,16 +43,42 @@ func (c Copy) Inspect(ctx context.Context, readData bool) (manifest.Tree, []mani
 	return l.Volumes(), problems, err
 }
 
-func (c Copy) readData(ctx context.Context, e *manifest.Entry) error {
+func isDamaged(e *manifest.Entry) bool { return e.IsVolume() && e.Has(volume.PropDamaged) }
+
+func (c Copy) verify(ctx context.Context, e *manifest.Entry) error {
 	if r, _ := record.Read(volume.ID{Pool: c.Parent, Component: e.Path}, e.Dataset); r.Err != nil {
 		return r.Err
 	}
-	if len(e.Snapshots) == 0 {
+	if len(ownSnapshots(e)) == 0 {
 		return errors.New("no round has copied it")
 	}
-	spec := zfs.SendSpec{Snapshot: e.Snapshots[len(e.Snapshots)-1].Name, IsRaw: e.Encryption() != ""}
-	return c.ZFS.Send(ctx, spec, func(stream io.Reader) error {
-		_, err := io.Copy(io.Discard, stream)
+	switch err := c.readSnapshots(ctx, e); {
+	case err == nil && isDamaged(e): // a scrub has repaired it
+		return c.ZFS.Inherit(ctx, e.Name, volume.PropDamaged)
+	case err != nil && ctx.Err() == nil:
+		return errors.Join(err, c.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: volume.PropDamaged, Value: time.Now().UTC().Format(time.RFC3339)}}))
+	default:
 		return err
-	})
+	}
+}
+
+// ownSnapshots omits the snapshots of other tools, which can disappear at any time.
+func ownSnapshots(e *manifest.Entry) []zfs.Dataset {
+	return slices.DeleteFunc(slices.Clone(e.Snapshots), record.IsForeignSnapshot)
+}
+
+// readSnapshots makes ZFS verify the checksum of each block once.
+func (c Copy) readSnapshots(ctx context.Context, e *manifest.Entry) error {
+	spec := zfs.SendSpec{IsRaw: e.Encryption() != ""}
+	for _, s := range ownSnapshots(e) {
+		spec.From, spec.Snapshot = spec.Snapshot, s.Name
+		err := c.ZFS.Send(ctx, spec, func(stream io.Reader) error {
+			_, err := io.Copy(io.Discard, stream)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("cannot read %s: %w", s.Name, err)
+		}
+	}
+	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -15,12 +15,12 @@ import (
 )
 
 // snapshotAll takes the snapshots of a round, and builds its manifest.
-func (r *round) snapshotAll(ctx context.Context) error {
+func (r *round) snapshotAll(ctx context.Context, parent zfs.Dataset) error {
 	list, err := r.ZFS.Descendants(ctx, r.Parent)
 	if err != nil {
 		return err
 	}
-	before := manifest.NewTree(r.Parent, list).Volumes()
+	before := r.volumesOf(manifest.NewTree(r.Parent, list))
 	var names []string
 	for _, e := range before {
 		names = append(names, e.Name+"@"+r.manifest.Round)
@@ -34,7 +34,8 @@ func (r *round) snapshotAll(ctx context.Context) error {
 	if list, err = r.ZFS.Tree(ctx, r.Parent); err != nil {
 		return err
 	}
-	r.tree = manifest.NewTree(r.Parent, list).Volumes()
+	all := manifest.NewTree(r.Parent, list)
+	r.tree, r.manifest.Notes = r.volumesOf(all), manifest.NotesOf(parent, all.Incoming())
 	uses, isOrigin := map[string]int{}, map[string]bool{}
 	for _, e := range r.tree {
 		uses[e.UUID()]++
@@ -70,6 +71,10 @@ func (r *round) snapshotAll(ctx context.Context) error {
 	return nil
 }
 
+func (r *round) volumesOf(tree manifest.Tree) manifest.Tree {
+	return slices.DeleteFunc(tree.Volumes(), func(e *manifest.Entry) bool { return r.Only != "" && e.Path != r.Only })
+}
+
 var errChanged = errors.New("it was created, changed or deleted at the start of the round")
 
 // lacksFilesystemID reports whether nodes have file handles that a copy could not serve.
@@ -92,7 +97,7 @@ func (r *round) storeFilesystemIDs(ctx context.Context, volumes manifest.Tree) m
 func (r *round) describe(e *manifest.Entry, isOrigin map[string]bool) (manifest.Volume, bool) {
 	v := manifest.Volume{
 		UUID: e.UUID(), Name: e.Path, IsDisk: e.Type() == zfs.Volume, Encryption: e.Encryption(),
-		Properties: manifest.PropertiesOf(e.Dataset), Origin: e.OriginGUID,
+		Properties: manifest.PropertiesOf(e.Dataset), Origin: e.OriginGUID, KeyRoot: e.EncryptionRoot(),
 	}
 	var written int64
 	for _, d := range e.Snapshots {
@@ -100,7 +105,7 @@ func (r *round) describe(e *manifest.Entry, isOrigin map[string]bool) (manifest.
 		deferred, _ := d.Value("defer_destroy")
 		s := manifest.Snapshot{GUID: manifest.GUID(d), Name: manifest.ShortName(d), WrittenBytes: written, DataBytes: d.Bytes("referenced"), IsDeferred: deferred == "on"}
 		s.IsRequired, s.IsOrigin = record.IsMarked(d) && !record.IsHiddenName(s.Name), isOrigin[s.GUID]
-		if s.IsRequired || s.IsOrigin || strings.HasPrefix(s.Name, r.manifest.Prefix()) {
+		if s.IsRequired || s.IsOrigin || s.IsRound() {
 			s.Properties = manifest.PropertiesOf(d)
 			v.Snapshots, written = append(v.Snapshots, s), 0
 		}

@@ -7,12 +7,13 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -47,6 +48,12 @@ type Sender struct {
 	ShareKey func(ctx context.Context, id string) (release func(), err error)
 	// Limiter limits the bytes per second of all streams. It can be nil.
 	Limiter *rate.Limiter
+	// Restarts limits the full streams of failing volumes.
+	Restarts *Restarts
+	// HasOneReceiver is true if no other host can need the snapshots of rounds.
+	HasOneReceiver bool
+	// Resend names a volume that is sent in full. Only names the only volume of the round. Both can be empty.
+	Resend, Only string
 }
 
 // Result describes a round that has reached its end.
@@ -58,6 +65,8 @@ type Result struct {
 	Newest map[string]string
 	// Problems is empty only if the copy has the round's state of every volume.
 	Problems []manifest.Problem
+	// Concerns come from manifest.Outcome.
+	Concerns []string
 }
 
 type round struct {
@@ -72,10 +81,10 @@ type round struct {
 // volume does not stop the others.
 func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, prefix string, progress *Progress) (Result, error) {
 	r := &round{Sender: s, to: to, progress: progress, manifest: manifest.Manifest{
-		Round:  prefix + time.Now().UTC().Format("20060102-150405-") + volume.NewUUID()[:8],
+		Round: manifest.NewRound(prefix), Resend: s.Resend,
 		Parent: manifest.ParentPropertiesOf(parent), Volumes: []manifest.Volume{},
 	}}
-	if err := r.snapshotAll(ctx); err != nil {
+	if err := r.snapshotAll(ctx, parent); err != nil {
 		return Result{}, err
 	}
 	plan, err := to.Prepare(ctx, r.manifest)
@@ -87,27 +96,39 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 	if err != nil {
 		return Result{}, err
 	}
-	failed := r.transferAll(ctx, plan.Transfers)
+	jobs := r.transferAll(ctx, plan.Transfers)
 	outcome, err := to.Commit(ctx, r.manifest.Round)
 	if err != nil {
 		return Result{}, err
 	}
-	result := Result{r.manifest.Round, r.manifest.Taken, progress.sent.Load(), outcome.Newest, slices.Concat(r.manifest.Skipped, failed, outcome.Problems)}
+	result := Result{r.manifest.Round, r.manifest.Taken, progress.sent.Load(), outcome.Newest, slices.Concat(r.manifest.Skipped, outcome.Problems), outcome.Concerns}
+	// The receiver would resume an unreadable snapshot in each round, even after its damaged file was deleted.
+	isUnreadable := map[string]bool{}
+	for _, j := range jobs {
+		if isUnreadable[j.unreadable] = true; j.err != nil {
+			result.Problems = append(result.Problems, j.volume.Problem(j.err))
+		}
+		if j.hasRestarted {
+			r.Restarts.count(j.volume.Name)
+		}
+	}
 	current := map[string]string{}
 	for _, v := range r.manifest.Volumes {
 		if newest := outcome.Newest[v.UUID]; v.IsCurrentAt(newest) {
 			current[r.Parent+"/"+v.Name] = newest
+			r.Restarts.Forget(v.Name)
 		} else {
 			result.Problems = append(result.Problems, v.Problem(errors.New("the copy lacks its latest snapshot")))
 		}
 	}
 	return result, r.destroy(ctx, slices.DeleteFunc(kept, func(d zfs.Dataset) bool {
 		of, _, _ := zfs.CutSnapshot(d.Name)
-		return current[of] == "" || current[of] == manifest.GUID(d)
+		return current[of] == "" && !isUnreadable[manifest.GUID(d)] || current[of] == manifest.GUID(d)
 	}))
 }
 
 // pruneUnplanned destroys the snapshots of rounds that the copy neither has nor requests, and returns the others.
+// These have another prefix if the parent has moved to new disks.
 func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []zfs.Dataset, err error) {
 	needed := map[string]bool{}
 	for _, guid := range plan.Held {
@@ -117,10 +138,10 @@ func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []
 		needed[t.From], needed[t.To] = true, true
 	}
 	var unneeded []zfs.Dataset
-	for _, d := range r.tree.RoundSnapshots(r.manifest.Prefix()) {
+	for _, d := range r.tree.RoundSnapshots(record.RoundPrefix) {
 		if needed[manifest.GUID(d)] {
 			kept = append(kept, d)
-		} else {
+		} else if r.HasOneReceiver || strings.HasPrefix(manifest.ShortName(d), r.manifest.Prefix()) {
 			unneeded = append(unneeded, d)
 		}
 	}

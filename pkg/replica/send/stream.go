@@ -54,6 +54,9 @@ type job struct {
 	after *job
 	done  chan struct{}
 	err   error
+	// hasRestarted is true if a full stream has begun. unreadable is the GUID of a snapshot that ZFS could not send.
+	hasRestarted bool
+	unreadable   string
 }
 
 // jobs groups the transfers by volume, in the order of the manifest.
@@ -80,7 +83,7 @@ func (r *round) jobs(transfers []manifest.Transfer) (jobs []*job) {
 	return jobs
 }
 
-func (r *round) transferAll(ctx context.Context, transfers []manifest.Transfer) (problems []manifest.Problem) {
+func (r *round) transferAll(ctx context.Context, transfers []manifest.Transfer) []*job {
 	jobs, slots := r.jobs(transfers), make(chan struct{}, parallelStreams)
 	for _, j := range jobs {
 		for _, t := range j.transfers {
@@ -94,16 +97,14 @@ func (r *round) transferAll(ctx context.Context, transfers []manifest.Transfer) 
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			for i := 0; i < len(j.transfers) && j.err == nil; i++ {
-				j.err = r.transfer(ctx, j.entry, j.transfers[i])
+				j.err = r.transfer(ctx, j, j.transfers[i])
 			}
 		}()
 	}
 	for _, j := range jobs {
-		if <-j.done; j.err != nil {
-			problems = append(problems, j.volume.Problem(j.err))
-		}
+		<-j.done
 	}
-	return problems
+	return jobs
 }
 
 func estimate(v manifest.Volume, t manifest.Transfer) (bytes int64) {
@@ -128,7 +129,14 @@ func snapshotName(e *manifest.Entry, guid string) string {
 	return ""
 }
 
-func (r *round) transfer(ctx context.Context, e *manifest.Entry, t manifest.Transfer) error {
+func (r *round) transfer(ctx context.Context, j *job, t manifest.Transfer) error {
+	e := j.entry
+	if t.From == "" && t.Token == "" {
+		if err := r.Restarts.check(e.Path); err != nil {
+			return err
+		}
+		j.hasRestarted = true
+	}
 	spec := zfs.SendSpec{From: snapshotName(e, t.From), Snapshot: snapshotName(e, t.To), IsRaw: e.Encryption() == manifest.OwnKey, Token: t.Token}
 	if spec.Snapshot == "" || spec.From == "" && t.From != "" {
 		return errors.New("the receiver has requested an unknown snapshot")
@@ -144,7 +152,7 @@ func (r *round) transfer(ctx context.Context, e *manifest.Entry, t manifest.Tran
 		return err
 	}
 	defer release()
-	err = r.ZFS.Send(ctx, spec, func(stream io.Reader) error {
+	deliver := func(stream io.Reader) error {
 		data := bufio.NewReader(stream)
 		guid, err := zfs.PeekStream(data)
 		release() // the first record has the key
@@ -163,11 +171,20 @@ func (r *round) transfer(ctx context.Context, e *manifest.Entry, t manifest.Tran
 			}
 			return n, err
 		}))
-	})
-	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
 	}
-	return nil
+	var undelivered error
+	err = r.ZFS.Send(ctx, spec, func(stream io.Reader) error {
+		undelivered = deliver(stream)
+		return undelivered
+	})
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() == nil && !errors.Is(err, undelivered):
+		j.unreadable = t.To
+		return fmt.Errorf("the sender cannot read it: %w: see `zpool status -v` there", err)
+	}
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 type readerFunc func([]byte) (int, error)

@@ -113,7 +113,7 @@ func (s Pool) CheckReady(ctx context.Context, volumes []*record.Volume) (err err
 		return err
 	}
 	if s.Pool.CHAP == chap.Derived && publisher.MasterKey() == nil {
-		return fault.New(fault.Unavailable, "it has no master key: see `tarn check` there")
+		return fault.New(fault.Unavailable, "the standby's host has no master key: see `tarn check` there")
 	}
 	for _, r := range volumes {
 		if s.Pool.CHAP != chap.Secrets || !r.Params.HasCredentials() {
@@ -121,7 +121,7 @@ func (s Pool) CheckReady(ctx context.Context, volumes []*record.Volume) (err err
 		}
 		for _, node := range r.Nodes() {
 			if stored, err := publisher.AddCredentials(s.Pool, r, &export.Grant{Node: node}); !stored {
-				return cmp.Or(err, fault.New(fault.Precondition, "it lacks the password of volume %s: copy the folder chap of the state directory there", r.ID))
+				return cmp.Or(err, fault.New(fault.Precondition, "the standby's host lacks the password of volume %s: copy the folder chap of the state directory there", r.ID))
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package served_test
 import (
 	"context"
 	"errors"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/replica/served"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -180,5 +182,22 @@ func TestPublishContextHasTheGeneration(t *testing.T) {
 	h.store(record.Role{Revision: 2, Lineage: record.Lineage{ID: rig.StrayUUID, Generation: 3, GUIDs: []string{"42"}}})
 	if got := h.MustPublish(rig.To(h.ShareVolume, rig.NodeA)); got["generation"] != "3" {
 		t.Errorf("the context is %+v", got)
+	}
+}
+
+func TestEachDeletionIsListedForTheStandby(t *testing.T) {
+	h := newHost(t)
+	isListed := func(uuid string) bool {
+		d, err := h.ZFS().Get(t.Context(), rig.Parent+"/"+record.IncomingDir)
+		rig.Must(t, err)
+		return manifest.Manifest{Notes: manifest.NotesOf(zfs.Dataset{}, d)}.HasDestroyed(uuid)
+	}
+	rig.Must(t, h.Unpublish(t.Context(), h.DiskVolume.ID, ""))
+	d, err := h.ZFS().Get(t.Context(), rig.Parent+"/"+path.Base(h.DiskVolume.ID))
+	if rig.Must(t, err); isListed(record.UUIDOf(d)) {
+		t.Error("a live volume is listed")
+	}
+	if rig.Must(t, h.Delete(t.Context(), h.DiskVolume.ID)); !isListed(record.UUIDOf(d)) {
+		t.Error("the deleted volume is not listed")
 	}
 }

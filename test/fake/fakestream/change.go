@@ -47,11 +47,17 @@ func (p *Pool) snapshot(name string) error {
 	if err := p.checkFree(name); err != nil {
 		return err
 	}
+	if d := p.find(of); d.token != "" && len(d.snapshots) == 0 {
+		return zfs.ErrBusy
+	}
 	if of == p.NoRoom {
 		return zfs.ErrNoSpace
 	}
 	d, s := p.find(of), newNode(short, nil)
 	s.of, s.data, s.version, d.snapshots = d, d.data, d.version, append(d.snapshots, s)
+	if d.fault == Unreadable {
+		s.fault = Unreadable
+	}
 	return nil
 }
 
@@ -85,6 +91,8 @@ func (p *Pool) destroy(n *node) error {
 	switch {
 	case n == nil:
 		return zfs.ErrNotExist
+	case n.fault == Busy:
+		return zfs.ErrBusy
 	case len(n.snapshots) > 0 || len(p.clones(n)) > 0 || n.of != nil && n.of.token != "" && n.of.previous() == n:
 		return fmt.Errorf("%s: %w", n.fullName(), zfs.ErrDependents)
 	case n.of != nil:

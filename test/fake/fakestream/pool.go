@@ -29,6 +29,7 @@ type node struct {
 	// of and isDeferred belong to a snapshot.
 	of         *node
 	isDeferred bool
+	fault      Fault
 
 	snapshots []*node
 	origin    *node
@@ -36,6 +37,8 @@ type node struct {
 	// key is set on an encryption root.
 	key   []byte
 	token string
+	// base is the GUID of the newest snapshot at the start of a receive.
+	base int64
 }
 
 func newNode(name string, settings []zfs.Setting) *node {
@@ -82,6 +85,8 @@ type Pool struct {
 	// Unsafe is the result of CheckEncryptedStreams, and Mounted that of Mounts.
 	Unsafe  error
 	Mounted map[string]string
+	// Properties is the result of PoolProperties.
+	Properties map[string]string
 
 	around   atomic.Value
 	guid     int64
@@ -91,7 +96,7 @@ type Pool struct {
 
 // New returns a pool with only its root dataset.
 func New(name string) *Pool {
-	p := &Pool{guid: counter.Add(1), datasets: []*node{newNode(name, nil)}}
+	p := &Pool{Properties: map[string]string{"feature@encryption": "enabled"}, guid: counter.Add(1), datasets: []*node{newNode(name, nil)}}
 	p.SetAround(func(_ string, do func() error) error { return do() })
 	return p
 }

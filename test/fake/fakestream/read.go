@@ -28,8 +28,13 @@ func (p *Pool) describe(n *node) zfs.Dataset {
 	add("volsize", 1<<20, cmp.Or(n.of, n).isDisk)
 	add("origin", cmp.Or(n.origin, n).fullName(), n.origin != nil)
 	add("clones", strings.Join(p.clones(n), ","), n.of != nil)
+	add("userrefs", 1, n.of != nil && n.fault == Busy)
+	add("dedup", "off", true)
 	add("defer_destroy", "on", n.isDeferred)
 	add("encryptionroot", n.root().name, n.root().key != nil)
+	for _, above := range p.datasets {
+		add("encryptionroot", above.name, above.key != nil && n.root().key == nil && strings.HasPrefix(n.fullName(), above.name+"/"))
+	}
 	add("receive_resume_token", n.token, n.token != "")
 	for name, value := range n.properties {
 		properties[name] = zfs.Property{Value: value, Source: "local"}
@@ -91,6 +96,11 @@ func (p *Pool) CheckKey(ctx context.Context, root string, key []byte) error {
 // PoolProperty returns the pool's GUID.
 func (p *Pool) PoolProperty(context.Context, string, string) (string, error) {
 	return fmt.Sprint(p.guid), nil
+}
+
+// PoolProperties returns Properties.
+func (p *Pool) PoolProperties(context.Context, string) (map[string]string, error) {
+	return p.Properties, nil
 }
 
 // Mounts returns Mounted.

@@ -52,6 +52,7 @@ func (p *Pool) ends(s zfs.SendSpec, b *begin) (to *node, err error) {
 // Send produces a stream that has all data of the snapshot.
 func (p *Pool) Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader) error) error {
 	var stream []byte
+	var damage error
 	err := p.run(ctx, "send "+s.Snapshot, func() error {
 		b := begin{Magic: 0x2f5bacbac, Kind: 1}
 		to, err := p.ends(s, &b)
@@ -64,12 +65,15 @@ func (p *Pool) Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader)
 		copy(b.Key[:], to.root().key)
 		stream, err = binary.Append(nil, binary.LittleEndian, b)
 		stream = append(stream, to.data...)
+		if to.fault == Unreadable {
+			stream, damage = stream[:len(stream)-1], errors.New("input/output error")
+		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return consume(bytes.NewReader(stream))
+	return cmp.Or(damage, consume(bytes.NewReader(stream)))
 }
 
 // Receive stores a stream, or keeps a token if the stream is damaged.
@@ -87,6 +91,9 @@ func (p *Pool) Receive(ctx context.Context, s zfs.ReceiveSpec, stream io.Reader)
 		return zfs.ErrBadStream
 	}
 	return p.with(ctx, "finish", name, func(d *node) error {
+		if cmp.Or(d.previous(), &node{}).guid != d.base {
+			return zfs.ErrMismatch
+		}
 		if d.data, d.version, d.token = string(data), b.Version, ""; b.IsRaw {
 			d.root().key = b.Key[:]
 		}
@@ -114,11 +121,19 @@ func (p *Pool) beginReceive(name string, s zfs.ReceiveSpec, b begin) error {
 		}
 	}
 	d := p.find(name)
-	if b.From != 0 && (d == nil || d.isWritten() || d.previous().guid != b.From) {
+	if b.From != 0 && (d == nil || !d.accepts(b)) {
 		return errors.New("the destination does not match the base of the stream")
 	}
-	d.token = b.token()
+	if d.fault == Mismatched {
+		return zfs.ErrMismatch
+	}
+	d.token, d.base = b.token(), cmp.Or(d.previous(), &node{}).guid
 	return nil
+}
+
+// accepts reports whether a dataset equals the base of a stream. Only a raw stream must directly follow its base.
+func (n *node) accepts(b begin) bool {
+	return !n.isWritten() && (n.previous().guid == b.From || !b.IsRaw && n.previous().accepts(b))
 }
 
 // AbortReceive discards a token.

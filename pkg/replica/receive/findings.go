@@ -1,0 +1,94 @@
+package receive
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Memory holds the failures of earlier rounds of one copy. After a restart, the next round finds them again.
+// The zero value is ready for use.
+type Memory struct {
+	// leftovers has the error of each dataset that could not be cleaned up, by GUID.
+	leftovers sync.Map
+	// mismatched has the UUIDs of the volumes that accept no incremental stream.
+	mismatched sync.Map
+}
+
+// noteCleanup records the result of a cleanup, and reports whether it has succeeded. A failure stops neither
+// the round nor a promotion.
+func (c Copy) noteCleanup(e *manifest.Entry, err error) bool {
+	if err == nil {
+		c.Memory.leftovers.Delete(manifest.GUID(e.Dataset))
+	} else if _, isKnown := c.Memory.leftovers.Swap(manifest.GUID(e.Dataset), err); !isKnown {
+		c.Log.WithError(err).WithField("dataset", e.Name).Warn("cannot clean up a dataset of the standby")
+	}
+	return err == nil
+}
+
+// Findings describes the datasets of a copy that need attention.
+type Findings struct {
+	// Diverged has full names. Vanished and Damaged have names relative to the parent.
+	Diverged, Vanished, Damaged []string
+	leftovers                   []string
+	// HeldBytes is the space that the rounds cost.
+	HeldBytes int64
+}
+
+// Examine returns the findings of a listing. It accepts an active copy too.
+func (c Copy) Examine(tree manifest.Tree) (f Findings) {
+	for _, e := range tree {
+		f.HeldBytes += heldBytes(e)
+		if strings.HasPrefix(e.Path, record.DivergedPrefix) {
+			f.Diverged = append(f.Diverged, e.Name)
+		}
+		if isVanished(e) {
+			f.Vanished = append(f.Vanished, e.Path)
+		}
+		if isDamaged(e) {
+			f.Damaged = append(f.Damaged, e.Path)
+		}
+		if err, isLeft := c.Memory.leftovers.Load(manifest.GUID(e.Dataset)); isLeft {
+			f.leftovers = append(f.leftovers, fmt.Sprintf("%s (%v)", e.Name, err))
+		}
+	}
+	return f
+}
+
+// Concerns returns the findings that need an administrator, with their remedies.
+func (f Findings) Concerns() (list []string) {
+	add := func(format string, names []string) {
+		if len(names) > 0 {
+			list = append(list, fmt.Sprintf(format, volume.ShortList(names)))
+		}
+	}
+	add("these volumes have vanished from the active host without a deletion: %s; run `tarn pool restore` or `tarn pool discard` on the standby", f.Vanished)
+	add("these volumes are damaged on the standby until a round has replaced them: %s; see `zpool status -v` there", f.Damaged)
+	add("these leftovers of rounds cannot be cleaned up: %s", f.leftovers)
+	return list
+}
+
+func heldBytes(e *manifest.Entry) int64 {
+	if strings.HasPrefix(e.Path, partialPrefix) || isObsolete(e) {
+		return e.Bytes("used")
+	}
+	var own, others, shared int64
+	count := 0
+	for _, s := range e.Snapshots {
+		if record.EndsWithVolume(s) {
+			own, shared, count = own+s.Bytes("used"), shared+s.Bytes("written"), count+1
+		} else {
+			others, shared = others+s.Bytes("used"), 0
+		}
+	}
+	if count > 1 { // a snapshot's used space omits shared blocks, so this is an upper bound
+		own = max(own, e.Bytes("usedbysnapshots")-others)
+	}
+	// A reservation covers only the data that no snapshot shares (dsl_dataset_snapshot_reserve_space).
+	written, reserved := e.Bytes("written"), e.Bytes("refreservation")
+	return own + max(min(written+shared, e.Bytes("referenced"), reserved)-written, 0)
+}
