@@ -70,7 +70,8 @@ var layers = [][]string{
 	{"pkg/kstat", "pkg/mount/diskio", "pkg/mount/kernel/child"},
 
 	// Shared types and helpers.
-	{"pkg/auth/certs", "pkg/auth/grpctls", "pkg/router/label"},
+	{"pkg/auth/grpctls"},
+	{"pkg/auth/certs", "pkg/router/label"},
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},

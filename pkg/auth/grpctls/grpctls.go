@@ -12,12 +12,9 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
-
-// recheckInterval is the time between two checks of a connected client's certificate.
-const recheckInterval = time.Minute
 
 // Server returns credentials that pass failed handshakes to warn, because gRPC would hide them. They also
 // close a connection whose certificate is no longer trusted. name is the subject of the messages.
@@ -53,11 +50,8 @@ func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 
 // recheck verifies a connection regularly until ctx ends, and closes it after a failure.
 func (t checkedTLS) recheck(ctx context.Context, raw net.Conn, state tls.ConnectionState) {
-	for retry.Sleep(ctx, recheckInterval) {
-		if err := t.verify(state); err != nil {
-			t.warn("closed a connection whose certificate is no longer trusted", raw, errors.Join(err, raw.Close()))
-			return
-		}
+	if err := certs.Recheck(ctx, func() error { return t.verify(state) }); err != nil {
+		t.warn("closed a connection whose certificate is no longer trusted", raw, errors.Join(err, raw.Close()))
 	}
 }
 

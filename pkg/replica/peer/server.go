@@ -13,11 +13,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -40,12 +42,14 @@ type Server struct {
 	mux http.ServeMux
 	// calls counts the running handlers.
 	calls atomic.Int32
+	// rechecks maps each open connection to the context.CancelFunc of its recheck.
+	rechecks sync.Map
 }
 
 // Serve answers calls until ctx ends, which cancels the running calls. It then waits briefly for them.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
-		Handler: &s.mux, TLSConfig: s.TLS, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: handshakeTimeout, ConnState: trackState,
+		Handler: &s.mux, TLSConfig: s.TLS, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: handshakeTimeout, ConnState: s.trackState,
 		BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: log.New(debugLog{s.Log}, "", 0),
 	}
 	server.Protocols, server.HTTP2 = settings()
@@ -59,9 +63,35 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-func trackState(c net.Conn, state http.ConnState) {
-	if secure, ok := c.(*tls.Conn); ok {
-		limit.TrackHTTP(secure.NetConn(), state)
+func (s *Server) trackState(c net.Conn, state http.ConnState) {
+	secure, ok := c.(*tls.Conn)
+	if !ok {
+		return
+	}
+	limit.TrackHTTP(secure.NetConn(), state)
+	switch state {
+	case http.StateNew:
+		ctx, cancel := context.WithCancel(context.Background())
+		s.rechecks.Store(c, cancel)
+		go s.recheck(ctx, secure)
+	case http.StateClosed:
+		if cancel, ok := s.rechecks.LoadAndDelete(c); ok {
+			cancel.(context.CancelFunc)()
+		}
+	}
+}
+
+// recheck closes a connection once its certificate is no longer trusted.
+func (s *Server) recheck(ctx context.Context, c *tls.Conn) {
+	err := certs.Recheck(ctx, func() error {
+		if state := c.ConnectionState(); state.HandshakeComplete && s.TLS.VerifyConnection != nil {
+			return s.TLS.VerifyConnection(state)
+		}
+		return nil
+	})
+	if err != nil {
+		s.Log.WithError(errors.Join(err, c.NetConn().Close())).WithField("address", c.RemoteAddr().String()).
+			Warn("closed a connection for replication whose certificate is no longer trusted")
 	}
 }
 
