@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -17,6 +18,9 @@ import (
 const (
 	// requestTimeout limits one request, including reading the response.
 	requestTimeout = 10 * time.Second
+	// pingInterval is how long a connection can be silent before a ping, and how long the ping can take.
+	// A request that times out does not close an HTTP/2 connection.
+	pingInterval = 15 * time.Second
 	// maxResponseBytes limits the size of a response. Every Kubernetes object fits, because etcd
 	// limits objects to 1.5 MiB.
 	maxResponseBytes = 4 << 20
@@ -33,6 +37,8 @@ type Error struct {
 	Message string
 	// Causes lists the reasons in the status details, such as NamespaceTerminating.
 	Causes []string
+
+	retryAfter string
 }
 
 func (e *Error) Error() string {
@@ -85,10 +91,10 @@ func (c *Client) Patch(ctx context.Context, path string, fields, into any) error
 	return c.do(ctx, http.MethodPatch, path, MergePatch, fields, into)
 }
 
-// do sends a request, authenticated with the service account's current token. It decodes the
+// send sends a request once, authenticated with the service account's current token. It decodes the
 // response into the last argument, unless that argument is nil. A status other than 2xx is
 // returned as an *Error.
-func (c *Client) do(ctx context.Context, method, path, contentType string, body, into any) error {
+func (c *Client) send(ctx context.Context, method, path, contentType string, body, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	transport, err := c.currentTransport()
@@ -129,7 +135,7 @@ func (c *Client) do(ctx context.Context, method, path, contentType string, body,
 		return fmt.Errorf("%s %s: %w", method, path, err)
 	}
 	if resp.StatusCode/100 != 2 {
-		return parseError(resp.StatusCode, raw)
+		return parseError(resp, raw)
 	}
 	if into == nil {
 		return nil
@@ -141,7 +147,7 @@ func (c *Client) do(ctx context.Context, method, path, contentType string, body,
 }
 
 // parseError converts the Status object of a failed response to an *Error.
-func parseError(code int, raw []byte) error {
+func parseError(resp *http.Response, raw []byte) error {
 	var status struct {
 		Message string `json:"message"`
 		Details struct {
@@ -150,7 +156,7 @@ func parseError(code int, raw []byte) error {
 			} `json:"causes"`
 		} `json:"details"`
 	}
-	e := &Error{Code: code, Message: http.StatusText(code)}
+	e := &Error{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode), retryAfter: resp.Header.Get("Retry-After")}
 	if json.Unmarshal(raw, &status) == nil && status.Message != "" {
 		e.Message = status.Message
 		for _, c := range status.Details.Causes {
@@ -185,6 +191,10 @@ func (c *Client) currentTransport() (*http.Transport, error) {
 		ForceAttemptHTTP2:   true,
 		MaxIdleConnsPerHost: 1,
 		IdleConnTimeout:     time.Minute,
+		HTTP2:               &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingInterval, WriteByteTimeout: pingInterval},
+		// net/http continues to connect after the request has ended.
+		DialContext:         (&net.Dialer{Timeout: requestTimeout}).DialContext,
+		TLSHandshakeTimeout: requestTimeout,
 	}
 	return c.transport, nil
 }

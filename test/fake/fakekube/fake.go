@@ -19,13 +19,15 @@ const token = "secret"
 // the arguments for kube.Open. The account's namespace is tarn.
 func Serve(t testing.TB, h http.Handler) (dir, host, port string) {
 	t.Helper()
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer "+token {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
 		h.ServeHTTP(w, r)
 	}))
+	s.EnableHTTP2 = true
+	s.StartTLS()
 	t.Cleanup(s.Close)
 	dir = t.TempDir()
 	for name, text := range map[string]string{
