@@ -33,13 +33,14 @@ type PersistentVolumeMeta struct {
 
 // PersistentVolumeSpec is the spec of a PersistentVolume.
 type PersistentVolumeSpec struct {
-	Capacity      Capacity  `yaml:"capacity"`
-	VolumeMode    string    `yaml:"volumeMode"`
-	AccessModes   []string  `yaml:"accessModes"`
-	ReclaimPolicy string    `yaml:"persistentVolumeReclaimPolicy"`
-	StorageClass  string    `yaml:"storageClassName,omitempty"`
-	ClaimRef      *ClaimRef `yaml:"claimRef,omitempty"`
-	CSI           CSISource `yaml:"csi"`
+	Capacity      Capacity       `yaml:"capacity"`
+	VolumeMode    string         `yaml:"volumeMode"`
+	AccessModes   []string       `yaml:"accessModes"`
+	ReclaimPolicy string         `yaml:"persistentVolumeReclaimPolicy"`
+	StorageClass  string         `yaml:"storageClassName,omitempty"`
+	ClaimRef      *ClaimRef      `yaml:"claimRef,omitempty"`
+	CSI           CSISource      `yaml:"csi"`
+	NodeAffinity  map[string]any `yaml:"nodeAffinity,omitempty"`
 }
 
 // Capacity is the volume's size.
@@ -195,6 +196,11 @@ func newPersistentVolume(driver string, v record.Recoverable) PersistentVolume {
 		VolumeMode:    "Filesystem",
 		ReclaimPolicy: "Retain",
 		CSI:           CSISource{Driver: driver, VolumeHandle: v.ID, VolumeAttributes: v.Context},
+	}
+	if v.Zone != "" {
+		inZone := map[string]any{"key": volume.ZoneKey, "operator": "In", "values": []any{v.Zone}}
+		term := map[string]any{"matchExpressions": []any{inZone}}
+		o.Spec.NodeAffinity = map[string]any{"required": map[string]any{"nodeSelectorTerms": []any{term}}}
 	}
 	kind := volume.Mount
 	if !slices.ContainsFunc(v.Capabilities, func(c volume.Capability) bool { return c.Type == volume.Mount }) {

@@ -13,6 +13,9 @@ const PropDriver = "tarn:driver"
 // CHAP master key, if the controller keeps that key in a Secret.
 const PropMasterKey = "tarn:masterkey"
 
+// PropZone is set on the parent dataset of a pool. Its value is the zone that the router gives the pool.
+const PropZone = "tarn:zone"
+
 // PropImports is set on the parent dataset of a pool with high availability. It lists the last import
 // of each host, starting with the oldest.
 const PropImports = "tarn:imports"

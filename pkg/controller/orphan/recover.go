@@ -68,7 +68,8 @@ func (f *Finder) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, e
 		return recovery{}, err
 	}
 	return op.Get(ctx, f.pools.Read("list volumes", p.Name), func(ctx context.Context) (found recovery, err error) {
-		if err := p.LoadParentMountpoint(ctx); err != nil {
+		parent, err := p.ReadParent(ctx)
+		if err != nil {
 			return found, err
 		}
 		records, err := p.ListVolumes(ctx)
@@ -83,6 +84,7 @@ func (f *Finder) poolRecoverable(ctx context.Context, p *pool.Pool) (recovery, e
 			if v, why := rec.Recoverable(); why != "" {
 				found.skipped = append(found.skipped, Skipped{rec.Dataset.Name, why})
 			} else {
+				v.Zone = record.ReadZone(parent) // the listing omits inherited properties
 				found.volumes = append(found.volumes, v)
 			}
 		}

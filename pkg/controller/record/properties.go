@@ -62,6 +62,15 @@ func FingerprintSetting(fingerprint string) zfs.Setting {
 	return zfs.Setting{Name: volume.PropMasterKey, Value: fingerprint}
 }
 
+// ReadZone returns the zone of a parent dataset, or "". A dataset below the parent inherits the zone.
+func ReadZone(d zfs.Dataset) string {
+	zone, _ := d.Value(volume.PropZone)
+	return zone
+}
+
+// ZoneSetting returns the property that ReadZone reads.
+func ZoneSetting(zone string) zfs.Setting { return zfs.Setting{Name: volume.PropZone, Value: zone} }
+
 // jsonSetting encodes the value of a property.
 func jsonSetting(name string, value any) (zfs.Setting, error) {
 	raw, err := json.Marshal(value)

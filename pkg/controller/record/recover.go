@@ -18,6 +18,8 @@ type Recoverable struct {
 	Owner    volume.Owner
 	// Capabilities are the capabilities from the CreateVolume request.
 	Capabilities []volume.Capability
+	// Zone is the zone of the volume's pool. It can be empty.
+	Zone string `json:",omitempty"`
 }
 
 // Recoverable converts r to a Recoverable. If the volume cannot be recovered, the
@@ -29,7 +31,7 @@ func (r *Volume) Recoverable() (Recoverable, string) {
 	if r.Params.Ephemeral {
 		return Recoverable{}, "the volume is ephemeral: it was created for " + cmp.Or(volume.Printable(ReadOwner(r.Dataset).String()), "-") + ", and the node deletes it when the pod ends"
 	}
-	v := Recoverable{Volume: r.Describe(), UUID: r.UUID, Protocol: r.Params.Protocol, Owner: ReadOwner(r.Dataset)}
+	v := Recoverable{Volume: r.Describe(), UUID: r.UUID, Protocol: r.Params.Protocol, Owner: ReadOwner(r.Dataset), Zone: ReadZone(r.Dataset)}
 	if err := json.Unmarshal([]byte(r.Name), &v.Name); err != nil {
 		return Recoverable{}, "property " + volume.PropName + " is invalid: " + err.Error()
 	}
