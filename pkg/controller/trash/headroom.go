@@ -27,12 +27,14 @@ type space struct {
 	total               int64
 }
 
+func (room space) headroom() int64 { return min(room.total/10, maxHeadroom) }
+
 // headroomShortfall returns the bytes to evict so that running workloads have room, given that
 // the trash can free a number of bytes. The headroom is a tenth of the pool. If the trash cannot
 // restore that much, a tenth of the headroom still protects the live volumes from a full pool.
 // The result is zero if the headroom is free or out of reach.
 func (room space) headroomShortfall(freeable int64) int64 {
-	headroom := min(room.total/10, maxHeadroom)
+	headroom := room.headroom()
 	for _, goal := range []int64{headroom, headroom / 10} {
 		if shortfall := goal - room.expected; shortfall <= freeable {
 			return max(0, shortfall)

@@ -26,6 +26,8 @@ const (
 type trashState struct {
 	// pauses counts the operations during which the trash does not yield to the headroom.
 	pauses atomic.Int32
+	// promised counts the bytes of the running calls of Spare.
+	promised atomic.Int64
 	// expiry is protected by the lock of the trash.
 	expiry expiryClock
 	// changed is true if cleaned may be outdated.
