@@ -5,6 +5,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -31,6 +32,9 @@ func (s *Service) Trash() *trash.Bin { return s.bin }
 
 // Provisioner returns the part that creates and changes volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
+
+// Advisor returns the part that describes the pools to routers.
+func (s *Service) Advisor() *offer.Advisor { return s.advisor }
 
 // Snapshots returns the part that manages snapshots and groups.
 func (s *Service) Snapshots() *snapshot.Store { return s.snapshots }

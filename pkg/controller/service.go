@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -93,6 +94,7 @@ type Service struct {
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
 	provisioner *provision.Provisioner
+	advisor     *offer.Advisor
 	reverter    *rollback.Reverter
 	observer    *health.Observer
 	reconciler  *reconcile.Reconciler
@@ -127,6 +129,7 @@ func New(cfg Config) (*Service, error) {
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
+	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Log: cfg.Log}, s.pools, s.bin)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{

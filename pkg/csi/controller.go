@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
@@ -60,7 +61,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Volumes.Create(ctx, provision.CreateRequest{
+	request := provision.CreateRequest{
 		Name: req.GetName(),
 		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),
@@ -70,6 +71,11 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 		Parameters:   req.GetParameters(),
 		Mutable:      req.GetMutableParameters(),
 		Source:       from,
+	}
+	var v volume.Volume
+	err = s.besideTrash(ctx, req.GetParameters()[class.ParamPool], func() (err error) {
+		v, err = s.Volumes.Create(ctx, request)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -171,6 +177,9 @@ func (s *Controller) ControllerGetVolume(ctx context.Context, req *csi.Controlle
 	if err := required("volume_id", req.GetVolumeId()); err != nil {
 		return nil, err
 	}
+	if err := s.checkSettled(ctx, req.GetVolumeId()); err != nil {
+		return nil, err
+	}
 	v, err := s.Volumes.Get(ctx, req.GetVolumeId())
 	if err != nil {
 		return nil, err
@@ -205,6 +214,9 @@ func (s *Controller) GetCapacity(ctx context.Context, req *csi.GetCapacityReques
 	}
 	available, least, most, err := s.Volumes.Capacity(ctx, req.GetParameters(), caps)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.addOffer(ctx, req.GetParameters()[class.ParamPool]); err != nil {
 		return nil, err
 	}
 	r := &csi.GetCapacityResponse{AvailableCapacity: available, MinimumVolumeSize: wrapperspb.Int64(least)}

@@ -65,7 +65,7 @@ type Client struct {
 // New returns a client. The client connects on its first call and whenever the plugin restarts.
 func New(config Config) (*Client, error) {
 	config.Timeout = cmp.Or(config.Timeout, DefaultTimeout)
-	c := &Client{config: config, keys: map[string]keyState{}, status: Status{Name: config.Name, Err: errors.New("the plugin has not answered yet")}}
+	c := &Client{config: config, keys: map[string]keyState{}, status: Status{Name: config.Name, Err: ErrNoStatus}}
 	// Reconnect quickly, so that a call reaches a restarted plugin before the call times out. By
 	// default, gRPC waits up to two minutes between attempts.
 	delay := min(config.Timeout/4, time.Second)

@@ -2,6 +2,7 @@ package kms
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -17,6 +18,9 @@ const (
 	// statusLifetime is how long Wrap relies on a healthy status before it requests a new one.
 	statusLifetime = 3 * time.Minute
 )
+
+// ErrNoStatus is the Err of a Status before the first request has ended.
+var ErrNoStatus = errors.New("the plugin has not answered yet")
 
 // Status is the last known state of a plugin.
 type Status struct {
