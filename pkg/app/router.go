@@ -27,10 +27,12 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 	var placements placement.Store
 	if d.cluster != nil {
 		placements = kube.Placements{API: d.cluster.client, Driver: d.cfg.DriverName}
-		d.janitor = &placement.Janitor{Store: placements, Log: d.log}
-		d.work.Go(func() error { d.janitor.Run(background); return nil })
 	}
 	d.router = router.New(d.hosts, placements)
+	if placements != nil {
+		d.janitor = &placement.Janitor{Store: placements, IsAbsent: d.router.IsAbsent, Log: d.log}
+		d.work.Go(func() error { d.janitor.Run(background); return nil })
+	}
 	d.identity.Ready, d.identity.Topology = d.router.Ready, d.identity.Topology || d.cfg.Routing.HasZones()
 	d.work.Go(func() error { d.router.Run(background); return nil })
 	return nil

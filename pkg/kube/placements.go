@@ -23,11 +23,17 @@ const (
 	callKey        = "tarn-csi.github.io/call"
 )
 
+// refusedPrefix precedes Placement.Refused in the annotation callKey. A router of any version overwrites that
+// annotation before it sends a request.
+const refusedPrefix = "refused since "
+
 // Placement is a router's choice of the pool for a new volume.
 type Placement struct {
 	// Name is the name in CreateVolume.
 	Name, Pool string
 	Created    time.Time
+	// Refused is the time since which the pool has refused every request. It is zero while a request is unanswered.
+	Refused time.Time
 	// UID and Version identify the state of the Lease.
 	UID, Version string
 }
@@ -53,7 +59,11 @@ type lease struct {
 
 func (l lease) placement() Placement {
 	m := l.Metadata
-	return Placement{Name: m.Annotations[volumeKey], Pool: m.Annotations[poolKey], Created: m.Created, UID: m.UID, Version: m.Version}
+	p := Placement{Name: m.Annotations[volumeKey], Pool: m.Annotations[poolKey], Created: m.Created, UID: m.UID, Version: m.Version}
+	if since, err := time.Parse(time.RFC3339, strings.TrimPrefix(m.Annotations[callKey], refusedPrefix)); err == nil {
+		p.Refused = since
+	}
+	return p
 }
 
 // leases returns the path of the Leases in the account's namespace.
@@ -75,21 +85,30 @@ func (s Placements) path(component string) string {
 // Create records a placement. It returns false if the name already has one.
 func (s Placements) Create(ctx context.Context, name, pool string) (Placement, bool, error) {
 	var l lease
+	call := uuid.NewString()
 	err := s.API.Create(ctx, s.API.leases(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
 		objectMeta:  objectMeta{Name: LeaseName(s.Driver, volume.NameComponent(name))},
 		Labels:      map[string]string{placementLabel: s.Driver},
-		Annotations: map[string]string{volumeKey: name, poolKey: pool},
+		Annotations: map[string]string{volumeKey: name, poolKey: pool, callKey: call},
 	}}, &l)
+	// The Lease can exist although the response was lost. A repeated request then gets a conflict.
+	if err != nil && s.API.Get(ctx, s.path(volume.NameComponent(name)), &l) == nil && l.Metadata.Annotations[callKey] == call {
+		err = nil
+	}
 	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict)
 }
 
-// Touch changes the version of a placement and returns it, in one step. It returns false if the name has no placement.
-func (s Placements) Touch(ctx context.Context, name string) (Placement, bool, error) {
+// SetRefused replaces Refused, and returns the new placement. A zero time always changes the version.
+// It returns false if the placement has changed or is gone.
+func (s Placements) SetRefused(ctx context.Context, p Placement, since time.Time) (Placement, bool, error) {
 	// The API server keeps the version if a patch changes nothing, so the value must be new.
-	change := lease{storedMeta{Annotations: map[string]string{callKey: uuid.NewString()}}}
+	call := uuid.NewString()
+	if !since.IsZero() {
+		call = refusedPrefix + since.UTC().Format(time.RFC3339)
+	}
 	var l lease
-	err := s.API.Patch(ctx, s.path(volume.NameComponent(name)), change, &l)
-	return l.placement(), err == nil, ignoreStatus(err, http.StatusNotFound)
+	err := s.API.Patch(ctx, s.path(volume.NameComponent(p.Name)), lease{storedMeta{Version: p.Version, Annotations: map[string]string{callKey: call}}}, &l)
+	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict, http.StatusNotFound)
 }
 
 // Find returns the placement for the component of a volume ID, or false.

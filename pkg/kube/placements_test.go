@@ -29,8 +29,12 @@ func TestAPlacementIsDeletedOnlyInItsLastVersion(t *testing.T) {
 			return p
 		}
 	}
-	expect(false)(s.Touch(ctx, name))
-	versions := []Placement{expect(true)(s.Create(ctx, name, "a")), expect(true)(s.Touch(ctx, name)), expect(true)(s.Touch(ctx, name))}
+	expect(false)(s.SetRefused(ctx, Placement{Name: name}, time.Time{}))
+	versions := []Placement{expect(true)(s.Create(ctx, name, "a"))}
+	for i := range 2 {
+		versions = append(versions, expect(true)(s.SetRefused(ctx, versions[i], time.Time{})))
+	}
+	expect(false)(s.SetRefused(ctx, versions[1], time.Now()))
 	expect(false)(s.Create(ctx, name, "b"))
 	expect(true)(s.Create(ctx, "other", "a"))
 	expect(true)(Placements{api, "another.example"}.Create(ctx, name, "a"))

@@ -3,7 +3,6 @@ package router
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -17,8 +16,11 @@ import (
 // candidate is a pool that can take a new volume now.
 type candidate struct {
 	hosts.Pool
-	params    class.Params
-	freeBytes int64
+	params class.Params
+	// freeBytes includes trashBytes, whose use evicts deleted volumes.
+	freeBytes, trashBytes int64
+	// leastBytes is the size of the smallest volume.
+	leastBytes int64
 }
 
 // matching returns the pools whose labels match the selector.
@@ -55,29 +57,10 @@ func (r *Router) consider(d demand, p hosts.Pool) (candidate, error) {
 	if p.Host.IsStalled(csi.Controller_CreateVolume_FullMethodName) {
 		return candidate{}, fmt.Errorf("the host of pool %q is still creating earlier volumes", p.Name)
 	}
-	params, err := d.paramsIn(p)
-	return candidate{p, params, space.freeBytes}, err
-}
-
-// rank returns the names of the candidates, best first. Pools with room for the volume come first, and among
-// them those in a preferred zone. Otherwise the order is random, and weighted by free space. Always taking the
-// emptiest pool would send a whole burst of claims to one host, because new thin volumes take no space.
-func rank(list []candidate, bytes int64, preferred []string) (names []string) {
-	keys := map[string][]float64{}
-	for _, c := range list {
-		isFull, distance := 0, 0
-		if c.freeBytes == 0 || c.params.MaxSize(c.freeBytes) < bytes {
-			isFull = 1
-		}
-		if c.Zone != "" {
-			if distance = slices.Index(preferred, c.Zone); distance < 0 {
-				distance = len(preferred)
-			}
-		}
-		// The smallest of exponential variables is each one with a probability proportional to its rate.
-		keys[c.Name] = []float64{float64(isFull), float64(distance), rand.ExpFloat64() / float64(max(c.freeBytes, 1))}
-		names = append(names, c.Name)
+	params, err := d.paramsIn(p, space.limits)
+	if err != nil {
+		return candidate{}, err
 	}
-	slices.SortFunc(names, func(a, b string) int { return slices.Compare(keys[a], keys[b]) })
-	return names
+	least, _ := params.MinSize(d.caps)
+	return candidate{Pool: p, params: params, freeBytes: space.freeBytes, trashBytes: space.limits.TrashBytes, leastBytes: least}, nil
 }

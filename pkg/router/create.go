@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/router/placement"
@@ -42,6 +43,7 @@ func (r *Router) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest)
 	if c.demand, err = r.parseDemand(req.GetParameters(), req.GetMutableParameters(), caps, req.GetAccessibilityRequirements().GetRequisite()...); err != nil {
 		return nil, err
 	}
+	c.hasSource = from != nil
 	if c.pool != "" {
 		err = c.inNamedPool(ctx)
 	} else {
@@ -55,18 +57,33 @@ func (c *creation) inNamedPool(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if refusal := cmp.Or(c.checkSource(p), c.checkSettings(p)); refusal != nil {
-		// A retry must still return the volume of an earlier call.
-		id := volume.ID{Pool: p.Name, Component: volume.NameComponent(c.request.GetName())}
-		_, err := csi.NewControllerClient(p.Host).ControllerGetVolume(ctx, &csi.ControllerGetVolumeRequest{VolumeId: id.String()})
-		if status.Code(err) == codes.NotFound {
+	return c.sendUnless(ctx, p, cmp.Or(c.checkSource(p), c.checkSettings(p)), 0)
+}
+
+// sendUnless returns the refusal, if any, or else calls send. It ignores the refusal for a volume that an
+// earlier call has begun, because the provisioner would forget that volume.
+func (c *creation) sendUnless(ctx context.Context, p hosts.Pool, refusal error, spareBytes int64) error {
+	if refusal != nil {
+		switch isAbsent, err := c.router.IsAbsent(ctx, p.Name, c.request.GetName()); {
+		case err != nil:
+			return err
+		case isAbsent:
 			return refusal
 		}
-		if err != nil {
-			return fault.Pending(err)
-		}
 	}
-	return c.send(ctx, p)
+	return c.send(ctx, p, spareBytes)
+}
+
+// IsAbsent reports whether a pool has neither the named volume nor an unfinished creation of it. Its errors are not final.
+func (r *Router) IsAbsent(ctx context.Context, pool, name string) (bool, error) {
+	err := driver.FindSettled(ctx, route{r.hosts, pool}.controller(), volume.ID{Pool: pool, Component: volume.NameComponent(name)})
+	switch code := status.Code(err); {
+	case code == codes.NotFound, fault.Kind(err) == fault.NotFound:
+		return true, nil
+	case code == codes.Aborted:
+		return false, nil
+	}
+	return false, fault.Pending(err)
 }
 
 // checkSource returns an error unless the content source, if any, is on the host of a located pool.
@@ -89,10 +106,12 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	if c.router.placements == nil {
 		return fault.New(fault.Precondition, "parameter poolSelector needs the Kubernetes API, where the router records its choice: use the parameter pool, or set --kubeconfig")
 	}
-	names, refusal := c.choices()
+	list, refusal := c.choices()
+	bytes := c.request.GetCapacityRange().GetRequiredBytes()
+	names := rank(list, bytes, c.source, zonesOf(c.request.GetAccessibilityRequirements().GetPreferred()))
 	return placement.Place(ctx, c.router.placements, placement.Request{
 		Name: c.request.GetName(), Candidates: names, Refusal: refusal,
-		Send: func(pool string) (bool, error) {
+		Send: func(pool string, hasLaterTurn bool) (bool, error) {
 			p, err := c.router.hosts.Locate(pool)
 			if errors.Is(err, fault.NotFound) {
 				err = fault.New(fault.Precondition, "an earlier request went to pool %q, which is retired: recreate the claim", pool)
@@ -100,26 +119,27 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 			if err != nil {
 				return false, err
 			}
-			err = c.send(ctx, p)
+			var spareBytes int64
+			if hasLaterTurn {
+				spareBytes = list[slices.IndexFunc(list, func(other candidate) bool { return other.Name == pool })].neededBytes(bytes)
+			}
+			if err = c.sendUnless(ctx, p, c.checkSettings(p), spareBytes); errors.Is(err, trash.ErrSpared) {
+				return false, placement.ErrDeferred
+			}
 			return !errors.Is(err, hosts.ErrNotSent), err
 		},
 	})
 }
 
-// choices returns the pools to try, best first, or the reason why no pool fits.
-func (c *creation) choices() (names []string, err error) {
+// choices returns the pools to try, or the reason why no pool fits.
+func (c *creation) choices() (_ []candidate, err error) {
 	pools := c.router.matching(c.demand)
 	if c.source != "" && len(pools) > 0 {
 		if pools, err = c.nearSource(pools); err != nil {
 			return nil, err
 		}
 	}
-	list, err := c.router.candidates(c.demand, pools)
-	names = rank(list, c.request.GetCapacityRange().GetRequiredBytes(), zonesOf(c.request.GetAccessibilityRequirements().GetPreferred()))
-	if i := slices.Index(names, c.source); i > 0 {
-		names[0], names[i] = names[i], names[0]
-	}
-	return names, err
+	return c.router.candidates(c.demand, pools)
 }
 
 // nearSource returns those of the pools in which the source can be cloned.
@@ -144,10 +164,10 @@ func (c *creation) nearSource(pools []hosts.Pool) ([]hosts.Pool, error) {
 	return pools, nil
 }
 
-func (c *creation) send(ctx context.Context, p hosts.Pool) (err error) {
+func (c *creation) send(ctx context.Context, p hosts.Pool, spareBytes int64) (err error) {
 	request := proto.CloneOf(c.request)
 	request.Parameters = c.parametersFor(p.Name)
-	c.response, err = csi.NewControllerClient(p.Host).CreateVolume(ctx, request)
+	c.response, err = driver.CreateBesideTrash(ctx, csi.NewControllerClient(p.Host), request, spareBytes)
 	if v := c.response.GetVolume(); v != nil && p.Zone != "" {
 		v.AccessibleTopology = []*csi.Topology{{Segments: map[string]string{volume.ZoneKey: p.Zone}}}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/router/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -21,10 +22,14 @@ type demand struct {
 	// pool is the named or the default pool. If it is empty, selector applies.
 	pool     string
 	selector label.Selector
-	// variants has the parameters for each protocol that the request allows. It is set only with a selector.
+	// variants has the parameters for each protocol that the request allows. parseDemand sets it only with a selector.
 	variants []class.Variant
 	// zones lists the acceptable zones. If it is empty, each zone is acceptable.
 	zones []string
+	// caps is never empty.
+	caps []volume.Capability
+	// hasSource is true for a clone or a restore, which can take its KMS and its key from the source.
+	hasSource bool
 }
 
 // parseDemand validates as much of a request as the choice of a pool needs. The host validates the rest.
@@ -32,7 +37,10 @@ func (r *Router) parseDemand(parameters, mutable map[string]string, caps []volum
 	if d.parameters, err = class.Normalize(parameters, append(class.KnownParameters(), class.ParamSelector)); err != nil {
 		return d, err
 	}
-	d.zones = zonesOf(requisite)
+	d.zones, d.caps = zonesOf(requisite), caps
+	if len(caps) == 0 {
+		d.caps = []volume.Capability{{Type: volume.Mount}}
+	}
 	var names []string
 	for _, p := range r.hosts.Pools() {
 		names = append(names, p.Name)
@@ -84,13 +92,20 @@ func (d demand) checkSettings(p hosts.Pool) error {
 }
 
 // paramsIn returns the first variant that the host of a pool can serve.
-func (d demand) paramsIn(p hosts.Pool) (params class.Params, err error) {
+func (d demand) paramsIn(p hosts.Pool, limits offer.Limits) (params class.Params, err error) {
 	for _, v := range d.variants {
-		switch params = v.Params; {
+		params = v.Params
+		switch needsKey := params.Encrypted && !d.hasSource; {
+		case limits.NoVolumes != "", limits.NoFilesystems != "" && params.Kind() == volume.Filesystem:
+			err = fmt.Errorf("the parent dataset of pool %q has %s", p.Name, cmp.Or(limits.NoVolumes, limits.NoFilesystems))
 		case !slices.Contains(p.Protocols, params.Protocol):
 			err = fmt.Errorf("pool %q is not served over %s", p.Name, params.Protocol)
 		case params.Encrypted && len(p.KMS) == 0, params.KMS != "" && !slices.Contains(p.KMS, params.KMS):
 			err = fmt.Errorf("the host of pool %q lacks the KMS for this class", p.Name)
+		case needsKey && params.KMS == "" && len(p.KMS) > 1:
+			err = fmt.Errorf("the host of pool %q has more than one KMS, so the class needs the parameter kms", p.Name)
+		case needsKey && slices.Contains(limits.FailingKMS, cmp.Or(params.KMS, p.KMS[0])):
+			err = fmt.Errorf("the KMS on the host of pool %q is unhealthy", p.Name)
 		case params.HasCredentials() && p.KeyErr != nil:
 			err = p.KeyErr
 		default:

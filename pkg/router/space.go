@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/offer"
+	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 )
 
@@ -31,6 +31,7 @@ type space struct {
 
 type reading struct {
 	freeBytes int64
+	limits    offer.Limits
 	err       error
 }
 
@@ -40,10 +41,10 @@ func (s *space) run(ctx context.Context, started func()) {
 	for _, p := range s.hosts.Pools() {
 		first.Add(1)
 		loops.Go(func() {
-			pause := s.read(ctx, p.Name)
+			pause := s.read(ctx, p.Name, p.Zone)
 			first.Done()
 			for retry.Sleep(ctx, pause) {
-				pause = s.read(ctx, p.Name)
+				pause = s.read(ctx, p.Name, p.Zone)
 			}
 		})
 	}
@@ -53,15 +54,15 @@ func (s *space) run(ctx context.Context, started func()) {
 }
 
 // read stores a reading, and returns the time until the next.
-func (s *space) read(ctx context.Context, pool string) time.Duration {
+func (s *space) read(ctx context.Context, pool, zone string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, spaceTimeout)
 	defer cancel()
-	answer, err := route{s.hosts, pool}.controller().GetCapacity(ctx, &csi.GetCapacityRequest{Parameters: map[string]string{class.ParamPool: pool}})
+	freeBytes, limits, err := driver.ReadOffer(ctx, route{s.hosts, pool}.controller(), pool, zone)
 	if err != nil {
 		s.readings.Store(pool, reading{err: fmt.Errorf("cannot read the free space of pool %q: %s", pool, status.Convert(err).Message())})
 		return spaceRetry
 	}
-	s.readings.Store(pool, reading{freeBytes: answer.GetAvailableCapacity()})
+	s.readings.Store(pool, reading{freeBytes: freeBytes, limits: limits})
 	return spaceInterval
 }
 

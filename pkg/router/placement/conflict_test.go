@@ -8,14 +8,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
-// vanishing is a store in which another router removes the Lease between Create and Touch.
+// vanishing is a store in which another router removes the Lease between Create and Find.
 type vanishing struct{ Store }
 
 func (vanishing) Create(context.Context, string, string) (kube.Placement, bool, error) {
 	return kube.Placement{}, false, nil
 }
 
-func (vanishing) Touch(context.Context, string) (kube.Placement, bool, error) {
+func (vanishing) Find(context.Context, string) (kube.Placement, bool, error) {
 	return kube.Placement{}, false, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
 const (
@@ -24,10 +25,12 @@ type Unbound struct {
 	Since      time.Time
 }
 
-// Janitor removes the placements that their PersistentVolumes have replaced. Each router can run one.
+// Janitor removes the placements that their PersistentVolumes have replaced, and those of abandoned claims. Each router can run one.
 type Janitor struct {
 	Store Store
-	Log   logrus.FieldLogger
+	// IsAbsent reports whether a pool has neither the named volume nor an unfinished creation of it.
+	IsAbsent func(ctx context.Context, pool, name string) (bool, error)
+	Log      logrus.FieldLogger
 
 	mu      sync.Mutex
 	unbound []Unbound
@@ -51,6 +54,20 @@ func (j *Janitor) Unbound() []Unbound {
 	return j.unbound
 }
 
+// isAbandoned reports whether the last request of a placement got a final code long ago, and left no volume.
+func (j *Janitor) isAbandoned(ctx context.Context, p kube.Placement, now time.Time) bool {
+	if p.Refused.IsZero() || now.Sub(p.Refused) < settleTime {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	isAbsent, err := j.IsAbsent(ctx, p.Pool, p.Name)
+	if err != nil {
+		j.Log.WithError(err).WithField("volume", p.Name).Debug("cannot look up a refused volume, will retry")
+	}
+	return isAbsent
+}
+
 func (j *Janitor) sweep(ctx context.Context, now time.Time) error {
 	all, err := j.Store.List(ctx)
 	if err != nil {
@@ -64,9 +81,9 @@ func (j *Janitor) sweep(ctx context.Context, now time.Time) error {
 		switch pv, exists, err := j.Store.Provisioned(ctx, p.Name); {
 		case err != nil:
 			return err
-		case !exists:
+		case !exists && !j.isAbandoned(ctx, p, now):
 			unbound = append(unbound, Unbound{p.Name, p.Pool, p.Created})
-		case now.Sub(pv.Created) >= keepFor:
+		case !exists, now.Sub(pv.Created) >= keepFor:
 			if _, err := j.Store.Delete(ctx, p); err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
@@ -19,13 +20,25 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// maxAttempts limits the pools that one call tries.
-const maxAttempts = 5
+const (
+	// maxAttempts limits the pools that can refuse one call.
+	maxAttempts = 5
+	// settleTime is how long an unanswered request can still reach its host. It exceeds the sidecars' timeout
+	// plus the time after which the link closes a silent connection.
+	settleTime = 5 * time.Minute
+	// releaseTimeout limits the removal of a placement, which continues after its call has ended.
+	releaseTimeout = 15 * time.Second
+)
+
+// ErrDeferred means that a pool has changed nothing, and that the other candidates should be tried first.
+var ErrDeferred = fault.New(fault.Unavailable, "the pool has deferred the volume: try again")
+
+var errConcurrent = fault.New(fault.Busy, "another call has just changed the volume's Lease: try again")
 
 // Store holds the placements. kube.Placements documents the methods.
 type Store interface {
 	Create(ctx context.Context, name, pool string) (kube.Placement, bool, error)
-	Touch(ctx context.Context, name string) (kube.Placement, bool, error)
+	SetRefused(ctx context.Context, p kube.Placement, since time.Time) (kube.Placement, bool, error)
 	Find(ctx context.Context, component string) (kube.Placement, bool, error)
 	Delete(ctx context.Context, p kube.Placement) (bool, error)
 	List(ctx context.Context) ([]kube.Placement, error)
@@ -39,73 +52,126 @@ type Request struct {
 	Candidates []string
 	Refusal    error
 	// Send creates the volume in a pool. A gRPC status in its error must be the host's own answer.
-	// isSent may be false only if the request can never arrive.
-	Send func(pool string) (isSent bool, err error)
+	// isSent may be false only if the request can never take effect. hasLaterTurn is true if Candidates lists
+	// the pool again. Only then may Send return false and ErrDeferred.
+	Send func(pool string, hasLaterTurn bool) (isSent bool, err error)
+}
+
+// choice is the placement that one attempt uses.
+type choice struct {
+	kube.Placement
+	// isNew is true if this attempt has created the Lease. isProvisioned is true if a PersistentVolume has replaced it.
+	isNew, isProvisioned bool
 }
 
 // Place sends the request to the recorded pool of its name. Without a record, it records a candidate first.
 func Place(ctx context.Context, store Store, r Request) error {
-	candidates, refusal := r.Candidates[:min(len(r.Candidates), maxAttempts)], r.Refusal
-	for {
-		p, isCreator, err := choose(ctx, store, r.Name, candidates)
+	candidates, refusal := slices.Clone(r.Candidates), r.Refusal
+	for attempts := 0; ; {
+		c, err := choose(ctx, store, r.Name, candidates)
 		switch {
 		case err != nil:
 			return storeError(err)
-		case p.Pool == "":
+		case c.Pool == "":
 			return refusal
 		}
+		isSettled := !c.Refused.IsZero() && time.Since(c.Refused) >= settleTime
 		var isSent bool
-		if isSent, refusal = r.Send(p.Pool); isSent && !leftNothing(refusal) {
-			return refusal
-		}
-		// Any other call has touched the record before sending. Its request could still create the volume.
-		isReleased := false
-		if isCreator {
-			if isReleased, err = store.Delete(ctx, p); err != nil {
-				return storeError(err)
-			}
-		}
+		isSent, refusal = r.Send(c.Pool, c.isNew && slices.Contains(candidates[1:], c.Pool))
 		switch {
-		case !isSent && isReleased:
-		case status.Code(refusal) != codes.ResourceExhausted:
+		case c.isProvisioned, isSent && !leftNothing(refusal), !isSent && !c.isNew:
 			return refusal
-		case !isReleased:
-			return fault.New(fault.Unavailable, "%s: the volume must stay in pool %q, which got an earlier request: free space there, or recreate the claim", status.Convert(refusal).Message(), p.Pool)
+		case !c.isNew && !isSettled:
+			return keepRefused(ctx, store, c.Placement, refusal)
 		}
-		candidates = candidates[1:]
+		if err := release(ctx, store, c.Placement); err != nil {
+			return storeError(err)
+		}
+		if isSent && !isFull(refusal) {
+			return refusal
+		}
+		if errors.Is(refusal, ErrDeferred) {
+			candidates = candidates[1:]
+			continue
+		}
+		candidates = slices.DeleteFunc(candidates, func(pool string) bool { return pool == c.Pool })
+		if attempts++; attempts == maxAttempts {
+			candidates = nil
+		}
 	}
 }
 
-// choose returns the placement of a name, and whether this call has created it. The pool is empty if the
-// name has no placement and there is no candidate.
-func choose(ctx context.Context, store Store, name string, candidates []string) (p kube.Placement, isCreator bool, err error) {
+// release removes a placement, unless another call has touched it. That call could still create the volume.
+func release(ctx context.Context, store Store, p kube.Placement) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	if isDeleted, err := store.Delete(ctx, p); !isDeleted {
+		return cmp.Or(err, errConcurrent)
+	}
+	return nil
+}
+
+// keepRefused records a refusal and returns it. The refusal is final, because a host refuses under the
+// volume's lock. The placement remains, so that even a delayed request cannot create a second volume.
+func keepRefused(ctx context.Context, store Store, p kube.Placement, refusal error) error {
+	if _, isSet, err := store.SetRefused(ctx, p, cmp.Or(p.Refused, time.Now())); !isSet {
+		return storeError(cmp.Or(err, errConcurrent))
+	}
+	if isFull(refusal) {
+		return fault.New(fault.Exhausted, "%s: the volume must stay in pool %q for five minutes after its last unanswered request: free space there, or recreate the claim", status.Convert(refusal).Message(), p.Pool)
+	}
+	return refusal
+}
+
+// choose returns the placement of a name. The pool is empty if the name has no placement and there is no candidate.
+func choose(ctx context.Context, store Store, name string, candidates []string) (c choice, err error) {
 	if len(candidates) > 0 {
-		if p, isCreator, err = store.Create(ctx, name, candidates[0]); err != nil {
-			return p, false, err
+		if c.Placement, c.isNew, err = store.Create(ctx, name, candidates[0]); err != nil {
+			return c, err
 		}
 	}
-	if !isCreator {
-		if p, _, err = store.Touch(ctx, name); err != nil {
-			return p, false, err
+	if !c.isNew {
+		if c.Placement, err = touch(ctx, store, name); err != nil {
+			return c, err
 		}
-		if p.Pool == "" && len(candidates) > 0 {
-			return p, false, fault.New(fault.Busy, "another call has just removed the volume's Lease: try again")
+		if c.Pool == "" && len(candidates) > 0 {
+			return c, errConcurrent
 		}
 	}
-	// The janitor removes a record only while the PersistentVolume exists. So if the steps above have
-	// missed the original record, this step finds the pool.
-	if pv, exists, err := store.Provisioned(ctx, name); exists || err != nil {
-		if exists && isCreator {
-			_, err = store.Delete(ctx, p) // it can name another pool
-		}
-		return pv, false, err
+	// The janitor removes the record of a volume only while the PersistentVolume exists. So if the steps
+	// above have missed the original record, this step finds the pool.
+	pv, exists, err := store.Provisioned(ctx, name)
+	if !exists && err == nil {
+		return c, nil
 	}
-	return p, isCreator, nil
+	if c.isNew {
+		err = errors.Join(err, release(ctx, store, c.Placement)) // its pool has got no request
+	}
+	return choice{Placement: pv, isProvisioned: true}, err
+}
+
+// touch changes the version of a placement, if the name has one. The result keeps the previous value of Refused.
+func touch(ctx context.Context, store Store, name string) (kube.Placement, error) {
+	before, exists, err := store.Find(ctx, volume.NameComponent(name))
+	if !exists {
+		return kube.Placement{}, err
+	}
+	p, isSet, err := store.SetRefused(ctx, before, time.Time{})
+	if !isSet {
+		return p, cmp.Or(err, errConcurrent)
+	}
+	p.Refused = before.Refused
+	return p, nil
+}
+
+// isFull reports whether another pool could accept a refused request.
+func isFull(err error) bool {
+	return status.Code(err) == codes.ResourceExhausted || fault.Kind(err) == fault.Exhausted
 }
 
 // leftNothing reports whether a host has refused a request, and has undone its work.
 func leftNothing(err error) bool {
-	return slices.Contains([]codes.Code{codes.ResourceExhausted, codes.InvalidArgument, codes.OutOfRange, codes.NotFound, codes.FailedPrecondition}, status.Code(err))
+	return isFull(err) || slices.Contains([]codes.Code{codes.InvalidArgument, codes.OutOfRange, codes.NotFound, codes.FailedPrecondition}, status.Code(err))
 }
 
 // Remove calls deleteVolume, and removes the volume's placement if that succeeds.

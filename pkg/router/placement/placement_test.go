@@ -53,7 +53,7 @@ func (w *world) play(ctx context.Context) {
 		})
 		w.start(func() {
 			for range 4 {
-				_ = (&Janitor{Store: w}).sweep(ctx, time.Now())
+				_ = (&Janitor{Store: w, IsAbsent: w.isAbsent}).sweep(ctx, time.Now())
 			}
 		})
 	}
@@ -86,7 +86,7 @@ func (w *world) request(handle func() (kube.Placement, bool)) (kube.Placement, b
 }
 
 // send finds a pool full half of the time. After a success, the provisioner creates the PersistentVolume.
-func (w *world) send(pool string) (bool, error) {
+func (w *world) send(pool string, _ bool) (bool, error) {
 	if w.random.IntN(8) == 0 {
 		return false, errLost
 	}
@@ -105,6 +105,10 @@ func (w *world) send(pool string) (bool, error) {
 	return true, err
 }
 
+func (w *world) isAbsent(_ context.Context, pool, _ string) (bool, error) {
+	return !w.volumes[pool], nil
+}
+
 func (w *world) write(pool string) {
 	w.versions++
 	w.lease = kube.Placement{Pool: pool, Version: strconv.Itoa(w.versions)}
@@ -120,18 +124,29 @@ func (w *world) Create(_ context.Context, _, pool string) (kube.Placement, bool,
 	})
 }
 
-func (w *world) Touch(context.Context, string) (kube.Placement, bool, error) {
+func (w *world) Find(context.Context, string) (kube.Placement, bool, error) {
+	return w.request(func() (kube.Placement, bool) { return w.lease, w.lease.Pool != "" })
+}
+
+func (w *world) SetRefused(_ context.Context, p kube.Placement, since time.Time) (kube.Placement, bool, error) {
 	return w.request(func() (kube.Placement, bool) {
+		if p.Version != w.lease.Version {
+			return kube.Placement{}, false
+		}
 		if w.omitted != "touch" {
 			w.write(w.lease.Pool)
 		}
-		return w.lease, w.lease.Pool != ""
+		if w.omitted == "wait" && !since.IsZero() {
+			since = since.Add(-settleTime)
+		}
+		w.lease.Refused = since
+		return w.lease, true
 	})
 }
 
 func (w *world) Delete(_ context.Context, p kube.Placement) (bool, error) {
 	_, deleted, err := w.request(func() (kube.Placement, bool) {
-		if p != w.lease && w.omitted != "precondition" {
+		if p.Version != w.lease.Version && w.omitted != "precondition" {
 			return p, false
 		}
 		w.lease = kube.Placement{}
@@ -151,7 +166,7 @@ func (w *world) Provisioned(_ context.Context, name string) (kube.Placement, boo
 }
 
 func TestOneNameGivesOneVolumeOnlyWithEveryStep(t *testing.T) {
-	for _, omitted := range []string{"", "record", "touch", "precondition", "lookup", "answer"} {
+	for _, omitted := range []string{"", "record", "touch", "precondition", "lookup", "answer", "wait"} {
 		seed, isDoubled := uint64(0), false
 		for ; seed < 10000 && !isDoubled; seed++ {
 			w := &world{random: rand.New(rand.NewPCG(seed, 0)), omitted: omitted, volumes: map[string]bool{}}
@@ -167,7 +182,7 @@ func TestOneNameGivesOneVolumeOnlyWithEveryStep(t *testing.T) {
 func TestAnUnsentRequestMovesOnlyWithItsOwnLease(t *testing.T) {
 	_, store := placedInA(t)
 	for name, want := range map[string]error{"v": errLost, "new": nil} {
-		if err := Place(t.Context(), store, Request{Name: name, Candidates: []string{"a", "b"}, Send: func(pool string) (bool, error) {
+		if err := Place(t.Context(), store, Request{Name: name, Candidates: []string{"a", "b"}, Send: func(pool string, _ bool) (bool, error) {
 			return pool == "b", map[string]error{"a": errLost}[pool]
 		}}); !errors.Is(err, want) {
 			t.Errorf("%s gives %v, want %v", name, err, want)

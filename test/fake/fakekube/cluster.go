@@ -108,7 +108,8 @@ func (c *Cluster) answer(r *http.Request, body requestBody) (code int, result an
 		return http.StatusCreated, c.store(path, body.Object)
 	case !exists:
 		return http.StatusNotFound, nil
-	case r.Method == http.MethodPost, differs(body.Preconditions.UID, o.Metadata.UID), differs(body.Preconditions.Version, o.Metadata.Version):
+	case r.Method == http.MethodPost, differs(body.Preconditions.UID, o.Metadata.UID), differs(body.Preconditions.Version, o.Metadata.Version),
+		differs(body.Metadata.Version, o.Metadata.Version):
 		return http.StatusConflict, nil
 	case r.Method == http.MethodDelete:
 		delete(c.objects, path)

@@ -9,7 +9,7 @@ func TestPoolsAreDrawnInProportionToTheirFreeSpace(t *testing.T) {
 	}
 	wins := map[string]int{}
 	for range 10000 {
-		wins[rank(list, 1<<30, nil)[0]]++
+		wins[rank(list, 1<<30, "", nil)[0]]++
 	}
 	// The standard deviation is 43.
 	if wins["full"] > 0 || wins["small"] < 2200 || wins["small"] > 2800 {
