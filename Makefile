@@ -94,6 +94,11 @@ migrate: build bin/tarn-0.2.0 ## Migrate a pool between hosts with separate disk
 	$(if $(SCENARIOS),,hack/guest-tests --long ./pkg/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
 
+.PHONY: standby
+standby: build bin/tarn-0.3.0 ## Upgrade two hosts with a standby, and follow the manual's repairs
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/faults/machines
+
 .PHONY: router
 router: build ## Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts or APair, and SCENARIOS select)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer
@@ -105,8 +110,10 @@ router: build ## Run the CSI suites, a migration, a promotion and a failover beh
 bench-router: build ## Measure a router with 100 simulated hosts and 100,000 volumes
 	CGO_ENABLED=0 $(GO) test -trimpath -tags long -count 1 -v -timeout 30m -run '^TestScale$$' ./test/router
 
-bin/tarn-0.2.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive 45f0f24 | tar -x -C "$$source"; \
+bin/tarn-0.2.0: COMMIT := 45f0f24
+bin/tarn-0.3.0: COMMIT := b3078b1
+bin/tarn-0.2.0 bin/tarn-0.3.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(COMMIT) | tar -x -C "$$source"; \
 	CGO_ENABLED=0 $(GO) build -C "$$source" -trimpath -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 
 .PHONY: bare
@@ -126,7 +133,7 @@ faults: build unit-steps ## Run all fault injection tests; set TARN_SEED to repr
 	TARN_LONG=1 $(GO) test -race -count 1 -v -timeout 1h -run '^Test(Soak|Storm)$$' ./test/inprocess
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/cases ./test/faults/steps
 	TARN_TEST_FLAGS='-test.v -test.run=^TestC[0-9]' hack/guest-tests --long ./test/e2e
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move$$|Failover|Migrate)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -skip '^Test(Move$$|Failover|Migrate|Standby)' ./test/faults/machines
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long

@@ -57,6 +57,8 @@ tests:
       - {series: 'tarn_replication_synced_timestamp_seconds{instance="a", pool="current"}', values: 1+60x50}
       - {series: 'tarn_replication_interval_seconds{instance="a", pool="away"}', values: 300+0x50}
       - {series: 'tarn_replication_interval_seconds{instance="a", pool="current"}', values: 300+0x50}
+      - {series: 'tarn_replication_concerns{instance="a", pool="away"}', values: 1+0x50}
+      - {series: 'tarn_replication_concerns{instance="a", pool="current"}', values: 0+0x50}
       - {series: 'tarn_replication_held_bytes{instance="a", pool="away"}', values: 30+0x50}
       - {series: 'tarn_replication_held_bytes{instance="a", pool="current"}', values: 20+0x50}
       - {series: 'tarn_pool_available_bytes{instance="a", pool="away"}', values: 100+0x50}
@@ -66,6 +68,7 @@ tests:
         eval_time: 45m
         exp_samples:
           - {labels: '{alertname="TarnStandbyStale", pool="away"}', value: 1}
+          - {labels: '{alertname="TarnStandbyNeedsAttention", pool="away"}', value: 1}
           - {labels: '{alertname="TarnStandbyHoldsSpace", pool="away"}', value: 1}
   - name: a cache that stays on, damage and a missed verification
     interval: 1m

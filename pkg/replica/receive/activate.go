@@ -2,6 +2,7 @@ package receive
 
 import (
 	"context"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -70,7 +71,10 @@ func (c Copy) completeParent(ctx context.Context, parent, incoming zfs.Dataset) 
 			set = append(set, zfs.Setting{Name: name, Value: "off"})
 		}
 	}
-	wanted := incoming.LocalPrefix(volume.PropParent)
+	wanted := map[string]string{}
+	for _, name := range incoming.OwnPropertyNames(volume.PropParent) {
+		wanted[strings.TrimPrefix(name, volume.PropParent)], _ = incoming.Own(name)
+	}
 	if _, isKnown := wanted[""]; !isKnown {
 		return c.setAll(ctx, c.Parent, set)
 	}

@@ -111,6 +111,10 @@ func (c *copies) bootAgain(g *guest) {
 // prepareHosts boots all machines, and brings both hosts up to the start of Tarn.
 func (c *copies) prepareHosts() {
 	c.bootAll(c.guests()...)
+	c.equipHosts()
+}
+
+func (c *copies) equipHosts() {
 	c.first.sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; bin/tarn kms rotate --key-file " + kmsKeyFile +
 		"; cp -p /var/lib/tarn/{master.key,kms.keys} /mnt/setup; sync")
 	c.startServers(c.first, "zpool create tank vda; zfs create tank/csi")

@@ -226,6 +226,13 @@ groups:
         annotations:
           summary: The standby of pool {{ $labels.pool }} has missed its rounds
           description: A promotion would lose more writes than planned. `tarn pool status` shows the cause.
+      - alert: TarnStandbyNeedsAttention
+        expr: tarn_replication_concerns > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The copies of pool {{ $labels.pool }} need an administrator
+          description: A standby is missing, damaged or in conflict, or has the only copy of a volume. `tarn pool status` names the remedy.
       - alert: TarnStandbyHoldsSpace
         expr: tarn_replication_held_bytes > on (instance, storage_host, pool) tarn_pool_available_bytes / 4
         for: 30m
