@@ -48,6 +48,7 @@ func printReplicas(w io.Writer, list []report.Replica) error {
 		rows = append(rows, []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()})
 		notes += bulletList("Problems of pool "+r.Pool, r.Warnings(time.Now())) +
 			bulletList("Vanished volumes of pool "+r.Pool, r.Vanished) +
+			bulletList("Deleted or lost on an older sender, and kept for seven days", r.Unexplained) +
 			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+r.Pool, r.Diverged)
 	}
 	if err := printRows(w, rows); err != nil {
@@ -93,7 +94,7 @@ The next round replaces each damaged volume. The exit status is 1 if it finds a 
 
 func describeStandby(s app.Standby) string {
 	text := fmt.Sprintf("Standby of pool %s: %s. Volumes: %d, snapshots: %d, faults: %d.\n", s.Pool, s.Age(time.Now()), len(s.Volumes), len(s.Snapshots), len(s.Faults)) +
-		bulletList("Faults", s.Faults) + bulletList("Differences from the cluster", s.Missing)
+		bulletList("Faults", s.Faults) + bulletList("Differences from the cluster", s.Missing) + bulletList("Another copy may be newer", s.Rivals)
 	if s.NotCompared != "" {
 		text += "Claims and snapshots were not compared: " + volume.EscapeLine(s.NotCompared) + ".\n"
 	}

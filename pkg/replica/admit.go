@@ -66,7 +66,7 @@ func following(l local, sender state, host netip.Addr) record.Role {
 	case role.Handover.To != "":
 		role.Handover = record.Handover{From: role.Handover.From, To: sender.PoolGUID}
 	}
-	if !slices.Contains(sender.Role.Rounds, role.Round) {
+	if !manifest.HasReached(sender.Role.Rounds, role.Round) {
 		role.Round = ""
 	}
 	role.IsStandby, role.Lineage, role.FinalRound = true, sender.Role.Lineage, ""

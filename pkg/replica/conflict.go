@@ -60,7 +60,7 @@ func mayBeNewer(standby record.Role, sender state) bool {
 	switch {
 	case theirs.Generation > standby.Generation:
 		return false
-	case sender.ListsRounds && standby.Round != "" && !slices.Contains(theirs.Rounds, standby.Round):
+	case sender.ListsRounds && standby.Round != "" && !manifest.HasReached(theirs.Rounds, standby.Round):
 		return true
 	}
 	return !theirs.Supersedes(standby.Lineage) && (standby.Source != sender.ParentGUID || standby.SourceRevision > theirs.Revision)
@@ -83,7 +83,7 @@ func conflictOf(own, other state) (conflict, remedy string) {
 	case !isSamePool:
 		return "a standby has the data of an earlier pool with this name", "run `tarn pool promote %[1]s` on that standby, and create no volumes on this host"
 	case mayBeNewer(other.Role, own):
-		return "the standby may be newer, because the active copy was restored, rewound or moved to other disks", chooseCopy
+		return "the standby may be newer, because a copy was restored, rewound or moved to other disks", chooseCopy
 	}
 	return "", ""
 }

@@ -85,6 +85,9 @@ func TestDamagedSnapshotIsRepairedBeforeAHandover(t *testing.T) {
 	a.sync()
 	b.fake().SetFault(b.child("share@s"), fakestream.Unreadable)
 	b.wantDamaged("share")
+	b.must(b.SetAll(t.Context(), b.parent, settings("available=1000")))
+	wantError(t, a.pool.Sync(t.Context()), "beside the old copy")
+	b.must(b.Inherit(t.Context(), b.parent, "available"))
 	a.alter = cutShort
 	wantError(t, a.migrate(t.Context(), time.Hour), "no current and usable copy")
 	a.alter = nil

@@ -72,6 +72,7 @@ type host struct {
 	// alter changes the streams that the host sends.
 	alter             func(zfs.SendSpec, io.Reader) io.Reader
 	onSend            func(context.Context)
+	withdrawal        error
 	masterKey         string
 	nodes, objections []string
 	bytesPerSecond    int64
@@ -257,7 +258,7 @@ func (h *host) WhileDrained(ctx context.Context, _ func(string), fn func(context
 
 func (h *host) Withdraw(context.Context) error {
 	h.isWithdrawn.Store(true)
-	return nil
+	return h.withdrawal
 }
 
 func (h *host) CheckReady(context.Context, []*record.Volume) error { return nil }

@@ -36,6 +36,7 @@ func refusesARewoundSender(t *testing.T, a, b *host) {
 	a.wantConcern("tarn pool accept", "has a standby of generation 0, last round: 2", "only in this copy: new")
 	b.wantConcern("refuses the rounds")
 	wantError(t, b.pool.Promote(t.Context()), "possibly with older data")
+	wantError(t, a.pool.PromoteAgain(t.Context()), "may be newer")
 	b.accept()
 	a.sync()
 	b.wantDiverged("new", "newer")
@@ -183,6 +184,7 @@ func keepsWhatHasArrived(t *testing.T, a, b *host) {
 	a.create("share")
 	a.snapshot("share@s")
 	a.write("share", "whole")
+	a.set("share", "refreservation=1048576")
 	a.clone("share@s", "clone")
 	a.write("clone", "half")
 	a.snapshot("clone@half")
@@ -198,7 +200,7 @@ func keepsWhatHasArrived(t *testing.T, a, b *host) {
 	b.start()
 	b.promote()
 	b.wantData("share", "whole")
-	b.wantValues(b.child("share"), "sharenfs=off sharesmb=off")
+	b.wantValues(b.child("share"), "sharenfs=off sharesmb=off refreservation=1048576")
 	b.wantValues(b.child("share@s"), `tarn:name="snapshot"`)
 	b.wantValues(b.child(tombstone), "tarn:deleted={}")
 	b.wantDiverged("half")
@@ -267,8 +269,28 @@ func TestThirdHostKeepsWhatThePromotedCopyLacks(t *testing.T) {
 	a.write("share", "only on the third host")
 	a.swapPeers()
 	a.must(a.pool.Sync(t.Context()))
+	a.isOff.Store(true)
+	if plan, err := b.pool.PlanPromotion(t.Context()); err != nil || len(plan.Rivals) != 2 {
+		t.Errorf("the plan does not show the newer copy: %+v, %v", plan, err)
+	}
 	b.promote()
 	b.swapPeers()
 	b.must(b.pool.Sync(t.Context()))
 	c.wantDiverged("only on the third host")
+}
+
+func TestOlderBackupDoesNotReplaceTheLastCopy(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share", "disk")
+	a.snapshot("share@foreign")
+	a.write("share", "newer than the backup")
+	a.snapshot("disk@s")
+	a.sync()
+	a.rollBack("share@foreign")
+	a.must(a.Rename(t.Context(), a.child("share"), "tank/backup"))
+	a.destroyAfter("disk", "") // `zfs destroy -r` stops at the busy disk
+	a.must(a.pool.Sync(t.Context()))
+	a.must(a.Rename(t.Context(), "tank/backup", a.child("share")))
+	a.sync()
+	b.wantDiverged("disk", "newer than the backup")
 }

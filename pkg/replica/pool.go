@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -47,14 +48,14 @@ type Pool struct {
 	// later is the lineage of the last copy that has superseded this one. It is protected by changing.
 	later   record.Lineage
 	callers callers
-	memory  receive.Memory
+	// slowCalls has the context.CancelCauseFunc of each call of changeSlowly.
+	slowCalls sync.Map
+	memory    receive.Memory
 
 	mu       sync.Mutex
 	incoming *incomingRound
-	// interrupt ends the last call of changeSlowly. It can be nil.
-	interrupt context.CancelCauseFunc
-	status    report.Replica
-	concerns  [concernKinds][]string
+	status   report.Replica
+	concerns [concernKinds][]string
 }
 
 // local is one reading of the parent dataset.
@@ -101,12 +102,9 @@ func (p *Pool) change(ctx context.Context, fn func(context.Context, *local) erro
 func (p *Pool) changeSlowly(ctx context.Context, fn func(context.Context, *local) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	err := p.locked(ctx, func(ctx context.Context, l *local) error {
-		p.mu.Lock()
-		p.interrupt = cancel
-		p.mu.Unlock()
-		return fn(ctx, l)
-	})
+	p.slowCalls.Store(ctx, cancel)
+	defer p.slowCalls.Delete(ctx)
+	err := p.locked(ctx, fn)
 	return cmp.Or(context.Cause(ctx), err)
 }
 
@@ -152,10 +150,12 @@ func (p *Pool) park(ctx context.Context, l *local) error {
 	if !l.role.IsStandby || p.isParked {
 		return nil
 	}
-	err := p.Served.Withdraw(ctx)
-	if err == nil {
-		err = p.copyOf(*l).Park(ctx)
+	if err := p.Served.Withdraw(ctx); errors.Is(err, move.ErrInUse) {
+		p.log.WithError(err).Warn("a volume of the standby is in use")
+	} else if err != nil {
+		return err
 	}
+	err := move.InUse(p.copyOf(*l).Park(ctx))
 	p.isParked = err == nil
 	return err
 }

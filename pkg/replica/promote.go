@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
@@ -22,6 +23,8 @@ type Contents struct {
 	Snapshots []string         `json:"snapshots"`
 	// Faults lists the reasons why this host could not serve a volume.
 	Faults []string `json:"faults,omitempty"`
+	// Rivals describes this copy and each other standby that may be newer.
+	Rivals []string `json:"rivals,omitempty"`
 }
 
 // Verify checks the keys and reads all data of a standby. Rounds wait for it, and then replace the damaged volumes.
@@ -68,8 +71,16 @@ func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, 
 
 // PlanPromotion returns the contents of a standby, or the reason why Promote would refuse it.
 func (p *Pool) PlanPromotion(ctx context.Context) (c Contents, err error) {
-	err = p.whileAlone(ctx, false, func(ctx context.Context, l *local, _ record.Lineage) error {
-		c, err = p.contents(ctx, *l, false)
+	err = p.whileAlone(ctx, false, func(ctx context.Context, l *local, _ record.Lineage, answers []answer) error {
+		if c, err = p.contents(ctx, *l, false); err != nil {
+			return err
+		}
+		own, err := p.stateOf(ctx, *l)
+		for _, a := range answers {
+			if a.Role.ID == l.role.ID && (a.Role.Synced.After(l.role.Synced) || a.Role.HasDiverged) {
+				c.Rivals = append(c.Rivals, p.compareCopies(ctx, own, a)...)
+			}
+		}
 		return err
 	})
 	return c, err
@@ -88,7 +99,10 @@ func identityOf(generation uint64, promotion string) string {
 }
 
 func (p *Pool) promote(ctx context.Context, again bool) error {
-	err := p.whileAlone(ctx, again, func(ctx context.Context, l *local, next record.Lineage) error {
+	err := p.whileAlone(ctx, again, func(ctx context.Context, l *local, next record.Lineage, answers []answer) error {
+		if err := p.checkNoNewerStandby(ctx, *l, answers); err != nil {
+			return err
+		}
 		if err := p.checkMountpoint(ctx, l.role.Mountpoint); err != nil {
 			return err
 		}
@@ -102,8 +116,11 @@ func (p *Pool) promote(ctx context.Context, again bool) error {
 		if err := p.store(ctx, l, role); err != nil {
 			return err
 		}
-		if err := p.park(ctx, l); err != nil { // the mounts that remain belong to this copy
-			p.log.WithError(err).Warn("cannot release the volumes before the promotion")
+		// The old exports must end. A mount or a device that this host still uses does no harm.
+		if err := p.park(ctx, l); errors.Is(err, move.ErrInUse) {
+			p.log.WithError(err).Warn("cannot release all volumes before the promotion")
+		} else if err != nil {
+			return err
 		}
 		if err := p.copyOf(*l).Renew(ctx, identityOf(next.Generation, next.Promotion)); err != nil {
 			return err
@@ -113,12 +130,29 @@ func (p *Pool) promote(ctx context.Context, again bool) error {
 	if err != nil {
 		return err
 	}
+	if err := p.Measure(ctx); err != nil {
+		p.log.WithError(err).Warn("cannot list the promoted copy")
+	}
 	return p.Served.AwaitServed(ctx)
+}
+
+// checkNoNewerStandby keeps an active copy that went back in time from overruling its standby unnoticed.
+func (p *Pool) checkNoNewerStandby(ctx context.Context, l local, answers []answer) error {
+	own, err := p.stateOf(ctx, l)
+	if err != nil {
+		return err
+	}
+	for _, a := range answers {
+		if conflict := p.explainConflict(ctx, own, a); conflict != "" && a.Role.ID == l.role.ID {
+			return fault.New(fault.Precondition, "%s", conflict)
+		}
+	}
+	return nil
 }
 
 // whileAlone calls fn with the lineage of a promotion, if no other host may be active. This copy must be active with
 // again, and otherwise a standby.
-func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Context, *local, record.Lineage) error) error {
+func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Context, *local, record.Lineage, []answer) error) error {
 	before, err := p.read(ctx)
 	switch isActiveCopy := before.isActive() && before.role.IsCopied(); {
 	case err != nil:
@@ -139,17 +173,15 @@ func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Conte
 		return cmp.Or(err, fault.New(fault.Precondition, "another host still calls this one, and may serve pool %s: switch it off, or open replication.port in its firewall", p.Name))
 	}
 	p.setIncoming(nil)
-	p.mu.Lock()
-	if p.interrupt != nil {
-		p.interrupt(fault.New(fault.Aborted, "a promotion of pool %s has begun", p.Name))
+	for _, cancel := range p.slowCalls.Range {
+		cancel.(context.CancelCauseFunc)(fault.New(fault.Aborted, "a promotion of pool %s has begun", p.Name))
 	}
-	p.mu.Unlock()
 	return p.change(ctx, func(ctx context.Context, l *local) error {
 		isSame := reflect.DeepEqual(l.role, before.role) || again && l.isActive() && l.role.Term == before.role.Term // rounds change an active role
 		if p.setIncoming(nil); !isSame {
 			return fault.New(fault.Aborted, "the role of pool %s has just changed: see `tarn pool status`", p.Name)
 		}
-		return fn(ctx, l, next)
+		return fn(ctx, l, next, answers)
 	})
 }
 

@@ -1,10 +1,12 @@
 package replica_test
 
 import (
+	"errors"
 	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/replica"
@@ -115,15 +117,40 @@ func TestStandbyContinuesInTheOtherDirection(t *testing.T) {
 	b.start()
 	a.create("share")
 	a.must(a.migrate(t.Context(), time.Hour))
-	b.write("share", "new")
+	_, err := b.pool.Forget(t.Context())
+	b.must(err)
 	b.sync()
 	b.wantConcern()
 
 	b.configure = func(c *replica.Config) { c.Pools[0].Standby = netip.AddrPort{} }
 	b.start()
 	b.wantConcern("pool tank has no standby")
-	_, err := b.pool.Forget(t.Context())
+	_, err = b.pool.Forget(t.Context())
 	b.must(err)
 	b.start()
 	b.wantConcern()
+}
+
+func TestRewoundStandbyContinues(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.sync()
+	rewind, second := b.Checkpoint(), time.Now().Unix()
+	rig.WaitFor(t, func() bool { return time.Now().Unix() > second })
+	for range 3 {
+		a.write("share", "newer")
+		a.sync()
+	}
+	rewind()
+	a.sync()
+}
+
+func TestOnlyARemainingExportBlocksAPromotion(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.sync()
+	b.isOff.Store(true)
+	a.withdrawal = errors.New("the target remains")
+	wantError(t, a.pool.PromoteAgain(t.Context()), "the target remains")
+	a.withdrawal = move.InUse(zfs.ErrBusy)
+	a.must(a.pool.Promote(t.Context()))
 }

@@ -110,7 +110,7 @@ func (p *Pool) lockSending(ctx context.Context) (unlock func(), err error) {
 func (p *Pool) standbyOf(role record.Role) netip.AddrPort {
 	for _, host := range p.cfg.Hosts {
 		// Version 0.3.0 has not stored the previous host.
-		if p.IsStandbyHost && role.Term > 0 && !role.IsAlone && (host.Addr().String() == role.Host || len(p.cfg.Hosts) == 1) {
+		if p.IsStandbyHost && role.Term > 0 && (host.Addr().String() == role.Host || len(p.cfg.Hosts) == 1) {
 			return host
 		}
 	}
@@ -192,7 +192,7 @@ func (p *Pool) Forget(ctx context.Context) (count int, err error) {
 		}
 		count = len(names)
 		role := l.role
-		role.IsAlone = true
+		role.IsAlone = !p.standbyOf(role).IsValid()
 		return cmp.Or(err, p.store(ctx, l, role), p.Measure(ctx))
 	})
 	return count, err

@@ -74,7 +74,7 @@ func (p *Pool) show(l local) {
 			s.Role = report.RoleActive
 		}
 		if s.Role == old.Role || old.Role == report.RoleAbsent {
-			s.Vanished, s.Damaged = old.Vanished, old.Damaged
+			s.Vanished, s.Unexplained, s.Damaged = old.Vanished, old.Unexplained, old.Damaged
 		} else {
 			clear(p.concerns[:])
 		}
@@ -104,7 +104,7 @@ func (p *Pool) Measure(ctx context.Context) error {
 
 func (p *Pool) showFindings(f receive.Findings) {
 	p.updateStatus(func(s *report.Replica) {
-		s.HeldBytes, s.Diverged, s.Vanished, s.Damaged = f.HeldBytes, f.Diverged, f.Vanished, f.Damaged
+		s.HeldBytes, s.Diverged, s.Vanished, s.Unexplained, s.Damaged = f.HeldBytes, f.Diverged, f.Vanished, f.Unexplained, f.Damaged
 		p.concerns[ofDatasets] = f.Concerns()
 	})
 }

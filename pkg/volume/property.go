@@ -69,6 +69,8 @@ const (
 	PropMountpoint = "tarn:mountpoint"
 	// PropReplaces marks a received dataset or snapshot as complete. Its value is the name that it will get.
 	PropReplaces = "tarn:replaces"
+	// PropPending is followed by the name of a size that a volume gets at the end of its round, or in a promotion.
+	PropPending = "tarn:pending."
 	// PropVanished marks a volume of a standby that the sender has lost. PropDamaged marks one with unreadable data.
 	PropVanished = "tarn:vanished"
 	PropDamaged  = "tarn:damaged"

@@ -93,11 +93,11 @@ func (ds *Destroyer) DestroyOrHide(ctx context.Context, p *pool.Pool, r *record.
 // Destroy destroys the dataset. It retries while the dataset is busy, because programs such
 // as udev open a zvol briefly to scan it.
 func (ds *Destroyer) Destroy(ctx context.Context, r *record.Volume) error {
-	unnoted := ds.noteForCopies(ctx, r)
-	if err := ds.destroyWhenIdle(ctx, r); err != nil || unnoted == nil {
+	if err := ds.destroyWhenIdle(ctx, r); err != nil {
 		return err
 	}
-	if err := ds.noteForCopies(ctx, r); err != nil { // a full pool may have room now
+	// This comes second, because a full pool has room only now, and because a tombstone must not be listed.
+	if err := ds.noteForCopies(ctx, r); err != nil {
 		ds.pools.Log(r.ID).WithError(err).Warn("cannot record the deletion; a standby will report the volume as vanished")
 	}
 	return nil

@@ -293,7 +293,7 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 			group.Go(func() error { return m.pools.Unmount(ctx, r) })
 		}
 	}
-	return group.Wait()
+	return InUse(group.Wait())
 }
 
 // releaseZvol waits until nothing on this host uses a zvol. udev opens a zvol briefly after

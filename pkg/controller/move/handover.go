@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -36,5 +37,20 @@ func (m *Mover) Withdraw(ctx context.Context, p *pool.Pool) error {
 	if err == nil {
 		err = m.release(ctx, pools, records)
 	}
-	return errors.Join(late, err, m.pools.AdmitCalls(pools))
+	return errors.Join(cmp.Or(late, err), m.pools.AdmitCalls(pools))
 }
+
+// ErrInUse means that the exports of a pool are removed, but that this host still uses a mount or a device.
+var ErrInUse = errors.New("a volume is in use on this host")
+
+// InUse adds ErrInUse to an error, and keeps its text. It returns nil for nil.
+func InUse(err error) error {
+	if err == nil {
+		return nil
+	}
+	return inUseError{err}
+}
+
+type inUseError struct{ error }
+
+func (e inUseError) Unwrap() []error { return []error{e.error, ErrInUse} }

@@ -26,6 +26,8 @@ type Replica struct {
 	// Vanished lists the volumes that only this standby still has. Damaged lists those that it cannot read.
 	Vanished []string `json:"vanished,omitempty"`
 	Damaged  []string `json:"damaged,omitempty"`
+	// Unexplained lists the volumes that stay for seven days, because their sender does not list its deletions.
+	Unexplained []string `json:"unexplained,omitempty"`
 	// Concerns are the conditions other than Problem that need an administrator. Each names its remedy.
 	Concerns []string `json:"concerns,omitempty"`
 	// Problem is the error of the last round, or describes an unfinished handover.

@@ -3,6 +3,7 @@ package manifest
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,4 +49,14 @@ func AddRound(rounds []string, confirmed, round string) (kept []string) {
 	}
 	kept = append(kept, round)
 	return kept[max(len(kept)-maxRounds, 0):]
+}
+
+// HasReached reports whether a sender's list has a round, or a later one to the same receiver. In the second case,
+// the receiver has gone back in time.
+func HasReached(rounds []string, round string) bool {
+	began, unknown := TimeOf(round)
+	return slices.ContainsFunc(rounds, func(name string) bool {
+		other, err := TimeOf(name)
+		return name == round || prefixOf(name) == prefixOf(round) && err == nil && unknown == nil && other.After(began)
+	})
 }

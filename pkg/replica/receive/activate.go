@@ -107,7 +107,7 @@ func (c Copy) unparkVolume(ctx context.Context, e *manifest.Entry, altroot strin
 	if dir, isParked := e.Own(volume.PropMountpoint); isParked {
 		err = c.setMountpoint(ctx, e.Name, dir, altroot)
 	}
-	for _, name := range []string{volume.PropMountpoint, volume.PropVanished, volume.PropDamaged} {
+	for _, name := range []string{volume.PropMountpoint, volume.PropVanished} {
 		if err == nil && e.Has(name) {
 			err = c.ZFS.Inherit(ctx, e.Name, name)
 		}

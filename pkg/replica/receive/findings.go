@@ -32,9 +32,9 @@ func (c Copy) noteCleanup(e *manifest.Entry, err error) bool {
 
 // Findings describes the datasets of a copy that need attention.
 type Findings struct {
-	// Diverged has full names. Vanished and Damaged have names relative to the parent.
-	Diverged, Vanished, Damaged []string
-	leftovers                   []string
+	// Diverged has full names. The others have names relative to the parent.
+	Diverged, Vanished, Unexplained, Damaged []string
+	leftovers                                []string
 	// HeldBytes is the space that the rounds cost.
 	HeldBytes int64
 }
@@ -48,6 +48,9 @@ func (c Copy) Examine(tree manifest.Tree) (f Findings) {
 		}
 		if isVanished(e) {
 			f.Vanished = append(f.Vanished, e.Path)
+		}
+		if e.IsVolume() && absenceOf(e) == unexplained {
+			f.Unexplained = append(f.Unexplained, e.Path)
 		}
 		if isDamaged(e) {
 			f.Damaged = append(f.Damaged, e.Path)
@@ -67,13 +70,13 @@ func (f Findings) Concerns() (list []string) {
 		}
 	}
 	add("these volumes have vanished from the active host without a deletion: %s; run `tarn pool restore` or `tarn pool discard` on the standby", f.Vanished)
-	add("these volumes are damaged on the standby until a round has replaced them: %s; see `zpool status -v` there", f.Damaged)
+	add("these volumes are damaged: %s; a round replaces them on a standby; after a promotion, see docs/standby-repair.md", f.Damaged)
 	add("these leftovers of rounds cannot be cleaned up: %s", f.leftovers)
 	return list
 }
 
 func heldBytes(e *manifest.Entry) int64 {
-	if strings.HasPrefix(e.Path, partialPrefix) || isObsolete(e) {
+	if strings.HasPrefix(e.Path, partialPrefix) || isObsolete(e) || absenceOf(e) == unexplained {
 		return e.Bytes("used")
 	}
 	var own, others, shared int64

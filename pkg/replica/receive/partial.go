@@ -3,8 +3,10 @@ package receive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -24,7 +26,10 @@ func (r *Round) completePartials(ctx context.Context, l listing) (bool, error) {
 
 func (c Copy) completePartial(ctx context.Context, v manifest.Volume, d zfs.Dataset) (changed bool, err error) {
 	properties := propertiesFor(v, d)
-	delete(properties, "refreservation")
+	if bytes, isThick := properties["refreservation"]; isThick {
+		properties[volume.PropPending+"refreservation"] = bytes
+		delete(properties, "refreservation")
+	}
 	properties[volume.PropReplaces] = v.Name
 	return c.setProperties(ctx, d, properties)
 }
@@ -62,11 +67,16 @@ func (c Copy) finishPartials(ctx context.Context, l listing) (changed bool, err 
 
 // displace retires the old dataset of a volume. The partial dataset takes over the snapshots that both share.
 func (c Copy) displace(ctx context.Context, l listing, old manifest.Entry, partial *manifest.Entry) error {
+	// The sender may have lost the volume or its snapshots, and have only an older backup.
+	isLastCopy := absenceOf(&old) != "" || !isReplacement(partial, old.UUID()) && old.Origin != partial &&
+		slices.ContainsFunc(old.Snapshots, func(s zfs.Dataset) bool {
+			return record.IsMarked(s) && !record.IsHiddenName(manifest.ShortName(s)) && partial.Index(manifest.GUID(s)) < 0
+		})
 	if isReplacement(partial, old.UUID()) {
 		if err := c.ZFS.Promote(ctx, partial.Name); err != nil {
 			return err
 		}
 		old.Snapshots = old.Snapshots[old.Index(partial.OriginGUID)+1:]
 	}
-	return c.retire(ctx, &old, c.mustKeep(l, &old))
+	return c.retire(ctx, &old, isLastCopy || c.mustKeep(l, &old))
 }

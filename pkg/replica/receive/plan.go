@@ -2,11 +2,13 @@ package receive
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -97,6 +99,14 @@ func (r *Round) planVolume(ctx context.Context, v manifest.Volume, l listing, na
 		e = old
 	}
 	if e == nil {
+		// A replacement that cannot fit would fill the pool, and stop the other volumes.
+		if l.volumes[v.UUID] != nil && names[v.Origin] == "" && (old == nil || commonBase(v, old.Snapshots) == "") {
+			needed := v.Snapshots[len(v.Snapshots)-1].DataBytes
+			if needed > r.availableBytes {
+				return fmt.Errorf("its full stream needs %s beside the old copy: free up space on the receiver", volume.Size(needed).Rounded())
+			}
+			r.availableBytes -= needed
+		}
 		r.planPartial(v, old, names)
 		return nil
 	}

@@ -37,6 +37,12 @@ func (c Copy) renewVolume(ctx context.Context, e *manifest.Entry, identity strin
 		}
 	}
 	properties := withoutPublications(e.Dataset)
+	for name, value := range e.LocalPrefix(volume.PropPending) {
+		delete(properties, volume.PropPending+name)
+		if err := c.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: name, Value: value}}); err != nil {
+			c.Log.WithError(err).WithField("dataset", e.Name).WithField(name, value).Error("cannot set a size of the interrupted round; set it with zfs")
+		}
+	}
 	properties[volume.PropGeneration] = identity
 	if e.Type() == zfs.Filesystem {
 		properties[volume.PropFilesystemID] = record.FilesystemIDSetting(volume.NewUUID(), e.UUID()).Value

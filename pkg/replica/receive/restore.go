@@ -45,8 +45,11 @@ func (r *Round) CommitRestore(ctx context.Context) (manifest.Outcome, error) {
 	l, err := r.list(ctx)
 	v := r.Manifest.Volumes[0]
 	e := l.partials[v.UUID]
-	if err != nil || e == nil || len(r.intact()) == 0 {
+	if err != nil || e == nil {
 		return outcome, err
+	}
+	if len(r.intact()) == 0 {
+		return outcome, r.destroy(ctx, e)
 	}
 	if _, err := r.updateSnapshots(ctx, v, e); err != nil {
 		return outcome, err

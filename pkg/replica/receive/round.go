@@ -24,7 +24,7 @@ type Round struct {
 
 	// wanted holds the volumes of the manifest by UUID.
 	wanted map[string]manifest.Volume
-	// availableBytes is the free space at the start of the round.
+	// availableBytes is the free space at the start of the round, less the planned replacements.
 	availableBytes int64
 	// restarts has the UUIDs of the volumes that start again with a full stream. Only Prepare uses it.
 	restarts    map[string]bool

@@ -126,7 +126,8 @@ func (r *Round) widenQuota(ctx context.Context, v manifest.Volume, e *manifest.E
 	if quota == 0 || quota >= widest || r.availableBytes < quota-e.Bytes("referenced") {
 		return nil
 	}
-	if err := r.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: "refquota", Value: strconv.FormatInt(widest, 10)}}); err != nil {
+	set := []zfs.Setting{{Name: "refquota", Value: strconv.FormatInt(widest, 10)}, {Name: volume.PropPending + "refquota", Value: strconv.FormatInt(quota, 10)}}
+	if err := r.ZFS.SetAll(ctx, e.Name, set); err != nil {
 		return err
 	}
 	return errors.New("its data exceeds its quota on the receiver's disks: the next round has a larger quota")
