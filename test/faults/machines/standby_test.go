@@ -126,7 +126,7 @@ func (c *repairs) vanished() {
 }
 
 func (c *repairs) damaged() {
-	c.second.sh(`offset=$(zdb -e -p /dev/vda1 -ddddd vault/csi/pvc-1 ` + c.first.sh("stat -c %i /tank/csi/pvc-1/data") + ` | awk '$2 == "L0" { split($3, address, ":"); print address[2] }')
+	c.second.sh(`offset=$(zdb -ddddd vault/csi/pvc-1 ` + c.first.sh("stat -c %i /tank/csi/pvc-1/data") + ` | awk '$2 == "L0" { split($3, address, ":"); print address[2] }')
 zpool export vault; dd if=/dev/urandom of=/dev/vda1 bs=4k count=1 seek=$((0x$offset / 4096 + 1024)) conv=fsync; zpool import vault`)
 	c.refuses(c.second, c.lines("the-standby-is-damaged", 0)[0], "faults: 1")
 	c.second.sh("tarn pool status | grep 'are damaged'")
