@@ -35,16 +35,19 @@ func (r *Router) candidates(d demand, pools []hosts.Pool) ([]candidate, error) {
 	}
 	var list []candidate
 	var reasons []string
+	kind := fault.Invalid // until a pool has another reason than a mistake in the class
 	for _, p := range pools {
 		if c, err := r.consider(d, p); err != nil {
-			reasons = append(reasons, err.Error())
+			if reasons = append(reasons, err.Error()); fault.Kind(err) != fault.Invalid {
+				kind = fault.Exhausted
+			}
 		} else {
 			list = append(list, c)
 		}
 	}
 	if len(list) == 0 {
 		// No request has been sent, so the error can be final, and the pod can go to another zone.
-		return nil, fault.New(fault.Exhausted, "no pool can take the volume: %s", volume.ShortList(reasons))
+		return nil, fault.New(kind, "no pool can take the volume: %s", volume.ShortList(reasons))
 	}
 	return list, nil
 }

@@ -103,7 +103,7 @@ func (d demand) paramsIn(p hosts.Pool, limits offer.Limits) (params class.Params
 		case params.Encrypted && len(p.KMS) == 0, params.KMS != "" && !slices.Contains(p.KMS, params.KMS):
 			err = fmt.Errorf("the host of pool %q lacks the KMS for this class", p.Name)
 		case needsKey && params.KMS == "" && len(p.KMS) > 1:
-			err = fmt.Errorf("the host of pool %q has more than one KMS, so the class needs the parameter kms", p.Name)
+			err = fault.New(fault.Invalid, "the host of pool %q has more than one KMS, so the class needs the parameter kms", p.Name)
 		case needsKey && slices.Contains(limits.FailingKMS, cmp.Or(params.KMS, p.KMS[0])):
 			err = fmt.Errorf("the KMS on the host of pool %q is unhealthy", p.Name)
 		case params.HasCredentials() && p.KeyErr != nil:

@@ -148,7 +148,10 @@ func TestAHostWithSeveralKMSNeedsTheParameter(t *testing.T) {
 	s, a, _ := twoHosts(t)
 	a.Reports[0].Identity[config.IdentityKMS], a.Reports[1].Identity[config.IdentityKMS] = "local,vault", "local,vault"
 	a.Announce(directory.Online)
-	s.startRouter().offersNothing("encryption=on")
+	s.Pool("a").Labels = pairs("name=a")
+	r := s.startRouter()
+	r.offersNothing("encryption=on")
+	r.refuses(request("v", "poolSelector=name=a encryption=on"), codes.InvalidArgument, "parameter kms")
 }
 
 func TestAVolumeFromTheTrashHasTheZoneOfItsPool(t *testing.T) {
