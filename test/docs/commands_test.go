@@ -87,7 +87,7 @@ func tools() map[string]func(*reader, []string) error {
 		"reboot":     nil,
 
 		"sbd":           verbs("test-watchdog"),
-		"drbdadm":       verbs("resize", "primary", "connect", "disconnect", "invalidate", "create-md", "up"),
+		"drbdadm":       verbs("resize", "primary", "connect", "disconnect", "create-md", "up"),
 		"cibadmin":      flags("--delete-all", "--force", "--xpath"),
 		"crm_attribute": flags("--name", "--update", "--delete"),
 		"crm_resource":  flags("--wait", "--show-metadata", "--cleanup"),

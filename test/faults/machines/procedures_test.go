@@ -54,8 +54,10 @@ until drbdadm secondary all; do sleep 1; done
 crm_attribute --name maintenance-mode --delete`)
 		c.storage.sh("nft delete table inet cut")
 		c.eventually(c.storage, "dmesg | grep 'Split-Brain detected' && ! tarn check")
-		c.follow(c.standby, "recover-from-split-brain", 0)
-		c.storage.sh("drbdadm disconnect all; drbdadm connect all")
+		steps := c.lines("recover-from-split-brain", 0)
+		disconnect := "out=$(" + steps[0] + " 2>&1) || grep 'unknown connection' <<<$out; "
+		c.standby.sh(disconnect + steps[1])
+		c.storage.sh(disconnect + "drbdadm connect all")
 		c.settle(c.storage)
 	})
 	// The zeros have replaced the pool's first labels, so the labels show whose writes were kept.
