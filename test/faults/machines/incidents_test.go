@@ -212,9 +212,11 @@ func (c *cluster) switchReboot() {
 
 // fullPool needs stopped writers.
 func (c *cluster) fullPool() {
+	// ZFS writes its last megabytes very slowly, so a reservation takes them.
 	c.storage.sh("zfs create -o compression=off tank/filler")
+	c.eventually(c.storage, "zfs set refreservation=$(zfs get -Hpo value available tank) tank")
 	c.refuses(c.storage, "dd if=/dev/zero of=/tank/filler/zeros bs=1M", "No space left")
 	c.monitorPasses()
 	c.move()
-	c.storage.sh("zfs destroy tank/filler")
+	c.storage.sh("zfs destroy tank/filler; zfs set refreservation=none tank")
 }
