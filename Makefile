@@ -4,8 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 export CGO_ENABLED ?= 1
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -s -w -X github.com/tarn-csi/tarn/pkg/app.Version=$(VERSION)
+LDFLAGS = -s -w -X github.com/tarn-csi/tarn/pkg/app.Version=$(VERSION)
 GO := hack/go
 MAX_BINARY_BYTES := 35000000
 
@@ -17,11 +16,6 @@ help: ## List the targets
 .PHONY: build
 build: ## Build the static binary bin/tarn
 	CGO_ENABLED=0 $(GO) build -trimpath -tags disable_pgv -ldflags '$(LDFLAGS)' -o bin/tarn ./cmd/tarn
-
-.PHONY: release
-release: ## Build binaries, packages, chart and image into build/release; VERSION=1.2.0 overrides the git tag
-	cd hack/release && CGO_ENABLED=0 ../go build -trimpath -buildvcs=false -o ../../bin/release .
-	bin/release $(if $(filter file,$(origin VERSION)),,-version '$(VERSION)') $(RELEASE_FLAGS)
 
 .PHONY: size
 size: build ## Check that bin/tarn is below 35 MB
@@ -184,11 +178,6 @@ alerts: ## Test the Prometheus rules (needs promtool)
 	promtool check rules deploy/monitoring/alerts.yaml
 	promtool test rules test/alerts/*.yaml
 
-.PHONY: test-release
-test-release: ## Check a release's licenses and manual, and run lintian on its package
-	{ command -v lintian && command -v skopeo && command -v groff; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends lintian skopeo groff-base; }
-	cd hack/release && CGO_ENABLED=0 ../go test -count 1 -timeout 30m .
-
 .PHONY: test-install
 test-install: test-release ## Install, upgrade and remove the last commit's packages in Debian 12 and 13 VMs with systemd
 	{ command -v skopeo && command -v rpm2archive; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends skopeo rpm; }
@@ -241,3 +230,5 @@ clean: ## Remove bin/ and build/, unless build/release holds a key
 	@if [ -d build/release ] && find build/release -name '*.key' -o -name '*.keys' -o -name master-key.yaml | grep .; then \
 		echo "these files may be the only copies of keys: move them out of the checkout first" >&2; exit 1; fi
 	rm -rf bin build
+
+include hack/release/targets.mk
