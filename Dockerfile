@@ -16,7 +16,7 @@ COPY cmd cmd
 COPY pkg pkg
 COPY proto proto
 ARG VERSION=dev
-RUN CGO_ENABLED=0 go build -buildvcs=false -trimpath -tags disable_pgv -ldflags "-s -w -X github.com/tarn-csi/tarn/pkg/app.Version=${VERSION}" -o /tarn ./cmd/tarn
+RUN CGO_ENABLED=0 go build -buildvcs=false -trimpath -tags disable_pgv -ldflags "-s -w -X github.com/tarn-csi/tarn/pkg/base/version.Version=${VERSION}" -o /tarn ./cmd/tarn
 
 FROM ${BASE_IMAGE}
 ARG VERSION=dev

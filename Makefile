@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 export CGO_ENABLED ?= 1
 
-LDFLAGS = -s -w -X github.com/tarn-csi/tarn/pkg/app.Version=$(VERSION)
+LDFLAGS = -s -w -X github.com/tarn-csi/tarn/pkg/base/version.Version=$(VERSION)
 GO := hack/go
 MAX_BINARY_BYTES := 35000000
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 )
 
 // manCommand returns the hidden command with which packagers generate the man pages.
@@ -20,7 +20,7 @@ func manCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			c.Root().DisableAutoGenTag = true
 			shortenPages(c.Root())
-			return doc.GenManTree(c.Root(), &doc.GenManHeader{Section: "8", Source: "Tarn " + app.Version, Manual: "System Administration"}, args[0])
+			return doc.GenManTree(c.Root(), &doc.GenManHeader{Section: "8", Source: "Tarn " + version.Version, Manual: "System Administration"}, args[0])
 		},
 	}
 }

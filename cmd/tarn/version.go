@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 )
 
 func versionCommand() *cobra.Command {
@@ -22,9 +22,9 @@ func versionCommand() *cobra.Command {
 }
 
 func versionText() string {
-	text := app.Version + " serving csi.v0 (0.2.0) and csi.v1"
-	if app.Commit != "" {
-		text += ", commit " + app.Commit
+	text := version.Version + " serving csi.v0 (0.2.0) and csi.v1"
+	if version.Commit != "" {
+		text += ", commit " + version.Commit
 	}
 	return text
 }

@@ -103,7 +103,7 @@ func (r *release) compile(system, arch string) (string, error) {
 		return path, nil
 	}
 	_, err := goFor(system, arch, "build", "-buildvcs=false", "-o", path,
-		"-tags", "disable_pgv", "-ldflags", fmt.Sprintf("-s -w -X %[1]s/pkg/app.Version=v%[2]s -X %[1]s/pkg/app.Commit=%[3]s", module, r.version, r.commit), "./cmd/tarn")
+		"-tags", "disable_pgv", "-ldflags", fmt.Sprintf("-s -w -X %[1]s/pkg/base/version.Version=v%[2]s -X %[1]s/pkg/base/version.Commit=%[3]s", module, r.version, r.commit), "./cmd/tarn")
 	return path, err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/base/logtail"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
@@ -134,7 +135,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	d := &daemon{
 		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
 		cluster: k8s, mayServe: make(chan struct{}),
-		identity: &csi.Identity{Name: c.DriverName, Version: Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
+		identity: &csi.Identity{Name: c.DriverName, Version: version.Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
 	if c.Mode == config.Router {
@@ -296,7 +297,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		csi.RegisterController(server, d.router, d.router)
 	}
 	mon.metrics.InitCalls(server.GetServiceInfo())
-	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": Version}).Info("serving")
+	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": version.Version}).Info("serving")
 
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(listener) }()

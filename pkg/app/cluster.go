@@ -8,6 +8,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -58,7 +59,7 @@ func openAccount(c config.Config) (*kube.Account, error) {
 }
 
 func newCluster(account *kube.Account, c config.Config, log logrus.FieldLogger) *cluster {
-	client := kube.NewClient(account, "tarn/"+Version)
+	client := kube.NewClient(account, "tarn/"+version.Version)
 	object := kube.NewDriverWatcher(kube.DriverConfig{Driver: c.DriverName, Ephemeral: c.Ephemeral.Pool != "", API: client, Log: log})
 	return &cluster{account: account, client: client, watcher: object, log: log}
 }

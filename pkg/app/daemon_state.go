@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -37,7 +38,7 @@ func (d *daemon) handleState(commands *admin.Server) {
 		var stacks strings.Builder
 		err = errors.Join(err, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
 		return DaemonState{
-			Version: strings.TrimSpace(Version + " " + Commit), Config: string(settings), Log: d.logTail.String(),
+			Version: strings.TrimSpace(version.Version + " " + version.Commit), Config: string(settings), Log: d.logTail.String(),
 			Children: d.runner.Live(), Goroutines: stacks.String(),
 		}, err
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
@@ -25,9 +26,9 @@ type monitor struct {
 }
 
 func newMonitor(c config.Config, log logrus.FieldLogger) *monitor {
-	o := &monitor{metrics: monitoring.NewMetrics(Version)}
+	o := &monitor{metrics: monitoring.NewMetrics(version.Version)}
 	o.sources = monitoring.Sources{
-		Driver: c.DriverName, Version: Version, Mode: c.Mode, Metrics: o.metrics.Handler(),
+		Driver: c.DriverName, Version: version.Version, Mode: c.Mode, Metrics: o.metrics.Handler(),
 		Operations: map[string]func() []op.Running{}, Stuck: o.checkLoops, Log: log,
 	}
 	if c.HasNode() {
@@ -79,7 +80,7 @@ func newTracer(ctx context.Context, c config.Config, log logrus.FieldLogger) (*t
 	if c.OTLPEndpoint == "" {
 		return nil, nil
 	}
-	return trace.New(ctx, trace.Config{Endpoint: c.OTLPEndpoint, Driver: c.DriverName, Version: Version, Node: c.NodeName, Log: log})
+	return trace.New(ctx, trace.Config{Endpoint: c.OTLPEndpoint, Driver: c.DriverName, Version: version.Version, Node: c.NodeName, Log: log})
 }
 
 func closeTracer(t *trace.Tracer, log logrus.FieldLogger) {

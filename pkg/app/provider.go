@@ -7,6 +7,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/kms/provider"
 )
@@ -25,7 +26,7 @@ func RunProvider(ctx context.Context, endpoint, keyFile string, log logrus.Field
 	if err != nil {
 		return err
 	}
-	log.WithFields(logrus.Fields{"endpoint": endpoint, "key_file": keyFile, "version": Version}).Info("serving")
+	log.WithFields(logrus.Fields{"endpoint": endpoint, "key_file": keyFile, "version": version.Version}).Info("serving")
 	defer context.AfterFunc(ctx, func() { stopServer(server) })()
 	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
 		return err

@@ -75,7 +75,7 @@ var layers = [][]string{
 	{"pkg/directory", "pkg/volume"},
 	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
-	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile"},
+	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile", "pkg/base/version"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.

@@ -1,4 +1,5 @@
-package app
+// Package version identifies the build of the running program.
+package version
 
 import (
 	"cmp"
