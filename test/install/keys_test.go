@@ -111,7 +111,7 @@ func TestMakeCleanKeepsKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	clean := func() ([]byte, error) {
-		return exec.Command("make", "-C", dir, "-f", makefile, "clean").CombinedOutput()
+		return exec.Command("make", "-C", dir, "-I", filepath.Dir(makefile), "-f", makefile, "clean").CombinedOutput()
 	}
 	if out, err := clean(); err == nil || os.Remove(key) != nil {
 		t.Errorf("the key is gone, or make did not fail: %s", out)
