@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var pool = machine.Pool{Name: "tarn-blockdev-test", Bytes: 256 << 20, Options: []string{"-O", "volmode=dev"}}
@@ -75,13 +76,11 @@ func TestGuestLogicalVolumes(t *testing.T) {
 		t.Errorf("the mounted logical volume is gone: %v", err)
 	}
 	g.must(unix.Unmount(mountpoint, 0), g.ReleaseDevice(t.Context(), device))
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	poll.Retry(t, "the end of "+dataset, func() error {
 		err := g.zfs.Destroy(t.Context(), dataset)
-		if err == nil {
-			break
+		if errors.Is(err, zfs.ErrBusy) {
+			return err
 		}
-		if !errors.Is(err, zfs.ErrBusy) || time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+		return poll.Stop(err)
+	})
 }

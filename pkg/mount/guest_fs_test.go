@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var fsTypes = []string{"ext4", "ext3", "xfs"}
@@ -167,7 +168,7 @@ func newDM(t *testing.T, table string) dm {
 	_ = exec.Command("dmsetup", "remove", "--force", d.name).Run()
 	machine.Sh(t, "dmsetup", "create", d.name, "--table", table)
 	t.Cleanup(func() { machine.Sh(t, "dmsetup", "remove", "--retry", d.name) })
-	machine.Eventually(t, d.device, func() bool { _, _, ok := sourceNumber(d.device); return ok })
+	poll.Until(t, d.device, func() bool { _, _, ok := sourceNumber(d.device); return ok })
 	return d
 }
 

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Format does not zero the journal. If the disk only looked blank, recovery after a crash must
@@ -47,7 +48,7 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 	must(m.Unmount(ctx, dir))
 	// Recovery skips only older commits, and compares whole seconds of the coarse clock.
 	unmountedAt := time.Now().Unix()
-	machine.Eventually(t, "the next second", func() bool {
+	poll.Within(poll.DefaultLimit).Every(50*time.Millisecond).Until(t, "the next second", func() bool {
 		var now unix.Timespec
 		must(unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now))
 		return now.Sec > unmountedAt

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func (v *guestVolume) stats(path string) (st Stats, err error) {
@@ -168,7 +169,7 @@ func TestGuestQueriesToAnUnresponsiveServerTimeOut(t *testing.T) {
 		t.Errorf("another volume: %v", err)
 	}
 	speak()
-	machine.Eventually(t, "an answer", func() bool { _, err := v.stats(v.staging); return err == nil })
+	poll.Until(t, "an answer", func() bool { _, err := v.stats(v.staging); return err == nil })
 	v.wantHealth()
 	must(t, v.unstage())
 	must(t, other.unstage())
@@ -217,12 +218,12 @@ func TestGuestHealthOfDisks(t *testing.T) {
 		v.wantHealth()
 
 		v.open() // no grants: the session ends
-		machine.Eventually(t, "the loss of the session", func() bool { return slices.Contains(reasons(v.health("")), "inaccessible/TargetUnreachable") })
+		poll.Until(t, "the loss of the session", func() bool { return slices.Contains(reasons(v.health("")), "inaccessible/TargetUnreachable") })
 		if list, err := g.s.StorageHealth(t.Context()); err != nil || !slices.Equal(reasons(list), []string{"inaccessible/PortalUnreachable"}) {
 			t.Errorf("storage: %+v, %v", list, err)
 		}
 		v.open(v.grant())
-		machine.Eventually(t, "the session again", func() bool { return len(v.health("")) == 0 })
+		poll.Until(t, "the session again", func() bool { return len(v.health("")) == 0 })
 		must(t, v.unstage())
 		v.wantGone()
 	}

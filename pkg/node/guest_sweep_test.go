@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func (g *guest) sweep() time.Duration {
@@ -148,7 +149,7 @@ func TestGuestSweep(t *testing.T) {
 		t.Error("the sweep is not bounded")
 	}
 	speak()
-	machine.Eventually(t, "the end of an orphan of a server that was silent", func() bool {
+	poll.Until(t, "the end of an orphan of a server that was silent", func() bool {
 		g.sweep()
 		session, record := remains(open.context.IQN)
 		return !session && !record

@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func (e *env) sweep() {
@@ -35,7 +35,7 @@ func (e *env) sweepAndCount() sweep.Stats {
 	before := e.s.sweeper.Stats().Sweeps
 	var loop sync.WaitGroup
 	loop.Go(func() { e.s.sweeper.Run(ctx) })
-	machine.Eventually(e.t, "a sweep", func() bool { return e.s.sweeper.Stats().Sweeps > before })
+	poll.Until(e.t, "a sweep", func() bool { return e.s.sweeper.Stats().Sweeps > before })
 	cancel()
 	loop.Wait()
 	return e.s.sweeper.Stats()
@@ -205,12 +205,12 @@ func TestStageLocksItsTargetAgainstTheSweep(t *testing.T) {
 	staged := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { staged <- e.s.Stage(ctx, v.stageRequest()) }()
-	machine.Eventually(t, "a stage", func() bool { return e.s.operations.IsLocked(key) })
+	poll.Until(t, "a stage", func() bool { return e.s.operations.IsLocked(key) })
 	cancel()
 	if err := <-staged; err == nil {
 		t.Error("the stage did not hang")
 	}
-	machine.Eventually(t, "its end", func() bool { return !e.s.operations.IsLocked(key) })
+	poll.Until(t, "its end", func() bool { return !e.s.operations.IsLocked(key) })
 }
 
 // A hung logout must time out. It must not block other orphans or the staging of other
@@ -257,7 +257,7 @@ func TestSweepIsBounded(t *testing.T) {
 			t.Error(err)
 		}
 		close(e.Unstuck)
-		machine.Eventually(t, "the end of what was stuck", func() bool { return len(e.s.operations.Running()) == 0 })
+		poll.Until(t, "the end of what was stuck", func() bool { return len(e.s.operations.Running()) == 0 })
 	})
 }
 
@@ -282,11 +282,11 @@ func TestRunSweepsAtStartAndOnATimer(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { e.s.sweeper.Run(ctx); close(ended) }()
 	gone := func() bool { e.Mu.Lock(); defer e.Mu.Unlock(); return len(e.Sessions)+len(e.NodeRecords) == 0 }
-	machine.Eventually(t, "the end of an orphan", gone)
+	poll.Until(t, "the end of an orphan", gone)
 	e.Mu.Lock()
 	e.NodeRecords[naming(t).Target(strings.Repeat("b", 32))] = naming(t).Initiator(nodeName)
 	e.Mu.Unlock()
-	machine.Eventually(t, "the end of an orphan", gone)
+	poll.Until(t, "the end of an orphan", gone)
 	cancel()
 	<-ended
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestIdleRoundsCostTheSameForAnyNumberOfVolumes(t *testing.T) {
@@ -285,7 +286,7 @@ func TestRunAsksTheOtherHostFirstAndThenKeepsItCurrent(t *testing.T) {
 	daemons.Go(func() { b.service.Run(t.Context(), func() {}) })
 	for _, data := range []string{"first", "second"} {
 		b.write("share", data)
-		rig.WaitFor(t, func() bool { return a.Read(a.child("share")) == data })
+		poll.Until(t, "the data", func() bool { return a.Read(a.child("share")) == data })
 	}
 }
 
@@ -316,7 +317,7 @@ func TestPromotionNoticesAHostBehindAFirewall(t *testing.T) {
 		t.Fatalf("the promotion has not waited: %v", err)
 	case <-time.After(b.silence / 10):
 	}
-	rig.WaitFor(t, func() bool { return a.pool.Check(t.Context()) != nil || len(result) > 0 })
+	poll.Until(t, "a failed check or the end of the promotion", func() bool { return a.pool.Check(t.Context()) != nil || len(result) > 0 })
 	wantError(t, <-result, "still calls")
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // realPool stores the data of a volume with its length, in a file or at the start of the disk.
@@ -92,7 +93,7 @@ func (p realPool) Checkpoint() (rewind func()) {
 
 // reimport calls fn while the pool is exported.
 func (p realPool) reimport(fn func(), options ...string) {
-	machine.Eventually(p.t, "the export", func() bool { return machine.Run("zpool", "export", p.pool.Name) == nil })
+	poll.Until(p.t, "the export", func() bool { return machine.Run("zpool", "export", p.pool.Name) == nil })
 	fn()
 	machine.Sh(p.t, "zpool", slices.Concat([]string{"import", "-N", "-d", p.pool.Dir()}, options, []string{p.pool.Name})...)
 }
@@ -106,7 +107,7 @@ func newRealHosts(t *testing.T, options ...string) (a, b *host) {
 	receiver := &machine.Pool{Name: "receiver", Bytes: 512 << 20, Options: options}
 	for _, p := range []*machine.Pool{sender, receiver} {
 		rig.Must(t, p.Up())
-		t.Cleanup(func() { machine.Eventually(t, "the end of pool "+p.Name, func() bool { return p.Down() == nil }) })
+		t.Cleanup(func() { poll.Until(t, "the end of pool "+p.Name, func() bool { return p.Down() == nil }) })
 	}
 	return newHosts(t, realPool{client, t, sender}, realPool{client, t, receiver}, "sender/csi", "receiver/the copy")
 }
@@ -119,7 +120,7 @@ func TestChangesOnZFS(t *testing.T) {
 // fillPool reserves the free space of a ZFS pool.
 func fillPool(h *host) (undo func()) {
 	pool := zfs.PoolOf(h.parent)
-	machine.Eventually(h.t, "a full pool", func() bool {
+	poll.Until(h.t, "a full pool", func() bool {
 		root, err := h.Get(h.t.Context(), pool)
 		h.must(err)
 		return machine.Run("zfs", "set", fmt.Sprint("refreservation=", root.Bytes("available")), pool) == nil

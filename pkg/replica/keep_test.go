@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/replica/receive"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // This file tests that a standby never destroys the only copy of some data.
@@ -230,7 +230,7 @@ func keepsForeignSnapshots(t *testing.T, a, b *host) {
 	a.write("share", noise())
 	a.alter = func(_ zfs.SendSpec, r io.Reader) io.Reader {
 		return io.MultiReader(io.LimitReader(r, 600<<10), readerThen(func() {
-			rig.WaitFor(t, func() bool { return b.get("share").ResumeToken() != "" })
+			poll.Until(t, "a resume token", func() bool { return b.get("share").ResumeToken() != "" })
 			b.snapshot("share@foreign-during")
 		}), r)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakestream"
-	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func (h *host) role() record.Role {
@@ -103,7 +103,7 @@ func TestHangingThirdHostDelaysNoDemotion(t *testing.T) {
 	a.isFiltered.Store(true)
 	b.must(b.pool.Promote(t.Context()))
 	c.fake().SetAround(func(_ string, do func() error) error {
-		rig.WaitFor(t, a.isWithdrawn.Load)
+		poll.Until(t, "the withdrawal", a.isWithdrawn.Load)
 		return do()
 	})
 	if a.must(a.pool.Check(t.Context())); a.serves() {
@@ -136,7 +136,7 @@ func TestRewoundStandbyContinues(t *testing.T) {
 	a.create("share")
 	a.sync()
 	rewind, second := b.Checkpoint(), time.Now().Unix()
-	rig.WaitFor(t, func() bool { return time.Now().Unix() > second })
+	poll.Until(t, "the next second", func() bool { return time.Now().Unix() > second })
 	for range 3 {
 		a.write("share", "newer")
 		a.sync()

@@ -4,6 +4,7 @@ package zfs_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -14,13 +15,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const (
@@ -127,17 +128,15 @@ func guestWorld(t *testing.T) *world {
 
 func retryBusy(t *testing.T, call func() error) {
 	t.Helper()
-	deadline := time.Now().Add(stepTimeout)
-	for {
+	err := poll.Within(stepTimeout).Wait(context.Background(), "the cleanup", func() error {
 		err := call()
-		if err == nil {
-			return
+		if err != nil && strings.Contains(err.Error(), "busy") {
+			return err
 		}
-		if !strings.Contains(err.Error(), "busy") || time.Now().After(deadline) {
-			t.Errorf("clean up: %v", err)
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
+		return poll.Stop(err)
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }
 
@@ -230,13 +229,14 @@ func (a guestAdmin) Receive(name string) error {
 }
 
 // device waits for the device of a zvol.
-func (a guestAdmin) device(name string, flags int) (*os.File, error) {
-	for deadline := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
-		f, err := os.OpenFile(zfs.DevicePath(name), flags, 0)
-		if err == nil || !errors.Is(err, os.ErrNotExist) || time.Now().After(deadline) {
-			return f, err
+func (a guestAdmin) device(name string, flags int) (f *os.File, err error) {
+	err = poll.Within(stepTimeout).Wait(context.Background(), "the device of "+name, func() (err error) {
+		if f, err = os.OpenFile(zfs.DevicePath(name), flags, 0); errors.Is(err, os.ErrNotExist) {
+			return err
 		}
-	}
+		return poll.Stop(err)
+	})
+	return f, err
 }
 
 func isVolume(name string) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The rules describe the behaviour of package zfs on OpenZFS. They run against the fake here
@@ -202,20 +203,16 @@ func equal[T comparable](w *world, what string, got, want T) {
 	}
 }
 
-// eventually retries call as long as it returns the given error.
-func (w *world) eventually(call func() error, while error) {
+// retryWhile retries call as long as it returns the given error.
+func (w *world) retryWhile(call func() error, while error) {
 	w.Helper()
-	deadline := time.Now().Add(stepTimeout)
-	for {
+	poll.Within(stepTimeout).Retry(w, "the call to succeed", func() error {
 		err := call()
-		if err == nil {
-			return
+		if errors.Is(err, while) {
+			return err
 		}
-		if !errors.Is(err, while) || time.Now().After(deadline) {
-			w.Fatalf("it should succeed in the end: %v", err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return poll.Stop(err)
+	})
 }
 
 // runRules runs each rule in a new world from fresh.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // exportByHand creates an export that is not in any exports file, so exportfs -ra would drop
@@ -73,7 +74,7 @@ func TestGuestNoCommandReadsTheExportsAgain(t *testing.T) {
 	step("destroy", w.Destroy(ctx, w.at("w")))
 	step("create", w.Create(ctx, zfs.Spec{Name: w.at("z"), VolumeBytes: 16 << 20}))
 	step("rename", w.Rename(ctx, w.at("z"), w.at("y")))
-	w.eventually(func() error { return w.Destroy(ctx, w.at("y")) }, zfs.ErrBusy)
+	w.retryWhile(func() error { return w.Destroy(ctx, w.at("y")) }, zfs.ErrBusy)
 	step("destroy", nil)
 
 	// Verify that the test can detect exportfs -ra.
@@ -191,7 +192,7 @@ func TestGuestSuspendedPool(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() { first <- c.Create(ctx, zfs.Spec{Name: pool + "/first"}) }()
-	machine.Eventually(t, "the pool is suspended", frail.Suspended)
+	poll.Until(t, "the pool is suspended", frail.Suspended)
 	if state, err := c.PoolState(t.Context(), pool+"/v"); err != nil || state != "SUSPENDED" {
 		t.Errorf("the state is %q, %v", state, err)
 	}

@@ -152,12 +152,12 @@ var destroyRules = []rule{
 		w.must(err)
 		w.fails(w.Destroy(w.Context(), name), zfs.ErrBusy)
 		release()
-		w.eventually(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
+		w.retryWhile(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
 	}},
 	{"a fresh zvol is busy for a moment at most", func(w *world) {
 		for range 5 {
 			name := w.zvol("z", 16<<20)
-			w.eventually(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
+			w.retryWhile(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
 		}
 	}},
 }

@@ -97,7 +97,7 @@ var lookupRules = []rule{
 		w.sameAsGet(name)
 		w.must(w.admin.Put(name, "tarn:name", "other"))
 		w.sameAsGet(name)
-		w.eventually(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
+		w.retryWhile(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
 		_, err := w.Lookup(w.Context(), name)
 		w.fails(err, zfs.ErrNotExist)
 		_, err = w.Lookup(w.Context(), name+"@s")

@@ -141,7 +141,7 @@ var emptyRules = []rule{
 				w.empty(w.get(name), true)
 				w.must(w.admin.Write(name, 1))
 				w.empty(w.get(name), false)
-				w.eventually(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
+				w.retryWhile(func() error { return w.Destroy(w.Context(), name) }, zfs.ErrBusy)
 			}
 		}
 	}},
@@ -183,7 +183,7 @@ var keyRules = []rule{
 		w.fails(err, zfs.ErrNoKey)
 		w.works(w.Set(w.Context(), fs, zfs.Setting{Name: "tarn:x", Value: "1"}))
 		w.works(w.Rename(w.Context(), fs, w.at("enc/w")))
-		w.eventually(func() error { return w.Destroy(w.Context(), z) }, zfs.ErrBusy)
+		w.retryWhile(func() error { return w.Destroy(w.Context(), z) }, zfs.ErrBusy)
 		w.must(w.admin.LoadKey(w.at("enc")))
 		w.works(w.Mount(w.Context(), w.at("enc/w"), filepath.Join(w.dir, "v"), true))
 	}},

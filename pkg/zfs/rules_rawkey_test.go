@@ -68,7 +68,7 @@ var rawKeyRules = []rule{
 		ctx, name := w.Context(), w.at("z")
 		w.works(w.Create(ctx, zfs.Spec{Name: name, VolumeBytes: 16 << 20, Thin: true, Key: zfs.NewKey()}))
 		w.empty(w.get(name), true)
-		w.eventually(func() error { return w.UnloadKey(ctx, name) }, zfs.ErrBusy)
+		w.retryWhile(func() error { return w.UnloadKey(ctx, name) }, zfs.ErrBusy)
 		equal(w, "volsize", w.get(name).Bytes("volsize"), 16<<20)
 		w.fails(w.SetAll(ctx, name, settings("volsize=33554432")), nil)
 	}},

@@ -51,7 +51,7 @@ var rollbackRules = []rule{
 	{"rollback shrinks a zvol and a reservation of the same size", func(w *world) {
 		ctx, z := w.Context(), w.zvol("z", 16<<20)
 		w.snap("z@s")
-		w.eventually(func() error {
+		w.retryWhile(func() error {
 			return w.SetAll(ctx, z, settings("volsize=33554432", "refreservation=33554432", "tarn:later=x"))
 		}, zfs.ErrBusy)
 		w.must(w.admin.Write(z, 1<<20))

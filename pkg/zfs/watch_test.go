@@ -5,11 +5,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // IsMounting must detect running mount commands and ignore other commands.
@@ -55,10 +55,6 @@ func TestIsMounting(t *testing.T) {
 		if err := cmd.Wait(); err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(10 * time.Second); mounting(); {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s %s is seen after its end", one.tool, one.verb)
-			}
-		}
+		poll.Until(t, "the end of "+one.tool+" "+one.verb, func() bool { return !mounting() })
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // cpuTimer runs one turn and returns its CPU time.
@@ -116,10 +117,10 @@ func (c *controller) rounds() int { return strings.Count(c.Log(), "reconcile end
 
 // awaitRound waits until n reconciles have ended, and then records the daemon's CPU time.
 func (c *controller) awaitRound(ctx context.Context, n int) error {
-	err := poll(ctx, "a reconcile", func() (bool, error) {
+	err := poller.Wait(ctx, "a reconcile", poll.Done(func() (bool, error) {
 		c.timedRounds = c.rounds()
 		return c.timedRounds >= n, nil
-	})
+	}))
 	if err != nil {
 		return err
 	}

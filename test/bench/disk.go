@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // disk is an iSCSI volume that the baseline attaches and mounts by hand.
@@ -122,7 +124,7 @@ func (d disk) device(ctx context.Context) (device string, err error) {
 	if err != nil {
 		return "", err
 	}
-	err = poll(ctx, "the disk of "+d.iqn, func() (bool, error) {
+	err = poller.Wait(ctx, "the disk of "+d.iqn, poll.Done(func() (bool, error) {
 		found, err := filepath.Glob(session + "/device/target*/*:1/block/*")
 		if err != nil || len(found) == 0 {
 			return false, err
@@ -136,7 +138,7 @@ func (d disk) device(ctx context.Context) (device string, err error) {
 			return false, err
 		}
 		return true, f.Close()
-	})
+	}))
 	return device, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // restorePrefix is the name prefix of the volumes in the restore benchmark.
@@ -106,14 +107,14 @@ const etab = "/var/lib/nfs/etab"
 // waitRestored waits until all exports are restored.
 func waitRestored(ctx context.Context, volumes int) error {
 	wantTargets, wantExports := volumes/2, (volumes+1)/2
-	return poll(ctx, "the exports", func() (bool, error) {
+	return poller.Wait(ctx, "the exports", poll.Done(func() (bool, error) {
 		targets, err := enabledTargets()
 		if err != nil {
 			return false, err
 		}
 		table, err := os.ReadFile(etab)
 		return targets == wantTargets && bytes.Count(table, []byte("/"+restorePrefix+"-")) == wantExports, err
-	})
+	}))
 }
 
 // enabledTargets counts the enabled iSCSI targets.

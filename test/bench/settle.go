@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,11 +10,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // settle waits for the aftereffects of earlier calls, so that one side does not pay for the other.
 func settle(ctx context.Context) error {
-	return errors.Join(settleFlushClock(ctx), poll(ctx, "udev to finish", udevFinished))
+	return errors.Join(settleFlushClock(ctx), poller.Wait(ctx, "udev to finish", poll.Done(udevFinished)))
 }
 
 // udevFinished reports whether udev has no events left, and every zvol has its link. udev loses
@@ -61,19 +61,5 @@ func settleFlushClock(ctx context.Context) error {
 	return inOrder(ctx, wait, func(ctx context.Context) error { return command(ctx, "exportfs", "-f") }, wait)
 }
 
-// poll waits until done returns true or an error. The interval stays short, because the baseline
-// also polls while it is timed.
-func poll(ctx context.Context, what string, done func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
-	defer cancel()
-	for start := time.Now(); ; {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		select {
-		case <-time.After(min(max(5*time.Millisecond, time.Since(start)/8), 200*time.Millisecond)):
-		case <-ctx.Done():
-			return fmt.Errorf("cannot wait for %s: %w", what, ctx.Err())
-		}
-	}
-}
+// poller keeps its pauses short, because the baseline also polls while it is timed.
+var poller = poll.Within(rpcTimeout).Between(5*time.Millisecond, 200*time.Millisecond)

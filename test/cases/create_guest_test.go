@@ -12,12 +12,12 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // No DeleteVolume follows a final error, so the pool must be as it was.
@@ -97,7 +97,7 @@ func TestParallelClonesOfADecimalSize(t *testing.T) {
 func TestAnExpansionWaitsForABusyZvol(t *testing.T) {
 	v := newVol(t, newAPI(), creation("owned", "iscsi", 16*mib, asBlock()))
 	device := "/dev/zvol/" + v.dataset()
-	eventually(t, "the device", time.Minute, func() bool { return exists(device) })
+	poll.Until(t, "the device", func() bool { return exists(device) })
 	machine.Sh(t, "dd", "if=/dev/urandom", "of="+device, "bs=1M", "count=4", "conv=fsync") // more than a pipe holds
 	machine.Sh(t, "zpool", "sync", host.Pool.Name)
 	machine.Sh(t, "udevadm", "settle")
@@ -114,7 +114,7 @@ func TestAnExpansionWaitsForABusyZvol(t *testing.T) {
 		_, err := v.tryExpand(32 * mib)
 		done <- err
 	}()
-	eventually(t, "a refused zfs set", time.Minute, func() bool { return exists(filepath.Join(dir, "refused")) })
+	poll.Until(t, "a refused zfs set", func() bool { return exists(filepath.Join(dir, "refused")) })
 	_, err = io.Copy(io.Discard, stream)
 	step(t, errors.Join(err, send.Wait(), <-done))
 	restore()

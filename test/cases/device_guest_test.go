@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A call waits for a zvol's device and reports an error if it does not appear. The retry
@@ -64,11 +65,11 @@ func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
 		}
 		cancel()
 		r := creation(name, "iscsi", 64*mib, asBlock())
-		eventually(t, "the next create succeeds", 2*time.Minute, func() bool {
+		poll.Until(t, "the next create succeeds", func() bool {
 			_, err := p.CreateVolume(soon(t), r)
 			return err == nil
 		})
-		eventually(t, "the next publish succeeds", 2*time.Minute, func() bool {
+		poll.Until(t, "the next publish succeeds", func() bool {
 			answer, err := p.ControllerPublishVolume(soon(t), v.publishRequest())
 			v.info = answer.GetPublishContext()
 			return err == nil
@@ -127,11 +128,11 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	}
 	broken := list[2].dataset()
 	machine.Sh(t, "zfs", "set", "volmode=none", broken)
-	eventually(t, "the device goes", time.Minute, func() bool { return !exists("/dev/zvol/" + broken) })
+	poll.Until(t, "the device goes", func() bool { return !exists("/dev/zvol/" + broken) })
 	killAndRestart(t, host.Daemon)
 	must[*csi.ProbeResponse](t, "Probe")(newAPI().Probe(soon(t), &csi.ProbeRequest{}))
 	for k, v := range list[:2] {
-		eventually(t, v.id+" is exported again", 2*time.Minute, func() bool {
+		poll.Until(t, v.id+" is exported again", func() bool {
 			b, err := os.ReadFile(filepath.Join(targets, v.info["iqn"], "tpgt_1/enable"))
 			return err == nil && strings.TrimSpace(string(b)) == "1"
 		})
@@ -159,9 +160,9 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	list[0].stage()
 	list[0].unstage()
 	machine.Sh(t, "zfs", "set", "volmode=dev", broken)
-	eventually(t, "the device is back", time.Minute, func() bool { return exists("/dev/zvol/" + broken) })
+	poll.Until(t, "the device is back", func() bool { return exists("/dev/zvol/" + broken) })
 	for _, v := range list {
-		eventually(t, "no call works on "+v.id, time.Minute, func() bool { return v.tryUnpublish() == nil })
+		poll.Until(t, "no call works on "+v.id, func() bool { return v.tryUnpublish() == nil })
 		v.remove()
 	}
 }

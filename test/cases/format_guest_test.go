@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // put writes an attribute of configfs or sysfs.
@@ -135,7 +135,7 @@ func TestC34AfterAnOutageWithoutRecords(t *testing.T) {
 	put(t, globOne(t, "/sys/class/iscsi_session/session*/recovery_tmo"), "1")
 	enable := filepath.Join(targets, iqn, "tpgt_1/enable")
 	put(t, enable, "0")
-	eventually(t, "the filesystem fails", time.Minute, func() bool {
+	poll.Until(t, "the filesystem fails", func() bool {
 		f, err := os.OpenFile(v.data(), os.O_RDWR, 0)
 		if err != nil {
 			return true

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // countedListings counts the listings that reach ZFS.
@@ -130,7 +131,7 @@ func TestIdleDaemonListsNothing(t *testing.T) {
 	d := ownDaemon(t, "idle", "--reconcile-interval", "1s", "--trim-interval", "0", "--http-address", pages)
 	awaitRounds := func(n float64) {
 		goal := metric(t, pages, "tarn_reconcile_rounds_total") + n
-		eventually(t, "the daemon reconciles", 2*time.Minute, func() bool { return metric(t, pages, "tarn_reconcile_rounds_total") >= goal })
+		poll.Until(t, "the daemon reconciles", func() bool { return metric(t, pages, "tarn_reconcile_rounds_total") >= goal })
 	}
 	awaitRounds(3) // the first rounds fill the cache
 	watch := must[*harness.Children](t, "watch the daemon")(harness.WatchChildren(d.PID()))

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // clients returns the clients that path is exported to.
@@ -116,7 +117,7 @@ func TestC20ExportsOutliveTheServersRestart(t *testing.T) {
 		machine.Sh(t, "exportfs", "-ua")
 	}
 	lose()
-	eventually(t, "the daemon exports again by itself", 2*time.Minute, func() bool { return slices.Equal(exportsOf(t, share), before) })
+	poll.Until(t, "the daemon exports again by itself", func() bool { return slices.Equal(exportsOf(t, share), before) })
 	writing(", after the loss")
 
 	// Without the periodic reconcile, publishing to another node restores it.
@@ -204,7 +205,7 @@ func TestC35AMountFromADeadServerEnds(t *testing.T) {
 	for range 3 {
 		var err error
 		var begin time.Time
-		eventually(t, "the call before has ended", time.Minute, func() bool {
+		poll.Until(t, "the call before has ended", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 			defer cancel()
 			begin = time.Now()
@@ -219,13 +220,13 @@ func TestC35AMountFromADeadServerEnds(t *testing.T) {
 		write(t, filepath.Join(well.staging(), "keep.txt"), "kept")
 		well.unstage()
 	}
-	eventually(t, "the tools have ended", time.Minute, func() bool { return mountTools(t) <= tools })
-	eventually(t, "there are no more goroutines than before", time.Minute, func() bool { return metric(t, pages, "go_goroutines") <= goroutines })
+	poll.Until(t, "the tools have ended", func() bool { return mountTools(t) <= tools })
+	poll.Until(t, "there are no more goroutines than before", func() bool { return metric(t, pages, "go_goroutines") <= goroutines })
 	if at := mounts(t, dead.staging()); len(at) != 0 {
 		t.Errorf("mounted: %+v", at)
 	}
 	speak()
-	eventually(t, "the last call has ended", time.Minute, func() bool { return dead.tryStage() == nil })
+	poll.Until(t, "the last call has ended", func() bool { return dead.tryStage() == nil })
 	dead.unstage()
 	for _, v := range []*vol{dead, well} {
 		v.unpublish()

@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // property returns a ZFS property, in numeric form if it has one.
@@ -137,7 +137,7 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 	}
 
 	machine.Sh(t, "zfs", "load-key", "-L", "file://"+key, "c17/enc")
-	eventually(t, "the pool is used without a restart", 2*time.Minute, func() bool {
+	poll.Until(t, "the pool is used without a restart", func() bool {
 		_, err := v1.ControllerPublishVolume(soon(t), locked[0].publishRequest())
 		return err == nil
 	})

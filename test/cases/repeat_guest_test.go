@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The daemon is killed while zfs create runs, and there is one volume in the end.
@@ -40,7 +40,7 @@ func TestC11OneVolumeForOneNameAfterAKill(t *testing.T) {
 	}
 	killAndRestart(t, host.Daemon)
 	var made *csi.CreateVolumeResponse
-	eventually(t, "the next call succeeds", time.Minute, func() bool {
+	poll.Until(t, "the next call succeeds", func() bool {
 		made, err = p.CreateVolume(soon(t), r)
 		return status.Code(err) != codes.Aborted && status.Code(err) != codes.Unavailable
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A repeated CreateVolume answers with the content source, also after a restart.
@@ -98,7 +99,7 @@ func TestC11OneVolumeForOneNameWhileTheFirstCallRuns(t *testing.T) {
 		}
 		close(slow.let)
 		var answer *csi.CreateVolumeResponse
-		eventually(t, "the first call's work has ended", 10*time.Second, func() bool {
+		poll.Until(t, "the first call's work has ended", func() bool {
 			answer, err = p.CreateVolume(t.Context(), r)
 			return status.Code(err) != codes.Aborted
 		})

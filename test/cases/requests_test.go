@@ -1,11 +1,9 @@
 package cases
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -61,21 +59,5 @@ func wantCode(t testing.TB, what string, err error, words string, want ...codes.
 		t.Errorf("%s: %v, want %v", what, err, want)
 	} else if err != nil && !strings.Contains(status.Convert(err).Message(), words) {
 		t.Errorf("%s: the message does not say %q: %v", what, words, err)
-	}
-}
-
-// eventually polls until ok, and fails at the limit.
-func eventually(t testing.TB, what string, limit time.Duration, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	for pause := 10 * time.Millisecond; !ok(); pause = min(2*pause, 500*time.Millisecond) {
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			t.Fatalf("not in time: %s", what)
-		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Only the credentials from the secret can log in.
@@ -125,7 +126,7 @@ func TestC58NoPasswordIsLogged(t *testing.T) {
 		if err != nil {
 			texts = append(texts, err.Error())
 		}
-		eventually(t, "the call has ended", time.Minute, func() bool { return v.tryUnstage() == nil })
+		poll.Until(t, "the call has ended", func() bool { return v.tryUnstage() == nil })
 		wantLoggedOut(t, v.info["iqn"])
 	}
 	v.secrets = nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestSecondDaemonOfAnInstanceIsRefused(t *testing.T) {
@@ -62,7 +63,7 @@ func TestFileInRunLockDoesNotStopPublishing(t *testing.T) {
 func TestOpenDeviceIsNotRecreated(t *testing.T) {
 	v := newBlock(t, newAPI(), "held")
 	link := "/dev/zvol/" + v.dataset()
-	machine.Eventually(t, "the device appears", func() bool { return exists(link) })
+	poll.Until(t, "the device appears", func() bool { return exists(link) })
 	machine.Sh(t, "udevadm", "settle", "--timeout=60")
 	f, err := os.Open(link)
 	step(t, err)
@@ -90,7 +91,7 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	v.up()
 	share := v.info["share"]
 	unmount := func(dir string) {
-		machine.Eventually(t, dir+" is unmounted", func() bool {
+		poll.Until(t, dir+" is unmounted", func() bool {
 			machine.FlushExports(t)
 			return unix.Unmount(dir, 0) == nil
 		})
@@ -98,7 +99,7 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	continuesAfter := func(verb, dataset string) {
 		done := make(chan error, 1)
 		go func() { done <- os.Mkdir(filepath.Join(v.target(), verb), 0o755) }()
-		machine.Eventually(t, "the kernel waits for mountd", func() bool {
+		poll.Until(t, "the kernel waits for mountd", func() bool {
 			requests, err := os.ReadFile("/proc/net/rpc/nfsd.fh/channel")
 			step(t, err)
 			return len(requests) > 0
@@ -122,7 +123,7 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	machine.Sh(t, "zfs", "unload-key", parent)
 	ready := make(chan error, 1)
 	go func() { ready <- d.Start(soon(t)) }()
-	machine.Eventually(t, "the daemon misses the key", func() bool { return strings.Contains(d.Log(), "zfs load-key") })
+	poll.Until(t, "the daemon misses the key", func() bool { return strings.Contains(d.Log(), "zfs load-key") })
 	continuesAfter("load-key", parent)
 	step(t, <-ready)
 	v.down()

@@ -5,12 +5,12 @@ package cases
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // snapshotsOf returns the names of a dataset's snapshots.
@@ -64,7 +64,7 @@ func TestC41HelperSnapshotsAreTheClones(t *testing.T) {
 	}
 	killAndRestart(t, host.Daemon)
 	b4 := newVol(t, newAPI(), request("c41-b4"))
-	eventually(t, "one helper snapshot a clone", time.Minute, func() bool { return len(snapshotsOf(t, a.dataset())) == 3 })
+	poll.Until(t, "one helper snapshot a clone", func() bool { return len(snapshotsOf(t, a.dataset())) == 3 })
 	for _, v := range []*vol{b2, b3, b4} {
 		v.remove()
 	}

@@ -10,9 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func deviceNumber(dev uint64) string { return fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev)) }
@@ -22,7 +23,7 @@ func deviceNumber(dev uint64) string { return fmt.Sprintf("%d:%d", unix.Major(de
 func stoppedTool(t *testing.T, dir string) (pid int) {
 	t.Helper()
 	file := filepath.Join(dir, "pid")
-	eventually(t, "the tool stops", time.Minute, func() bool {
+	poll.Until(t, "the tool stops", func() bool {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			return false

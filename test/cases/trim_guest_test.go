@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A trim returns the space of deleted files and keeps the other files. Afterwards, the storage host
@@ -37,8 +37,8 @@ func TestTrimReturnsSpace(t *testing.T) {
 		full := stored()
 		step(t, os.Remove(large))
 		machine.Sh(t, "sync", "--file-system", v.target())
-		eventually(t, "the space is back", 2*time.Minute, func() bool { return stored() < full-deleted*3/4 })
-		eventually(t, "the trim is counted", time.Minute, func() bool { return trims() > before })
+		poll.Until(t, "the space is back", func() bool { return stored() < full-deleted*3/4 })
+		poll.Until(t, "the trim is counted", func() bool { return trims() > before })
 
 		v.nodeUnpublish()
 		v.unstage()

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func sysfsText(t *testing.T, names ...string) string {
@@ -84,7 +84,7 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 
 	d.Args = append(d.Args, "--tune-volumes=true")
 	killAndRestart(t, d)
-	eventually(t, "the staged volumes are tuned", time.Minute, func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
+	poll.Until(t, "the staged volumes are tuned", func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
 
 	disk.expandEverywhere(d, 128*mib)
 	disk.wantOneCommand("after an expansion")
@@ -107,7 +107,7 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 		t.Error("the stage did not raise the readahead")
 	}
 	step(t, os.WriteFile(readahead, []byte("128"), 0)) // as nfsrahead does
-	eventually(t, "the reset is repaired", time.Minute, isRaised)
+	poll.Until(t, "the reset is repaired", isRaised)
 	if got := sysfsText(t, own.readaheadFile()); got != "256" {
 		t.Errorf("the user's readahead became %s", got)
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A pool that fails or is imported late does not affect the other pool, even if the daemon
@@ -73,7 +74,7 @@ func TestOnePoolOfTwoFails(t *testing.T) {
 	frail.Break()
 	writer := exec.Command("zfs", "set", "tarn-test:x=1", "frail") // triggers the suspension and may hang until the pool recovers
 	step(t, writer.Start())
-	machine.Eventually(t, "the pool is suspended", frail.Suspended)
+	poll.Until(t, "the pool is suspended", frail.Suspended)
 	works("suspended", "suspended")
 	refused("suspended")
 	d.Kill()
@@ -83,15 +84,15 @@ func TestOnePoolOfTwoFails(t *testing.T) {
 
 	frail.Heal()
 	_ = writer.Wait() // the result does not matter
-	eventually(t, "the pool that is back is used", time.Minute, func() bool { return published[1].tryUnpublish() == nil })
+	poll.Until(t, "the pool that is back is used", func() bool { return published[1].tryUnpublish() == nil })
 	d.Kill()
 	machine.ExportPool(t, "frail", "-u", "127.0.0.1:"+share)
 	step(t, d.Start(soon(t)))
 	works("not imported", "away")
 	refused("not imported")
 	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", "/dev/mapper", "frail")
-	eventually(t, "its volume is served without a call", time.Minute, func() bool { return published[0].tryStage() == nil })
-	eventually(t, "its other volume is published again", time.Minute, func() bool {
+	poll.Until(t, "its volume is served without a call", func() bool { return published[0].tryStage() == nil })
+	poll.Until(t, "its other volume is published again", func() bool {
 		_, err := p.ControllerPublishVolume(soon(t), published[1].publishRequest())
 		return err == nil
 	})

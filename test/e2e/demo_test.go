@@ -6,8 +6,10 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestDemoRunsNextToADaemon(t *testing.T) {
@@ -21,7 +23,7 @@ func TestDemoRunsNextToADaemon(t *testing.T) {
 	defer l.remove()
 	defer l.unpublish()
 	dir := t.TempDir()
-	machine.Eventually(t, "the mount", func() bool {
+	poll.Within(poll.DefaultLimit).Every(50*time.Millisecond).Until(t, "the mount", func() bool {
 		return machine.Run("mount", "-t", "nfs", "-o", "vers=4.2", address+":"+l.info["share"], dir) == nil
 	})
 	defer machine.Sh(t, "umount", dir)

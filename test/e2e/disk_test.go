@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func diskKind(fsType string) kind {
@@ -88,7 +89,7 @@ func TestReadersSeeFsyncedFiles(t *testing.T) {
 			second.nodeUnpublish()
 			second.unstage()
 			first.down()
-			machine.Eventually(t, "the overlay's file is freed", func() bool {
+			poll.Until(t, "the overlay's file is freed", func() bool {
 				return !strings.Contains(machine.Sh(t, "losetup", "--list"), "overlay-")
 			})
 		})

@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // startMovable replaces the shared daemon, for one test, with a daemon that follows its own
@@ -123,7 +124,7 @@ func startWriter(t *testing.T, path string) *pipeWriter {
 	if _, err := io.WriteString(w.input, "before\n"); errors.Join(err, w.Start()) != nil {
 		t.Fatal("cannot start dd")
 	}
-	machine.Eventually(t, "the first line", func() bool {
+	poll.Within(poll.DefaultLimit).Every(50*time.Millisecond).Until(t, "the first line", func() bool {
 		st, err := os.Stat(path)
 		return err == nil && st.Size() > 0
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // startPlugins restarts the daemon with the KMS plugins "a" and "b", and more flags, for one test.
@@ -72,9 +73,9 @@ func reimport(t *testing.T, volumes ...*testVolume) {
 		machine.Sh(t, "zfs", "set", property+"="+value, dataset)
 	}
 	machine.Unmounting(t, "zpool", "export", host.Pool.Name)
-	eventually(t, "the daemon misses the pool", rpcTimeout, func() bool { return !isDaemonReady(t) })
+	poll.Within(rpcTimeout).Until(t, "the daemon misses the pool", func() bool { return !isDaemonReady(t) })
 	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", host.Pool.Dir, host.Pool.Name)
-	eventually(t, "the daemon finds the pool", rpcTimeout, func() bool { return isDaemonReady(t) })
+	poll.Within(rpcTimeout).Until(t, "the daemon finds the pool", func() bool { return isDaemonReady(t) })
 }
 
 func isDaemonReady(t *testing.T) bool {
@@ -85,7 +86,7 @@ func isDaemonReady(t *testing.T) bool {
 // stageWhenUnlocked waits for the reconcile, without a call that could unlock the volume.
 func (l *testVolume) stageWhenUnlocked() {
 	l.t.Helper()
-	eventually(l.t, l.id+" is exported", rpcTimeout, func() bool {
+	poll.Within(rpcTimeout).Until(l.t, l.id+" is exported", func() bool {
 		r, err := controllerV1().ControllerGetVolumeHealth(deadline(l.t), &csi.ControllerGetVolumeHealthRequest{VolumeId: l.id})
 		return err == nil && len(r.GetVolumeHealth().GetHealthStatuses()) == 0
 	})

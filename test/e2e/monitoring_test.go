@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // pagesAt is the daemon's HTTP address.
@@ -42,7 +42,7 @@ func checkMonitoring(t *testing.T, nfs, block *testVolume) {
 			t.Log(wrong)
 		}
 	}()
-	eventually(t, "what is seen from outside is true", time.Minute, func() bool {
+	poll.Until(t, "what is seen from outside is true", func() bool {
 		wrong = ""
 		for path, want := range map[string][]string{
 			"/healthz": nil,

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // An older copy of the pool has the same targets and file handles, and the node's writes would
@@ -45,7 +46,7 @@ func TestNodeWaitsWhileAnOlderCopyIsImported(t *testing.T) {
 	machine.Sh(t, "zpool", "reguid", "copy")
 	machine.Sh(t, "zpool", "export", "copy")
 	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", copyDir, "copy", pool.Name)
-	machine.Eventually(t, "the node's refusal of both protocols", func() bool {
+	poll.Until(t, "the node's refusal of both protocols", func() bool {
 		out, err := host.Daemon.Command(deadline(t), "directory")
 		return err == nil && strings.Count(out, "online") == 2 && strings.Contains(out, "an older copy would corrupt")
 	})

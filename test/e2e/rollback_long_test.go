@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // withoutDaemon stops the daemon while fn runs.
@@ -70,11 +71,7 @@ func TestRollbackIsFinishedAfterACrash(t *testing.T) {
 		machine.Sh(t, "zfs", "set", "refreservation="+size, fmt.Sprintf(`tarn:rollback={"sizeBytes":%s,"reservedBytes":%s}`, size, size), l.datasetName())
 		machine.Sh(t, "zfs", "rollback", l.datasetName()+"@snapshot-s")
 	})
-	for range zfs.BusyBackoff.Attempts(deadline(t)) {
-		if l.zfsProperty("tarn:rollback") == "-" {
-			break
-		}
-	}
+	poll.Within(rpcTimeout).Until(t, "the end of the rollback", func() bool { return l.zfsProperty("tarn:rollback") == "-" })
 	if got := strings.Fields(machine.Sh(t, "zfs", "list", "-Hpo", "volsize,refreservation", l.datasetName())); got[0] != size || got[1] != size {
 		t.Errorf("the size and the reservation are %q, want %s", got, size)
 	}

@@ -15,28 +15,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
-
-// eventually polls until ok, and fails at the deadline.
-func eventually(t *testing.T, what string, limit time.Duration, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	for pause := 20 * time.Millisecond; !ok(); pause = min(2*pause, time.Second) {
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
 
 // configfsTree returns the configfs contents of all iSCSI targets and backstores.
 func configfsTree(t *testing.T) map[string]string {
@@ -134,7 +118,7 @@ func TestKilledMkfs(t *testing.T) {
 		staged <- err
 	}()
 	var running []int
-	eventually(t, "mkfs runs", time.Minute, func() bool { running = pids(); return len(running) == 2 })
+	poll.Until(t, "mkfs runs", func() bool { running = pids(); return len(running) == 2 })
 	host.Daemon.Kill()
 	for _, pid := range running {
 		// The kernel sends SIGHUP to an orphaned, stopped process group, so it may be gone.
@@ -230,7 +214,7 @@ func TestMultipath(t *testing.T) {
 			t.Errorf("the volume is not used through a map of multipathd, so this test shows nothing: device-mapper uuid %q", uuid)
 		}
 		l.down()
-		eventually(t, "the map is gone", 30*time.Second, func() bool {
+		poll.Until(t, "the map is gone", func() bool {
 			maps, err := filepath.Glob("/dev/mapper/mpath*")
 			return err == nil && len(maps) == 0
 		})

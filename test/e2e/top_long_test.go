@@ -17,6 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Encrypted volumes are created under another name, and a locked filesystem is not mounted.
@@ -48,7 +49,7 @@ func TestTopFollowsEncryptedVolumesThroughTheTrash(t *testing.T) {
 func checkUsageOverHTTP(t *testing.T, both []*testVolume) {
 	t.Helper()
 	var metrics string
-	eventually(t, "the daemon lists the pool", rpcTimeout, func() bool {
+	poll.Within(rpcTimeout).Until(t, "the daemon lists the pool", func() bool {
 		_, metrics, _ = get("/metrics")
 		return strings.Contains(metrics, "\ntarn_volume_metrics_current 1\n")
 	})
@@ -66,7 +67,7 @@ func checkUsageOverHTTP(t *testing.T, both []*testVolume) {
 			}
 		}
 	}
-	eventually(t, "the page shows the usage", rpcTimeout, func() bool {
+	poll.Within(rpcTimeout).Until(t, "the page shows the usage", func() bool {
 		_, page, err := get("/")
 		return err == nil && strings.Contains(page, "shop/block") && strings.Contains(page, "The I/O is the average") && !strings.Contains(page, "missing or stale")
 	})

@@ -23,6 +23,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // runningTop adds up the measurements of a running `tarn top`.
@@ -99,7 +100,7 @@ func (r *runningTop) await(what string, ok func() bool) {
 	if !testing.Short() {
 		limit = 15 * time.Minute // a slow listing of thousands of volumes delays the next one by five minutes
 	}
-	eventually(r.t, what, limit, func() bool {
+	poll.Within(limit).Until(r.t, what, func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return ok()

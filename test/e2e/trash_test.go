@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func wantPrinted(t *testing.T, want string, args ...string) {
@@ -91,11 +91,9 @@ func TestTrashYieldsSpace(t *testing.T) {
 	free := must[int](t, "available")(strconv.Atoi(strings.TrimSpace(machine.Sh(t, "zfs", "list", "-Hpo", "available", zpool))))
 	machine.Sh(t, "zfs", "create", "-o", "mountpoint=none", "-o", fmt.Sprint("reservation=", free-size/4), zpool+"/filler")
 	defer machine.Sh(t, "zfs", "destroy", zpool+"/filler")
-	for range (retry.Backoff{First: time.Second, Max: time.Second}).Attempts(deadline(t)) {
-		if !strings.Contains(machine.Sh(t, "zfs", "list", "-r", zpool), "/first.") {
-			break
-		}
-	}
+	poll.Within(rpcTimeout).Every(time.Second).Until(t, "the eviction of the oldest volume", func() bool {
+		return !strings.Contains(machine.Sh(t, "zfs", "list", "-r", zpool), "/first.")
+	})
 	wantTrash := func(n int) {
 		t.Helper()
 		if out := tarn(t, "trash", "list", "-o", "yaml"); strings.Count(out, "uuid:") != n || !strings.Contains(out, "third") {

@@ -3,20 +3,20 @@
 package e2e
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"
 )
 
@@ -62,18 +62,17 @@ func dataPath(volumeID string) (path string, device bool, err error) {
 		}
 	}
 	path = "/dev/zvol/" + dataset
-	deadline := time.Now().Add(30 * time.Second)
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	if err := poll.Wait(context.Background(), "a mount or a device of "+dataset, func() error {
 		// The link may still belong to an earlier zvol with the same name.
 		d, err := lio.HostDevice(path)
-		if err == nil {
-			return path, true, d.Close()
+		if err != nil {
+			return err
 		}
-		if time.Now().After(deadline) {
-			return "", false, fmt.Errorf("neither a mount nor a device of %s: %w", dataset, err)
-		}
-		time.Sleep(pause)
+		return poll.Stop(d.Close())
+	}); err != nil {
+		return "", false, err
 	}
+	return path, true, nil
 }
 
 func writeVolume(volumeID, text string) error {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Address is the IP address of both the storage host and the node.
@@ -133,22 +134,15 @@ func (d *Daemon) waitReady(ctx context.Context, logged int) error {
 // A controller is ready before its first reconcile has swept the pools and updated the metrics. If
 // the debug log shows that reconcile, waitReady also waits for its end.
 func waitReady(ctx context.Context, conn *grpc.ClientConn, log func() string) error {
-	for began := time.Now(); ; {
-		_, err := csiv0.NewIdentityClient(conn).Probe(ctx, &csiv0.ProbeRequest{}, grpc.WaitForReady(true))
-		if err == nil {
-			if text := log(); !strings.Contains(text, "reconcile began") || strings.Contains(text, "reconcile ended") {
-				return nil
-			}
-			err = errors.New("the first reconcile has not ended")
+	return poll.Poller{}.Between(20*time.Millisecond, time.Second).Wait(ctx, "the daemon to be ready", func() error {
+		if _, err := csiv0.NewIdentityClient(conn).Probe(ctx, &csiv0.ProbeRequest{}, grpc.WaitForReady(true)); err != nil {
+			return err
 		}
-		timer := time.NewTimer(min(max(20*time.Millisecond, time.Since(began)/8), time.Second))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return fmt.Errorf("the daemon is not ready in time: %w", err)
+		if text := log(); strings.Contains(text, "reconcile began") && !strings.Contains(text, "reconcile ended") {
+			return errors.New("the first reconcile has not ended")
 		}
-	}
+		return nil
+	})
 }
 
 // Stop sends SIGTERM and waits for the daemon to exit.

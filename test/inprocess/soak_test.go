@@ -7,10 +7,11 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Resource usage after many volume lifecycles equals that after the warm-up. TARN_LONG
@@ -30,14 +31,15 @@ func TestSoak(t *testing.T) {
 	d.soak(t, conn, 0, warm)
 	first := d.measureUsage(t)
 	d.soak(t, conn, warm, cycles)
-	last := d.measureUsage(t)
 	// An operation may end a moment after its call has answered.
-	for end := time.Now().Add(5 * time.Second); last.exceeds(first) && time.Now().Before(end); last = d.measureUsage(t) {
-	}
+	last := first
+	poll.Retry(t, "the usage after the warm-up", func() error {
+		if last = d.measureUsage(t); last.exceeds(first) {
+			return fmt.Errorf("after %d cycles there were %+v, now %+v", warm, first, last)
+		}
+		return nil
+	})
 	t.Logf("after %d cycles %+v, after %d more %+v", warm, first, cycles, last)
-	if last.exceeds(first) {
-		t.Errorf("after %d cycles there were %+v, now %+v", warm, first, last)
-	}
 	d.wantClean(t)
 }
 

@@ -21,7 +21,6 @@ type T interface {
 }
 
 // Until polls until ok returns true, and fails the test after DefaultLimit.
-// The event completes the phrase "waiting for".
 func Until(t T, event string, ok func() bool) {
 	t.Helper()
 	Poller{}.Until(t, event, ok)
@@ -42,7 +41,7 @@ func Wait(ctx context.Context, event string, try func() error) error {
 // ErrNotYet is the result of an attempt that has no error of its own.
 var ErrNotYet = errors.New("the condition does not hold")
 
-// Stop returns an error that ends Retry or Wait at once. It returns nil if err is nil.
+// Stop returns an error that ends Retry or Wait at once, with err as the result. It returns nil if err is nil.
 func Stop(err error) error {
 	if err == nil {
 		return nil
@@ -50,22 +49,34 @@ func Stop(err error) error {
 	return stopError{err}
 }
 
+// Done adapts a check to Retry and Wait. The wait ends when the check returns true or an error.
+func Done(check func() (bool, error)) func() error {
+	return func() error {
+		done, err := check()
+		if done || err != nil {
+			return Stop(err)
+		}
+		return ErrNotYet
+	}
+}
+
 type stopError struct{ error }
 
-func (e stopError) Unwrap() error { return e.error }
-
-// Poller polls with its own limit or interval. The zero value uses the defaults.
+// Poller polls with its own limit or pauses. The zero value uses the defaults.
 type Poller struct {
-	limit, interval time.Duration
+	limit, minPause, maxPause time.Duration
 }
 
 // Within returns a Poller that gives up after limit.
 func Within(limit time.Duration) Poller { return Poller{limit: limit} }
 
-// Every returns a Poller with a fixed pause, for attempts that are expensive.
-// The default pause is an eighth of the time waited, between a millisecond and a second.
-func (p Poller) Every(interval time.Duration) Poller {
-	p.interval = interval
+// Every returns a Poller with a fixed pause, for an expensive attempt or a brief condition.
+func (p Poller) Every(pause time.Duration) Poller { return p.Between(pause, pause) }
+
+// Between returns a Poller with other bounds for the pause, which is an eighth of the time waited.
+// The default bounds are a millisecond and a second.
+func (p Poller) Between(minPause, maxPause time.Duration) Poller {
+	p.minPause, p.maxPause = minPause, maxPause
 	return p
 }
 
@@ -97,18 +108,19 @@ func (p Poller) Wait(ctx context.Context, event string, try func() error) error 
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(p.limit, DefaultLimit))
 		defer cancel()
 	}
+	minPause, maxPause := cmp.Or(p.minPause, time.Millisecond), cmp.Or(p.maxPause, time.Second)
 	for start := time.Now(); ; {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if errors.As(err, new(stopError)) {
-			return fmt.Errorf("cannot wait for %s: %w", event, err)
+		if stop, ok := errors.AsType[stopError](err); ok {
+			return stop.error
 		}
 		select {
-		case <-time.After(cmp.Or(p.interval, min(max(time.Since(start)/8, time.Millisecond), time.Second))):
+		case <-time.After(min(max(time.Since(start)/8, minPause), maxPause)):
 		case <-ctx.Done():
-			return fmt.Errorf("%w after waiting %v for %s: %w", ctx.Err(), time.Since(start).Round(time.Millisecond), event, err)
+			return fmt.Errorf("%w after waiting %v for %q: %w", ctx.Err(), time.Since(start).Round(time.Millisecond), event, err)
 		}
 	}
 }

@@ -58,6 +58,21 @@ func TestPauses(t *testing.T) {
 	})
 }
 
+func TestDoneEndsOnTrueOrAnError(t *testing.T) {
+	for _, want := range []error{nil, errBusy} {
+		attempts := 0
+		err := Wait(t.Context(), "the disk", Done(func() (bool, error) {
+			if attempts++; attempts == 2 {
+				return want == nil, want
+			}
+			return attempts > 2, nil
+		}))
+		if !errors.Is(err, want) || attempts != 2 {
+			t.Errorf("got %v after %d attempts, want %v after 2", err, attempts, want)
+		}
+	}
+}
+
 type recorder struct{ failure string }
 
 func (*recorder) Helper() {}
@@ -68,7 +83,7 @@ func TestFailureNamesTheEventAndTheLastError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
 		Retry(&r, "the disk", func() error { return errBusy })
-		if want := "context deadline exceeded after waiting 2m0s for the disk: busy"; r.failure != want {
+		if want := `context deadline exceeded after waiting 2m0s for "the disk": busy`; r.failure != want {
 			t.Errorf("got %q, want %q", r.failure, want)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // hung is a controller that offers far more space than any other, and finishes no creation.
@@ -45,7 +46,7 @@ func hangClaims(t *testing.T, count int64) (client, *hung) {
 	for i := range count {
 		calls.Go(func() { _, _ = r.CreateVolume(t.Context(), request(fmt.Sprint("v", i), "poolSelector=hung")) }) // it ends with the test
 	}
-	eventually(t, "the calls hang", func() bool { return controller.creations.Load() == count })
+	poll.Until(t, "the calls hang", func() bool { return controller.creations.Load() == count })
 	return r, controller
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/router/link"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const (
@@ -172,8 +173,8 @@ func (f *fleet) measureHungHost() {
 			}
 		})
 	}
-	eventually(f.t, "the claims are pending", func() bool { return begun.Load() >= pending })
+	poll.Until(f.t, "the claims are pending", func() bool { return begun.Load() >= pending })
 	f.report("claims when a host begins to hang, relative to before", seconds(bursts)/usual, 1.5)
-	eventually(f.t, "the claims are retried", func() bool { return refused.Load() >= pending })
+	poll.Until(f.t, "the claims are retried", func() bool { return refused.Load() >= pending })
 	f.report("claims while the host hangs, relative to before", seconds(bursts)/usual, 1.5)
 }

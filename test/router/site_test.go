@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
@@ -19,13 +18,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
 	"github.com/tarn-csi/tarn/test/inprocess"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 type site struct {
@@ -92,7 +91,7 @@ func (s *site) startRouterIn(dir string) client {
 	must(t, err)
 	r := client{csi.NewControllerClient(conn), t, conn, sync.OnceFunc(func() { conn.Close(); cancel(); must(t, <-ended) })}
 	t.Cleanup(r.stop)
-	eventually(t, "the router is ready", func() bool {
+	poll.Until(t, "the router is ready", func() bool {
 		conn.ResetConnectBackoff()
 		answer, err := csi.NewIdentityClient(conn).Probe(ctx, &csi.ProbeRequest{})
 		return err == nil && answer.GetReady().GetValue()
@@ -155,7 +154,7 @@ func (c client) remove(id string) error {
 // awaitAnswer waits until the error of reading a volume has a text.
 func (c client) awaitAnswer(id, text string) {
 	c.t.Helper()
-	eventually(c.t, id+" gives "+text, func() bool {
+	poll.Until(c.t, id+" gives "+text, func() bool {
 		_, err := c.ControllerGetVolume(c.t.Context(), &csi.ControllerGetVolumeRequest{VolumeId: id})
 		return strings.Contains(fmt.Sprint(err), text)
 	})
@@ -190,16 +189,4 @@ func wantError(t *testing.T, err error, code codes.Code, text string) {
 	if status.Code(err) != code || !strings.Contains(fmt.Sprint(err), text) {
 		t.Errorf("got %v, want %s with %q", err, code, text)
 	}
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for range (retry.Backoff{First: time.Millisecond, Max: 50 * time.Millisecond}).Attempts(ctx) {
-		if holds() {
-			return
-		}
-	}
-	t.Fatalf("timed out waiting until %s", what)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 var ctx = context.Background()
@@ -399,8 +400,8 @@ func TestLateSessionOfInterruptedLoginIsClosed(t *testing.T) {
 	loginStarted := make(chan struct{})
 	go func() {
 		defer close(loginStarted)
-		for end := time.Now().Add(time.Minute); len(w.calls("--login")) == 0 && time.Now().Before(end); {
-			time.Sleep(10 * time.Millisecond)
+		if err := testpoll.Wait(ctx, "the login", testpoll.Done(func() (bool, error) { return len(w.calls("--login")) > 0, nil })); err != nil {
+			t.Error(err)
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {

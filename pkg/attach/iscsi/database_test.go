@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestAttachSurvivesDatabaseFaults(t *testing.T) {
@@ -56,7 +57,7 @@ func TestKilledIscsiadmLeavesNoLock(t *testing.T) {
 	locked := make(chan error, 1)
 	go func() {
 		defer cancel()
-		locked <- poll(ctx, time.Minute, func() (bool, error) { return w.get("lock.write") != "", nil })
+		locked <- testpoll.Wait(ctx, "the lock", testpoll.Done(func() (bool, error) { return w.get("lock.write") != "", nil }))
 	}()
 	if err := a.Detach(call, testTarget()); !errors.Is(err, context.Canceled) {
 		t.Error(err)

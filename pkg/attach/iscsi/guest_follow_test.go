@@ -19,6 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/test/machine"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 var mutual = chap.Credentials{User: "worker-1", Password: "sentinel-password", MutualUser: "tarn", MutualPassword: "sentinel-mutual"}
@@ -117,14 +118,14 @@ func (v *movingVolume) session() session {
 func (v *movingVolume) awaitWrites(after string) {
 	v.t.Helper()
 	begin, before := time.Now(), v.acked.Load()
-	machine.Eventually(v.t, "a write after "+after, func() bool { return v.acked.Load() > before+2 || v.failed.Load() })
+	testpoll.Until(v.t, "a write after "+after, func() bool { return v.acked.Load() > before+2 || v.failed.Load() })
 	v.t.Logf("writes continue %s after %s", time.Since(begin).Round(time.Millisecond), after)
 }
 
 // stayDown lets an outage last for the given time. The session must survive the outage.
 func (v *movingVolume) stayDown(outage time.Duration) {
 	v.t.Helper()
-	machine.Eventually(v.t, "the loss of the session", func() bool { return v.session().state != loggedIn })
+	testpoll.Until(v.t, "the loss of the session", func() bool { return v.session().state != loggedIn })
 	retry.Sleep(v.t.Context(), outage)
 	if state := v.session().state; state != "FAILED" {
 		v.t.Errorf("the session is %s, so the kernel does not queue its I/O", state)

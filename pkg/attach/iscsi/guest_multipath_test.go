@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/test/machine"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // withMultipath runs multipathd so that it takes every disk.
@@ -32,10 +33,10 @@ func withMultipath(t *testing.T) {
 	machine.Sh(t, "multipathd")
 	t.Cleanup(func() {
 		_ = exec.Command("multipathd", "shutdown").Run() // it may end before it answers
-		machine.Eventually(t, "the end of multipathd", func() bool { return exec.Command("pgrep", "-x", "multipathd").Run() != nil })
+		testpoll.Until(t, "the end of multipathd", func() bool { return exec.Command("pgrep", "-x", "multipathd").Run() != nil })
 		_ = os.Remove(conf)
 	})
-	machine.Eventually(t, "multipathd", func() bool { return exec.Command("multipathd", "show", "status").Run() == nil })
+	testpoll.Until(t, "multipathd", func() bool { return exec.Command("multipathd", "show", "status").Run() == nil })
 }
 
 func TestGuestMultipath(t *testing.T) {

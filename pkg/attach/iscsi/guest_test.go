@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/test/machine"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 const size = 64 << 20
@@ -230,7 +231,7 @@ func TestGuestDetachRefusesADiskInUse(t *testing.T) {
 					if err := holder.Start(); err != nil {
 						t.Fatal(err)
 					}
-					machine.Eventually(t, "the namespace", func() bool {
+					testpoll.Until(t, "the namespace", func() bool {
 						b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", holder.Process.Pid))
 						return strings.TrimSpace(string(b)) == "sleep"
 					})
@@ -240,7 +241,7 @@ func TestGuestDetachRefusesADiskInUse(t *testing.T) {
 					undo = func() {
 						_ = holder.Process.Kill()
 						_ = holder.Wait()
-						machine.Eventually(t, "the end of the filesystem", func() bool {
+						testpoll.Until(t, "the end of the filesystem", func() bool {
 							_, err := os.Stat("/sys/fs/ext4/" + filepath.Base(d.Path))
 							return err != nil
 						})
@@ -355,7 +356,7 @@ func TestGuestLostSessionIsReplaced(t *testing.T) {
 	// The portal moves: the old one is gone while the session uses it.
 	l.forbid(guestInitiator)
 	l.remove(l.tpgt() + "/np/" + portal4)
-	machine.Eventually(t, "the loss of the session", func() bool {
+	testpoll.Until(t, "the loss of the session", func() bool {
 		s, err := a.sessions(l.iqn)
 		return err == nil && len(s) == 1 && s[0].state != loggedIn
 	})

@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // These tests need the kernel's NFS server on the loopback.
@@ -226,11 +227,9 @@ func dirtyPages(t *testing.T, path string) *exec.Cmd {
 	if _, err := in.Write(make([]byte, 4<<20)); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if fi, err := os.Stat(path); err == nil && fi.Size() >= 3<<20 {
-			return cmd
-		}
-	}
-	t.Fatal("nothing was written")
-	return nil
+	poll.Until(t, "the written data", func() bool {
+		fi, err := os.Stat(path)
+		return err == nil && fi.Size() >= 3<<20
+	})
+	return cmd
 }

@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // pids reads the process ids that a script wrote, once they are complete.
 func pids(t *testing.T, path string) []int {
 	t.Helper()
 	var list []int
-	eventually(t, func() bool {
+	poll.Until(t, "the process IDs", func() bool {
 		raw, err := os.ReadFile(path)
 		if err != nil || !strings.HasSuffix(string(raw), "\n") {
 			return false

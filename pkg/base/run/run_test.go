@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -164,7 +165,7 @@ func TestLiveShowsWhatRunsAndSinceWhen(t *testing.T) {
 				t.Errorf("sleep %s: %v", seconds, err)
 			}
 		})
-		eventually(t, func() bool { return len(r.Live()) == len(stop) })
+		poll.Until(t, "all children", func() bool { return len(r.Live()) == len(stop) })
 	}
 	live := r.Live()
 	for i, line := range []string{"sleep 601", "sleep 602"} {
@@ -174,7 +175,7 @@ func TestLiveShowsWhatRunsAndSinceWhen(t *testing.T) {
 		}
 	}
 	stop[0]()
-	eventually(t, func() bool { return len(r.Live()) == 1 })
+	poll.Until(t, "the end of the first child", func() bool { return len(r.Live()) == 1 })
 	if got := r.Live()[0].Line; got != "sleep 602" {
 		t.Errorf("%q is left", got)
 	}
@@ -235,17 +236,5 @@ func TestManyChildrenAtOnce(t *testing.T) {
 	all.Wait()
 	if live := r.Live(); len(live) != 0 {
 		t.Errorf("left in the list: %v", live)
-	}
-}
-
-// eventually polls until ok holds.
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	end := time.Now().Add(20 * time.Second)
-	for pause := time.Millisecond; !ok(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it did not come true in 20 s")
-		}
-		time.Sleep(pause)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // nfsHost is a storage host with one NFS volume, whose server's settings a test changes.
@@ -50,10 +51,10 @@ func (h nfsHost) restartMountd() {
 	pid, err := strconv.Atoi(own)
 	h.must(nil, err)
 	h.must(nil, unix.Kill(pid, unix.SIGTERM))
-	machine.Eventually(h, "the end of mountd", func() bool { return len(h.checker.host.processes("rpc.mountd")) == 0 })
+	poll.Until(h, "the end of mountd", func() bool { return len(h.checker.host.processes("rpc.mountd")) == 0 })
 	h.reexport()
 	machine.Sh(h, "rpc.mountd")
-	machine.Eventually(h, "the start of mountd", func() bool {
+	poll.Until(h, "the start of mountd", func() bool {
 		_, err := h.checker.host.nfsServer().Settings()
 		return err == nil && h.checker.mountd().Status == OK
 	})
@@ -128,7 +129,7 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 	h.unpublish(h.volume)
 	h.at = strings.TrimSpace(machine.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", pool.Parent()+"/check-nfs"))
 	// After many changes of the exports, the kernel's cache holds the volume for some seconds.
-	defer machine.Eventually(t, "the deletion of the volume", func() bool {
+	defer poll.Until(t, "the deletion of the volume", func() bool {
 		_, err := h.controller().DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: h.volume})
 		if status.Code(err) != codes.Unavailable {
 			h.must(nil, err)
@@ -199,7 +200,7 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 		pid, err := strconv.Atoi(own)
 		h.must(nil, errors.Join(err, unix.Kill(pid, unix.SIGTERM)))
 		defer machine.Sh(h, "rpc.mountd")
-		machine.Eventually(h, "the end of the host's mountd", func() bool {
+		poll.Until(h, "the end of the host's mountd", func() bool {
 			list := h.checker.host.processes("rpc.mountd")
 			return len(list) == 1 && list[0].pid == other.Process.Pid
 		})

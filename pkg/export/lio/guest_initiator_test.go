@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // Exit statuses of iscsiadm, include/iscsi_err.h of open-iscsi.
@@ -107,7 +107,7 @@ func (l login) mustStart(t *testing.T) disk {
 		t.Fatalf("login of %s: status %d", l.node, code)
 	}
 	var d disk
-	eventually(t, "the disk of "+l.node, func() (err error) {
+	testpoll.Retry(t, "the disk of "+l.node, func() (err error) {
 		d, err = l.disk()
 		return err
 	})
@@ -178,22 +178,6 @@ func (l login) state() string {
 		return err.Error()
 	}
 	return strings.TrimSpace(string(b))
-}
-
-// eventually polls until try succeeds.
-func eventually(t *testing.T, what string, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(60 * time.Second)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
 }
 
 // readDirect reads the first 4096 bytes of a device past the page cache.

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // exported creates a volume and exports it until the test ends.
@@ -153,7 +154,7 @@ func TestGuestDiscardReachesTheZvol(t *testing.T) {
 	}
 	full := used()
 	sh(t, "blkdiscard", d.dev())
-	eventually(t, "the space comes back", func() error {
+	testpoll.Retry(t, "the space comes back", func() error {
 		if now := used(); len(now) >= len(full) {
 			return fmt.Errorf("%s bytes, then %s", full, now)
 		}
@@ -189,7 +190,7 @@ func TestGuestUnpublishDropsTheSessionAndLeavesTheOther(t *testing.T) {
 	if got := sessions(); !slices.Equal(got, []string{initiator("b")}) {
 		t.Fatalf("sessions after the unpublish: %v", got)
 	}
-	eventually(t, "the session of a ends", func() error {
+	testpoll.Retry(t, "the session of a ends", func() error {
 		if s := a.state(); s == "LOGGED_IN" {
 			return errors.New(s)
 		}
@@ -250,7 +251,7 @@ func TestGuestAnACLWithoutItsLUNShowsNoDisk(t *testing.T) {
 	if got := l.start(); got != loggedIn {
 		t.Fatalf("status %d", got)
 	}
-	eventually(t, "the session", func() error {
+	testpoll.Retry(t, "the session", func() error {
 		if s := l.state(); s != "LOGGED_IN" {
 			return errors.New(s)
 		}

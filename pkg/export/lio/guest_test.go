@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/test/machine"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // These tests change the machine's pools, targets and sessions, so they run only in a guest
@@ -121,7 +122,7 @@ func zvolName(path string) string { return strings.TrimPrefix(path, zvolDir) }
 // destroy destroys the zvol at a device path, which udev may still have open.
 func destroy(t *testing.T, path string) {
 	t.Helper()
-	machine.Eventually(t, "the end of "+path, func() bool { return machine.Run("zfs", "destroy", zvolName(path)) == nil })
+	testpoll.Until(t, "the end of "+path, func() bool { return machine.Run("zfs", "destroy", zvolName(path)) == nil })
 }
 
 func command(argv ...string) (string, error) {

@@ -2,7 +2,6 @@ package lio
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"net/netip"
 	"path"
@@ -21,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // host is a storage host on which the contract is tested: the fake, or the
@@ -43,9 +43,7 @@ const zvolBytes = 16 << 20
 func (h *host) backstore(t *testing.T, dir, device string) {
 	t.Helper()
 	must(t, h.fs.Mkdir(path.Dir(dir)), h.fs.Mkdir(dir), h.fs.Write(dir+"/control", "udev_path="+device))
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	must(t, poll(ctx, func() error { return h.fs.Write(dir+"/enable", "1") }))
+	testpoll.Retry(t, "an enabled backstore", func() error { return h.fs.Write(dir+"/enable", "1") })
 }
 
 // fakeHost returns a fake host with the target modules loaded.

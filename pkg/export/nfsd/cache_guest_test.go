@@ -19,6 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func (w *world) lastFlush() int64 {
@@ -164,6 +165,6 @@ func TestGuestUnpublishedVolumeIsNotBusy(t *testing.T) {
 	machine.FlushExports(t)
 	w.mountable("127.0.0.1", v)
 	w.works(w.Remove(t.Context(), v.UUID))
-	machine.Eventually(t, "the unmount", func() bool { return unix.Unmount(v.Source, 0) == nil })
+	poll.Until(t, "the unmount", func() bool { return unix.Unmount(v.Source, 0) == nil })
 	w.must(unix.Mount(dataset, v.Source, "zfs", 0, "zfsutil"))
 }

@@ -3,19 +3,20 @@
 package nfsd_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var pool = machine.Pool{Name: "tarn-nfs-test", Bytes: 256 << 20, Mountpoint: "a b"}
@@ -58,13 +59,9 @@ func (guestHost) StartMountd() error {
 
 func (guestHost) StopMountd() error {
 	err := machine.Run("pkill", "-x", "rpc.mountd")
-	for range 500 {
-		if exec.Command("pgrep", "-x", "rpc.mountd").Run() != nil {
-			return err
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	return errors.New("rpc.mountd does not end")
+	return errors.Join(err, poll.Wait(context.Background(), "the end of rpc.mountd", poll.Done(func() (bool, error) {
+		return exec.Command("pgrep", "-x", "rpc.mountd").Run() != nil, nil
+	})))
 }
 
 // guestWorld empties the export table before and after the test.

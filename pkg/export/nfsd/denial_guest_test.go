@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The test simulates mountd of nfs-utils 2.9.1 with netlink. It gives the kernel the permanent
@@ -46,7 +46,7 @@ func TestGuestDenialForALateVolumeIsReplaced(t *testing.T) {
 	resuming.Go(func() { w.Exporter.Run(ctx) })
 	defer resuming.Wait()
 	defer stop()
-	machine.Eventually(t, "the client writes again", func() bool { return w.canWrite(f) })
+	poll.Until(t, "the client writes again", func() bool { return w.canWrite(f) })
 	equal(w, "time of the last flush", w.lastFlush(), before)
 	equal(w, "the revoked client writes", w.canWrite(revoked), false)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // dataset creates and mounts a filesystem as Tarn does. The returned volume grants access to
@@ -28,10 +29,14 @@ func (w *world) dataset(name string) (dataset string, v export.Volume) {
 		w.works(w.Remove(context.Background(), uuidA))
 		// Earlier tests may have pushed the flush time ahead. The kernel removes no cache entries
 		// until its clock catches up.
-		err := unix.Unmount(dir, 0)
-		for deadline := time.Now().Add(5 * time.Minute); errors.Is(err, unix.EBUSY) && time.Now().Before(deadline); err = unix.Unmount(dir, 0) {
-			machine.FlushExports(w)
-		}
+		err := poll.Within(5*time.Minute).Wait(context.Background(), "the unmount", func() error {
+			err := unix.Unmount(dir, 0)
+			if errors.Is(err, unix.EBUSY) {
+				machine.FlushExports(w)
+				return err
+			}
+			return poll.Stop(err)
+		})
 		if err := errors.Join(err, machine.Run("zfs", "destroy", "-r", dataset)); err != nil {
 			w.Error(err)
 		}

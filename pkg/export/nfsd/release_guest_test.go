@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // poolName is the pool that TestMain in package nfsd_test creates. The tests of that
@@ -180,16 +181,11 @@ func TestGuestDelegationIsEnded(t *testing.T) {
 	g := newGuest(t)
 	dataset, dir, mountpoint := g.exported("released")
 	// The server grants no delegation until its callback channel is ready.
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	poll.Until(t, "a delegation", func() bool {
 		_, err := os.ReadFile(filepath.Join(mountpoint, "file"))
 		g.must(err)
-		if g.delegations() > 0 {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the server gives no delegation")
-		}
-	}
+		return g.delegations() > 0
+	})
 	g.unexport(dir)
 	g.busy(g.zfs.Unmount(t.Context(), dir))
 	g.must(g.ReleaseFilesystem(t.Context(), dir, nil), g.zfs.Unmount(t.Context(), dir), g.zfs.Destroy(t.Context(), dataset))
@@ -212,7 +208,7 @@ func TestGuestQuickExportsAreWaitedFor(t *testing.T) {
 	}
 	g.busy(g.zfs.Unmount(t.Context(), dir))
 	// Retry, because a flush by another program can make the release fail.
-	machine.Eventually(t, "the release", func() bool {
+	poll.Until(t, "the release", func() bool {
 		err := g.ReleaseFilesystem(t.Context(), dir, nil)
 		if err != nil && !errors.Is(err, fault.Unavailable) {
 			t.Fatal(err)

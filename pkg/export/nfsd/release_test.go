@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A client's info and states files from Linux 6.1, with states on device 0:30.
@@ -193,16 +194,18 @@ func TestStaleExportsAreFlushedWhenTheKernelCleans(t *testing.T) {
 	last := filepath.Join(h.proc, "net/rpc/nfsd.export/flush")
 	at := make(chan int64, 1)
 	go func() {
-		for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-			if raw, err := os.ReadFile(last); err == nil && string(raw) != strconv.FormatInt(flushed, 10)+"\n" {
-				for _, cache := range exportCaches() {
-					_ = os.WriteFile(filepath.Join(h.proc, "net/rpc", cache, "content"), []byte("#path domain(flags)\n"), 0o644)
-				}
-				at <- time.Now().Unix()
-				return
-			}
+		defer close(at)
+		if err := poll.Within(poll.DefaultLimit).Every(time.Millisecond).Wait(t.Context(), "a flush", poll.Done(func() (bool, error) {
+			raw, err := os.ReadFile(last)
+			return string(raw) != strconv.FormatInt(flushed, 10)+"\n", err
+		})); err != nil {
+			t.Error(err)
+			return
 		}
-		at <- 0
+		for _, cache := range exportCaches() {
+			_ = os.WriteFile(filepath.Join(h.proc, "net/rpc", cache, "content"), []byte("#path domain(flags)\n"), 0o644)
+		}
+		at <- time.Now().Unix()
 	}()
 	if err := h.ReleaseFilesystem(t.Context(), dir, nil); err != nil {
 		t.Error(err)

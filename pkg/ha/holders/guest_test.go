@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // TestMain turns the binary into a holder if TARN_HOLD is set. The holder runs until its input ends.
@@ -80,16 +82,10 @@ func run(t *testing.T, lines ...string) {
 	}
 }
 
-// eventually retries a command, because ZFS and udev set up a zvol in the background.
-func eventually(t *testing.T, line string) {
+// retryCommand retries a command, because ZFS and udev set up a zvol in the background.
+func retryCommand(t *testing.T, line string) {
 	t.Helper()
-	for delay := 10 * time.Millisecond; ; delay *= 2 {
-		if err := try(line); err == nil || delay > 15*time.Second {
-			must(t, err)
-			return
-		}
-		time.Sleep(delay)
-	}
+	poll.Retry(t, line, func() error { return try(line) })
 }
 
 func TestExportSucceedsAfterRelease(t *testing.T) {
@@ -100,9 +96,9 @@ func TestExportSucceedsAfterRelease(t *testing.T) {
 	dir, target := t.TempDir(), t.TempDir()
 	for _, pool := range []string{"held", "held2"} {
 		run(t, "truncate -s 128M "+dir+"/"+pool, "zpool create "+pool+" "+dir+"/"+pool)
-		t.Cleanup(func() { eventually(t, "zpool destroy -f "+pool) })
+		t.Cleanup(func() { retryCommand(t, "zpool destroy -f "+pool) })
 		run(t, "zfs create -s -V 8M "+pool+"/v")
-		eventually(t, "mkfs.ext4 -q /dev/zvol/"+pool+"/v")
+		retryCommand(t, "mkfs.ext4 -q /dev/zvol/"+pool+"/v")
 	}
 	run(t, "cp /bin/cat /held/cat", "mkdir /held/d /held2/d", "zfs snapshot held@s", "mount --make-shared /held2", "mount -t tmpfs t /held2/d")
 	t.Cleanup(func() { run(t, "umount /held2/d") })
@@ -131,7 +127,7 @@ func TestExportSucceedsAfterRelease(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			if strings.Contains(c.name, "zvol") {
 				run(t, "udevadm settle")
-				eventually(t, "test -b "+zvol)
+				retryCommand(t, "test -b "+zvol)
 			}
 			if c.mount != "" {
 				run(t, "mount "+c.mount)
@@ -152,7 +148,7 @@ func TestExportSucceedsAfterRelease(t *testing.T) {
 					t.Errorf("found %v, ended %v, %v", found, ended, err)
 				}
 				t.Log(found)
-				eventually(t, "zpool export -f held")
+				retryCommand(t, "zpool export -f held")
 			}
 			run(t, "zpool import -d "+dir+"/held held")
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const guestDiskBytes = 100 << 20
@@ -154,7 +155,7 @@ func (p *pair) move() {
 
 func (p *pair) await(holds func(drbd.Resource) bool) {
 	p.t.Helper()
-	must(p.t, wait{"DRBD", 200 * time.Millisecond, 2 * time.Minute}.until(p.t.Context(), func() (bool, error) {
+	poll.Within(poll.DefaultLimit).Every(200*time.Millisecond).Retry(p.t, "DRBD", poll.Done(func() (bool, error) {
 		state, err := drbd.Read(p.Root, 4)
 		return holds(state), err
 	}))

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func run(t *testing.T, name string, args ...string) string {
@@ -37,15 +39,13 @@ func requireGuest(t *testing.T) {
 // await returns the first path that matches pattern, once udev is idle.
 func await(t *testing.T, pattern string) string {
 	t.Helper()
-	for delay := time.Millisecond; delay < time.Minute; delay *= 2 {
-		if paths, _ := filepath.Glob(pattern); len(paths) > 0 {
-			run(t, "udevadm", "settle")
-			return paths[0]
-		}
-		time.Sleep(delay)
-	}
-	t.Fatalf("%s did not appear", pattern)
-	return ""
+	var paths []string
+	poll.Until(t, pattern, func() bool {
+		paths, _ = filepath.Glob(pattern)
+		return len(paths) > 0
+	})
+	run(t, "udevadm", "settle")
+	return paths[0]
 }
 
 // switchOff disables the cache of a disk that is held exclusively, as by DRBD.

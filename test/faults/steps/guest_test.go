@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // real is a World with real ZFS, NFS and iSCSI, and a daemon process that is really killed.
@@ -125,12 +126,9 @@ func (w *real) End(ctx context.Context) (Outcome, error) {
 
 // ended waits for the daemon to exit.
 func (w *real) ended() bool {
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if errors.Is(unix.Kill(w.daemon.PID(), 0), unix.ESRCH) {
-			return true
-		}
-	}
-	return false
+	return poll.Within(time.Minute).Wait(context.Background(), "the end of the daemon", poll.Done(func() (bool, error) {
+		return errors.Is(unix.Kill(w.daemon.PID(), 0), unix.ESRCH), nil
+	})) == nil
 }
 
 func (w *real) Reconcile(ctx context.Context) error {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // crashImage is the pool's disk as a power loss during a call would leave it.
@@ -94,7 +95,7 @@ func (p *powerTour) stepThrough(c call) {
 	done := make(chan error, 1)
 	go func() { done <- p.run(c) }()
 	for {
-		machine.Eventually(p.t, "the next step of "+c.name, func() bool { return p.Hit() || len(done) > 0 })
+		poll.Until(p.t, "the next step of "+c.name, func() bool { return p.Hit() || len(done) > 0 })
 		if len(done) > 0 {
 			break
 		}
@@ -115,7 +116,7 @@ func (p *powerTour) copyDisk(c call, when string) {
 		return
 	}
 	image := crashImage{c, when, fmt.Sprint(p.disk(), len(p.images))}
-	machine.Eventually(p.t, "a copy of the idle disk", func() bool {
+	poll.Until(p.t, "a copy of the idle disk", func() bool {
 		p.copied = p.modified()
 		machine.Sh(p.t, "cp", p.disk(), image.file)
 		return p.modified().Equal(p.copied)

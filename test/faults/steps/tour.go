@@ -10,6 +10,7 @@ package steps
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -21,6 +22,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // World is the system under test: a daemon on a host that is both storage host and node.
@@ -148,19 +151,14 @@ func (t Tour) state(ctx context.Context, c call, reference *Report, k int) ([]st
 		}
 	}
 	// The kernel and udev finish some changes asynchronously.
-	for pause := 10 * time.Millisecond; pause < 2*time.Second; pause *= 2 {
-		if state, err = t.World.State(); err != nil || slices.Equal(state, reference.States[k]) {
-			return state, err
-		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return state, ctx.Err()
-		}
+	err = poll.Within(t.Timeout).Wait(ctx, "the state of the reference", poll.Done(func() (done bool, err error) {
+		state, err = t.World.State()
+		return slices.Equal(state, reference.States[k]), err
+	}))
+	if errors.Is(err, poll.ErrNotYet) {
+		return state, ctx.Err() // the caller reports the difference
 	}
-	return state, nil
+	return state, err
 }
 
 // callWithFault runs a call with its planned fault and retries until it succeeds.
@@ -211,14 +209,9 @@ func (t Tour) callWithFault(ctx context.Context, c call, r *Report) (string, err
 
 // cancelWhenHung cancels a call after it has hung for HangFor.
 func (t Tour) cancelWhenHung(ctx context.Context, leave func()) {
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !t.World.Hit() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	hit := poll.Done(func() (bool, error) { return t.World.Hit(), nil })
+	if poll.Within(t.Timeout).Every(2*time.Millisecond).Wait(ctx, "the fault", hit) != nil {
+		return
 	}
 	timer := time.NewTimer(t.HangFor)
 	defer timer.Stop()
@@ -233,19 +226,14 @@ func (t Tour) cancelWhenHung(ctx context.Context, leave func()) {
 func (t Tour) repeat(ctx context.Context, c call) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		answer, err := t.once(ctx, c)
-		if status.Code(err) != codes.Aborted {
-			return answer, err
+	var answer string
+	err := poll.Wait(ctx, "an answer", func() (err error) {
+		if answer, err = t.once(ctx, c); status.Code(err) == codes.Aborted {
+			return err
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return "", err
-		}
-	}
+		return poll.Stop(err)
+	})
+	return answer, err
 }
 
 func (t Tour) once(ctx context.Context, c call) (string, error) {

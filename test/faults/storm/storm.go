@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // World describes the driver under test and the load.
@@ -217,20 +218,14 @@ func isRetryable(err error) bool {
 }
 
 func (s *Storm) repeat(ctx context.Context, call func(context.Context) (string, error)) (string, error) {
-	const between = 20 * time.Millisecond
-	tick := time.NewTicker(between)
-	defer tick.Stop()
-	for {
-		answer, err := call(ctx)
-		if err == nil || !isRetryable(err) {
-			return answer, err
+	var answer string
+	err := poll.Poller{}.Every(20*time.Millisecond).Wait(ctx, "an answer", func() (err error) {
+		if answer, err = call(ctx); err != nil && isRetryable(err) {
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			return "", fmt.Errorf("not in %s: %w", s.w.Timeout, err)
-		case <-tick.C:
-		}
-	}
+		return poll.Stop(err)
+	})
+	return answer, err
 }
 
 func (s *Storm) create(ctx context.Context, random *rand.Rand, v *Volume) error {

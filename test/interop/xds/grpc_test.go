@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -18,17 +17,14 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/test/interop/xds/xdstest"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const target = "xds:///tank.nfs"
 
-var (
-	must = xdstest.Must
-	poll = retry.Backoff{First: 10 * time.Millisecond, Max: 200 * time.Millisecond}
-)
+var must = xdstest.Must
 
 func bootstrap(d *xdstest.Directory) string {
 	return fmt.Sprintf(`{
@@ -65,14 +61,13 @@ func move(ctx context.Context, t *testing.T, d *xdstest.Directory, call func() s
 	step := func(want string, state directory.State, addresses ...string) {
 		t.Helper()
 		d.Set(t, state, addresses...)
-		var got string
-		for range poll.Attempts(ctx) {
-			if got = call(); strings.HasPrefix(got, want) {
-				must(t, d.WaitAcked(ctx, "tank"))
-				return
+		must(t, poll.Wait(ctx, "the client to follow", func() error {
+			if got := call(); !strings.HasPrefix(got, want) {
+				return fmt.Errorf("%s: got %q, want %q", state, got, want)
 			}
-		}
-		t.Fatalf("%s: got %q, want %q", state, got, want)
+			return nil
+		}))
+		must(t, d.WaitAcked(ctx, "tank"))
 	}
 	first, second := startBackend(t), startBackend(t)
 	step(first, directory.Online, first)

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // dial connects to an endpoint. The audit and the resource tracker observe every call.
@@ -42,8 +44,7 @@ func once(ctx context.Context) context.Context { return context.WithValue(ctx, o
 func (s *suite) intercept(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	in, out := req.(proto.Message), reply.(proto.Message)
 	asIs := ctx.Value(onceKey{}) != nil
-	giveUp := time.Now().Add(s.o.RetryFor)
-	for wait := 5 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	return poll.Within(s.o.RetryFor).Wait(ctx, method, func() error {
 		began := time.Now()
 		err := func() error {
 			ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
@@ -55,23 +56,9 @@ func (s *suite) intercept(ctx context.Context, method string, req, reply any, cc
 		if s.o.Log != nil {
 			s.o.Log("%s %s (%.3fs)", method, describe(err), time.Since(began).Seconds())
 		}
-		if status.Code(err) != codes.Aborted || asIs || time.Now().After(giveUp) {
+		if status.Code(err) == codes.Aborted && !asIs {
 			return err
 		}
-		if !sleep(ctx, wait) {
-			return err
-		}
-	}
-}
-
-// sleep waits; it reports false when ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+		return poll.Stop(err)
+	})
 }

@@ -3,7 +3,6 @@ package sanityv0
 import (
 	"context"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -57,20 +56,6 @@ func (c *C) wantRace(what string, errs []error) {
 	}
 	if done == 0 {
 		c.Errorf("%s at once: none of %d was done", what, len(errs))
-	}
-}
-
-// eventually repeats a call until it is OK.
-func (c *C) eventually(what string, call func() error) {
-	giveUp := time.Now().Add(c.o.RetryFor)
-	for wait := 5 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		err := call()
-		if err == nil {
-			return
-		}
-		if time.Now().After(giveUp) || !sleep(c.ctx, wait) {
-			c.Fatalf("%s: still %s after %s", what, describe(err), c.o.RetryFor)
-		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func lifecycleChecks() []Check {
@@ -164,9 +165,12 @@ func checkPauses(c *C) {
 // awaitProbe waits until the plugin is healthy again at both endpoints.
 func (c *C) awaitProbe() {
 	for _, id := range []csi.IdentityClient{c.identity, c.controllerIdentity} {
-		c.eventually("Probe after a pause", func() error {
+		err := poll.Within(c.o.RetryFor).Wait(c.ctx, "Probe after a pause", func() error {
 			_, err := id.Probe(c.ctx, &csi.ProbeRequest{})
 			return err
 		})
+		if err != nil {
+			c.Fatalf("%v", err)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Reasons for a requested shutdown.
@@ -327,15 +330,11 @@ func waitFree(name string) error {
 	if err != nil {
 		return err
 	}
-	for range 300 {
+	return poll.Within(30*time.Second).Wait(context.Background(), "the end of guest "+name, poll.Done(func() (bool, error) {
 		held, err := lock(filepath.Join(state, "vm-"+name))
-		if err != nil {
-			return err
+		if err != nil || held == nil {
+			return false, err
 		}
-		if held != nil {
-			return held.Close()
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	return fmt.Errorf("guest %s does not end", name)
+		return true, held.Close()
+	}))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // diskTime limits each wait for a disk server or its lock.
@@ -141,7 +144,7 @@ func startServer(socket string, cmd *exec.Cmd) (*diskServer, error) {
 		s.exit = cmd.Wait()
 		close(s.gone)
 	}()
-	if err := poll("nbdkit to start", s.ready); err != nil {
+	if err := poll.Within(diskTime).Wait(context.Background(), "nbdkit to start", poll.Done(s.ready)); err != nil {
 		return nil, errors.Join(err, s.kill())
 	}
 	return s, nil
@@ -192,16 +195,4 @@ func tryLock(f *os.File) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// poll calls done until it returns true or an error, for at most diskTime.
-func poll(event string, done func() (bool, error)) error {
-	deadline := time.Now().Add(diskTime)
-	for interval := time.Millisecond; time.Now().Before(deadline); interval = min(2*interval, 100*time.Millisecond) {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		time.Sleep(interval)
-	}
-	return fmt.Errorf("timeout after waiting %v for %s", diskTime, event)
 }

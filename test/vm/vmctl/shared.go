@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // sharedDisk is one guest's use of a disk that several guests can use at once.
@@ -49,7 +52,7 @@ func lockSharedDisks() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := poll("the lock of "+path, func() (bool, error) { return tryLock(state) }); err != nil {
+	if err := poll.Within(diskTime).Wait(context.Background(), "the lock of "+path, poll.Done(func() (bool, error) { return tryLock(state) })); err != nil {
 		return nil, errors.Join(err, state.Close())
 	}
 	return state, nil
@@ -129,7 +132,7 @@ func (d *sharedDisk) leave(forward *diskServer) error {
 	if last, err := tryLock(d.users); err != nil || !last {
 		return err
 	}
-	if err := poll("the server of "+d.file.Name()+" to end", func() (bool, error) { return tryLock(d.file) }); err != nil {
+	if err := poll.Within(diskTime).Wait(context.Background(), "the server of "+d.file.Name()+" to end", poll.Done(func() (bool, error) { return tryLock(d.file) })); err != nil {
 		return err
 	}
 	return os.RemoveAll(d.dir)

@@ -23,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func openTable(t *testing.T) *Table {
@@ -147,7 +148,7 @@ func TestGuestBrokenForwardingFallsBackAndNamesTheSetting(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	running.Go(func() { table.Run(ctx) })
-	machine.Eventually(t, "the test of the rule", func() bool { return table.Problem("tank") != nil })
+	poll.Until(t, "the test of the rule", func() bool { return table.Problem("tank") != nil })
 	want("203.0.113.1:", "notrack")
 }
 

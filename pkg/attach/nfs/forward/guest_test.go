@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const share = "/srv/tarn-forward"
@@ -60,7 +61,7 @@ func write(dir string) <-chan error {
 
 func finish(t *testing.T, what string, done <-chan error) {
 	t.Helper()
-	machine.Eventually(t, what, func() bool { return len(done) > 0 })
+	poll.Until(t, what, func() bool { return len(done) > 0 })
 	must(t, <-done)
 }
 
