@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -168,25 +169,27 @@ func TestAPanicIsAnInternalErrorAndOneLineWithTheStack(t *testing.T) {
 }
 
 func TestADeadlineIsGivenWhereTheCallerSetNone(t *testing.T) {
-	s := newServed(logrus.InfoLevel)
-	within := func(least, most time.Duration) grpc.UnaryHandler {
-		return func(ctx context.Context, _ any) (any, error) {
-			if end, ok := ctx.Deadline(); !ok || time.Until(end) < least || time.Until(end) > most {
-				t.Errorf("the deadline is in %s, %t", time.Until(end), ok)
+	synctest.Test(t, func(t *testing.T) {
+		s := newServed(logrus.InfoLevel)
+		within := func(least, most time.Duration) grpc.UnaryHandler {
+			return func(ctx context.Context, _ any) (any, error) {
+				if end, ok := ctx.Deadline(); !ok || time.Until(end) < least || time.Until(end) > most {
+					t.Errorf("the deadline is in %s, %t", time.Until(end), ok)
+				}
+				return nil, nil
 			}
-			return nil, nil
 		}
-	}
-	if _, _, err := s.call(t.Context(), create, nil, within(30*time.Second, time.Minute)); err != nil {
-		t.Error(err)
-	}
-	for _, d := range []time.Duration{20 * time.Second, time.Hour} {
-		ctx, cancel := context.WithTimeout(t.Context(), d)
-		if _, _, err := s.call(ctx, create, nil, within(d/2, d)); err != nil {
+		if _, _, err := s.call(t.Context(), create, nil, within(30*time.Second, time.Minute)); err != nil {
 			t.Error(err)
 		}
-		cancel()
-	}
+		for _, d := range []time.Duration{20 * time.Second, time.Hour} {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			if _, _, err := s.call(ctx, create, nil, within(d/2, d)); err != nil {
+				t.Error(err)
+			}
+			cancel()
+		}
+	})
 }
 
 func TestDefaultDeadlineReturnsDeadlineExceeded(t *testing.T) {

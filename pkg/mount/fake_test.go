@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/test/fake/fakedeadline"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The fake tools are this test binary started under a tool's name. Their state is in the
@@ -31,7 +34,7 @@ func TestMain(m *testing.M) {
 		w.add("calls", tool+" "+strings.Join(os.Args[1:], " "))
 		if w.mode(tool) == "hang" {
 			w.add("pids", fmt.Sprint(os.Getpid()))
-			time.Sleep(600 * time.Second)
+			w.hang()
 		}
 		os.Exit(fake(w, os.Args[1:]))
 	}
@@ -66,6 +69,11 @@ func newFakeTools(t *testing.T) fakeTools {
 		}
 	}
 	t.Setenv("PATH", bin)
+	t.Cleanup(func() {
+		if w.get("survived") != "" {
+			t.Error("a tool that hung was not killed")
+		}
+	})
 	t.Setenv("TARN_FAKE", string(w))
 	t.Setenv("GORACE", "atexit_sleep_ms=0") // else each fake lasts a second under the race detector
 	w.set("mountinfo", "1 0 8:1 / / rw,relatime shared:1 - ext4 /dev/root rw\n")
@@ -119,6 +127,12 @@ func (w fakeTools) mounter(log io.Writer) *Mounter {
 	m := New(runner(log))
 	m.table = w.path("mountinfo")
 	return m
+}
+
+// untilHung returns a context whose deadline passes when the next tool hangs.
+func (w fakeTools) untilHung(t *testing.T) context.Context {
+	before := w.get("pids")
+	return fakedeadline.When(t, "a tool that hangs", func() bool { return w.get("pids") != before })
 }
 
 func (w fakeTools) filesystems() *Filesystems {
@@ -239,8 +253,7 @@ func fakeUmount(w fakeTools, args []string) int {
 		return complain(32, "umount: %s: target is busy.", target)
 	case "dead server":
 		if !force {
-			w.add("pids", fmt.Sprint(os.Getpid()))
-			time.Sleep(600 * time.Second)
+			return complain(32, "umount: %s: the server does not respond", target)
 		}
 	case "done but failed":
 		defer complain(32, "umount: something else went wrong")
@@ -259,4 +272,10 @@ func fakeUmount(w fakeTools, args []string) int {
 		}
 	}
 	return complain(32, "umount: %s: not mounted.", target)
+}
+
+// hang blocks a fake tool until it is killed. A tool that survives leaves a file, which fails the test.
+func (w fakeTools) hang() {
+	time.Sleep(poll.DefaultLimit)
+	w.set("survived", "yes")
 }

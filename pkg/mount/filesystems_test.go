@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -197,8 +196,7 @@ func TestProbeOfAHungDiskEndsAtTheDeadline(t *testing.T) {
 	w := newFakeTools(t)
 	device := w.volume(t, mib)
 	w.set("disk.mode", "hang")
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
+	short := w.untilHung(t)
 	if _, err := w.filesystems().Probe(short, device); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}

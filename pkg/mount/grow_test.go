@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -81,8 +80,7 @@ func TestGrowFailures(t *testing.T) {
 		t.Error(err)
 	}
 	w.set("resize2fs.mode", "hang")
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
+	short := w.untilHung(t)
 	if _, err := f.Grow(short, device, "/g", Geometry{}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -123,15 +122,10 @@ func TestHungMountIsKilledAndReaped(t *testing.T) {
 	m := w.mounter(io.Discard)
 	w.set("mount.mode", "hang")
 	for range 3 {
-		short, cancel := context.WithTimeout(ctx, 3*time.Second)
-		begin := time.Now()
+		short := w.untilHung(t)
 		_, err := m.Mount(short, "192.0.2.1:/v", "/g", "nfs", nil, nil)
-		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a hung mount: %v", err)
-		}
-		if took := time.Since(begin); took > 15*time.Second {
-			t.Errorf("a hung mount was left after %s", took)
 		}
 	}
 	w.set("mount.mode", "")

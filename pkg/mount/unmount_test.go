@@ -7,9 +7,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
 func TestUnmountOfNothingIsASuccess(t *testing.T) {
@@ -84,24 +87,34 @@ func TestUnmountThatFailedButWorkedIsASuccess(t *testing.T) {
 	}
 }
 
-func TestUnmountOfADeadNFSServerIsForced(t *testing.T) {
-	w := newFakeTools(t)
-	w.add("mountinfo", "40 1 0:50 / /t rw - nfs4 192.0.2.1:/v rw")
-	w.set("umount.mode", "dead server")
-	short, cancel := context.WithTimeout(ctx, 8*time.Second)
-	defer cancel()
-	if err := w.mounter(io.Discard).Unmount(short, "/t"); err != nil {
-		t.Error(err)
+func TestOnlyAnNFSUnmountIsForcedBeforeTheDeadline(t *testing.T) {
+	for line, wantCalls := range map[string]int{"40 1 0:50 / /t rw - nfs4 192.0.2.1:/v rw": 2, "40 1 8:16 / /t rw - xfs /dev/sdb rw": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFakeTools(t)
+			w.add("mountinfo", line)
+			w.set("umount.mode", "dead server")
+			m := w.mounter(io.Discard)
+			// The observer hangs in place of umount, because the clock stops while a child runs.
+			m.run = run.New(quiet.Logger(), func(ctx context.Context, _ run.Child, err error) {
+				if err != nil {
+					<-ctx.Done()
+				}
+			})
+			short, cancel := context.WithTimeout(ctx, 8*time.Second)
+			defer cancel()
+			err := m.Unmount(short, "/t")
+			if calls := w.calls("umount"); len(calls) != wantCalls || (err == nil) != (wantCalls == 2) {
+				t.Errorf("%s: %v after %q", line, err, calls)
+			}
+		})
 	}
-	w.allGone(t)
 }
 
-func TestUnmountOfADiskIsNeverForced(t *testing.T) {
+func TestHungUnmountIsKilled(t *testing.T) {
 	w := newFakeTools(t)
 	w.add("mountinfo", "40 1 8:16 / /t rw - xfs /dev/sdb rw")
-	w.set("umount.mode", "dead server")
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
+	w.set("umount.mode", "hang")
+	short := w.untilHung(t)
 	if err := w.mounter(io.Discard).Unmount(short, "/t"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}

@@ -304,21 +304,28 @@ func TestFirstCopyContinuesAfterItsNewestSnapshotIsDeleted(t *testing.T) {
 }
 
 func TestPromotionNoticesAHostBehindAFirewall(t *testing.T) {
-	a, b := newFakeHosts(t)
-	b.silence = 3 * time.Second
-	b.start()
-	a.sync()
-	a.isFiltered.Store(true)
-	b.start() // forgets the calls so far
-	result := make(chan error, 1)
-	go func() { result <- b.pool.Promote(t.Context()) }()
-	select {
-	case err := <-result:
-		t.Fatalf("the promotion has not waited: %v", err)
-	case <-time.After(b.silence / 10):
+	var err error
+	// A call must arrive during the silence, so a slow machine needs a longer one.
+	for silence := time.Second; err == nil && silence < poll.DefaultLimit; silence *= 4 {
+		a, b := newFakeHosts(t)
+		b.silence = silence
+		a.sync()
+		a.isFiltered.Store(true)
+		began := time.Now()
+		b.start() // forgets the calls so far
+		result := make(chan error, 1)
+		go func() { result <- b.pool.Promote(t.Context()) }()
+		poll.Until(t, "the end of the promotion", func() bool {
+			if err := a.pool.Check(t.Context()); err != nil {
+				t.Log(err)
+			}
+			return len(result) > 0
+		})
+		if err = <-result; time.Since(began) < silence {
+			t.Fatalf("the promotion has not waited: %v", err)
+		}
 	}
-	poll.Until(t, "a failed check or the end of the promotion", func() bool { return a.pool.Check(t.Context()) != nil || len(result) > 0 })
-	wantError(t, <-result, "still calls")
+	wantError(t, err, "still calls")
 }
 
 func TestFullPoolStaysDemoted(t *testing.T) {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"os"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
 	csiv1 "github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/test/poll"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 )
 
@@ -49,7 +49,7 @@ func (d *Driver) options(u use) sanityv0.Options {
 		OtherNodeID: OtherNodeID,
 		StagingDir:  d.Storage.Dir(""), TargetDir: d.Storage.Dir(""),
 		Host:    sanityv0.Host{MakeDir: makeDir, Mounted: d.Node.Mounted, Write: d.Node.Write, Read: d.Node.Read},
-		Timeout: 10 * time.Second, RetryFor: 10 * time.Second,
+		Timeout: poll.DefaultLimit, RetryFor: poll.DefaultLimit,
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // Names and addresses of the test setup.
@@ -101,24 +102,6 @@ func Start(t testing.TB, change ...func(*Parts)) *Driver {
 	return d
 }
 
-// startTimeout limits the wait for the first reconcile. An injected fault may keep the driver from
-// ever becoming ready.
-const startTimeout = 5 * time.Second
-
-func (d *Driver) waitStarted() {
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
-	defer cancel()
-	for pause := time.Millisecond; d.Volumes.Ready() != nil || d.Volumes.Reconciler().Last().Rounds == 0; pause = min(2*pause, 100*time.Millisecond) {
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return
-		}
-	}
-}
-
 // Restart stops the daemon gracefully and starts a new one on the same state.
 func (d *Driver) Restart() {
 	d.t.Helper()
@@ -170,7 +153,7 @@ func (d *Driver) start() {
 		Driver: DriverName, Pools: pools,
 		MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
-		Operation: cmp.Or(p.Operation, 10*time.Second), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
+		Operation: cmp.Or(p.Operation, time.Minute), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
 	})
 	if err != nil {
 		d.t.Fatal(err)
@@ -201,7 +184,8 @@ func (d *Driver) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	worked, served := make(chan struct{}), make(chan error, 1)
 	go func() { volumes.Run(ctx); close(worked) }()
-	d.waitStarted()
+	// An injected fault may keep the driver from ever becoming ready.
+	poll.Until(d.t, "the first reconcile", func() bool { return volumes.Reconciler().Last().Rounds > 0 })
 	go func() { served <- server.Serve(listener) }()
 	d.stop = func() {
 		server.GracefulStop()
@@ -210,7 +194,7 @@ func (d *Driver) start() {
 		}
 		cancel()
 		<-worked
-		last, end := context.WithTimeout(context.Background(), 10*time.Second)
+		last, end := context.WithTimeout(context.Background(), time.Minute)
 		defer end()
 		if err := volumes.Shutdown(last); err != nil {
 			d.t.Error(err)

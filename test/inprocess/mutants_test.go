@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -152,7 +151,6 @@ func TestMutants(t *testing.T) {
 			if strings.HasPrefix(m.caught, "wire/") || strings.HasPrefix(m.caught, "cleanup/") {
 				o.Only = regexp.MustCompile("^wire/|^cleanup/|^create/|^publish/")
 			}
-			o.Timeout, o.RetryFor = 5*time.Second, time.Second
 			sanityv0.MustFail(t, o, m.caught)
 		})
 	}

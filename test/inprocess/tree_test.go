@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"
 )
 
@@ -33,7 +33,7 @@ func TestTree(t *testing.T) {
 			}
 			defer conn.Close()
 			w := tree.World{
-				Conn: conn, Parameters: u.parameters, Block: u.block, Unit: 16 << 20, Steps: 40, Timeout: 10 * time.Second,
+				Conn: conn, Parameters: u.parameters, Block: u.block, Unit: 16 << 20, Steps: 40, Timeout: poll.DefaultLimit,
 				Write: d.writeFile, Read: d.readFile, Left: d.below,
 			}
 			if u.block {

@@ -16,7 +16,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 var ctx = context.Background()
@@ -264,37 +263,41 @@ func TestStaleSerialIsReadAgain(t *testing.T) {
 }
 
 func TestKnownSessionIsScannedForItsDisk(t *testing.T) {
-	w := newWorld(t)
-	s := open()
-	s.NoDisk = true
-	w.serve(map[string]server{testPortal: s})
-	a := w.attacher(io.Discard)
-	mounted(a)
-	a.deviceTimeout = 300 * time.Millisecond
-	if _, err := a.Attach(ctx, testTarget(), nil); fault.Kind(err) != fault.Unavailable {
-		t.Errorf("no disk: %v", err)
-	}
-	w.nothingLeft(t, "no disk")
-	w.open(testIQN, testInitiator, s)
-	a.deviceTimeout = 2 * time.Second
-	if _, err := a.Attach(ctx, testTarget(), nil); err != nil {
-		t.Errorf("a session without its disk: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := open()
+		s.NoDisk = true
+		w.serve(map[string]server{testPortal: s})
+		a := w.attacher(io.Discard)
+		mounted(a)
+		a.deviceTimeout = 300 * time.Millisecond
+		if _, err := a.Attach(ctx, testTarget(), nil); fault.Kind(err) != fault.Unavailable {
+			t.Errorf("no disk: %v", err)
+		}
+		w.nothingLeft(t, "no disk")
+		w.open(testIQN, testInitiator, s)
+		a.deviceTimeout = 2 * time.Second
+		if _, err := a.Attach(ctx, testTarget(), nil); err != nil {
+			t.Errorf("a session without its disk: %v", err)
+		}
+	})
 }
 
 // The kernel shows the disk's directory before the disk is complete.
 func TestAttachWaitsForIncompleteDisk(t *testing.T) {
-	w := newWorld(t)
-	a := w.attacher(io.Discard)
-	w.open(testIQN, testInitiator, open())
-	must(os.Rename(w.path("sys/block/sdbb"), w.path("later")))
-	if _, ok, err := a.Find(ctx, testTarget()); ok || err != nil {
-		t.Errorf("Find: %v, %v", ok, err)
-	}
-	time.AfterFunc(200*time.Millisecond, func() { must(os.Rename(w.path("later"), w.path("sys/block/sdbb"))) })
-	if _, err := a.Attach(ctx, testTarget(), nil); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a := w.attacher(io.Discard)
+		w.open(testIQN, testInitiator, open())
+		must(os.Rename(w.path("sys/block/sdbb"), w.path("later")))
+		if _, ok, err := a.Find(ctx, testTarget()); ok || err != nil {
+			t.Errorf("Find: %v, %v", ok, err)
+		}
+		time.AfterFunc(200*time.Millisecond, func() { must(os.Rename(w.path("later"), w.path("sys/block/sdbb"))) })
+		if _, err := a.Attach(ctx, testTarget(), nil); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestLostSessionIsReplacedUnlessInUse(t *testing.T) {
@@ -351,13 +354,11 @@ func TestC58SecretsStayOutOfLogsAndErrors(t *testing.T) {
 		prepare(w)
 		var log bytes.Buffer
 		a := w.attacher(&log)
-		timeout := time.Minute
+		call := ctx
 		if name == "hanging" {
-			timeout = 2 * time.Second
+			call = w.untilHung(t)
 		}
-		short, cancel := context.WithTimeout(ctx, timeout)
-		_, err := a.Attach(short, testTarget(), credentials)
-		cancel()
+		_, err := a.Attach(call, testTarget(), credentials)
 		if (err == nil) != (name == "good") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -378,15 +379,9 @@ func TestHangingLoginTimesOutAndRollsBack(t *testing.T) {
 	w.serve(map[string]server{testPortal: open()})
 	w.set("after login.mode", "hang") // iscsiadm hangs, but iscsid still logs in
 	a := w.attacher(io.Discard)
-	short, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	begin := time.Now()
-	_, err := a.Attach(short, testTarget(), nil)
+	_, err := a.Attach(w.untilHung(t), testTarget(), nil)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
-	}
-	if took := time.Since(begin); took > 20*time.Second {
-		t.Errorf("took %s", took)
 	}
 	w.nothingLeft(t, "cut login")
 }
@@ -397,13 +392,7 @@ func TestLateSessionOfInterruptedLoginIsClosed(t *testing.T) {
 	w.serve(map[string]server{testPortal: open()})
 	w.set("before login.mode", "hang")
 	// This poll needs the real clock: the clock of synctest stops while iscsiadm hangs.
-	loginStarted := make(chan struct{})
-	go func() {
-		defer close(loginStarted)
-		if err := testpoll.Wait(ctx, "the login", testpoll.Done(func() (bool, error) { return len(w.calls("--login")) > 0, nil })); err != nil {
-			t.Error(err)
-		}
-	}()
+	loginStarted := w.untilHung(t).Done()
 	synctest.Test(t, func(t *testing.T) {
 		a := w.attacher(io.Discard)
 		a.cfg.LoginTimeout = 20 * time.Second

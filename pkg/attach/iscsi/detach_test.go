@@ -143,29 +143,31 @@ func TestTargetOfDevice(t *testing.T) {
 }
 
 func TestDetachIsVerified(t *testing.T) {
-	for mode, kind := range map[string]error{"refuse": fault.Unavailable, "no daemon": fault.Unavailable} {
+	synctest.Test(t, func(t *testing.T) {
+		for mode, kind := range map[string]error{"refuse": fault.Unavailable, "no daemon": fault.Unavailable} {
+			w, a := attached(t)
+			w.set("logout.mode", mode)
+			if err := a.Detach(ctx, testTarget()); fault.Kind(err) != kind {
+				t.Errorf("%s: %v", mode, err)
+			}
+			if len(w.recordsLeft()) == 0 {
+				t.Errorf("%s: the record went before the session", mode)
+			}
+		}
 		w, a := attached(t)
-		w.set("logout.mode", mode)
-		if err := a.Detach(ctx, testTarget()); fault.Kind(err) != kind {
-			t.Errorf("%s: %v", mode, err)
+		w.set("delete.mode", "lie")
+		if err := a.Detach(ctx, testTarget()); fault.Kind(err) != fault.Unavailable {
+			t.Errorf("a record that stays: %v", err)
 		}
-		if len(w.recordsLeft()) == 0 {
-			t.Errorf("%s: the record went before the session", mode)
+		// Detach also detects a logout that exits with 0 but leaves the session.
+		w, a = attached(t)
+		w.set("logout.mode", "lie")
+		short, cancel := context.WithTimeout(ctx, sessionTimeout/20)
+		defer cancel()
+		if err := a.Detach(short, testTarget()); err == nil {
+			t.Error("a logout that lies is a success")
 		}
-	}
-	w, a := attached(t)
-	w.set("delete.mode", "lie")
-	if err := a.Detach(ctx, testTarget()); fault.Kind(err) != fault.Unavailable {
-		t.Errorf("a record that stays: %v", err)
-	}
-	// Detach also detects a logout that exits with 0 but leaves the session.
-	w, a = attached(t)
-	w.set("logout.mode", "lie")
-	short, cancel := context.WithTimeout(ctx, sessionTimeout/20)
-	defer cancel()
-	if err := a.Detach(short, testTarget()); err == nil {
-		t.Error("a logout that lies is a success")
-	}
+	})
 }
 
 func TestDetachWaitsForTheSessionToEnd(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 )
 
 func complain(code int, format string, args ...any) int {
@@ -158,7 +157,7 @@ func (w world) login(o map[string]string) int {
 		return complain(n, "initiator reported error (%d)", n)
 	}
 	if w.mode("before login") == "hang" {
-		time.Sleep(600 * time.Second)
+		w.hang()
 	}
 	w.add("records", record)
 	s, ok := w.servers()[o["-p"]]
@@ -182,7 +181,7 @@ func (w world) login(o map[string]string) int {
 		return 6
 	}
 	if w.mode("after login") == "hang" {
-		time.Sleep(600 * time.Second)
+		w.hang()
 	}
 	return 0
 }
@@ -204,7 +203,7 @@ func (w world) session(o map[string]string) int {
 		return 6
 	case "hang with the lock":
 		w.set("lock.write", "held")
-		time.Sleep(600 * time.Second)
+		w.hang()
 	case "refuse":
 		return complain(9, "initiator reported error (9 - internal error)")
 	case "no daemon":

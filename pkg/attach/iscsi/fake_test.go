@@ -1,6 +1,7 @@
 package iscsi
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakedeadline"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // fakes are the tools that this test binary imitates when it runs under their name. Their
@@ -36,7 +39,7 @@ func TestMain(m *testing.M) {
 		w := world(os.Getenv("TARN_FAKE"))
 		w.add("calls", tool+" "+strings.Join(os.Args[1:], " "))
 		if w.mode(tool) == "hang" {
-			time.Sleep(600 * time.Second)
+			w.hang()
 		}
 		os.Exit(fake(w, os.Args[1:]))
 	}
@@ -93,6 +96,11 @@ func newWorld(t *testing.T) world {
 	}
 	w.set("proc/net/unix", "Num RefCount\n0: 0 @ISCSIADM_ABSTRACT_NAMESPACE\n")
 	t.Setenv("PATH", w.path("bin"))
+	t.Cleanup(func() {
+		if w.get("survived") != "" {
+			t.Error("a tool that hung was not killed")
+		}
+	})
 	t.Setenv("TARN_FAKE", string(w))
 	t.Setenv("GORACE", "atexit_sleep_ms=0") // else each fake lasts a second under the race detector
 	return w
@@ -239,4 +247,16 @@ func testNames() Names {
 		panic(err)
 	}
 	return Names{Scheme: scheme, Node: "worker-1"}
+}
+
+// hang blocks a fake tool until it is killed. A tool that survives leaves a file, which fails the test.
+func (w world) hang() {
+	w.set("hung", "yes")
+	time.Sleep(testpoll.DefaultLimit)
+	w.set("survived", "yes")
+}
+
+// untilHung returns a context whose deadline passes when a tool hangs.
+func (w world) untilHung(t *testing.T) context.Context {
+	return fakedeadline.When(t, "a tool that hangs", func() bool { return w.get("hung") != "" })
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi/redirect"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // The sweep must remove a redirected session, even if nothing answers at its loopback portal.
@@ -115,7 +116,7 @@ func TestFollowerProbesAnUnconfirmedHost(t *testing.T) {
 	loginRequest := [48]byte{0x43}
 	_, err = conn.Write(loginRequest[:])
 	must(err)
-	must(host.SetDeadline(time.Now().Add(30 * time.Second)))
+	must(host.SetDeadline(time.Now().Add(testpoll.DefaultLimit)))
 	probe, err := host.Accept()
 	must(err)
 	must(probe.Close())

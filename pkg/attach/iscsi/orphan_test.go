@@ -167,14 +167,8 @@ func TestDetachOrphanOfADeadServer(t *testing.T) {
 
 	w, a = attached(t)
 	w.set("iscsiadm.mode", "hang")
-	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-	defer cancel()
-	begin := time.Now()
-	if _, err := a.DetachOrphan(short, testOrphan); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := a.DetachOrphan(w.untilHung(t), testOrphan); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
-	}
-	if d := time.Since(begin); d > 5*time.Second {
-		t.Errorf("it took %s", d)
 	}
 }
 

@@ -9,8 +9,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/test/fake/fakedeadline"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -122,20 +124,15 @@ func TestADaemonThatIsLeftBehindNeitherHangsNorFailsTheCall(t *testing.T) {
 
 func TestADaemonThatIsLeftBehindEndsWithTheDeadline(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	file := t.TempDir() + "/pid"
-	done := make(chan error, 1)
-	go func() {
-		_, err := quiet().Run(ctx, run.Cmd{Tool: "sh", Args: []string{"testdata/daemon.sh", file, "0"}})
-		done <- err
-	}()
-	daemon := pids(t, file)[0]
-	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-	if alive(daemon) {
+	ctx := fakedeadline.When(t, "the daemon", func() bool { info, err := os.Stat(file); return err == nil && info.Size() > 0 })
+	// The clock stops while the daemon holds the pipes, so their grace period cannot end first.
+	synctest.Test(t, func(t *testing.T) {
+		if _, err := quiet().Run(ctx, run.Cmd{Tool: "sh", Args: []string{"testdata/daemon.sh", file, "0"}}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+	})
+	if daemon := pids(t, file)[0]; alive(daemon) {
 		_ = syscall.Kill(daemon, syscall.SIGKILL)
 		t.Error("it outlived the deadline")
 	}

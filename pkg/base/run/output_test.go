@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // starved is a slow writer that simulates CPU starvation.
@@ -32,7 +34,7 @@ func TestOutputIsComplete(t *testing.T) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	const size = 60000 // fits into a pipe, but needs several reads
-	for _, command := range []string{"head -c 60000 /dev/zero", "sleep 60 & head -c 60000 /dev/zero"} {
+	for _, command := range []string{"head -c 60000 /dev/zero", "sleep 600 & head -c 60000 /dev/zero"} {
 		stdout := &starved{pause: pipeGrace + 200*time.Millisecond}
 		k, err := New(log).start(t.Context(), Cmd{Tool: "sh", Args: []string{"-c", command}}, nil, stdout)
 		if err != nil {
@@ -45,7 +47,7 @@ func TestOutputIsComplete(t *testing.T) {
 		if stdout.Len() != size {
 			t.Errorf("%s: %d bytes of %d", command, stdout.Len(), size)
 		}
-		if took := time.Since(began); took > 10*pipeGrace {
+		if took := time.Since(began); took > poll.DefaultLimit {
 			t.Errorf("%s: took %s", command, took)
 		}
 		_ = killGroup(k.cmd.Process.Pid) // kill the background sleep

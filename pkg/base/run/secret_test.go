@@ -2,16 +2,17 @@ package run_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/test/fake/fakedeadline"
 )
 
 const sentinel = "s3cr3t-Sentinel-0123456789"
@@ -25,7 +26,7 @@ func TestC58SecretsAreInNoLogErrorOrList(t *testing.T) {
 		"good":         {run.Cmd{Tool: "true", Args: []string{"--password", sentinel, "--user", "readable"}}, false},
 		"wrong":        {run.Cmd{Tool: "sh", Args: []string{"testdata/complain.sh", "24", "login as readable with '" + sentinel + "' failed"}}, true},
 		"tool missing": {run.Cmd{Tool: "tarn-no-such-tool", Args: []string{"-n", "password=" + sentinel, "readable"}}, true},
-		"interrupted":  {run.Cmd{Tool: "sh", Args: []string{"-c", `echo "readable: $0" >&2; exec sleep 600`, sentinel}}, true},
+		"interrupted":  {run.Cmd{Tool: "sh", Args: []string{"-c", `echo "readable: $0" >&2; : >"$1"; exec sleep 600`, sentinel}}, true},
 		"as a verb":    {run.Cmd{Tool: "true", Args: []string{sentinel, "readable"}}, false},
 	} {
 		for _, format := range []logrus.Formatter{&logrus.TextFormatter{}, &logrus.JSONFormatter{}} {
@@ -40,13 +41,12 @@ func TestC58SecretsAreInNoLogErrorOrList(t *testing.T) {
 				var listed string
 				log.AddHook(onEntry(func() { listed += fmt.Sprintf("%+v", r.Live()) }))
 
-				timeout := time.Minute
+				ctx, cmd := t.Context(), c.cmd
 				if name == "interrupted" {
-					timeout = 2 * time.Second
+					printed := t.TempDir() + "/printed"
+					cmd.Args = append(slices.Clone(cmd.Args), printed)
+					ctx = fakedeadline.When(t, "the output", func() bool { _, err := os.Stat(printed); return err == nil })
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				defer cancel()
-				cmd := c.cmd
 				cmd.Secrets = []string{"", sentinel}
 				_, err := r.Run(ctx, cmd)
 				if (err != nil) != c.fail {

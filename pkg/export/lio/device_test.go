@@ -19,30 +19,32 @@ import (
 
 // C13: a zvol's link is first missing and then points to the wrong device for a while.
 func TestDeviceIsWaitedFor(t *testing.T) {
-	h := fakeHost(t)
-	tries := 0
-	i := h.instanceWith(t, "a", func(c *Config) {
-		c.DeviceWait = 10 * time.Second
-		c.Device = func(path string) (Device, error) {
-			tries++
-			switch tries {
-			case 1, 2:
-				return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
-			case 3:
-				return Device{SizeBytes: zvolBytes / 2}, nil
+	synctest.Test(t, func(t *testing.T) {
+		h := fakeHost(t)
+		tries := 0
+		i := h.instanceWith(t, "a", func(c *Config) {
+			c.DeviceWait = 10 * time.Second
+			c.Device = func(path string) (Device, error) {
+				tries++
+				switch tries {
+				case 1, 2:
+					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+				case 3:
+					return Device{SizeBytes: zvolBytes / 2}, nil
+				}
+				return h.device(path)
 			}
-			return h.device(path)
+		})
+		v := grants(h.volume(t, 1), openA)
+		began := time.Now()
+		i.ensure(t, v)
+		if tries != 4 {
+			t.Errorf("looked %d times", tries)
+		}
+		if d := time.Since(began); d > time.Second {
+			t.Errorf("three short waits took %s", d)
 		}
 	})
-	v := grants(h.volume(t, 1), openA)
-	began := time.Now()
-	i.ensure(t, v)
-	if tries != 4 {
-		t.Errorf("looked %d times", tries)
-	}
-	if d := time.Since(began); d > time.Second {
-		t.Errorf("three short waits took %s", d)
-	}
 }
 
 // holder counts open devices.
@@ -89,80 +91,84 @@ func TestDeviceIsHeldUntilItIsExported(t *testing.T) {
 
 // A device that stays missing is recreated once, and only when udev is idle.
 func TestLostDeviceIsRecreated(t *testing.T) {
-	h := fakeHost(t)
-	var remade []string
-	found, idle := false, true
-	i := h.instanceWith(t, "a", func(c *Config) {
-		c.DeviceWait, c.RecreateAfter = 300*time.Millisecond, 20*time.Millisecond
-		c.UdevIdle = func() bool { return idle }
-		c.Recreate = func(_ context.Context, path string) error {
-			remade = append(remade, path)
-			return nil
-		}
-		c.Device = func(path string) (Device, error) {
-			if !found || len(remade) == 0 {
-				return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+	synctest.Test(t, func(t *testing.T) {
+		h := fakeHost(t)
+		var remade []string
+		found, idle := false, true
+		i := h.instanceWith(t, "a", func(c *Config) {
+			c.DeviceWait, c.RecreateAfter = 300*time.Millisecond, 20*time.Millisecond
+			c.UdevIdle = func() bool { return idle }
+			c.Recreate = func(_ context.Context, path string) error {
+				remade = append(remade, path)
+				return nil
 			}
-			return h.device(path)
+			c.Device = func(path string) (Device, error) {
+				if !found || len(remade) == 0 {
+					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+				}
+				return h.device(path)
+			}
+		})
+		v := grants(h.volume(t, 1), openA)
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
+			t.Fatalf("Ensure without a device: %v", err)
+		}
+		if !slices.Equal(remade, []string{v.Source}) {
+			t.Fatalf("recreated: %v", remade)
+		}
+		remade, idle = nil, false
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "udev is busy") {
+			t.Errorf("Ensure while udev is busy: %v", err)
+		}
+		if remade != nil {
+			t.Errorf("recreated while udev was busy: %v", remade)
+		}
+		found, remade, idle = true, nil, true
+		i.ensure(t, v)
+		if !slices.Equal(remade, []string{v.Source}) {
+			t.Errorf("recreated: %v", remade)
+		}
+		// Now a node uses it, and only the link is lost.
+		found, remade = false, nil
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || remade != nil {
+			t.Errorf("a device that is served, without its link: %v, recreated %v", err, remade)
 		}
 	})
-	v := grants(h.volume(t, 1), openA)
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
-		t.Fatalf("Ensure without a device: %v", err)
-	}
-	if !slices.Equal(remade, []string{v.Source}) {
-		t.Fatalf("recreated: %v", remade)
-	}
-	remade, idle = nil, false
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "udev is busy") {
-		t.Errorf("Ensure while udev is busy: %v", err)
-	}
-	if remade != nil {
-		t.Errorf("recreated while udev was busy: %v", remade)
-	}
-	found, remade, idle = true, nil, true
-	i.ensure(t, v)
-	if !slices.Equal(remade, []string{v.Source}) {
-		t.Errorf("recreated: %v", remade)
-	}
-	// Now a node uses it, and only the link is lost.
-	found, remade = false, nil
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || remade != nil {
-		t.Errorf("a device that is served, without its link: %v, recreated %v", err, remade)
-	}
 }
 
 // For a device without a link, udev is triggered at growing intervals while it is idle.
 func TestMissingLinkTriggersUdev(t *testing.T) {
-	h := fakeHost(t)
-	asked, needed, idle := 0, 2, true
-	i := h.instanceWith(t, "a", func(c *Config) {
-		c.TriggerAfter = time.Millisecond
-		c.UdevIdle = func() bool { return idle }
-		c.TriggerUdev = func() error {
-			asked++
-			return errors.New("one of them")
-		}
-		c.Device = func(path string) (Device, error) {
-			if asked < needed {
-				return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+	synctest.Test(t, func(t *testing.T) {
+		h := fakeHost(t)
+		asked, needed, idle := 0, 2, true
+		i := h.instanceWith(t, "a", func(c *Config) {
+			c.TriggerAfter = time.Millisecond
+			c.UdevIdle = func() bool { return idle }
+			c.TriggerUdev = func() error {
+				asked++
+				return errors.New("one of them")
 			}
-			return h.device(path)
+			c.Device = func(path string) (Device, error) {
+				if asked < needed {
+					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+				}
+				return h.device(path)
+			}
+		})
+		v := grants(h.volume(t, 1), openA)
+		i.ensure(t, v)
+		if asked != 2 || !strings.Contains(i.log.String(), "one of them") {
+			t.Errorf("announced %d times; the log: %s", asked, i.log)
+		}
+		asked, needed, i.deviceWait = 0, 100, 300*time.Millisecond
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked < 2 || asked > 10 {
+			t.Errorf("announced %d times in 300 ms: %v", asked, err)
+		}
+		asked, idle = 0, false
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked != 0 {
+			t.Errorf("announced %d times while udev was busy: %v", asked, err)
 		}
 	})
-	v := grants(h.volume(t, 1), openA)
-	i.ensure(t, v)
-	if asked != 2 || !strings.Contains(i.log.String(), "one of them") {
-		t.Errorf("announced %d times; the log: %s", asked, i.log)
-	}
-	asked, needed, i.deviceWait = 0, 100, 300*time.Millisecond
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked < 2 || asked > 10 {
-		t.Errorf("announced %d times in 300 ms: %v", asked, err)
-	}
-	asked, idle = 0, false
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked != 0 {
-		t.Errorf("announced %d times while udev was busy: %v", asked, err)
-	}
 }
 
 // udev is triggered only for zvols without a link.

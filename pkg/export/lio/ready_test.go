@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -106,20 +107,22 @@ func TestReadyReportsTheCause(t *testing.T) {
 }
 
 func TestOneBrokenVolumeLeavesTheOthers(t *testing.T) {
-	h := fakeHost(t)
-	i := h.instanceWith(t, "a", func(c *Config) { c.DeviceWait = 20 * time.Millisecond })
-	missing := grants(h.volume(t, 2), chapA)
-	missing.Source = "/dev/zvol/tank/csi/missing"
-	one, three := grants(h.volume(t, 1), chapA), grants(h.volume(t, 3), chapA)
-	i.ensure(t, one)
-	if err := i.Ensure(t.Context(), missing); !errors.Is(err, fault.Unavailable) {
-		t.Fatalf("Ensure: %v", err)
-	}
-	i.ensure(t, three)
-	list, err := i.List(t.Context())
-	if err != nil || len(list) != 2 || !list[0].Complete || !list[1].Complete {
-		t.Fatalf("%v, %v", list, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := fakeHost(t)
+		i := h.instanceWith(t, "a", func(c *Config) { c.DeviceWait = 20 * time.Millisecond })
+		missing := grants(h.volume(t, 2), chapA)
+		missing.Source = "/dev/zvol/tank/csi/missing"
+		one, three := grants(h.volume(t, 1), chapA), grants(h.volume(t, 3), chapA)
+		i.ensure(t, one)
+		if err := i.Ensure(t.Context(), missing); !errors.Is(err, fault.Unavailable) {
+			t.Fatalf("Ensure: %v", err)
+		}
+		i.ensure(t, three)
+		list, err := i.List(t.Context())
+		if err != nil || len(list) != 2 || !list[0].Complete || !list[1].Complete {
+			t.Fatalf("%v, %v", list, err)
+		}
+	})
 }
 
 // Ensure, Remove, List and Sessions never start a child process.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,7 +42,7 @@ func TestWaitPastTheKernelsSecond(t *testing.T) {
 			t.Fatal(err)
 		}
 		var now unix.Timespec
-		if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil || now.Sec != second+1 {
+		if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil || now.Sec <= second {
 			t.Errorf("second %d, %v, after that of %d", now.Sec, err, second)
 		}
 	}
@@ -50,4 +51,13 @@ func TestWaitPastTheKernelsSecond(t *testing.T) {
 	if err := WaitPastSecond(ctx, time.Now().Unix()+100); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a wait of 100 s ended with %v", err)
 	}
+}
+
+func TestWaitEndsWithTheSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		if err := WaitPastSecond(t.Context(), start.Unix()); err != nil || time.Since(start) != time.Second {
+			t.Errorf("%v after %s", err, time.Since(start))
+		}
+	})
 }

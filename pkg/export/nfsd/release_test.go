@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -185,34 +186,36 @@ func (h host) exported(dir string, flushed int64) {
 }
 
 func TestStaleExportsAreFlushedWhenTheKernelCleans(t *testing.T) {
-	h, dir := newHost(t), filepath.Join(t.TempDir(), "a b")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	flushed := time.Now().Unix() + 1
-	h.exported(dir, flushed)
-	last := filepath.Join(h.proc, "net/rpc/nfsd.export/flush")
-	at := make(chan int64, 1)
-	go func() {
-		defer close(at)
-		if err := poll.Within(poll.DefaultLimit).Every(time.Millisecond).Wait(t.Context(), "a flush", poll.Done(func() (bool, error) {
-			raw, err := os.ReadFile(last)
-			return string(raw) != strconv.FormatInt(flushed, 10)+"\n", err
-		})); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		h, dir := newHost(t), filepath.Join(t.TempDir(), "a b")
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		flushed := time.Now().Unix() + 1
+		h.exported(dir, flushed)
+		last := filepath.Join(h.proc, "net/rpc/nfsd.export/flush")
+		at := make(chan int64, 1)
+		go func() {
+			defer close(at)
+			if err := poll.Wait(t.Context(), "a flush", poll.Done(func() (bool, error) {
+				raw, err := os.ReadFile(last)
+				return string(raw) != strconv.FormatInt(flushed, 10)+"\n", err
+			})); err != nil {
+				t.Error(err)
+				return
+			}
+			for _, cache := range exportCaches() {
+				_ = os.WriteFile(filepath.Join(h.proc, "net/rpc", cache, "content"), []byte("#path domain(flags)\n"), 0o644)
+			}
+			at <- time.Now().Unix()
+		}()
+		if err := h.ReleaseFilesystem(t.Context(), dir, nil); err != nil {
 			t.Error(err)
-			return
 		}
-		for _, cache := range exportCaches() {
-			_ = os.WriteFile(filepath.Join(h.proc, "net/rpc", cache, "content"), []byte("#path domain(flags)\n"), 0o644)
+		if second := <-at; second <= flushed {
+			t.Errorf("it was flushed in second %d, and the last flush was in %d", second, flushed)
 		}
-		at <- time.Now().Unix()
-	}()
-	if err := h.ReleaseFilesystem(t.Context(), dir, nil); err != nil {
-		t.Error(err)
-	}
-	if second := <-at; second <= flushed {
-		t.Errorf("it was flushed in second %d, and the last flush was in %d", second, flushed)
-	}
+	})
 }
 
 func TestAFlushFarAheadIsNotWaitedForBeyondTheDeadline(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -172,13 +173,15 @@ func TestReusedPIDSurvives(t *testing.T) {
 }
 
 func TestHungProcessHidesNoOther(t *testing.T) {
-	f, h := newFake(t, "")
-	f.add("811", nil)
-	f.add("812", files{"cwd": "3>/tank"})
-	f.hung, h.timeout = filepath.Join(f.dir, "811/cwd"), 2*time.Second
-	if found, err := h.find("tank"); len(found) != 1 || !errors.Is(err, errTimeout) {
-		t.Error(found, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f, h := newFake(t, "")
+		f.add("811", nil)
+		f.add("812", files{"cwd": "3>/tank"})
+		f.hung, h.timeout = filepath.Join(f.dir, "811/cwd"), 2*time.Second
+		if found, err := h.find("tank"); len(found) != 1 || !errors.Is(err, errTimeout) {
+			t.Error(found, err)
+		}
+	})
 }
 
 func TestMounts(t *testing.T) {

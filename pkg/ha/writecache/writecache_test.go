@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -111,13 +112,15 @@ func TestStacks(t *testing.T) {
 }
 
 func TestHungDiskBlocksOneThread(t *testing.T) {
-	disk, ctx := t.TempDir(), t.Context()
-	for _, want := range []string{"timeout", "earlier command"} {
-		_, err := bounded(disk, 300*time.Millisecond, func() (bool, error) { <-ctx.Done(); return false, nil })
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want %q", err, want)
+	synctest.Test(t, func(t *testing.T) {
+		disk, ctx := t.TempDir(), t.Context()
+		for _, want := range []string{"timeout", "earlier command"} {
+			_, err := bounded(disk, 300*time.Millisecond, func() (bool, error) { <-ctx.Done(); return false, nil })
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
 		}
-	}
+	})
 }
 
 func TestSenseFormats(t *testing.T) {

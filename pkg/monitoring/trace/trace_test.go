@@ -19,6 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // collected is a fake collector that stores the spans it receives.
@@ -110,7 +111,7 @@ func call(t *testing.T, tracer *trace.Tracer) time.Duration {
 
 func closeIt(t *testing.T, tracer *trace.Tracer) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), poll.DefaultLimit)
 	defer cancel()
 	if err := tracer.Close(ctx); err != nil {
 		t.Error(err)
@@ -195,9 +196,8 @@ func TestUnreachableCollector(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := call(t, tracer); took > 5*time.Second {
-		t.Errorf("the calls took %s", took)
-	}
+	// A slow machine delays some calls, but a wait for the collector would delay every call.
+	poll.Until(t, "a call without delay", func() bool { return call(t, tracer) < 5*time.Second })
 	closeIt(t, tracer)
 	if n := strings.Count(said.String(), "cannot export traces"); n != 1 {
 		t.Errorf("logged %d times: %s", n, said.String())

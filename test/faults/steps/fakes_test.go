@@ -26,6 +26,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/inprocess"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var (
@@ -245,7 +246,7 @@ func tourFakes(t *testing.T, uses []Use, calls func(*lifecycle) []call, countsFi
 			tour := func(t *testing.T, disturb func(string) (string, int), reference *Report) Report {
 				t.Helper()
 				r, err := Tour{
-					World: newFakes(t, u), Use: u, Disturb: disturb, HangFor: 20 * time.Millisecond, Timeout: 10 * time.Second,
+					World: newFakes(t, u), Use: u, Disturb: disturb, HangFor: 20 * time.Millisecond, Timeout: poll.DefaultLimit,
 					Logf: t.Logf, calls: calls,
 				}.Run(t.Context(), reference)
 				if err != nil {

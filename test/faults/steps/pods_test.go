@@ -9,12 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // podsVolume is an ephemeral volume as the kubelet requests it.
@@ -45,7 +46,7 @@ func (v *podsVolume) unpublish(ctx context.Context) error {
 
 // retry retries a call while an earlier attempt blocks it.
 func (v *podsVolume) retry(call func(context.Context) error) error {
-	_, err := Tour{Timeout: 10 * time.Second}.repeat(v.t.Context(), callOf(call))
+	_, err := Tour{Timeout: poll.DefaultLimit}.repeat(v.t.Context(), callOf(call))
 	return err
 }
 
@@ -60,7 +61,7 @@ func (v *podsVolume) callWithFault(what string, k int, call func(context.Context
 	if err := v.Plan(what, k); err != nil {
 		v.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(v.t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(v.t.Context(), poll.DefaultLimit)
 	defer cancel()
 	answer = call(ctx)
 	o, err := v.End(ctx)

@@ -8,8 +8,7 @@ import (
 
 // MustFail runs the suite on a plugin with a deliberate fault and fails the test
 // unless the named check fails. What else failed is logged: a fault may be seen
-// by several checks. Keep Options.Timeout and Options.RetryFor short, since a
-// faulty plugin may let calls wait.
+// by several checks.
 func MustFail(t testing.TB, o Options, check string) *Report {
 	t.Helper()
 	if !slices.ContainsFunc(Checks(), func(ck Check) bool { return ck.Name == check }) {

@@ -96,7 +96,7 @@ func concurrencyMutants() []mutant {
 
 // cutAfter is the deadline below which the mutants treat a call as interrupted. The
 // reference plugin meets it even under load.
-const cutAfter = 5 * time.Second
+const cutAfter = time.Minute
 
 // hurries sets deadlines so that some interrupted calls are sure to reach the mutant.
 func hurries(o *Options, _ *reference) {

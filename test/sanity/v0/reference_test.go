@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // reference is a correct in-memory csi.v0 plugin. It keeps mounts and data in maps.
@@ -149,8 +150,8 @@ func (r *reference) options(t testing.TB, endpoint string) Options {
 		Host:               Host{Mounted: r.hostMounted, Write: r.hostWrite, Read: r.hostRead},
 		Pause:              func(context.Context, string) error { return nil },
 		// These limits are ample even under load.
-		Timeout:  20 * time.Second,
-		RetryFor: 20 * time.Second,
+		Timeout:  poll.DefaultLimit,
+		RetryFor: poll.DefaultLimit,
 	}
 }
 

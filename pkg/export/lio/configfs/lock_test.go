@@ -85,35 +85,37 @@ func TestLockWaitsForAnotherProcess(t *testing.T) {
 }
 
 func TestLockWaitIsBounded(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "lock")
-	other := otherProcess(t, path)
-	short := func() context.Context {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		t.Cleanup(cancel)
-		return ctx
-	}
-	if _, err := configfs.NewLock(path).Acquire(short()); !errors.Is(err, fault.Unavailable) {
-		t.Fatalf("held by another process: %v", err)
-	}
-	_ = other.Close()
-	release, err := configfs.NewLock(path).Acquire(short())
-	if err != nil {
-		t.Fatalf("after a wait that was given up: %v", err)
-	}
-	if _, err := configfs.NewLock(path).Acquire(short()); !errors.Is(err, fault.Unavailable) {
-		t.Fatalf("held by this process: %v", err)
-	}
-	cancelled, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := configfs.NewLock(path).Acquire(cancelled); !errors.Is(err, context.Canceled) {
-		t.Fatalf("cancelled: %v", err)
-	}
-	release()
-	release, err = configfs.NewLock(path).Acquire(short())
-	if err != nil {
-		t.Fatal(err)
-	}
-	release()
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "lock")
+		other := otherProcess(t, path)
+		short := func() context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			t.Cleanup(cancel)
+			return ctx
+		}
+		if _, err := configfs.NewLock(path).Acquire(short()); !errors.Is(err, fault.Unavailable) {
+			t.Fatalf("held by another process: %v", err)
+		}
+		_ = other.Close()
+		release, err := configfs.NewLock(path).Acquire(short())
+		if err != nil {
+			t.Fatalf("after a wait that was given up: %v", err)
+		}
+		if _, err := configfs.NewLock(path).Acquire(short()); !errors.Is(err, fault.Unavailable) {
+			t.Fatalf("held by this process: %v", err)
+		}
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := configfs.NewLock(path).Acquire(cancelled); !errors.Is(err, context.Canceled) {
+			t.Fatalf("cancelled: %v", err)
+		}
+		release()
+		release, err = configfs.NewLock(path).Acquire(short())
+		if err != nil {
+			t.Fatal(err)
+		}
+		release()
+	})
 }
 
 func TestLockKeepsOutOtherProcesses(t *testing.T) {
@@ -164,22 +166,24 @@ func TestLockRejectsSymlink(t *testing.T) {
 }
 
 func TestSharedLockExcludesAnotherProcess(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "lock")
-	other, l := otherProcess(t, path), configfs.NewLock(path)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if _, err := l.AcquireShared(ctx); !errors.Is(err, fault.Unavailable) {
-		t.Fatalf("while another process has the lock: %v", err)
-	}
-	if err := unix.Flock(int(other.Fd()), unix.LOCK_UN); err != nil {
-		t.Fatal(err)
-	}
-	release, err := l.AcquireShared(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer release()
-	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
-		t.Errorf("the other process gets %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "lock")
+		other, l := otherProcess(t, path), configfs.NewLock(path)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if _, err := l.AcquireShared(ctx); !errors.Is(err, fault.Unavailable) {
+			t.Fatalf("while another process has the lock: %v", err)
+		}
+		if err := unix.Flock(int(other.Fd()), unix.LOCK_UN); err != nil {
+			t.Fatal(err)
+		}
+		release, err := l.AcquireShared(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+			t.Errorf("the other process gets %v", err)
+		}
+	})
 }

@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // pair returns a host's and a guest's end.
@@ -81,7 +83,7 @@ func TestLostPortEndsEverything(t *testing.T) {
 	}
 	select {
 	case <-host.Done():
-	case <-time.After(10 * time.Second):
+	case <-time.After(poll.DefaultLimit):
 		t.Fatal("the host's end goes on")
 	}
 	if _, err := host.Open(); err == nil {
