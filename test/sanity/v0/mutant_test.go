@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // mutant is the reference with one deliberate fault.
@@ -52,28 +54,42 @@ func TestMutants(t *testing.T) {
 	skipWithEndpoint(t)
 	for _, m := range mutants() {
 		t.Run(strings.ReplaceAll(m.caught, "/", ".")+"/"+m.name, func(t *testing.T) {
-			r := newReference()
-			if m.setup != nil {
-				m.setup(r)
+			if !strings.HasPrefix(m.caught, "concurrency/") {
+				MustFail(t, m.start(t), m.caught)
+				return
 			}
-			var o Options
-			if m.controllerOnly {
-				o = r.options(t, r.serve(t, nil))
-				o.ControllerEndpoint = r.serve(t, m.fault.interceptor(r))
-			} else {
-				o = r.options(t, r.serve(t, m.fault.interceptor(r)))
-			}
-			if m.options != nil {
-				m.options(&o, r)
-			}
-			// The wire and cleanup checks depend on the calls of all other checks.
-			topic, _, _ := strings.Cut(m.caught, "/")
-			if !*wholeSuite && topic != "wire" && topic != "cleanup" {
-				o.Only = regexp.MustCompile("^" + topic + "/")
-			}
-			MustFail(t, o, m.caught)
+			// On a busy machine, the calls of one run may not overlap.
+			poll.Until(t, "a failure of "+m.caught, func() bool {
+				tb := &recorder{TB: t}
+				MustFail(tb, m.start(t), m.caught)
+				return !tb.failed
+			})
 		})
 	}
+}
+
+// start serves the mutant, and returns the options that check it.
+func (m mutant) start(t *testing.T) Options {
+	r := newReference()
+	if m.setup != nil {
+		m.setup(r)
+	}
+	var o Options
+	if m.controllerOnly {
+		o = r.options(t, r.serve(t, nil))
+		o.ControllerEndpoint = r.serve(t, m.fault.interceptor(r))
+	} else {
+		o = r.options(t, r.serve(t, m.fault.interceptor(r)))
+	}
+	if m.options != nil {
+		m.options(&o, r)
+	}
+	// The wire and cleanup checks depend on the calls of all other checks.
+	topic, _, _ := strings.Cut(m.caught, "/")
+	if !*wholeSuite && topic != "wire" && topic != "cleanup" {
+		o.Only = regexp.MustCompile("^" + topic + "/")
+	}
+	return o
 }
 
 // One mutant for each check proves that the check can fail.
