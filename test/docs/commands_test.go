@@ -215,7 +215,7 @@ func (r *reader) check(argv []string) error {
 }
 
 func newReader(t *testing.T) *reader {
-	return &reader{makefile: read(t, "Makefile"), written: map[string]bool{}}
+	return &reader{makefile: read(t, "Makefile") + read(t, "hack/release/targets.mk"), written: map[string]bool{}}
 }
 
 // Every documented command uses a known tool, valid arguments and existing files.
