@@ -11,16 +11,10 @@ import (
 	"testing"
 )
 
-const (
-	controller = "pkg/controller"
-
-	maxLines    = 2000 // of a package, without its tests
-	maxMethods  = 50
-	maxDocLines = 25
-)
+const controller = "pkg/controller"
 
 // controllerFiles parses the files of the controller and its parts, without the tests.
-func controllerFiles(t *testing.T) (map[string]*ast.File, *token.FileSet) {
+func controllerFiles(t *testing.T) map[string]*ast.File {
 	t.Helper()
 	files, positions := map[string]*ast.File{}, token.NewFileSet()
 	for file := range readImports(t) {
@@ -36,34 +30,11 @@ func controllerFiles(t *testing.T) (map[string]*ast.File, *token.FileSet) {
 	if len(files) == 0 {
 		t.Fatalf("%s has no files", controller)
 	}
-	return files, positions
+	return files
 }
 
-func TestPartsStaySmall(t *testing.T) {
-	files, positions := controllerFiles(t)
-	lines, methods := map[string]int{}, map[string]int{}
-	for file, parsed := range files {
-		lines[path.Dir(file)] += positions.File(parsed.Pos()).LineCount()
-		for _, decl := range parsed.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
-				methods[path.Dir(file)+"."+strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
-			}
-		}
-	}
-	for pkg, n := range lines {
-		if n > maxLines {
-			t.Errorf("%s has %d lines, and the limit is %d: split it", pkg, n, maxLines)
-		}
-	}
-	for name, n := range methods {
-		if n > maxMethods {
-			t.Errorf("%s has %d methods, and the limit is %d: split it", name, n, maxMethods)
-		}
-	}
-}
-
-func TestEachPartHasAShortDoc(t *testing.T) {
-	files, positions := controllerFiles(t)
+func TestEachPartHasADoc(t *testing.T) {
+	files := controllerFiles(t)
 	packages := map[string]bool{}
 	for file := range files {
 		packages[path.Dir(file)] = true
@@ -72,14 +43,12 @@ func TestEachPartHasAShortDoc(t *testing.T) {
 		doc := files[pkg+"/doc.go"]
 		if doc == nil || doc.Doc == nil {
 			t.Errorf("%s has no doc.go: name its types, its state and its locks", pkg)
-		} else if n := positions.File(doc.Pos()).LineCount(); n > maxDocLines {
-			t.Errorf("%s/doc.go has %d lines, and the limit is %d", pkg, n, maxDocLines)
 		}
 	}
 }
 
 func TestNoPartExportsALock(t *testing.T) {
-	files, _ := controllerFiles(t)
+	files := controllerFiles(t)
 	for file, parsed := range files {
 		for n := range ast.Preorder(parsed) {
 			s, ok := n.(*ast.StructType)

@@ -54,9 +54,9 @@ var layers = [][]string{
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},
-	{"pkg/controller/keyring", "pkg/controller/regrow"},
+	{"pkg/controller/keyring"},
 	{"pkg/controller/meter", "pkg/controller/pool"},
-	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/published", "pkg/controller/report"},
+	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
 	{"pkg/controller/record"},
 	{"pkg/controller/class"},
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/published"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -54,7 +53,7 @@ type Set struct {
 	pools map[string]*Pool
 	order []string
 
-	published published.Cache
+	published Publications
 	modified  modifiedIDs
 	logOnce   op.LogOnce
 	// allRead is true if the last reconcile could read every pool.
@@ -184,4 +183,4 @@ func (s *Set) Close() error {
 }
 
 // Publications returns the cache of the published volumes of all pools.
-func (s *Set) Publications() *published.Cache { return &s.published }
+func (s *Set) Publications() *Publications { return &s.published }

@@ -12,7 +12,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/regrow"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -92,7 +91,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		return nil, err
 	}
 	defer done()
-	if err := regrow.Volume(ctx, pb.cfg.ZFS, pb.pools, rec); errors.Is(err, regrow.ErrNotReserved) {
+	if err := pb.pools.Regrow(ctx, rec); errors.Is(err, pool.ErrNotReserved) {
 		pb.pools.Log(rec.ID).WithError(err).Warn("publishing volume without its full reservation")
 	} else if err != nil {
 		return nil, err

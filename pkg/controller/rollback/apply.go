@@ -13,7 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/regrow"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -172,7 +171,7 @@ func (rv *Reverter) revert(ctx context.Context, id volume.ID, req Request) (Plan
 	// A failed command may still have changed the size, and the deadline may have passed.
 	ctx, cancel := op.Uninterrupted(ctx, pool.StepTimeout)
 	defer cancel()
-	switch unfinished := regrow.Volume(ctx, rv.cfg.ZFS, rv.pools, r); {
+	switch unfinished := rv.pools.Regrow(ctx, r); {
 	case err != nil:
 		return Plan{}, errors.Join(err, unfinished)
 	case unfinished != nil:

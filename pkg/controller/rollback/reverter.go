@@ -8,7 +8,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/regrow"
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
@@ -51,7 +50,7 @@ func (rv *Reverter) Finish(ctx context.Context, listed []*record.Volume) {
 				return err
 			}
 			defer done()
-			return regrow.Volume(ctx, rv.cfg.ZFS, rv.pools, current)
+			return rv.pools.Regrow(ctx, current)
 		})
 		if rv.logOnce.IsNewError(r.UUID, err) {
 			rv.pools.Log(r.ID).WithError(err).Warn("cannot finish interrupted rollback, will retry")

@@ -1,4 +1,4 @@
-package regrow
+package pool
 
 import (
 	"context"
@@ -6,26 +6,25 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// ErrNotReserved means that Volume has restored the size, but the pool has no room for the
+// ErrNotReserved means that Regrow has restored the size, but the pool has no room for the
 // reservation. The volume is usable, and keeps its mark for a later attempt.
 var ErrNotReserved = errors.New("the pool has no room for the reservation")
 
-// Volume gives a zvol the size and reservation of its rollback mark, and removes the mark. It
+// Regrow gives a zvol the size and reservation of its rollback mark, and removes the mark. It
 // lowers neither value, and does nothing without a mark. The caller must have locked the volume and
 // loaded its key.
-func Volume(ctx context.Context, datasets pool.Datasets, pools *pool.Set, r *record.Volume) error {
+func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 	if r.Rollback == nil {
 		return nil
 	}
-	d, err := datasets.Lookup(ctx, r.Dataset.Name)
+	d, err := s.cfg.ZFS.Lookup(ctx, r.Dataset.Name)
 	if err != nil {
-		return pool.WrapError(err, "read volume %s", r.ID)
+		return WrapError(err, "read volume %s", r.ID)
 	}
 	size, reserved := max(d.Bytes("volsize"), r.Rollback.SizeBytes), d.Bytes("refreservation")
 	// The size is set even if it looks right, because the `zfs rollback` of a killed daemon can still
@@ -34,19 +33,19 @@ func Volume(ctx context.Context, datasets pool.Datasets, pools *pool.Set, r *rec
 	if reserved > 0 {
 		list = append(list, bytesSetting("refreservation", reserved)) // zfs(8) might otherwise raise it, and fail in a full pool
 	}
-	if err := pools.Resize(ctx, r, list); err != nil && (size > d.Bytes("volsize") || !errors.Is(err, zfs.ErrNoSpace)) {
-		return pool.WrapError(err, "restore the size of volume %s after its rollback", r.ID)
+	if err := s.Resize(ctx, r, list); err != nil && (size > d.Bytes("volsize") || !errors.Is(err, zfs.ErrNoSpace)) {
+		return WrapError(err, "restore the size of volume %s after its rollback", r.ID)
 	}
 	if reserved < r.Rollback.ReservedBytes {
-		err := pools.Resize(ctx, r, []zfs.Setting{bytesSetting("refreservation", r.Rollback.ReservedBytes)})
+		err := s.Resize(ctx, r, []zfs.Setting{bytesSetting("refreservation", r.Rollback.ReservedBytes)})
 		if errors.Is(err, zfs.ErrNoSpace) {
 			return fmt.Errorf("volume %s: %w of %s: free up space, and the daemon restores it", r.ID, ErrNotReserved, volume.Size(r.Rollback.ReservedBytes))
 		}
 		if err != nil {
-			return pool.WrapError(err, "restore the reservation of volume %s after its rollback", r.ID)
+			return WrapError(err, "restore the reservation of volume %s after its rollback", r.ID)
 		}
 	}
-	return pool.WrapError(datasets.Inherit(ctx, r.Dataset.Name, volume.PropRollback), "finish the rollback of volume %s", r.ID)
+	return WrapError(s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, volume.PropRollback), "finish the rollback of volume %s", r.ID)
 }
 
 func bytesSetting(name string, bytes int64) zfs.Setting {

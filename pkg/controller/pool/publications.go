@@ -1,4 +1,4 @@
-package published
+package pool
 
 import (
 	"maps"
@@ -9,13 +9,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Cache records the node addresses to which each volume is published. The driver
+// Publications records the node addresses to which each volume is published. The driver
 // checks the cache before it drops an NFS client's state, because the client might still use
 // another volume.
 //
 // Every reconcile rebuilds the cache. Publish adds an entry before the node can mount the
-// volume.
-type Cache struct {
+// volume. The key of an entry is the identity of the export, record.Volume.ExportID.
+type Publications struct {
 	mu     sync.Mutex
 	byUUID map[string]publishedVolume
 	// fresh contains the UUIDs of the entries that were written during the current reconcile. Prune
@@ -23,7 +23,7 @@ type Cache struct {
 	fresh map[string]bool
 }
 
-// publishedVolume is an entry of Cache.
+// publishedVolume is an entry of Publications.
 type publishedVolume struct {
 	volume     volume.ID
 	uuid       string
@@ -33,14 +33,14 @@ type publishedVolume struct {
 
 // BeginListing must be called before the pools are listed. The listing can miss a volume that is
 // published after this call, so Prune does not remove such a volume.
-func (p *Cache) BeginListing() {
+func (p *Publications) BeginListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = map[string]bool{}
 }
 
 // EndListing stops tracking new entries.
-func (p *Cache) EndListing() {
+func (p *Publications) EndListing() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fresh = nil
@@ -49,7 +49,7 @@ func (p *Cache) EndListing() {
 // Prune removes the entries of volumes that no longer exist in their pool, and returns their
 // UUIDs. Delete refuses to delete a published volume, so someone must have destroyed or
 // renamed these volumes by hand.
-func (p *Cache) Prune(listed func(volume.ID) bool) map[string]bool {
+func (p *Publications) Prune(listed func(volume.ID) bool) map[string]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	gone := map[string]bool{}
@@ -63,9 +63,9 @@ func (p *Cache) Prune(listed func(volume.ID) bool) map[string]bool {
 }
 
 // Drop removes the entry of an export that was removed, if the entry belongs to the given volume.
-func (p *Cache) Drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
+func (p *Publications) Drop(uuid string, id volume.ID) { p.set(uuid, publishedVolume{volume: id}) }
 
-func (p *Cache) set(uuid string, u publishedVolume) {
+func (p *Publications) set(uuid string, u publishedVolume) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byUUID == nil {
@@ -84,14 +84,14 @@ func (p *Cache) set(uuid string, u publishedVolume) {
 }
 
 // Forget removes the entries of a pool.
-func (p *Cache) Forget(pool string) {
+func (p *Publications) Forget(pool string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.byUUID, func(_ string, v publishedVolume) bool { return v.volume.Pool == pool })
 }
 
 // FilesystemClients returns the addresses of all nodes to which a filesystem is published.
-func (p *Cache) FilesystemClients() []netip.Addr {
+func (p *Publications) FilesystemClients() []netip.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	seen := map[netip.Addr]bool{}
@@ -111,7 +111,7 @@ func (p *Cache) FilesystemClients() []netip.Addr {
 }
 
 // Holder returns the ID of the published volume that has the given UUID.
-func (p *Cache) Holder(uuid string) (volume.ID, bool) {
+func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u, found := p.byUUID[uuid]
@@ -119,7 +119,7 @@ func (p *Cache) Holder(uuid string) (volume.ID, bool) {
 }
 
 // UUID returns the UUID under which a volume is published.
-func (p *Cache) UUID(id volume.ID) (string, bool) {
+func (p *Publications) UUID(id volume.ID) (string, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for uuid, u := range p.byUUID {
@@ -131,14 +131,14 @@ func (p *Cache) UUID(id volume.ID) (string, bool) {
 }
 
 // Has reports whether a volume has a publication.
-func (p *Cache) Has(uuid string) bool {
+func (p *Publications) Has(uuid string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.byUUID[uuid].addresses) > 0
 }
 
 // Update stores the publications of a volume.
-func (p *Cache) Update(r *record.Volume) {
+func (p *Publications) Update(r *record.Volume) {
 	u := publishedVolume{volume: r.ID, uuid: r.UUID, filesystem: r.Params.Kind() == volume.Filesystem}
 	for _, pub := range r.Publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
