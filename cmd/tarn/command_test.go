@@ -11,7 +11,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 )
 

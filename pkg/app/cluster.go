@@ -7,7 +7,6 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
@@ -15,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/directory"

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // settings returns a configuration whose keys are in dir.
@@ -105,8 +106,8 @@ func TestADamagedKeyStopsTheStart(t *testing.T) {
 
 func TestNoKeyIsNeededWhereNothingIsDerived(t *testing.T) {
 	for name, change := range map[string]func(*config.Config){
-		"secrets":  func(c *config.Config) { c.Pools[0].CHAP = chap.Secrets },
-		"none":     func(c *config.Config) { c.Pools[0].CHAP = chap.None },
+		"secrets":  func(c *config.Config) { c.Pools[0].CHAP = volume.CHAPSecrets },
+		"none":     func(c *config.Config) { c.Pools[0].CHAP = volume.CHAPNone },
 		"no iSCSI": func(c *config.Config) { c.Protocols = []string{"nfs"} },
 	} {
 		for _, mode := range []string{config.All, config.Controller} {

@@ -10,10 +10,10 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/auth/keyservice"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

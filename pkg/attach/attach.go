@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Target describes where a node finds a published volume. The values come from the CSI
@@ -51,7 +52,7 @@ type Attacher interface {
 	//
 	// It returns fault.Invalid for a missing or malformed key, and fault.Precondition if the
 	// context is not meant for this node.
-	Parse(publishContext map[string]string) (Target, chap.Mode, error)
+	Parse(publishContext map[string]string) (Target, volume.CHAPMode, error)
 	// Attach connects to the volume and returns the device to mount. It is idempotent and rolls
 	// back its changes on failure.
 	//

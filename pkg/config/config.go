@@ -17,7 +17,6 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -443,5 +442,5 @@ func (c *Config) UsesCredentials() bool {
 
 // NeedsCHAPKey reports whether any pool uses derived CHAP passwords.
 func (c *Config) NeedsCHAPKey() bool {
-	return c.UsesCredentials() && slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.CHAP == chap.Derived })
+	return c.UsesCredentials() && slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.CHAP == volume.CHAPDerived })
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // load loads the configuration from a command line and the current environment.
@@ -213,7 +213,7 @@ func TestWhatCompleteFillsIn(t *testing.T) {
 	if err := c.Complete(); err != nil {
 		t.Fatal(err)
 	}
-	want := Pool{Name: "tank", Parent: "tank/csi", Addresses: []string{"192.0.2.10"}, ISCSIPort: 3260, CHAP: chap.Derived}
+	want := Pool{Name: "tank", Parent: "tank/csi", Addresses: []string{"192.0.2.10"}, ISCSIPort: 3260, CHAP: volume.CHAPDerived}
 	if diff := cmp.Diff([]Pool{want}, c.Pools); diff != "" {
 		t.Error(diff)
 	}
@@ -244,11 +244,11 @@ func TestWhatCompleteFillsIn(t *testing.T) {
 func TestNeedsCHAPKey(t *testing.T) {
 	for _, c := range []struct {
 		protocols []string
-		mode      chap.Mode
+		mode      volume.CHAPMode
 		want      bool
 	}{
-		{[]string{"nfs", "iscsi"}, chap.Derived, true}, {[]string{"nfs"}, chap.Derived, false},
-		{[]string{"iscsi"}, chap.Secrets, false}, {[]string{"iscsi"}, chap.None, false},
+		{[]string{"nfs", "iscsi"}, volume.CHAPDerived, true}, {[]string{"nfs"}, volume.CHAPDerived, false},
+		{[]string{"iscsi"}, volume.CHAPSecrets, false}, {[]string{"iscsi"}, volume.CHAPNone, false},
 	} {
 		cfg := valid()
 		cfg.Protocols, cfg.Pools[0].CHAP = c.protocols, c.mode

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // endpointVariable is the environment variable in which an orchestrator passes the socket.
@@ -51,7 +51,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringSliceVar(&f.pools, "pool", nil, "pool name and the ZFS dataset under which its volumes are created, as NAME=PARENT (such as tank=tank/csi); repeatable")
 	set.StringSliceVar(&v.RetiredPools, "retired-pool", nil, "name of a former pool whose volumes count as deleted; repeatable")
 	set.StringSliceVar(&f.addresses, "address", nil, "IP address of the storage host, on which it serves the pools given by --pool; repeatable")
-	set.StringVar(&f.chapMode, "chap", string(chap.Derived), "source of iSCSI passwords for the pools given by --pool: derived (from the master key), secrets or none")
+	set.StringVar(&f.chapMode, "chap", string(volume.CHAPDerived), "source of iSCSI passwords for the pools given by --pool: derived (from the master key), secrets or none")
 	set.StringSliceVar(&f.kms, "kms", nil, "KMS v2 plugin for encrypted volumes, as NAME=ENDPOINT (such as local=unix:///run/tarn/kms.sock); repeatable")
 	set.StringVar(&v.Directory.Address, "directory-address", "", "PORT or ADDRESS:PORT on which the storage host tells nodes where its pools are, such as 9806 (default: disabled)")
 	set.StringSliceVar(&v.Directory.Servers, "directory-server", nil, "HOST or HOST:PORT of a storage host to ask where its pools are; repeat for each host that a pool can move to")
@@ -178,7 +178,7 @@ func (f *Flags) overlay(c *Config) error {
 		if !ok {
 			return fault.New(fault.Invalid, "--pool is %q; it must be NAME=PARENT, such as tank=tank/csi", p)
 		}
-		c.Pools = append(c.Pools, Pool{Name: name, Parent: parent, Addresses: f.addresses, CHAP: chap.Mode(f.chapMode)})
+		c.Pools = append(c.Pools, Pool{Name: name, Parent: parent, Addresses: f.addresses, CHAP: volume.CHAPMode(f.chapMode)})
 	}
 	if input.Word(c.Mode) == Node && len(f.addresses) > 0 {
 		c.PortalHints = f.addresses

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -57,7 +56,7 @@ func (c *Config) normalize() {
 			p.Parent = strings.TrimRight(strings.TrimSpace(p.Parent), "/")
 		}
 		p.Addresses = normalizeList(p.Addresses, normalizeAddress)
-		p.CHAP = chap.Mode(input.Word(string(p.CHAP)))
+		p.CHAP = volume.CHAPMode(input.Word(string(p.CHAP)))
 	}
 }
 

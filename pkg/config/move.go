@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // HasMovablePools reports whether this process serves pools that can move to another host.
@@ -34,7 +35,7 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 	if c.Replicates() {
 		delete(id, "parent") // a copy can be in any ZFS pool
 	}
-	if p.CHAP == chap.Derived && master != nil {
+	if p.CHAP == volume.CHAPDerived && master != nil {
 		id[IdentityMasterKey] = master.Fingerprint()
 	}
 	return id

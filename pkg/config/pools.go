@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -21,7 +20,7 @@ type Pool struct {
 	// ISCSIPort is the port of the iSCSI portals.
 	ISCSIPort uint16 `yaml:"iscsiPort"`
 	// CHAP is the source of iSCSI passwords: "derived", "secrets" or "none".
-	CHAP chap.Mode `yaml:"chap"`
+	CHAP volume.CHAPMode `yaml:"chap"`
 }
 
 func (c *Config) checkRetiredPools() error {
@@ -68,7 +67,7 @@ func (c *Config) completePools() error {
 			p.ISCSIPort = volume.DefaultISCSIPort
 		}
 		if p.CHAP == "" {
-			p.CHAP = chap.Derived
+			p.CHAP = volume.CHAPDerived
 		}
 		if !p.CHAP.Valid() {
 			return invalidSetting("pools.chap", string(p.CHAP), "derived, secrets or none")

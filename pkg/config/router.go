@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/router/label"
+	"github.com/tarn-csi/tarn/pkg/config/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -141,7 +141,7 @@ type SessionLister interface {
 type Client struct {
 	Node volume.NodeID
 	// CHAP is the source of the node's credentials.
-	CHAP chap.Mode
+	CHAP volume.CHAPMode
 	// MountOptions are the user's mount options, one in each item.
 	MountOptions []string
 }

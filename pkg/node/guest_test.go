@@ -117,7 +117,7 @@ func (g *guest) disk(c volume.Capability, origin string) *guestVolume {
 	machine.Device(g.t, v.dataset)
 	v.context = volume.PublishContext{
 		Protocol: volume.ISCSI, IQN: naming(g.t).Target(uuid), Portals: []string{"127.0.0.1:3260"}, LUN: volume.LUN,
-		Serial: uuid, Initiator: naming(g.t).Initiator(nodeName), CHAP: chap.Derived,
+		Serial: uuid, Initiator: naming(g.t).Initiator(nodeName), CHAP: volume.CHAPDerived,
 	}
 	v.open = func(grants ...exports.Grant) {
 		g.t.Helper()

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
@@ -20,7 +19,7 @@ func (e *env) cable(name string, c volume.Capability) *vol {
 	v.key, v.lun.Index = v.lun.Serial, 0
 	e.LUNs[v.key] = v.lun
 	v.context = volume.PublishContext{Protocol: fakenode.CableProtocol.Name}.Map()
-	maps.Copy(v.context, fakenode.CableContact("192.0.2.10:4420", v.lun.Serial, chap.Derived))
+	maps.Copy(v.context, fakenode.CableContact("192.0.2.10:4420", v.lun.Serial, volume.CHAPDerived))
 	return v
 }
 

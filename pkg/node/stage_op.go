@@ -16,7 +16,7 @@ import (
 type stageOp struct {
 	record.Stage
 	// chap is the source of credentials, which are nil if the target requires none.
-	chap        chap.Mode
+	chap        volume.CHAPMode
 	credentials *chap.Credentials
 	// These two lists contain the user's mount options, except for "ro" and "rw". The values in
 	// the sensitive list must not be logged.
@@ -134,9 +134,9 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 func (s *Service) credentials(stage *stageOp, secrets map[string]string) (*chap.Credentials, error) {
 	var pair chap.Credentials
 	switch stage.chap {
-	case chap.None:
+	case volume.CHAPNone:
 		return nil, nil
-	case chap.Secrets:
+	case volume.CHAPSecrets:
 		var err error
 		if pair, err = chap.FromSecrets(secrets); err != nil {
 			return nil, err

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/fit"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -45,7 +44,7 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	}
 	source := fit.Source{Place: fit.NewPlace(pool, l.parent), Parent: l.parent, Volumes: tree.Volumes()}
 	s := Survey{Volumes: len(volumes), LeftBehind: append(leftBehind(tree), source.PropertiesLeftBehind()...)}
-	if own.Identity["chap"] == string(chap.Secrets) {
+	if own.Identity["chap"] == string(volume.CHAPSecrets) {
 		s.LeftBehind = append(s.LeftBehind, "the passwords of chap: secrets: copy the folder chap of the state directory to the target first")
 	}
 	own.Role.ID = cmp.Or(own.Role.ID, volume.NewUUID())

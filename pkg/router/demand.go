@@ -8,10 +8,10 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/config/label"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
-	"github.com/tarn-csi/tarn/pkg/router/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

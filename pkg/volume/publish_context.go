@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -60,7 +59,7 @@ type PublishContext struct {
 	// Initiator is the IQN that may access the target. The node checks it against its own IQN.
 	Initiator string
 	// CHAP selects the source of the node's credentials.
-	CHAP chap.Mode
+	CHAP CHAPMode
 }
 
 // Map encodes the context for a CSI response. ParsePublishContext decodes it.
@@ -132,7 +131,7 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		c.LUN, _ = strconv.Atoi(p.need(KeyLUN, validLUN))
 		c.Serial = p.need(KeySerial, ValidUUID)
 		c.Initiator = p.need(KeyInitiator, validIQN)
-		c.CHAP = chap.Mode(p.need(KeyCHAP, func(s string) bool { return chap.Mode(s).Valid() }))
+		c.CHAP = CHAPMode(p.need(KeyCHAP, func(s string) bool { return CHAPMode(s).Valid() }))
 	}
 	if KindOf(c.Protocol) == Disk {
 		p.disk(&c)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -26,7 +25,7 @@ func iscsi() PublishContext {
 		LUN:       1,
 		Serial:    "0123456789abcdef0123456789abcdef",
 		Initiator: "iqn.2026-01.io.github.tarn-csi:main:node:worker-1.example",
-		CHAP:      chap.Derived,
+		CHAP:      CHAPDerived,
 	}
 }
 

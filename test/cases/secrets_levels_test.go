@@ -9,7 +9,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess"
 )
 
@@ -19,7 +19,7 @@ func TestSecretsAtEveryLogLevel(t *testing.T) {
 	secrets := words{sentinel}
 	for _, level := range logrus.AllLevels {
 		t.Run(level.String(), func(t *testing.T) {
-			w := start(t, func(p *inprocess.Parts) { p.CHAP = chap.Secrets })
+			w := start(t, func(p *inprocess.Parts) { p.CHAP = volume.CHAPSecrets })
 			w.Logger().SetLevel(level)
 			s := newSentinels(t, w.Endpoint)
 			look := func(inUse bool) {

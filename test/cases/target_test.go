@@ -12,7 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess"
 )
 
@@ -28,7 +28,7 @@ func publication(id string, c *csi.VolumeCapability) *csi.ControllerPublishVolum
 // If writing a password fails, the target stays closed and the password is in no error or
 // log. Incomplete credentials are rejected before the target is changed.
 func TestC22APasswordThatCannotBeWrittenLeavesTheTargetClosed(t *testing.T) {
-	w := start(t, func(p *inprocess.Parts) { p.CHAP = chap.Secrets })
+	w := start(t, func(p *inprocess.Parts) { p.CHAP = volume.CHAPSecrets })
 	w.Logger().SetLevel(logrus.TraceLevel)
 	eachVersion(t, w.conn, func(t *testing.T, p plugin) {
 		ctx := t.Context()

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
 	"github.com/tarn-csi/tarn/test/docs/markdown"

@@ -113,7 +113,7 @@ func TestEveryLineOfCheckIsExplained(t *testing.T) {
 		}
 	}
 	found := 0
-	for _, m := range regexp.MustCompile(`(?:\b(?:ok|warn|fail|module)\(|what :?= |Line += )"([a-z ]+)"`).FindAllStringSubmatch(sources(t, "pkg/command/check"), -1) {
+	for _, m := range regexp.MustCompile(`(?:\b(?:ok|warn|fail|module)\(|what :?= |Line += )"([a-z ]+)"`).FindAllStringSubmatch(sources(t, "pkg/check"), -1) {
 		found++
 		if !explained[m[1]] {
 			t.Errorf("the line %q is not explained", m[1])

@@ -16,12 +16,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/config/label"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/router/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -51,7 +51,7 @@ type Parts struct {
 	// Pools names the pools. The first has the parent storage.Parent, and each other one needs the dataset tank/NAME.
 	Pools []string
 	// CHAP is the mode of the pools.
-	CHAP chap.Mode
+	CHAP volume.CHAPMode
 	KMS  kms.Clients
 	// Operation is the timeout of the controller's calls. The default is ten seconds.
 	Operation time.Duration
@@ -123,7 +123,7 @@ func (d *Driver) Logger() *logrus.Logger { return d.log }
 func (d *Driver) parts() Parts {
 	pool := d.Storage.ZFS()
 	p := Parts{
-		Pools: []string{"tank"}, ZFS: pool, Host: pool, Exporters: d.Storage.Exporters(d.log), CHAP: chap.Derived,
+		Pools: []string{"tank"}, ZFS: pool, Host: pool, Exporters: d.Storage.Exporters(d.log), CHAP: volume.CHAPDerived,
 		Attachers:   map[string]attach.Attacher{volume.NFS: fakenode.NFSClient{Node: d.Node}, volume.ISCSI: fakenode.Initiator{Node: d.Node}},
 		Mounter:     d.Node,
 		Filesystems: d.Node,

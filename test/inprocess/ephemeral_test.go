@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -44,7 +43,7 @@ type pods struct {
 	gate     *gate
 	protocol string
 	config   ephemeral.Config
-	chap     chap.Mode
+	chap     volume.CHAPMode
 	// empty is the state without any volumes.
 	empty []string
 }
@@ -109,7 +108,7 @@ func eachOfPods(t *testing.T, test func(*pods)) {
 }
 
 func newPods(t *testing.T, protocol string, socket bool) *pods {
-	p := &pods{answers: answers{t}, t: t, gate: &gate{left: -1}, protocol: protocol, chap: chap.Derived}
+	p := &pods{answers: answers{t}, t: t, gate: &gate{left: -1}, protocol: protocol, chap: volume.CHAPDerived}
 	p.config = ephemeral.Config{Pool: "tank", Protocols: []string{volume.NFS, volume.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 3}
 	p.Driver = Start(t, func(parts *Parts) {
 		parts.Pods, parts.CHAP = p.config, p.chap
@@ -541,7 +540,7 @@ func TestPersistentVolumesAreNoPods(t *testing.T) {
 // A pool that takes CHAP credentials from secrets has no credentials for ephemeral volumes.
 func TestPodsVolumeInAPoolWithSecrets(t *testing.T) {
 	p := newPods(t, volume.ISCSI, false)
-	p.chap = chap.Secrets
+	p.chap = volume.CHAPSecrets
 	p.Restart()
 	p.wantCode(p.publish(handle), codes.InvalidArgument)
 	p.wantNothing()

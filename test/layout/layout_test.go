@@ -24,7 +24,7 @@ var layers = [][]string{
 	{"cmd/tarn"},
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
 	{"pkg/app"},
-	{"pkg/command/bugreport", "pkg/command/check", "pkg/command/hastatus"},
+	{"pkg/command/bugreport", "pkg/check", "pkg/command/hastatus"},
 
 	// The router.
 	{"pkg/router/view"},
@@ -33,7 +33,7 @@ var layers = [][]string{
 	{"pkg/router/link"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/auth/keyservice", "pkg/ha/agent", "pkg/monitoring"},
+	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
 	{"pkg/ha/fitness", "pkg/ha/lastgood"},
 	{"pkg/ha/verify"},
 	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},
@@ -71,9 +71,8 @@ var layers = [][]string{
 
 	// Shared types and helpers.
 	{"pkg/auth/grpctls"},
-	{"pkg/auth/certs", "pkg/router/label"},
+	{"pkg/auth/certs", "pkg/auth/chap", "pkg/config/label"},
 	{"pkg/directory", "pkg/volume"},
-	{"pkg/auth/chap"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile", "pkg/base/version"},
 }

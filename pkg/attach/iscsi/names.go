@@ -2,7 +2,6 @@ package iscsi
 
 import (
 	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -16,7 +15,7 @@ type Names struct {
 
 // Parse returns the target in a publish context. It returns fault.Precondition if the target
 // admits another initiator than this node's.
-func (n Names) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (n Names) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	c, err := volume.ParsePublishContext(publishContext)
 	if err != nil {
 		return attach.Target{}, "", err
@@ -40,6 +39,6 @@ func (n Names) Target(iqn string, lun int) attach.Target {
 }
 
 // Parse implements attach.Attacher.
-func (a *Attacher) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (a *Attacher) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	return a.cfg.Names.Parse(publishContext)
 }

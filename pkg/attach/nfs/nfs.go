@@ -29,9 +29,9 @@ var _ attach.Attacher = (*Attacher)(nil)
 func New(r *run.Runner) *Attacher { return &Attacher{run: r, filesystems: "/proc/filesystems"} }
 
 // Parse implements attach.Attacher. NFS needs no credentials.
-func (a *Attacher) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (a *Attacher) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	c, err := volume.ParsePublishContext(publishContext)
-	return attach.Target{Server: c.Server, Share: c.Share}, chap.None, err
+	return attach.Target{Server: c.Server, Share: c.Share}, volume.CHAPNone, err
 }
 
 // Attach returns the mount source. It does not contact the server.

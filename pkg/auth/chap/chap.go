@@ -15,22 +15,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 )
 
-// Mode is how a pool's targets authenticate initiators.
-type Mode string
-
-// The authentication modes.
-const (
-	// Derived computes the password from the node's key and the volume's UUID.
-	Derived Mode = "derived"
-	// Secrets reads the credentials from the secrets of the CSI request.
-	Secrets Mode = "secrets"
-	// None disables CHAP. The target checks only the initiator name.
-	None Mode = "none"
-)
-
-// Valid reports whether m is a known mode.
-func (m Mode) Valid() bool { return m == Derived || m == Secrets || m == None }
-
 // Credentials contains the user name and password of the initiator. For mutual CHAP, it also
 // contains the user name and password of the target. Printing a Credentials value never
 // shows the passwords.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/sirupsen/logrus"
 	"pgregory.net/rapid"
 
@@ -145,16 +144,5 @@ func TestC58NoFormatShowsAPasswordOrKey(t *testing.T) {
 	}
 	if got, want := c.String(), `chap user "readable"`; got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestModes(t *testing.T) {
-	got := map[chap.Mode]bool{}
-	for _, m := range []chap.Mode{chap.Derived, chap.Secrets, chap.None, "", "Derived", "off"} {
-		got[m] = m.Valid()
-	}
-	want := map[chap.Mode]bool{"derived": true, "secrets": true, "none": true, "": false, "Derived": false, "off": false}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
 	}
 }

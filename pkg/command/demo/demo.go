@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 )
 
 // stepTimeout is long enough for an emulated CPU, and for the grace period of an NFS server.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"

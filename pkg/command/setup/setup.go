@@ -20,7 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -240,10 +240,10 @@ func (s *setup) keySteps(ctx context.Context, cfg config.Config) ([]step, error)
 		return nil, err
 	}
 	for _, p := range cfg.Pools {
-		if p.CHAP == chap.Derived && cfg.HasMovablePools() && !slices.Contains(imported, zfs.PoolOf(p.Parent)) {
+		if p.CHAP == volume.CHAPDerived && cfg.HasMovablePools() && !slices.Contains(imported, zfs.PoolOf(p.Parent)) {
 			return nil, fmt.Errorf("cannot create a master key: pool %s is on another host, and all hosts of a pool need the same key: copy the master key of that host to %s", p.Name, cfg.MasterKeyFile)
 		}
-		if p.CHAP == chap.Derived && strings.Contains("\n"+zvols, "\n"+p.Parent+"/") {
+		if p.CHAP == volume.CHAPDerived && strings.Contains("\n"+zvols, "\n"+p.Parent+"/") {
 			return nil, fmt.Errorf("%s has iSCSI volumes, but the master key %s is missing: restore the file, or run `tarn key --create --master-key-file %[2]s` and give every node a new key", p.Parent, cfg.MasterKeyFile)
 		}
 	}

@@ -148,7 +148,7 @@ func dropOne(e *rig.Env, protocol string) {
 }
 
 func TestHealthWithoutACHAPPair(t *testing.T) {
-	e := rig.New(t, func(c *controller.Config) { c.Pools[0].CHAP = chap.Secrets })
+	e := rig.New(t, func(c *controller.Config) { c.Pools[0].CHAP = volume.CHAPSecrets })
 	v := e.MustCreate(rig.Request("v", volume.ISCSI))
 	p := rig.To(v, rig.NodeA)
 	p.Secrets = map[string]string{"node.session.auth.username": "u", "node.session.auth.password": "sixteen-letters!"}

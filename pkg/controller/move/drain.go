@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -132,7 +131,7 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 		}
 		pools, found.Pools = append(pools, p), append(found.Pools, p.Name)
 		found.HasFailover = p.Failover != nil
-		found.HasSecrets = found.HasSecrets || p.CHAP == chap.Secrets && m.publisher.UsesCredentials()
+		found.HasSecrets = found.HasSecrets || p.CHAP == volume.CHAPSecrets && m.publisher.UsesCredentials()
 	}
 	if len(pools) == 0 {
 		return found, cmp.Or(standby, fault.New(fault.NotFound, "no pool %q is configured: use one of %s", name, strings.Join(m.pools.Names(), ", ")))

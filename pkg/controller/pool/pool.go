@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -30,7 +29,7 @@ type Config struct {
 	// Ports holds the ports that differ from the default port of their protocol.
 	Ports map[string]uint16
 	// CHAP selects the source of the nodes' credentials, for protocols that have them.
-	CHAP     chap.Mode
+	CHAP     volume.CHAPMode
 	Failover *Failover
 }
 
@@ -39,7 +38,7 @@ type Pool struct {
 	record.Layout
 	// Addresses, CHAP and Failover are the fields of Config. Like the other exported fields, they never change.
 	Addresses []netip.Addr
-	CHAP      chap.Mode
+	CHAP      volume.CHAPMode
 	Failover  *Failover
 	Index     *index.Index
 

@@ -61,9 +61,9 @@ func (pb *Publisher) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, err
 // CHAP mode "secrets" and the credentials are not stored on this host.
 func (pb *Publisher) AddCredentials(p *pool.Pool, r *record.Volume, g *export.Grant) (bool, error) {
 	switch p.CHAP {
-	case chap.None:
+	case volume.CHAPNone:
 		return true, nil
-	case chap.Secrets:
+	case volume.CHAPSecrets:
 		c, ok, err := pb.cfg.Secrets.Get(r.UUID, g.Node)
 		if err != nil || !ok {
 			return false, err

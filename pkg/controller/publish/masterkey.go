@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -69,7 +70,7 @@ func (pb *Publisher) RequireMasterKey() error {
 }
 
 func (pb *Publisher) derivesPasswords(p *pool.Pool) bool {
-	return p.CHAP == chap.Derived && pb.UsesCredentials()
+	return p.CHAP == volume.CHAPDerived && pb.UsesCredentials()
 }
 
 // MasterKeyOf returns the key from which a pool's passwords are derived.

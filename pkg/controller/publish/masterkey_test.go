@@ -89,7 +89,7 @@ func TestMasterKeyOfSharedVolumeCanBeReplaced(t *testing.T) {
 }
 
 func TestMasterKeyWaitsForAbsentPools(t *testing.T) {
-	for mode, waits := range map[chap.Mode]bool{chap.Derived: true, chap.None: false} {
+	for mode, waits := range map[volume.CHAPMode]bool{volume.CHAPDerived: true, volume.CHAPNone: false} {
 		e := rig.New(t, func(c *controller.Config) {
 			c.Pools = append(c.Pools, pool.Config{Name: "absent", Parent: "absent/csi", CHAP: mode})
 		})
@@ -103,23 +103,23 @@ func TestRequireMasterKey(t *testing.T) {
 	key := chap.Key(strings.Repeat("k", chap.KeySize))
 	both := []string{volume.NFS, volume.ISCSI}
 	for name, c := range map[string]struct {
-		mode      chap.Mode
+		mode      volume.CHAPMode
 		protocols []string
 		key       chap.Key
 		managed   bool
 		refused   bool
 	}{
-		"no key":                   {mode: chap.Derived, protocols: both, refused: true},
-		"no key and only iSCSI":    {mode: chap.Derived, protocols: []string{volume.ISCSI}, refused: true},
-		"no key and only NFS":      {mode: chap.Derived, protocols: []string{volume.NFS}},
-		"a configured key":         {mode: chap.Derived, protocols: both, key: key},
-		"a key that arrives later": {mode: chap.Derived, protocols: both, managed: true},
-		"passwords from Secrets":   {mode: chap.Secrets, protocols: both},
-		"no CHAP":                  {mode: chap.None, protocols: both},
+		"no key":                   {mode: volume.CHAPDerived, protocols: both, refused: true},
+		"no key and only iSCSI":    {mode: volume.CHAPDerived, protocols: []string{volume.ISCSI}, refused: true},
+		"no key and only NFS":      {mode: volume.CHAPDerived, protocols: []string{volume.NFS}},
+		"a configured key":         {mode: volume.CHAPDerived, protocols: both, key: key},
+		"a key that arrives later": {mode: volume.CHAPDerived, protocols: both, managed: true},
+		"passwords from Secrets":   {mode: volume.CHAPSecrets, protocols: both},
+		"no CHAP":                  {mode: volume.CHAPNone, protocols: both},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := rig.New(t, rig.SecondPool, func(cfg *controller.Config) {
-				cfg.Pools[0].CHAP, cfg.Pools[1].CHAP = chap.None, c.mode
+				cfg.Pools[0].CHAP, cfg.Pools[1].CHAP = volume.CHAPNone, c.mode
 				cfg.MasterKey, cfg.ManagedKey, cfg.Exporters = c.key, c.managed, map[string]export.Exporter{}
 				for _, protocol := range c.protocols {
 					cfg.Exporters[protocol] = rig.NopExporter{}

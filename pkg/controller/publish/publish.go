@@ -101,7 +101,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {
 		return nil, err
 	}
-	if rec.Params.HasCredentials() && p.CHAP == chap.Secrets {
+	if rec.Params.HasCredentials() && p.CHAP == volume.CHAPSecrets {
 		c, err := chap.FromSecrets(req.Secrets)
 		if err != nil {
 			return nil, err

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -198,7 +197,7 @@ func TestUnknownVolumesAndNodes(t *testing.T) {
 	e.WantDatasets("v")
 }
 
-func secretsMode(c *controller.Config) { c.Pools[0].CHAP = chap.Secrets }
+func secretsMode(c *controller.Config) { c.Pools[0].CHAP = volume.CHAPSecrets }
 
 // CHAP credentials from a secret are stored while the volume is published. Without them, the
 // node has no access.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -119,7 +118,7 @@ func (pb *Publisher) removePublications(ctx context.Context, p *pool.Pool, r *re
 			return pool.WrapError(err, "unpublish volume %s from %s", r.ID, n)
 		}
 	}
-	if p.CHAP == chap.Secrets && volume.ValidUUID(r.UUID) {
+	if p.CHAP == volume.CHAPSecrets && volume.ValidUUID(r.UUID) {
 		for _, n := range nodes {
 			if err := pb.cfg.Secrets.Remove(r.UUID, n); err != nil {
 				return err

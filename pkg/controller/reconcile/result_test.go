@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -75,7 +74,7 @@ func TestReconcileResult(t *testing.T) {
 
 // An initiator is counted while the target has its session.
 func TestReconcileCountsSessions(t *testing.T) {
-	e := rig.New(t, func(c *controller.Config) { c.Pools[0].CHAP = chap.None })
+	e := rig.New(t, func(c *controller.Config) { c.Pools[0].CHAP = volume.CHAPNone })
 	v := e.MustCreate(rig.Request("v", volume.ISCSI))
 	info := e.MustPublish(rig.To(v, rig.NodeA))
 	session := e.Configfs.Login(info[volume.KeyIQN], e.Naming.Initiator("worker-a"), "", "")

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller"
@@ -112,11 +111,11 @@ func (s Pool) CheckReady(ctx context.Context, volumes []*record.Volume) (err err
 	if err != nil || !publisher.UsesCredentials() {
 		return err
 	}
-	if s.Pool.CHAP == chap.Derived && publisher.MasterKey() == nil {
+	if s.Pool.CHAP == volume.CHAPDerived && publisher.MasterKey() == nil {
 		return fault.New(fault.Unavailable, "the standby's host has no master key: see `tarn check` there")
 	}
 	for _, r := range volumes {
-		if s.Pool.CHAP != chap.Secrets || !r.Params.HasCredentials() {
+		if s.Pool.CHAP != volume.CHAPSecrets || !r.Params.HasCredentials() {
 			continue
 		}
 		for _, node := range r.Nodes() {

@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kstat"

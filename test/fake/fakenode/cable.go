@@ -19,7 +19,7 @@ var CableProtocol = volume.Protocol{Name: "cable", Kind: volume.Disk, Port: 4420
 const cableKey = "plug"
 
 // CableContact returns the protocol's own keys of a publish context. portal is HOST:PORT.
-func CableContact(portal, uuid string, mode chap.Mode) map[string]string {
+func CableContact(portal, uuid string, mode volume.CHAPMode) map[string]string {
 	return map[string]string{cableKey: strings.Join([]string{portal, uuid, string(mode)}, " ")}
 }
 
@@ -42,14 +42,14 @@ type Cable struct {
 var _ attach.DiskAttacher = Cable{}
 
 // Parse implements attach.Attacher.
-func (c Cable) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (c Cable) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	words := strings.Fields(publishContext[cableKey])
-	if len(words) != 3 || !volume.ValidUUID(words[1]) || !chap.Mode(words[2]).Valid() {
+	if len(words) != 3 || !volume.ValidUUID(words[1]) || !volume.CHAPMode(words[2]).Valid() {
 		return attach.Target{}, "", fault.New(fault.Invalid, "key %q of the publish context is missing or invalid", cableKey)
 	}
 	t := c.target(words[1])
 	t.Portals = words[:1]
-	return t, chap.Mode(words[2]), nil
+	return t, volume.CHAPMode(words[2]), nil
 }
 
 func (c Cable) target(serial string) attach.Target {

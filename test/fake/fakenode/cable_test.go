@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -28,7 +29,7 @@ func TestCableUsesTheZvolWhileItIsGranted(t *testing.T) {
 	grant := &oneGrant{device: "/dev/zvol/" + zvol, node: "worker-1"}
 	node.CableServer = grant
 	cable := Cable{Initiator: Initiator{node}}
-	target, _, err := cable.Parse(CableContact("192.0.2.10:4420", strings.Repeat("a", 32), chap.Derived))
+	target, _, err := cable.Parse(CableContact("192.0.2.10:4420", strings.Repeat("a", 32), volume.CHAPDerived))
 	if err := errors.Join(err, host.ZFS().Create(ctx, zfs.Spec{Name: zvol, VolumeBytes: size, Thin: true})); err != nil {
 		t.Fatal(err)
 	}

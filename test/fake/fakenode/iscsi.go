@@ -18,7 +18,7 @@ import (
 type Initiator struct{ *Node }
 
 // Parse implements attach.Attacher.
-func (a Initiator) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (a Initiator) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	return a.Names.Parse(publishContext)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Export is an NFS export.
@@ -51,7 +52,7 @@ type NFSClient struct {
 }
 
 // Parse implements attach.Attacher.
-func (NFSClient) Parse(publishContext map[string]string) (attach.Target, chap.Mode, error) {
+func (NFSClient) Parse(publishContext map[string]string) (attach.Target, volume.CHAPMode, error) {
 	return nfs.New(nil).Parse(publishContext)
 }
 

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/inprocess"
 	"github.com/tarn-csi/tarn/test/poll"
@@ -63,7 +63,7 @@ func newFakes(t *testing.T, u Use) *fakes {
 		p.Before = []grpc.UnaryServerInterceptor{w.serve}
 		p.Pods.Pool, p.KMS = pool, plugins
 		if u.Secrets != nil {
-			p.CHAP = chap.Secrets
+			p.CHAP = volume.CHAPSecrets
 		}
 	})
 	var err error

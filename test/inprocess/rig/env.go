@@ -46,7 +46,7 @@ func New(t *testing.T, change ...func(*controller.Config)) *Env {
 	e := &Env{Host: h, T: t, Config: controller.Config{
 		Driver: Driver,
 		Pools: []pool.Config{{
-			Name: "tank", Parent: Parent, Addresses: []netip.Addr{netip.MustParseAddr(Address)}, CHAP: chap.Derived,
+			Name: "tank", Parent: Parent, Addresses: []netip.Addr{netip.MustParseAddr(Address)}, CHAP: volume.CHAPDerived,
 		}},
 		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
 		MasterKey:    chap.Key(strings.Repeat("k", chap.KeySize)),

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/router/label"
+	"github.com/tarn-csi/tarn/pkg/config/label"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -112,7 +113,7 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 	if !c.cfg.HasMovablePools() {
 		return
 	}
-	if p.CHAP == chap.Secrets && c.cfg.UsesCredentials() && !c.isAloneBehindRouter() {
+	if p.CHAP == volume.CHAPSecrets && c.cfg.UsesCredentials() && !c.isAloneBehindRouter() {
 		add(warn("move of pool "+p.Name, "set chap: derived, or copy "+filepath.Join(c.cfg.StateDir, "chap")+" to the other host before each import",
 			"the passwords of chap: secrets are stored on this host and do not move with the pool"))
 	}

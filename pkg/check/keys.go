@@ -109,13 +109,13 @@ func (c *Checker) chapPairs() Finding {
 // chap warns about pools whose iSCSI targets require no authentication.
 func (c *Checker) chap(_ context.Context, add func(...Finding)) {
 	for _, p := range c.cfg.Pools {
-		if p.CHAP == chap.None {
+		if p.CHAP == volume.CHAPNone {
 			add(warn("chap of pool "+p.Name, "set chap: derived", "none, so anyone who knows a node's initiator name can read its volumes"))
 			continue
 		}
 		add(ok("chap of pool "+p.Name, "%s", p.CHAP))
 	}
-	if slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.CHAP == chap.Secrets }) {
+	if slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.CHAP == volume.CHAPSecrets }) {
 		add(c.chapPairs())
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -22,7 +21,7 @@ import (
 // itself run on the pool. Directories checks that the keys of both hosts are equal.
 func (c *Checker) independentKeys(ctx context.Context, pool string) Finding {
 	const what = "ha keys"
-	if c.cfg.UsesCredentials() && slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.CHAP == chap.Secrets }) {
+	if c.cfg.UsesCredentials() && slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.CHAP == volume.CHAPSecrets }) {
 		return fail(what, "set chap: derived", "the passwords of chap: secrets are stored on one host, so no node could log in after a failover")
 	}
 	if c.cfg.MasterKeySecret != "" {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
 
@@ -138,6 +138,6 @@ func TestKeysThatAFailoverCannotReach(t *testing.T) {
 	c := newClusterChecker(t, nil, nil)
 	c.cfg.MasterKeySecret = "key"
 	want(t, c.independentKeys(t.Context(), "tank"), Fail, "Kubernetes")
-	c.cfg.Pools = slices.Concat(c.cfg.Pools, []config.Pool{{CHAP: chap.Secrets}})
+	c.cfg.Pools = slices.Concat(c.cfg.Pools, []config.Pool{{CHAP: volume.CHAPSecrets}})
 	want(t, c.independentKeys(t.Context(), "tank"), Fail, "chap: derived")
 }
