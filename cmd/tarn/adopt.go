@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -54,7 +54,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 			return errors.New("--storage-class requires --pv-yaml")
 		}
 		req.Dataset, req.Warn = args[0], func(line string) { printWarnings(c, line) }
-		volumes, err := app.OpenPassive(cfg, quiet.Logger())
+		volumes, err := client.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}

@@ -6,10 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -61,20 +62,20 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 	log := quiet.Logger()
 	if cfg.Mode == config.Router {
 		return func(ctx context.Context) []check.Finding {
-			return append([]check.Finding{check.Configuration(app.CompareWithDaemon(ctx, cfg))}, app.CheckRouter(ctx, cfg, log)...)
+			return append([]check.Finding{check.Configuration(client.CompareWithDaemon(ctx, cfg))}, client.CheckRouter(ctx, cfg, log)...)
 		}, nil
 	}
 	checker := check.New(cfg, run.New(log))
-	findings := append(checker.Keys(), check.Configuration(app.CompareWithDaemon(ctx, cfg)))
-	findings = append(findings, checker.Directories(app.QueryDirectories(ctx, cfg, log))...)
+	findings := append(checker.Keys(), check.Configuration(client.CompareWithDaemon(ctx, cfg)))
+	findings = append(findings, checker.Directories(client.QueryDirectories(ctx, cfg, log))...)
 	if cfg.Replicates() {
 		limited, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
-		findings = append(findings, check.Replication(app.Replicas(limited, cfg, false))...)
+		findings = append(findings, check.Replication(client.Replicas(limited, cfg, false))...)
 	}
 	return func(ctx context.Context) []check.Finding {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
 		return append(findings, checker.Run(ctx)...)
-	}, app.EnterHostRoot(cfg.HostRoot)
+	}, hostroot.Enter(cfg.HostRoot)
 }

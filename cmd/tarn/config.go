@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -15,7 +15,7 @@ func loadConfig(c *cobra.Command, flags *config.Flags) (config.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if keys, err := app.CompareWithDaemon(c.Context(), cfg); len(keys) > 0 {
+	if keys, err := client.CompareWithDaemon(c.Context(), cfg); len(keys) > 0 {
 		f := check.Configuration(keys, err)
 		c.PrintErrln("tarn: warning:", f.Found+":", f.Advice)
 	}

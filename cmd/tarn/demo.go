@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/command/demo"
@@ -28,7 +28,7 @@ or a running Tarn. It removes everything at the end, also after Ctrl-C.`,
 	}
 	hostRoot := c.Flags().String("host-root", os.Getenv(config.Variable("host-root")), "path at which the host's root directory is mounted, when running in a container")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if err := app.EnterHostRoot(*hostRoot); err != nil {
+		if err := hostroot.Enter(*hostRoot); err != nil {
 			return err
 		}
 		// A second Ctrl-C, a closed terminal or a closed pipe must not cut the cleanup short.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
@@ -48,7 +48,7 @@ hosts claim one pool.`,
 		}
 		var last []byte
 		show := func() error {
-			answers, err := app.QueryDirectories(c.Context(), cfg, quiet.Logger())
+			answers, err := client.QueryDirectories(c.Context(), cfg, quiet.Logger())
 			if err != nil || c.Context().Err() != nil {
 				return err
 			}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/command/hasetup"
 	"github.com/tarn-csi/tarn/pkg/command/hastatus"
 	"github.com/tarn-csi/tarn/pkg/ha"
@@ -91,7 +91,7 @@ func localView() (hastatus.View, error) {
 	}
 	host, err := os.Hostname()
 	return hastatus.View{
-		Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: localPacemaker(), Directories: app.QueryPair, Holders: holders.Find,
+		Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: localPacemaker(), Directories: client.QueryPair, Holders: holders.Find,
 	}, err
 }
 

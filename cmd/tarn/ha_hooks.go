@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/agent"
 	"github.com/tarn-csi/tarn/pkg/ha/diskagent"
@@ -105,7 +105,7 @@ func runAgent(c *cobra.Command, args []string) error {
 		return nil // in a cluster that the user manages, Pacemaker alone decides
 	}}
 	return runAction(c, args[0], func(ctx context.Context, call ocf.Call) int {
-		return agent.Run(ctx, call, host, func(file string) agent.Daemon { return app.PoolClient{ConfigFile: file, Progress: host.Log} })
+		return agent.Run(ctx, call, host, func(file string) agent.Daemon { return client.Pool{ConfigFile: file, Progress: host.Log} })
 	})
 }
 

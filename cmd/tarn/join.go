@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/command/join"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -99,14 +99,14 @@ func joinRouter(ctx context.Context, input io.Reader, start bool, out io.Writer)
 		ConfigFile: config.DefaultFile,
 		Runner:     run.New(quiet.Logger()),
 		Volumes: func(ctx context.Context, cfg config.Config) ([]report.Entry, error) {
-			volumes, err := app.OpenPassive(cfg, quiet.Logger())
+			volumes, err := client.OpenPassive(cfg, quiet.Logger())
 			if err != nil {
 				return nil, err
 			}
 			return volumes.Observer().Inventory(ctx)
 		},
 		Ping: func(ctx context.Context, cfg config.Config) error {
-			_, err := app.CompareWithDaemon(ctx, cfg)
+			_, err := client.CompareWithDaemon(ctx, cfg)
 			return err
 		},
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 )
@@ -65,12 +65,12 @@ unhealthy or refuses a key.`,
 	return c
 }
 
-func openVolumes(c *cobra.Command, flags *config.Flags) (*app.Passive, error) {
+func openVolumes(c *cobra.Command, flags *config.Flags) (*client.Passive, error) {
 	cfg, err := loadConfig(c, flags)
 	if err != nil {
 		return nil, err
 	}
-	return app.OpenPassive(cfg, quiet.Logger())
+	return client.OpenPassive(cfg, quiet.Logger())
 }
 
 func keysRewrapCommand() *cobra.Command {
@@ -163,7 +163,7 @@ func keyActionCommand(action keyring.Action, c *cobra.Command) *cobra.Command {
 			return err
 		}
 		progress := progressLine{os.Stderr}
-		outcomes, err := app.ManageKeys(c.Context(), cfg, quiet.Logger(), request, progress.show)
+		outcomes, err := client.ManageKeys(c.Context(), cfg, quiet.Logger(), request, progress.show)
 		progress.replace("")
 		if err != nil {
 			return err

@@ -7,7 +7,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/daemon"
 	"github.com/tarn-csi/tarn/pkg/kms/provider"
 )
 
@@ -45,7 +45,7 @@ take effect without a restart. Only root and the current user can connect.`,
 		if *keyFile == "" {
 			return errNoKeyFile
 		}
-		return app.RunProvider(c.Context(), *endpoint, *keyFile, logrus.New())
+		return daemon.RunProvider(c.Context(), *endpoint, *keyFile, logrus.New())
 	}
 	return c
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -43,7 +43,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 		if err != nil {
 			return err
 		}
-		volumes, err := app.OpenPassive(cfg, quiet.Logger())
+		volumes, err := client.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}

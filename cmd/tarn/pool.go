@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
 
 func poolCommand() *cobra.Command {
@@ -55,13 +55,13 @@ If a call or a node takes longer than --timeout, the pool stays in service.`,
 		if err != nil {
 			return err
 		}
-		socket, err := app.AdminSocket(cfg)
+		socket, err := api.Socket(cfg)
 		if err != nil {
 			return err
 		}
-		method := app.DrainPool
+		method := api.DrainPool
 		if *undo {
-			method = app.UndoDrain
+			method = api.UndoDrain
 		}
 		r.Pool = strings.TrimSpace(args[0])
 		found, err := method.Call(c.Context(), socket, r, func(line string) { c.PrintErrln(line) })

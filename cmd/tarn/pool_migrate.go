@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -24,7 +24,7 @@ func replicationCommand(c *cobra.Command, do func(c *cobra.Command, socket, name
 		if err != nil {
 			return err
 		}
-		socket, err := app.ReplicationSocket(cfg)
+		socket, err := api.ReplicationSocket(cfg)
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ the command. It continues where it has stopped.`,
 			return errors.New("--max-pause must be longer than zero, such as 5m")
 		}
 		line := progressLine{os.Stderr}
-		survey, err := app.MigratePool.Call(c.Context(), socket, r, func(p replica.Progress) {
+		survey, err := api.MigratePool.Call(c.Context(), socket, r, func(p replica.Progress) {
 			if p.Text == "" {
 				line.replace(describeTransfer(p))
 				return
@@ -120,7 +120,7 @@ The copies stay usable, but their next round sends most of the data again.
 The command also confirms that a migrated or promoted pool needs no standby.`,
 		Example: "  tarn pool forget tank",
 	}, func(c *cobra.Command, socket, name string) error {
-		count, err := app.ForgetCopies.Call(c.Context(), socket, name, nil)
+		count, err := api.ForgetCopies.Call(c.Context(), socket, name, nil)
 		if err == nil {
 			_, err = fmt.Fprintf(c.OutOrStdout(), "Destroyed snapshots: %d.\n", count)
 		}

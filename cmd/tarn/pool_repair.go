@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -35,7 +35,7 @@ first. This host keeps the data that the other one lacks as diverged datasets.`,
 	}
 	confirm := bindYes(c)
 	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
-		copies, err := app.PlanAcceptance.Call(c.Context(), socket, name, nil)
+		copies, err := api.PlanAcceptance.Call(c.Context(), socket, name, nil)
 		if err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ first. This host keeps the data that the other one lacks as diverged datasets.`,
 		if err := confirm("This host will not serve the pool. Type yes to follow the other copy: ", "the other copy was not accepted"); err != nil {
 			return err
 		}
-		if _, err = app.AcceptSender.Call(c.Context(), socket, name, nil); err == nil {
+		if _, err = api.AcceptSender.Call(c.Context(), socket, name, nil); err == nil {
 			_, err = fmt.Fprintf(c.OutOrStdout(), "This host has a standby of pool %s. After the next round, `tarn pool status` lists its diverged data.\n", name)
 		}
 		return err
@@ -53,7 +53,7 @@ first. This host keeps the data that the other one lacks as diverged datasets.`,
 }
 
 // volumeRepairCommand completes a command that takes a pool and volumes. before can be nil.
-func volumeRepairCommand(c *cobra.Command, method app.VolumeRepair, verb string, before func() error) *cobra.Command {
+func volumeRepairCommand(c *cobra.Command, method api.VolumeRepair, verb string, before func() error) *cobra.Command {
 	replicationCommand(c, func(c *cobra.Command, socket, pool string) error {
 		if before != nil {
 			if err := before(); err != nil {
@@ -61,7 +61,7 @@ func volumeRepairCommand(c *cobra.Command, method app.VolumeRepair, verb string,
 			}
 		}
 		for _, name := range c.Flags().Args()[1:] {
-			if _, err := method.Call(c.Context(), socket, app.PoolVolume{Pool: pool, Volume: name}, nil); err != nil {
+			if _, err := method.Call(c.Context(), socket, api.PoolVolume{Pool: pool, Volume: name}, nil); err != nil {
 				return err
 			}
 			if _, err := fmt.Fprintf(c.OutOrStdout(), "%s %s.\n", verb, volume.EscapeLine(name)); err != nil {
@@ -80,7 +80,7 @@ func resendCommand() *cobra.Command {
 		Short:   "Send a volume to the standby again, in full",
 		Long:    "Run a round that sends a volume in full. The standby keeps its old copy until the\nnew one is complete, so it needs room for both.",
 		Example: "  tarn pool resend tank pvc-1",
-	}, app.ResendVolume, "Resent", nil)
+	}, api.ResendVolume, "Resent", nil)
 }
 
 func restoreVanishedCommand() *cobra.Command {
@@ -89,7 +89,7 @@ func restoreVanishedCommand() *cobra.Command {
 		Short:   "Send a vanished volume back to the active host",
 		Long:    "Send a volume that only this standby still has to the active host, with its ID and\nits snapshots. Stop its pods first.",
 		Example: "  tarn pool restore tank pvc-1",
-	}, app.RestoreVanished, "Restored", nil)
+	}, api.RestoreVanished, "Restored", nil)
 }
 
 func discardVanishedCommand() *cobra.Command {
@@ -100,7 +100,7 @@ func discardVanishedCommand() *cobra.Command {
 		Example: "  tarn pool discard tank pvc-1",
 	}
 	confirm := bindYes(c)
-	return volumeRepairCommand(c, app.DiscardVanished, "Discarded", func() error {
+	return volumeRepairCommand(c, api.DiscardVanished, "Discarded", func() error {
 		return confirm("The standby has the last copy. Type yes to destroy it: ", "nothing was discarded")
 	})
 }

@@ -7,9 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -28,7 +29,7 @@ func poolStatusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list, err := app.Replicas(c.Context(), cfg, true)
+		list, err := client.Replicas(c.Context(), cfg, true)
 		if err != nil {
 			return err
 		}
@@ -65,7 +66,7 @@ func syncCommand() *cobra.Command {
 		Long:    "Run a round to the host of replication.standby.host, and wait for its end.",
 		Example: "  tarn pool sync tank",
 	}, func(c *cobra.Command, socket, name string) error {
-		r, err := app.SyncPool.Call(c.Context(), socket, name, nil)
+		r, err := api.SyncPool.Call(c.Context(), socket, name, nil)
 		if err == nil {
 			_, err = fmt.Fprintf(c.OutOrStdout(), "The standby on %s is %s.\n", r.Host, r.Age(time.Now()))
 		}
@@ -81,7 +82,7 @@ func verifyStandbyCommand() *cobra.Command {
 The next round replaces each damaged volume. The exit status is 1 if it finds a fault.`,
 		Example: "  tarn pool verify tank",
 	}, func(c *cobra.Command, socket, name string) error {
-		s, err := app.VerifyStandby.Call(c.Context(), socket, name, nil)
+		s, err := api.VerifyStandby.Call(c.Context(), socket, name, nil)
 		if err != nil {
 			return err
 		}
@@ -92,7 +93,7 @@ The next round replaces each damaged volume. The exit status is 1 if it finds a 
 	})
 }
 
-func describeStandby(s app.Standby) string {
+func describeStandby(s api.Standby) string {
 	text := fmt.Sprintf("Standby of pool %s: %s. Volumes: %d, snapshots: %d, faults: %d.\n", s.Pool, s.Age(time.Now()), len(s.Volumes), len(s.Snapshots), len(s.Faults)) +
 		bulletList("Faults", s.Faults) + bulletList("Differences from the cluster", s.Missing) + bulletList("Another copy may be newer", s.Rivals)
 	if s.NotCompared != "" {
@@ -121,10 +122,10 @@ answers. It shows the age of the copy, and asks before it changes anything.`,
 	again := c.Flags().Bool("again", false, "start a new generation on an active copy that the nodes ignore")
 	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
 		c.PrintErrln("checking that no other host serves the pool, which can take two minutes")
-		method := app.PromoteAgain
+		method := api.PromoteAgain
 		if !*again {
-			method = app.PromotePool
-			s, err := app.PlanPromotion.Call(c.Context(), socket, name, nil)
+			method = api.PromotePool
+			s, err := api.PlanPromotion.Call(c.Context(), socket, name, nil)
 			if err != nil {
 				return err
 			}

@@ -12,13 +12,14 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/command/bugreport"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -88,7 +89,7 @@ to standard output. In a container, any other FILE is a path on the host.`,
 func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, error) {
 	settings, err := yaml.Marshal(cfg)
 	parts := []bugreport.Part{bugreport.Text("tarn.txt", "tarn "+versionText()+"\n", nil), bugreport.Text("config.yaml", string(settings), err)}
-	parts = append(parts, daemonParts(app.QueryDaemon(ctx, cfg))...)
+	parts = append(parts, daemonParts(client.QueryDaemon(ctx, cfg))...)
 	runChecks, err := prepareChecks(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, er
 		entered := cfg
 		entered.HostRoot = ""
 		parts = append(parts, bugreport.JSON("volumes.json", func(ctx context.Context) ([]report.Entry, error) {
-			inventory, err := app.OpenInventory(ctx, entered, quiet.Logger(), io.Discard)
+			inventory, err := client.OpenInventory(ctx, entered, quiet.Logger(), io.Discard)
 			if err != nil {
 				return nil, err
 			}
@@ -110,7 +111,7 @@ func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, er
 	return bugreport.Collect(limited, append(parts, bugreport.Host(cfg, run.New(quiet.Logger()))...)), ctx.Err()
 }
 
-func daemonParts(state app.DaemonState, err error) []bugreport.Part {
+func daemonParts(state api.DaemonState, err error) []bugreport.Part {
 	if err != nil {
 		return []bugreport.Part{bugreport.Text("daemon/tarn.log", "", err)}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
@@ -55,7 +55,7 @@ The command works with or without a running daemon.`,
 		}
 		d.driver = cfg.DriverName
 		target := rollback.Target{VolumeID: strings.TrimSpace(args[0]), Snapshot: strings.TrimSpace(args[1])}
-		return app.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply app.ApplyRollback) error {
+		return client.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply client.ApplyRollback) error {
 			return d.run(c.Context(), p, apply)
 		})
 	}
@@ -80,7 +80,7 @@ type rollbackOutcome struct {
 	RestoreClaim string `json:"restoreClaim,omitempty"`
 }
 
-func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply app.ApplyRollback) error {
+func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply client.ApplyRollback) error {
 	outcome, err := d.decide(ctx, p, apply)
 	return errors.Join(err, printAs(d.out, outcome, func(w io.Writer, o rollbackOutcome) error {
 		if o.RolledBack {
@@ -91,7 +91,7 @@ func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply app.
 	}))
 }
 
-func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply app.ApplyRollback) (outcome rollbackOutcome, err error) {
+func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply client.ApplyRollback) (outcome rollbackOutcome, err error) {
 	outcome.Plan = p.Plan
 	stderr := d.out.command.ErrOrStderr()
 	if err := explainRollback(stderr, p.Plan, time.Now()); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon"
 	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 )
 
@@ -54,12 +54,12 @@ func runDaemon(ctx context.Context, flags *config.Flags, hasFallback bool) error
 	if err != nil {
 		return err
 	}
-	log, err := app.NewLog(cfg, os.Stderr)
+	log, err := daemon.NewLog(cfg, os.Stderr)
 	if err != nil {
 		return err
 	}
 	for _, warning := range cfg.Warnings {
 		log.Warn(warning)
 	}
-	return app.Run(ctx, cfg, log)
+	return daemon.Run(ctx, cfg, log)
 }

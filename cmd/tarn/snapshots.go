@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -50,7 +50,7 @@ other pools and exits with status 1.`,
 		if err != nil {
 			return err
 		}
-		volumes, err := app.OpenPassive(cfg, quiet.Logger())
+		volumes, err := client.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}

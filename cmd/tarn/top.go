@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -53,7 +53,7 @@ If a pool cannot be read, the command shows the other pools and exits with statu
 		if err != nil {
 			return err
 		}
-		rates, err := app.OpenRates(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
+		rates, err := client.OpenRates(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
 		if err != nil {
 			return err
 		}

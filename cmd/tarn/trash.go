@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -47,7 +47,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ app.Trash, list trash.Contents) error {
+		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ client.Trash, list trash.Contents) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -77,7 +77,7 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin app.Trash, list trash.Contents) error {
+		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin client.Trash, list trash.Contents) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
@@ -128,7 +128,7 @@ freed only after its snapshots and clones are deleted.`,
 		if err != nil {
 			return err
 		}
-		return app.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin app.Trash, list trash.Contents) error {
+		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin client.Trash, list trash.Contents) error {
 			if len(args) == 0 {
 				return errors.Join(emptyTrash(c, bin, list.Entries, *yes), list.Err())
 			}
@@ -146,7 +146,7 @@ freed only after its snapshots and clones are deleted.`,
 
 // emptyTrash asks for confirmation and destroys the listed volumes. A volume that enters the
 // trash while the prompt is waiting is not destroyed.
-func emptyTrash(c *cobra.Command, bin app.Trash, list []report.TrashEntry, confirmed bool) error {
+func emptyTrash(c *cobra.Command, bin client.Trash, list []report.TrashEntry, confirmed bool) error {
 	if len(list) == 0 {
 		c.PrintErrln("nothing to remove")
 		return nil

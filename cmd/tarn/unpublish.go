@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -35,7 +35,7 @@ daemon is running.`,
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), cfg.OperationTimeout)
 		defer cancel()
-		node, err := app.Unpublish(ctx, cfg, quiet.Logger(), strings.TrimSpace(args[0]), strings.TrimSpace(args[1]))
+		node, err := client.Unpublish(ctx, cfg, quiet.Logger(), strings.TrimSpace(args[0]), strings.TrimSpace(args[1]))
 		if err != nil {
 			return err
 		}

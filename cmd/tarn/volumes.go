@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -62,7 +62,7 @@ are reported on stderr and set the exit status to 1.`,
 		if *asPV {
 			return printPersistentVolumes(c, cfg, classes)
 		}
-		inventory, err := app.OpenInventory(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
+		inventory, err := client.OpenInventory(c.Context(), cfg, quiet.Logger(), c.ErrOrStderr())
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func printPersistentVolumes(c *cobra.Command, cfg config.Config, classes kube.Cl
 	if cfg.Mode == config.Router {
 		return errors.New("--pv-yaml is not available in router mode: run this command on each storage host")
 	}
-	volumes, err := app.OpenPassive(cfg, quiet.Logger())
+	volumes, err := client.OpenPassive(cfg, quiet.Logger())
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // Directories checks that the directory servers answer, and that the hosts of each pool have
-// the same settings. The arguments are the results of app.QueryDirectories. Call Directories
+// the same settings. The arguments are the results of client.QueryDirectories. Call Directories
 // before the chroot into the host's root directory, and before Run.
 func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Replication checks the copies of the pools. The arguments are the results of app.Replicas.
+// Replication checks the copies of the pools. The arguments are the results of client.Replicas.
 func Replication(replicas []report.Replica, err error) (list []Finding) {
 	if err != nil {
 		return []Finding{warn("replication", "start the daemon, which sends and receives the copies", "%v", err)}

@@ -63,7 +63,7 @@ func (f *Flags) chooseFile() string {
 	return f.defaultFile
 }
 
-// DaemonSocket returns the path of the daemon's CSI socket, for use before EnterHostRoot.
+// DaemonSocket returns the path of the daemon's CSI socket, for use before hostroot.Enter.
 // Endpoint can be a path in the container or on the host. If the path does not exist in the
 // container, DaemonSocket returns the same path below HostRoot.
 func (c *Config) DaemonSocket() (string, error) {

@@ -23,7 +23,8 @@ const (
 var layers = [][]string{
 	{"cmd/tarn"},
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
-	{"pkg/app"},
+	{"pkg/command/client", "pkg/daemon"},
+	{"pkg/daemon/api", "pkg/daemon/assemble"},
 	{"pkg/command/bugreport", "pkg/check", "pkg/command/hastatus"},
 
 	// The router.
@@ -73,7 +74,7 @@ var layers = [][]string{
 	{"pkg/auth/grpctls"},
 	{"pkg/auth/certs", "pkg/auth/chap", "pkg/config/label"},
 	{"pkg/directory", "pkg/volume"},
-	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
+	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile", "pkg/base/version"},
 }
 

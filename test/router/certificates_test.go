@@ -16,9 +16,9 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	commands "github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
@@ -40,7 +40,7 @@ func TestOnlyACurrentRouterCertificateCanDelete(t *testing.T) {
 	for role, want := range map[string]string{certs.NodeDir: "not valid for a router", certs.HostDir: "not valid for a router", certs.RouterDir: "expired on"} {
 		c := s.Config
 		c.Directory.CertDir = filepath.Join(s.CertDir, role)
-		if _, err := app.OpenHosts(t.Context(), c, quiet.Logger()); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := commands.OpenHosts(t.Context(), c, quiet.Logger()); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("a router with the %s certificate gets %v, want %q", role, err, want)
 		}
 		conn, err := link.Dial(a.CallAddress, s.Certificate(role).Client(a.CallAddress))

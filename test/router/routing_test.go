@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	commands "github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/router/link"
 )
@@ -151,8 +151,8 @@ func TestCommandsNameAStandbyThatDoesNotAnswer(t *testing.T) {
 	standby := s.add("standby", "a")
 	standby.Stop()
 	var warnings strings.Builder
-	_, volumesErr := app.OpenInventory(t.Context(), s.Config, quiet.Logger(), &warnings)
-	_, topErr := app.OpenRates(t.Context(), s.Config, quiet.Logger(), &warnings)
+	_, volumesErr := commands.OpenInventory(t.Context(), s.Config, quiet.Logger(), &warnings)
+	_, topErr := commands.OpenRates(t.Context(), s.Config, quiet.Logger(), &warnings)
 	must(t, errors.Join(volumesErr, topErr))
 	if got := warnings.String(); strings.Count(got, standby.Address) != 2 || strings.Count(got, "\n") != 2 {
 		t.Errorf("the two commands print:\n%s", got)

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/daemon"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
@@ -86,7 +86,7 @@ func (s *site) startRouterIn(dir string) client {
 	must(t, c.Complete())
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- app.Run(ctx, c, quiet.Logger()) }()
+	go func() { ended <- daemon.Run(ctx, c, quiet.Logger()) }()
 	conn, err := grpc.NewClient(c.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
 	r := client{csi.NewControllerClient(conn), t, conn, sync.OnceFunc(func() { conn.Close(); cancel(); must(t, <-ended) })}

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 )
 
 // daemon is the demo's `tarn serve` process.
@@ -56,7 +56,7 @@ func (d *daemon) start(ctx context.Context) (string, error) {
 	case err := <-d.exited:
 		return "", err
 	}
-	conn, err := app.ConnectWhenReady(ctx, d.host.cfg)
+	conn, err := client.ConnectWhenReady(ctx, d.host.cfg)
 	if err != nil {
 		return "", err
 	}

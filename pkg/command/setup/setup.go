@@ -16,11 +16,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/app"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -77,20 +77,20 @@ func Run(ctx context.Context, o Options, runner check.Runner, in io.Reader, out 
 		return errors.New("cannot set up this host without root: run the command with sudo")
 	}
 	s := &setup{Options: o, in: bufio.NewReader(in), out: out, file: config.DefaultFile, nfs: nfsd.Server(nfsd.HostPaths), execute: runner.Run, addresses: check.InterfaceAddresses}
-	client, err := zfs.New(runner, stepTimeout)
+	datasets, err := zfs.New(runner, stepTimeout)
 	if err != nil {
 		return err
 	}
-	s.examine = parents{client, s.output}.examine
+	s.examine = parents{datasets, s.output}.examine
 	s.check = func(ctx context.Context, cfg config.Config) []check.Finding {
 		checker := check.New(cfg, runner)
 		return slices.Concat(checker.Keys(), []check.Finding{check.Configuration(s.compare(ctx, cfg))}, checker.Run(ctx))
 	}
-	s.compare = app.CompareWithDaemon
+	s.compare = client.CompareWithDaemon
 	s.waitReady = func(ctx context.Context, cfg config.Config) error {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		conn, err := app.ConnectWhenReady(ctx, cfg)
+		conn, err := client.ConnectWhenReady(ctx, cfg)
 		if err != nil {
 			return fmt.Errorf("%w: see `journalctl -u tarn`", err)
 		}

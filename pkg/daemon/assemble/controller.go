@@ -1,0 +1,120 @@
+package assemble
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// staleAfter is how long a host keeps the exports of a pool that is not imported. While an
+// export file exists, NFS clients wait instead of getting ESTALE. After the host boots, the
+// delay lets the nodes reconnect to the directory and learn that the pool is absent.
+const staleAfter = time.Minute
+
+// storageHost implements pool.Host for the local machine.
+type storageHost struct {
+	*zfs.Client
+	*nfsd.Releaser
+	blockdev.Host
+}
+
+// newVolumes builds the controller service. If passive is true, the service is safe to use
+// while the daemon runs.
+func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner *run.Runner, log logrus.FieldLogger, passive bool) (*controller.Service, error) {
+	client, err := zfs.New(runner, c.OperationTimeout)
+	if err != nil {
+		return nil, err
+	}
+	client.UseModule()
+	naming, err := c.Naming()
+	if err != nil {
+		return nil, err
+	}
+	networks, err := c.Networks()
+	if err != nil {
+		return nil, err
+	}
+	exporters := map[string]export.Exporter{}
+	if c.Serves(volume.NFS) {
+		exporters[volume.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
+	}
+	if c.Serves(volume.ISCSI) {
+		exporters[volume.ISCSI] = lio.New(lio.Config{
+			FS:          configfs.NewHost(configfs.Root),
+			Naming:      naming,
+			LockPath:    filepath.Join(lock.Dir(c.RunDir), configfs.LockName),
+			Log:         log,
+			Runner:      runner,
+			Passive:     passive,
+			Recreate:    lio.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore,
+			TriggerUdev: lio.TriggerUnlinkedZvols,
+		})
+	}
+	var pools []pool.Config
+	for _, p := range c.Pools {
+		v := pool.Config{Name: p.Name, Parent: p.Parent, Ports: map[string]uint16{volume.ISCSI: p.ISCSIPort}, CHAP: p.CHAP}
+		for _, a := range p.Addresses {
+			addr, err := volume.ParseAddress(a)
+			if err != nil {
+				return nil, err
+			}
+			v.Addresses = append(v.Addresses, addr)
+		}
+		pools = append(pools, v)
+	}
+	addFailover(pools, log)
+	host := storageHost{client, nfsd.NewReleaser(), blockdev.New(runner)}
+	var movable pool.MovableHost
+	if c.HasMovablePools() {
+		movable = host
+	}
+	clients, err := newKMS(c, log) // their connections last as long as the process
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := controller.New(controller.Config{
+		Driver:            c.DriverName,
+		Pools:             pools,
+		RetiredPools:      c.RetiredPools,
+		Instance:          instance,
+		MasterKey:         master,
+		ManagedKey:        c.MasterKeySecret != "" && !passive,
+		NodeNetworks:      networks,
+		Exporters:         exporters,
+		KMS:               clients,
+		ZFS:               client,
+		Events:            client,
+		Host:              host,
+		Movable:           movable,
+		Replicates:        c.Replicates(),
+		StaleAfter:        staleAfter,
+		IsNFSStarting:     func() bool { return movable != nil && isArriving() },
+		Secrets:           chap.Store{Dir: filepath.Join(c.StateDir, "chap")},
+		Operation:         c.OperationTimeout,
+		ReconcileInterval: c.ReconcileInterval,
+
+		DefaultProtocol:        c.Protocols[0],
+		DeleteForeignSnapshots: c.DeleteForeignSnapshots,
+		LockDir:                c.RunDir,
+		Log:                    log,
+	})
+	if err != nil || passive {
+		return volumes, err
+	}
+	return volumes, volumes.Publisher().RequireMasterKey()
+}

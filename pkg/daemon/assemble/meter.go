@@ -1,0 +1,23 @@
+package assemble
+
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/meter"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/kstat"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Meter returns a meter for the configured pools, which it reads with list.
+func Meter(c config.Config, firstWait time.Duration, list func(record.Layout) ([]zfs.Dataset, error)) *meter.Meter {
+	cfg := meter.Config{
+		Movable: c.HasMovablePools(), List: list, FirstWait: firstWait,
+		Counters: func(zpool string) (kstat.Pool, error) { return kstat.ReadPool(kstat.Root, zpool) },
+	}
+	for _, p := range c.Pools {
+		cfg.Pools = append(cfg.Pools, record.Layout{Name: p.Name, Parent: p.Parent})
+	}
+	return meter.New(cfg)
+}

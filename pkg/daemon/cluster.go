@@ -1,0 +1,103 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"sync"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/version"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
+	"github.com/tarn-csi/tarn/pkg/monitoring"
+)
+
+// The manifests pass the identity of the controller's pod in these environment variables.
+const (
+	podName = "POD_NAME"
+	podUID  = "POD_UID"
+)
+
+// cluster is the controller's connection to the Kubernetes API.
+type cluster struct {
+	account *kube.Account
+	client  *kube.Client
+	watcher *kube.DriverWatcher
+	log     logrus.FieldLogger
+	// keeper is nil if no pool needs a master key.
+	keeper *keyservice.Keeper
+}
+
+// openCluster sets up access to the Kubernetes API. It returns nil in node mode or outside
+// Kubernetes. Call it before hostroot.Enter, because the service account's files are visible
+// only in the container.
+func openCluster(c config.Config, log logrus.FieldLogger) *cluster {
+	if c.Mode == config.Node {
+		return nil
+	}
+	account, err := openAccount(c)
+	if err != nil {
+		log.WithError(err).Warn("no access to the Kubernetes API: events and the CSIDriver check are disabled")
+	}
+	if account == nil {
+		return nil
+	}
+	return newCluster(account, c, log)
+}
+
+func openAccount(c config.Config) (*kube.Account, error) {
+	if c.Kubeconfig != "" {
+		return kube.OpenKubeconfig(c.Kubeconfig)
+	}
+	return kube.OpenPodAccount()
+}
+
+func newCluster(account *kube.Account, c config.Config, log logrus.FieldLogger) *cluster {
+	client := kube.NewClient(account, "tarn/"+version.Version)
+	object := kube.NewDriverWatcher(kube.DriverConfig{Driver: c.DriverName, Ephemeral: c.Ephemeral.Pool != "", API: client, Log: log})
+	return &cluster{account: account, client: client, watcher: object, log: log}
+}
+
+// run watches the CSIDriver object and manages the CHAP keys until ctx is canceled. If
+// c.Events is set, run also reports storage problems as Kubernetes events.
+func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() report.Reconcile, m *monitoring.Metrics) {
+	defer k.account.Close() //nolint:errcheck // nothing was written
+	defer k.client.Close()
+	var work sync.WaitGroup
+	work.Go(func() { k.watcher.Run(ctx) })
+	if k.keeper != nil {
+		work.Go(func() { k.keeper.Run(ctx) })
+	}
+	if c.Events {
+		k.recordEvents(ctx, kube.RecorderConfig{Driver: c.DriverName, LastReconcile: lastResult, OnSend: m.Events()})
+	}
+	work.Wait()
+}
+
+// trackClaims keeps the recorded claims of the volumes up to date until ctx is canceled.
+func (k *cluster) trackClaims(ctx context.Context, c config.Config, volumes *controller.Service) {
+	(&kube.ClaimTracker{Driver: c.DriverName, API: k.client, Volumes: claimRecords(volumes), Log: k.log}).Run(ctx)
+}
+
+func claimRecords(volumes *controller.Service) kube.ClaimRecords {
+	return struct {
+		*reconcile.Reconciler
+		*provision.Provisioner
+	}{volumes.Reconciler(), volumes.Provisioner()}
+}
+
+func (k *cluster) recordEvents(ctx context.Context, cfg kube.RecorderConfig) {
+	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
+	k.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
+	cfg.Pod, cfg.API, cfg.Log = pod, k.client, k.log
+	if k.keeper != nil {
+		cfg.Problems = k.keeper.Problems
+	}
+	kube.NewRecorder(cfg).Run(ctx)
+}

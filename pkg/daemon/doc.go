@@ -1,0 +1,3 @@
+// Package daemon starts the driver's services, serves them on their sockets and shuts them down.
+// It contains no volume logic.
+package daemon

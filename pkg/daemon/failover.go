@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"os/exec"
+
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/ha/writecache"
+)
+
+// watchFailover reports this host's part in high availability, if it has one. It must run once all
+// ports are open, because it also saves the configuration as working.
+func (d *daemon) watchFailover(background context.Context, hosted *hostDirectory) {
+	var files lastgood.Files
+	cluster, err := files.Cluster()
+	if err != nil { // a broken description must not stop the volumes
+		d.log.WithError(err).Error("cannot read the description of the cluster")
+	} else if cluster == nil {
+		return
+	}
+	if err := files.Save(d.cfg); err != nil {
+		d.log.WithError(err).Error("cannot save the working configuration")
+	}
+	w := &fitness.Watcher{
+		Host: hosted.host, Root: os.DirFS("/"), Cluster: files.Cluster, UsesLastGood: d.cfg.Origin.File == lastgood.ConfigFile,
+		KMS: d.volumes.Keys().KMSStatus, LookPath: exec.LookPath, CheckCache: writecache.Check, SectorBytes: fitness.SectorBytes,
+		LastVerified: func(ctx context.Context, pool string) (verify.Record, error) { return verify.Last(ctx, d.runner, pool) },
+	}
+	w.Start(background)
+	d.mon.sources.Failover, hosted.server.Fitness = w.State, w.Report
+}

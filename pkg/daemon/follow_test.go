@@ -1,0 +1,90 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"testing"
+	"time"
+
+	logtest "github.com/sirupsen/logrus/hooks/test"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/node"
+)
+
+// The node needs only the directory's address and the files of `tarn cert`.
+func TestNodeSubscribesAndRemembers(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	log := quiet.Logger()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(err)
+	c := config.Default()
+	c.Mode, c.NodeName, c.StateDir, c.Protocols = config.Node, "w", t.TempDir(), []string{"iscsi"}
+	c.Directory.Servers = []string{l.Addr().String()}
+	check(errors.Join(c.Complete(), certs.Create(c.StateDir+"/certs", nil)))
+	hostFiles, err := certs.Open(c.StateDir+"/certs/host", log)
+	check(err)
+	nodeFiles, err := assemble.Certs(c, log)
+	check(err)
+
+	key := directory.Key{Pool: "tank", Protocol: "iscsi"}
+	host := server.New(log)
+	check(host.Publish([]directory.Report{{Key: key, State: directory.Online, Host: "b", Addresses: []string{"127.0.0.2:3260"}}}))
+	for _, status := range []directory.Status{directory.Located, directory.Unknown} {
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		var work errgroup.Group
+		if status == directory.Located {
+			work.Go(func() error { return host.Serve(ctx, l, hostFiles.Server()) })
+		}
+		n, pools, err := newNode(c, keys{}, run.New(log), nil, log)
+		check(err)
+		mon := newMonitor(c, log)
+		pools.start(ctx, &work, n, nodeFiles, mon)
+		for mon.sources.Locations()[key].Status != status {
+			retry.Sleep(ctx, time.Millisecond)
+			check(ctx.Err())
+		}
+		got, err := pools.table.Locate(ctx, "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:3260")})
+		if err != nil || got[0].String() != "127.0.0.2:3260" || n.ID() != "w@127.0.0.1" {
+			t.Errorf("%s: node %s uses %v, %v", status, n.ID(), got, err)
+		}
+		stop()
+		check(work.Wait())
+	}
+}
+
+// Without a directory, a stage would wait forever for the first answer.
+func TestNodeWithoutServersKeepsOnlyItsOldLocations(t *testing.T) {
+	log, _ := logtest.NewNullLogger()
+	c, n := config.Default(), node.Config{Log: log}
+	c.StateDir = t.TempDir()
+	if newFollowing(c, &n) != nil {
+		t.Error("a node that never had a directory follows pools")
+	}
+	if err := os.WriteFile(c.StateDir+"/locations.json", []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if f := newFollowing(c, &n); f == nil || n.Directory != nil {
+		t.Errorf("got %v and the directory %v", f, n.Directory)
+	}
+	c.Directory.Servers = []string{"192.0.2.10:9806"}
+	if f := newFollowing(c, &n); n.Directory != f.table {
+		t.Errorf("a node with servers has the directory %v", n.Directory)
+	}
+}

@@ -1,0 +1,35 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+
+	"github.com/sirupsen/logrus"
+	"google.golang.org/grpc"
+
+	"github.com/tarn-csi/tarn/pkg/base/version"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/kms/provider"
+)
+
+// RunProvider serves the keys in a file as a KMS v2 plugin until ctx is canceled.
+func RunProvider(ctx context.Context, endpoint, keyFile string, log logrus.FieldLogger) error {
+	socket, err := config.KMSSocketPath(endpoint)
+	if err != nil {
+		return err
+	}
+	server, err := provider.NewServer(keyFile, log)
+	if err != nil {
+		return err
+	}
+	listener, err := listen(socket)
+	if err != nil {
+		return err
+	}
+	log.WithFields(logrus.Fields{"endpoint": endpoint, "key_file": keyFile, "version": version.Version}).Info("serving")
+	defer context.AfterFunc(ctx, func() { stopServer(server) })()
+	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/router"
+	"github.com/tarn-csi/tarn/pkg/router/placement"
+)
+
+// startRouter builds the router and starts its loops.
+func (d *daemon) startRouter(background context.Context) (err error) {
+	if d.hosts, err = assemble.Hosts(d.cfg, d.tlsFiles, d.log, d.tracer.Client()); err != nil {
+		return err
+	}
+	d.atExit(d.hosts.Close)
+	if err := d.keepRouterKeys(background); err != nil {
+		return err
+	}
+	var placements placement.Store
+	if d.cluster != nil {
+		placements = kube.Placements{API: d.cluster.client, Driver: d.cfg.DriverName}
+	}
+	d.router = router.New(d.hosts, placements)
+	if placements != nil {
+		d.janitor = &placement.Janitor{Store: placements, IsAbsent: d.router.IsAbsent, Log: d.log}
+		d.work.Go(func() error { d.janitor.Run(background); return nil })
+	}
+	d.identity.Ready, d.identity.Topology = d.router.Ready, d.identity.Topology || d.cfg.Routing.HasZones()
+	d.work.Go(func() error { d.router.Run(background); return nil })
+	return nil
+}
