@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -47,7 +48,7 @@ func printReplicas(w io.Writer, list []report.Replica) error {
 			age = r.Age(time.Now())
 		}
 		rows = append(rows, []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()})
-		notes += bulletList("Problems of pool "+r.Pool, r.Warnings(time.Now())) +
+		notes += bulletList("Problems of pool "+r.Pool, status.ReplicaWarnings(r, time.Now())) +
 			bulletList("Vanished volumes of pool "+r.Pool, r.Vanished) +
 			bulletList("Deleted or lost on an older sender, and kept for seven days", r.Unexplained) +
 			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+r.Pool, r.Diverged)

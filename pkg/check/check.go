@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/ha/writecache"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -37,8 +38,10 @@ type Finding struct {
 	Status Status `json:"status"`
 	// Found describes the observed state.
 	Found string `json:"found"`
-	// Advice is the suggested fix. It is empty if Status is OK.
+	// Advice is the suggested fix. It is empty if Status is OK, or if Found names the fix.
 	Advice string `json:"advice"`
+	// Reasons names the problems that the other views show for this line.
+	Reasons []status.Reason `json:"reasons,omitempty"`
 }
 
 // probeTimeout limits a whole probe. commandTimeout and dialTimeout limit a single command

@@ -111,9 +111,12 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 		if w.Protocol == volume.NFS {
 			s.sources = append(s.sources, w.Export.Source)
 		}
-		l := readers[w.Protocol]
-		if l == nil || !c.cfg.Serves(w.Protocol) {
+		if !c.cfg.Serves(w.Protocol) {
 			continue
+		}
+		l := readers[w.Protocol]
+		if l == nil {
+			return comparison{}, fmt.Errorf("this version cannot read the exports of protocol %s", w.Protocol)
 		}
 		text, err := exportProblem(ctx, l, w, mounted)
 		if err != nil {

@@ -11,7 +11,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 const repeatSetup = "run `tarn ha setup` again"
@@ -68,7 +70,7 @@ func (c *Checker) output(ctx context.Context, tool string, args ...string) (stri
 func (c *Checker) pacemaker(ctx context.Context, cluster *ha.Cluster, add func(...Finding)) {
 	const what = "ha cluster"
 	client := pacemaker.Client{Runner: c.run}
-	status, err := client.Status(ctx)
+	state, err := client.Status(ctx)
 	var properties map[string]string
 	if err == nil {
 		properties, err = client.Properties(ctx)
@@ -77,40 +79,32 @@ func (c *Checker) pacemaker(ctx context.Context, cluster *ha.Cluster, add func(.
 		add(fail(what, "systemctl start pacemaker", "%v", err))
 		return
 	}
-	first, second := status.Obstacle(cluster.Hosts[0].Name), status.Obstacle(cluster.Hosts[1].Name)
-	switch {
-	case first != "" && second != "":
-		add(fail(what, "see `tarn ha status`", "neither host can get the pool: %s", first))
-	case first+second != "":
-		add(warn(what, "see `tarn ha status`", "the pool cannot fail over: %s", first+second))
-	default:
+	described := fitness.Describe(cluster, state)
+	if r := described.ExaminePacemaker(); r.Reason != "" {
+		add(ofProblem(r.Problem, described.Members[0].Obstacle != "" && described.Members[1].Obstacle != ""))
+	} else {
 		add(ok(what, "both hosts can serve the pool"))
 	}
 	selfFence := duration(properties["stonith-watchdog-timeout"], time.Second, 0)
-	add(c.fencing(cluster, status, selfFence > 0))
+	described.Fencing.HasWatchdog = selfFence > 0
+	add(c.fencing(cluster, described.Fencing))
 	if selfFence > 0 {
 		add(c.timeoutOrder(ctx, selfFence, duration(properties["stonith-timeout"], time.Second, time.Minute)))
 	}
 }
 
-func (c *Checker) fencing(cluster *ha.Cluster, status pacemaker.Status, byWatchdog bool) Finding {
+func (c *Checker) fencing(cluster *ha.Cluster, f status.Fencing) Finding {
 	const what = "ha fencing"
 	identity, _ := c.host.read("sys/class/watchdog/watchdog0/identity") // not all kernels have this file
-	switch {
-	case !status.Options.Fencing:
-		return fail(what, repeatSetup, "stonith-enabled is false, so both hosts can become active")
-	case status.Options.QuorumPolicy == "ignore":
-		return fail(what, repeatSetup, "no-quorum-policy is ignore, so a host that is cut off can become active")
-	case byWatchdog && len(c.host.processes("sbd")) == 0:
+	switch options, devices := f.ExamineOptions(), f.ExamineDevices(); {
+	case options.Reason != "":
+		return ofProblem(options.Problem, true)
+	case f.HasWatchdog && len(c.host.processes("sbd")) == 0:
 		return fail(what, "see `systemctl status sbd`", "Pacemaker relies on the watchdog, but SBD does not run")
-	case status.HasFenceDevice():
+	case devices.Reason != "":
+		return ofProblem(devices.Problem, !f.HasWatchdog)
+	case f.HasDevice:
 		return ok(what, "by a fence device")
-	case status.BrokenFenceDevice() != "" && byWatchdog:
-		return warn(what, "see `crm_mon -1`", "the fence device %s is stopped or has failed", status.BrokenFenceDevice())
-	case status.BrokenFenceDevice() != "":
-		return fail(what, "see `crm_mon -1`", "the fence device %s is stopped or has failed, and there is no watchdog", status.BrokenFenceDevice())
-	case !byWatchdog:
-		return fail(what, "add your fence device to Pacemaker, or set a watchdog in "+ha.File, "there is neither a watchdog nor a fence device")
 	case cluster.SharedDisks && ha.IsVirtual(os.DirFS(c.host.root)):
 		return warn(what, ha.PauseAdvice, ha.PauseRisk)
 	case cluster.Watchdog == ha.Softdog || identity == "Software Watchdog":
@@ -174,17 +168,9 @@ func (c *Checker) timeoutOrder(ctx context.Context, selfFence, fence time.Durati
 
 // witness checks that the cluster has a third vote.
 func (c *Checker) witness(ctx context.Context, cluster *ha.Cluster) Finding {
-	const what = "ha witness"
-	switch votes, err := (pacemaker.Client{Runner: c.run}).Votes(ctx); {
-	case err != nil:
-		return fail(what, "systemctl start corosync", "%v", err)
-	case votes.Expected < 3:
-		return fail(what, repeatSetup, "the cluster has only %d votes, so a host cannot tell its own failure from that of the other", votes.Expected)
-	case votes.Witness == 0:
-		return fail(what, "start corosync-qnetd on "+cluster.Witness+" and corosync-qdevice here, and check the firewall for 5403/tcp",
-			"gives no vote, so the loss of either host stops the pool")
-	case len(votes.WithoutWitness) > 0:
-		return warn(what, "start corosync-qdevice there", "gives no vote to %s, which would be reset if this host stopped", votes.WithoutWitness[0])
+	r := fitness.ReadVotes(ctx, pacemaker.Client{Runner: c.run}, cluster).Examine()
+	if r.Reason != "" {
+		return ofProblem(r.Problem, r.Reason == status.WitnessLost)
 	}
-	return ok(what, "%s gives the third vote", cluster.Witness)
+	return ok(r.Subject, "%s gives the third vote", cluster.Witness)
 }

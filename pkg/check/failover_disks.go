@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // replication checks the settings with which DRBD loses no acknowledged write.
@@ -72,18 +72,12 @@ func (c *Checker) copies(cluster *ha.Cluster) Finding {
 	if err := ha.CheckImport(os.DirFS(c.host.root), cluster.Pool, cluster.Volumes()); err != nil {
 		return fail(what, "never import the pool yourself", "%v", err)
 	}
-	var list []string
-	for _, one := range state.Copies {
-		list = append(list, one.Host+": "+one.Text)
-	}
-	found := strings.Join(list, "; ")
+	found, r := state.DescribeCopies(), state.ExamineCopies()
 	switch volumes, err := drbd.Read(os.DirFS(c.host.root), cluster.Volumes()); {
 	case err == nil && volumes.IsStandAlone():
 		return fail(what, "look for `Split-Brain` in `dmesg`, and follow docs/high-availability.md", "DRBD has stopped connecting; %s", found)
-	case state.Waiting != "":
-		return fail(what, "start the other host, or repair the network", "%s", state.Waiting)
-	case state.CurrentCopies() < len(state.Copies):
-		return warn(what, "wait with `tarn ha status --wait`, and do not stop a host that has the only current copy", "%s", found)
+	case r.Reason != "":
+		return ofProblem(r.Problem, r.Reason == status.PoolWaits)
 	}
 	return ok(what, "%s", found)
 }

@@ -2,12 +2,12 @@ package check
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -18,16 +18,14 @@ func Replication(replicas []report.Replica, err error) (list []Finding) {
 	}
 	for _, r := range replicas {
 		what := "replication of pool " + r.Pool
-		switch warnings := r.Warnings(time.Now()); {
-		case len(warnings) > 0:
-			list = append(list, warn(what, "see `tarn pool status` on both hosts", "%s", strings.Join(warnings, "; ")))
+		switch {
 		case r.Role == report.RoleStandby:
 			list = append(list, ok(what, "this host has a standby (%s)", r.Age(time.Now())))
 		case r.Host != "":
 			list = append(list, ok(what, "%s has a standby (%s)", r.Host, r.Age(time.Now())))
 		}
 	}
-	return list
+	return AddProblems(list, status.Replication{Replicas: replicas}.Examine(time.Now()).Problems(), nil)
 }
 
 // standbyParent returns the finding for a parent that holds a copy or waits for one. d and err are the

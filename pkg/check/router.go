@@ -8,10 +8,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/router/view"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -51,7 +50,7 @@ func reportsOf(p hosts.Pool, from ...*hosts.Host) (list []directory.Report) {
 }
 
 // routedHost returns one finding for a host, followed by its problems.
-func routedHost(ctx context.Context, h *hosts.Host, state monitoring.FleetHost, pools []hosts.Pool) []Finding {
+func routedHost(ctx context.Context, h *hosts.Host, state status.FleetHost, pools []hosts.Pool) []Finding {
 	const advice = "run `tarn check` on that host"
 	what := "host " + h.Server
 	if state.Err != nil {
@@ -71,7 +70,7 @@ func routedHost(ctx context.Context, h *hosts.Host, state monitoring.FleetHost, 
 	if err != nil {
 		return []Finding{fail(what, advice, "cannot run its checks: %v", err)}
 	}
-	found = append(found, Replication(state.Replicas, nil)...)
+	found = AddProblems(append(found, Replication(state.Replicas, nil)...), state.Problems, nil)
 	total := len(found)
 	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Status == OK })
 	for i := range found {
@@ -84,7 +83,7 @@ func routedHost(ctx context.Context, h *hosts.Host, state monitoring.FleetHost, 
 func (c *Checker) hostSettings(h *hosts.Host) (list []Finding) {
 	what := "host " + h.Server + ": settings"
 	add := func(f Finding) {
-		if !slices.Contains(list, f) {
+		if !slices.ContainsFunc(list, func(other Finding) bool { return other.Found == f.Found }) {
 			list = append(list, f)
 		}
 	}
@@ -111,7 +110,7 @@ func (c *Checker) hostSettings(h *hosts.Host) (list []Finding) {
 
 // routedPool checks that a pool is served, and whether a cordoned pool can be retired. list returns the
 // pool's current volumes.
-func routedPool(p hosts.Pool, fleet monitoring.Fleet, list func() ([]report.Entry, error)) Finding {
+func routedPool(p hosts.Pool, fleet status.Fleet, list func() ([]report.Entry, error)) Finding {
 	what := "pool " + p.Name
 	if p.Err != nil {
 		return fail(what, "see `tarn directory`", "%v", p.Err)
@@ -144,7 +143,7 @@ func routedPool(p hosts.Pool, fleet monitoring.Fleet, list func() ([]report.Entr
 	return ok(what, "is cordoned and empty, so it can be retired: move it from router.pools to retiredPools")
 }
 
-func summaryOf(pool string, fleet monitoring.Fleet) (monitoring.PoolSummary, bool) {
+func summaryOf(pool string, fleet status.Fleet) (status.PoolSummary, bool) {
 	for _, h := range fleet.Hosts {
 		for _, sum := range h.Pools {
 			if sum.Name == pool {
@@ -152,31 +151,13 @@ func summaryOf(pool string, fleet monitoring.Fleet) (monitoring.PoolSummary, boo
 			}
 		}
 	}
-	return monitoring.PoolSummary{}, false
+	return status.PoolSummary{}, false
 }
 
-// RouterState returns the problems that only a running router can detect, because it reads the cluster.
-func RouterState(fleet monitoring.Fleet, csiDriver []kube.DriverField) (list []Finding) {
-	for _, p := range fleet.Pools {
-		if p.KeyErr != nil {
-			list = append(list, fail(keyLine, "use one master key on all hosts", "%v", p.KeyErr))
-		}
-		if len(p.Unbound) > 0 {
-			list = append(list, warn("placements of pool "+p.Name, monitoring.UnboundAdvice, "no PersistentVolume exists for %s", report.JoinNames(p.Unbound)))
-		}
-	}
-	for _, f := range csiDriver {
-		if !f.IsCompatible() {
-			list = append(list, warn("csidriver", "recreate the CSIDriver object", "%s is %s, but must be %s", f.Name, f.Has, f.Needs))
-		}
-	}
-	return list
-}
-
-// RouterDaemon returns the result of RouterState in the daemon, or a finding for the error of that call.
-func RouterDaemon(list []Finding, err error) []Finding {
+// AddRouterProblems is like AddProblems for a router, whose check is incomplete without its daemon.
+func AddRouterProblems(list []Finding, problems []status.Problem, err error) []Finding {
 	if err != nil {
-		return []Finding{warn("router", "run this command in the pod of a running router", "the master keys and the placements were not checked: %v", err)}
+		return append(list, warn("router", "run this command in the pod of a running router", "the master keys and the placements were not checked: %v", err))
 	}
-	return list
+	return AddProblems(list, problems, nil)
 }

@@ -4,18 +4,18 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 func TestOnlyAnEmptyCordonedPoolCanBeRetired(t *testing.T) {
 	type state struct {
-		sum      monitoring.PoolSummary
+		sum      status.PoolSummary
 		cordoned bool
 		current  []report.Entry
 		err      error
@@ -37,7 +37,7 @@ func TestOnlyAnEmptyCordonedPoolCanBeRetired(t *testing.T) {
 		s.sum.Name = "tank"
 		change(&s)
 		p := hosts.Pool{RoutedPool: config.RoutedPool{Name: "tank", Cordoned: s.cordoned}, Host: &hosts.Host{Name: "a"}}
-		fleet := monitoring.Fleet{Hosts: []monitoring.FleetHost{{Summary: monitoring.Summary{Pools: []monitoring.PoolSummary{s.sum}}}}}
+		fleet := status.Fleet{Hosts: []status.FleetHost{{Summary: status.Summary{Pools: []status.PoolSummary{s.sum}}}}}
 		if f := routedPool(p, fleet, func() ([]report.Entry, error) { return s.current, s.err }); !strings.Contains(f.Found, words) {
 			t.Errorf("got %+v, want %q", f, words)
 		}
@@ -45,12 +45,13 @@ func TestOnlyAnEmptyCordonedPoolCanBeRetired(t *testing.T) {
 }
 
 func TestTheStateOfARunningRouter(t *testing.T) {
-	fleet := monitoring.Fleet{Pools: []monitoring.FleetPool{{Name: "fine"}, {Name: "tank", KeyErr: errors.New("another key"), Unbound: []string{"pvc-1"}}}}
-	list := RouterDaemon(RouterState(fleet, []kube.DriverField{{Name: "fine"}, {Name: "attachRequired", Has: "false", Needs: "true"}}), nil)
+	fleet := status.Fleet{Pools: []status.FleetPool{{Name: "fine"}, {Name: "tank", KeyErr: errors.New("another key"), Unbound: []string{"pvc-1"}}}}
+	state := status.Host{Fleet: &fleet, CSIDriver: []status.DriverField{{Name: "fine"}, {Name: "attachRequired", Has: "false", Needs: "true"}}}
+	list := AddRouterProblems(nil, state.Problems(time.Now()), nil)
 	want(t, named(t, list, keyLine), Fail, "another key")
 	want(t, named(t, list, "placements of pool tank"), Warn, "pvc-1")
 	want(t, named(t, list, "csidriver"), Warn, "attachRequired")
-	want(t, named(t, RouterDaemon(nil, admin.ErrNotRunning), "router"), Warn, "not checked")
+	want(t, named(t, AddRouterProblems(nil, nil, admin.ErrNotRunning), "router"), Warn, "not checked")
 }
 
 func TestASingleHostBehindARouterNeedsNoPartner(t *testing.T) {

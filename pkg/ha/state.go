@@ -3,61 +3,15 @@ package ha
 import (
 	"fmt"
 	"io/fs"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // ArrivalLock is held while the resource agent imports the pool and starts the NFS server. The daemon
 // announces NFS only after its release, because the agent may have to start the server twice.
 const ArrivalLock = lock.HostDir + "/ha-arrival.lock"
-
-// State is what one host's kernel shows about the cluster. Its JSON fields are a stable interface.
-type State struct {
-	Pool string `json:"pool"`
-	// Host is the host that has read the state.
-	Host string `json:"host"`
-	// Active is the host that has the pool. It is empty if Host cannot tell.
-	Active string `json:"active"`
-	// Copies has an entry for each host, starting with Host. It is empty with shared disks.
-	Copies []Copy `json:"copies"`
-	// Waiting is the reason why this host cannot serve I/O now, or "".
-	Waiting string `json:"waiting"`
-	// Upkeep is filled in only by the daemon.
-	Upkeep Upkeep `json:"upkeep,omitzero"`
-}
-
-// Upkeep holds the results of the slow checks of a host.
-type Upkeep struct {
-	// VolatileCaches counts the disks whose write cache is not known to be off or protected.
-	VolatileCaches int `json:"volatileCaches"`
-	// Verified is the end of the last verification, and IsDamaged is true if it left damage. Only the active host has them.
-	Verified  time.Time `json:"verified,omitzero"`
-	IsDamaged bool      `json:"damaged"`
-	// Warnings block nothing. Each names its remedy.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// Copy is one host's copy of the pool.
-type Copy struct {
-	Host string `json:"host"`
-	// Current is true if the copy is known to have all acknowledged writes.
-	Current bool `json:"current"`
-	// Text describes the copy in a few words.
-	Text string `json:"text"`
-}
-
-// CurrentCopies returns the number of copies that are known to be current.
-func (s State) CurrentCopies() int {
-	n := 0
-	for _, c := range s.Copies {
-		if c.Current {
-			n++
-		}
-	}
-	return n
-}
 
 // HasPool reports whether the host with this root directory has imported a pool. It cannot block.
 func HasPool(root fs.FS, pool string) bool {
@@ -66,12 +20,12 @@ func HasPool(root fs.FS, pool string) bool {
 }
 
 // State reads the state on the named host. It runs no command and cannot block.
-func (c *Cluster) State(root fs.FS, host string) (State, error) {
+func (c *Cluster) State(root fs.FS, host string) (status.Failover, error) {
 	self, peer, err := c.Pair(host)
 	if err != nil {
-		return State{}, err
+		return status.Failover{}, err
 	}
-	s := State{Pool: c.Pool, Host: self.Name, Copies: []Copy{}}
+	s := status.Failover{Pool: c.Pool, Host: self.Name}
 	if HasPool(root, c.Pool) {
 		s.Active = self.Name
 	}
@@ -80,14 +34,14 @@ func (c *Cluster) State(root fs.FS, host string) (State, error) {
 	}
 	r, err := drbd.Read(root, c.Volumes())
 	if err != nil {
-		return State{}, err
+		return status.Failover{}, err
 	}
 	if r.PeerIsPrimary() {
 		s.Active = peer.Name
 	}
 	// A secondary keeps the state UpToDate when it loses its connection, although the primary writes on.
 	informed := r.IsConnected() || r.IsPrimary()
-	s.Copies = []Copy{
+	s.Copies = []status.Copy{
 		describeCopy(self.Name, r.Disk(), informed, r),
 		describeCopy(peer.Name, r.PeerDisk(), informed, r),
 	}
@@ -100,8 +54,8 @@ func (c *Cluster) State(root fs.FS, host string) (State, error) {
 	return s, nil
 }
 
-func describeCopy(host, disk string, informed bool, r drbd.Resource) Copy {
-	c := Copy{Host: host}
+func describeCopy(host, disk string, informed bool, r drbd.Resource) status.Copy {
+	c := status.Copy{Host: host}
 	switch {
 	case disk == drbd.UpToDate && informed:
 		c.Current, c.Text = true, "current"

@@ -12,6 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 const (
@@ -30,15 +31,9 @@ type DriverSpec struct {
 	VolumeLifecycleModes []string   `json:"volumeLifecycleModes"`
 }
 
-// DriverField is a CSIDriver field with its actual and required values.
-type DriverField struct{ Name, Has, Needs string }
-
-// IsCompatible reports whether the field has the required value.
-func (f DriverField) IsCompatible() bool { return f.Has == f.Needs }
-
 // Compare returns the actual and required value of each field. The requirements depend on
 // whether ephemeral volumes are enabled.
-func (s DriverSpec) Compare(ephemeral bool) []DriverField {
+func (s DriverSpec) Compare(ephemeral bool) []status.DriverField {
 	attach := s.AttachRequired == nil || *s.AttachRequired // the API's default
 	modes := slices.Sorted(slices.Values(s.VolumeLifecycleModes))
 	if len(modes) == 0 {
@@ -48,15 +43,15 @@ func (s DriverSpec) Compare(ephemeral bool) []DriverField {
 	if ephemeral {
 		needed = []string{"Ephemeral", "Persistent"}
 	}
-	return []DriverField{
-		{"attachRequired", strconv.FormatBool(attach), "true"},
+	return []status.DriverField{
+		{Name: "attachRequired", Has: strconv.FormatBool(attach), Needs: "true"},
 		// Ephemeral volumes require podInfoOnMount=true. Otherwise the kubelet does not tell the
 		// driver that a volume is ephemeral. If ephemeral volumes are disabled, both true and false
 		// are accepted.
-		{"podInfoOnMount", strconv.FormatBool(s.PodInfoOnMount), strconv.FormatBool(s.PodInfoOnMount || ephemeral)},
-		{"requiresRepublish", strconv.FormatBool(s.RequiresRepublish), "false"},
-		{"tokenRequests", strconv.Itoa(len(s.TokenRequests)), "0"},
-		{"volumeLifecycleModes", strings.Join(modes, ","), strings.Join(needed, ",")},
+		{Name: "podInfoOnMount", Has: strconv.FormatBool(s.PodInfoOnMount), Needs: strconv.FormatBool(s.PodInfoOnMount || ephemeral)},
+		{Name: "requiresRepublish", Has: strconv.FormatBool(s.RequiresRepublish), Needs: "false"},
+		{Name: "tokenRequests", Has: strconv.Itoa(len(s.TokenRequests)), Needs: "0"},
+		{Name: "volumeLifecycleModes", Has: strings.Join(modes, ","), Needs: strings.Join(needed, ",")},
 	}
 }
 
@@ -80,7 +75,7 @@ type DriverWatcher struct {
 	cfg DriverConfig
 
 	mu     sync.Mutex
-	fields []DriverField
+	fields []status.DriverField
 }
 
 // NewDriverWatcher returns a DriverWatcher. Call Run to start it.
@@ -96,7 +91,7 @@ func (w *DriverWatcher) Run(ctx context.Context) {
 
 // Fields returns the result of the last check. It does not block. It returns nil if the
 // CSIDriver object does not exist or has never been read.
-func (w *DriverWatcher) Fields() []DriverField {
+func (w *DriverWatcher) Fields() []status.DriverField {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.fields
@@ -113,7 +108,7 @@ func (w *DriverWatcher) check(ctx context.Context) {
 		w.cfg.Log.WithError(err).Debug("cannot read the CSIDriver object")
 		return
 	}
-	var now []DriverField
+	var now []status.DriverField
 	if err == nil {
 		now = object.Spec.Compare(w.cfg.Ephemeral)
 	}

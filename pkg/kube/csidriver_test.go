@@ -9,6 +9,8 @@ import (
 
 	"github.com/sirupsen/logrus"
 	logs "github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // cluster is a fake API server that returns a CSIDriver object or an error.
@@ -39,7 +41,7 @@ func watch(t *testing.T, ephemeral bool) (*cluster, *DriverWatcher, *logs.Hook) 
 }
 
 // different returns the names of the incompatible fields.
-func different(list []DriverField) (names []string) {
+func different(list []status.DriverField) (names []string) {
 	for _, f := range list {
 		if !f.IsCompatible() {
 			names = append(names, f.Name)

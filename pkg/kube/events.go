@@ -3,7 +3,6 @@ package kube
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,11 +10,10 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 const (
-	// eventPollInterval is how often the Recorder polls the last reconcile result.
+	// eventPollInterval is how often the Recorder reads the findings.
 	eventPollInterval = 5 * time.Second
 	// eventDelay is how long a problem must last before it is reported. The delay avoids events
 	// for short problems that the controller repairs by itself.
@@ -45,33 +43,25 @@ type RecorderAPI interface {
 type RecorderConfig struct {
 	// Driver is the driver name, which is used as the event source.
 	Driver string
-	// Pod is the controller's pod. Events about pools and about the NFS and iSCSI servers are
+	// Pod is the controller's pod. Events about anything but a volume are
 	// attached to this pod. If Pod.Name is empty, those events are not sent.
 	Pod Reference
 	API RecorderAPI
-	// LastReconcile returns the last reconcile result. It must not block.
-	LastReconcile func() report.Reconcile
-	// Findings replaces LastReconcile in a router. It must not block.
+	// Findings returns the state of all subjects. A subject that disappears gets no Recovered event. It must not block.
 	Findings func() []Finding
-	// Problems returns additional problems to report as events on Pod, as a map from event
-	// reason to message. An empty message means that the problem is absent. Problems can be nil,
-	// and must not block.
-	Problems func() map[string]string
 	// OnSend is called with the result of each attempt to send an event.
 	OnSend func(error)
 	Log    logrus.FieldLogger
 }
 
-// Recorder reports conditions of volumes, pools and servers as Kubernetes events.
+// Recorder sends a Kubernetes event when a problem begins or ends.
 type Recorder struct {
-	cfg          RecorderConfig
-	states       map[string]*eventState // by Finding.Key
-	reconciledAt time.Time              // end time of the last processed reconcile
-	problems     map[string]string      // the last processed result of Problems
-	tokens       tokenBucket
-	backoff      time.Duration
-	retryAt      time.Time // nothing is sent before this time
-	logOnce      op.LogOnce
+	cfg     RecorderConfig
+	states  map[string]*eventState // by Finding.Key
+	tokens  tokenBucket
+	backoff time.Duration
+	retryAt time.Time // nothing is sent before this time
+	logOnce op.LogOnce
 	// warnedNamespaces records the namespaces in which the API server has rejected an event, so
 	// that the warning is logged only once per namespace.
 	warnedNamespaces map[string]bool
@@ -102,10 +92,10 @@ func (t *Recorder) Run(ctx context.Context) {
 	op.Every(ctx, eventPollInterval, func() bool { return t.runPass(ctx, time.Now()) })
 }
 
-// runPass processes the last reconcile result and sends the events that are due. It returns
+// runPass reads the findings and sends the events that are due. It returns
 // false if the Recorder should stop.
 func (t *Recorder) runPass(ctx context.Context, now time.Time) bool {
-	t.updateStates(now)
+	t.merge(now, t.cfg.Findings())
 	if now.Before(t.retryAt) {
 		return true
 	}
@@ -129,24 +119,7 @@ func (t *Recorder) runPass(ctx context.Context, now time.Time) bool {
 	return true
 }
 
-// updateStates merges the current findings into the tracked states.
-func (t *Recorder) updateStates(now time.Time) {
-	var problems map[string]string
-	if t.cfg.Problems != nil {
-		problems = t.cfg.Problems()
-	}
-	if t.cfg.Findings != nil {
-		t.merge(now, append(t.cfg.Findings(), problemFindings(problems)...))
-		return
-	}
-	r := t.cfg.LastReconcile()
-	if r.Ended.IsZero() || r.Ended.Equal(t.reconciledAt) && maps.Equal(problems, t.problems) {
-		return
-	}
-	t.reconciledAt, t.problems = r.Ended, problems
-	t.merge(now, append(collectFindings(r), problemFindings(problems)...))
-}
-
+// merge updates the tracked states.
 func (t *Recorder) merge(now time.Time, findings []Finding) {
 	present := map[string]bool{}
 	for _, f := range findings {

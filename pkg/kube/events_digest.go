@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 const (
@@ -14,7 +15,7 @@ const (
 	recoveryTime = 10 * time.Minute
 )
 
-// Digest reduces reconcile results to the findings from which a router sends events. The zero value is
+// Digest reduces the results of a host to the findings from which a router sends events. The zero value is
 // ready for concurrent use.
 type Digest struct {
 	mu sync.Mutex
@@ -23,11 +24,11 @@ type Digest struct {
 }
 
 // Findings returns the current and the recently resolved problems.
-func (d *Digest) Findings(r report.Reconcile, now time.Time) (list []Finding) {
+func (d *Digest) Findings(results status.Results, now time.Time) (list []Finding) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	kept, volumes := map[string]time.Time{}, 0
-	for _, f := range collectFindings(r) {
+	for _, f := range Findings(results) {
 		last, isKnown := d.lastAbnormal[f.Key]
 		if f.Unknown && isKnown || !f.Unknown && f.Reason != "" {
 			last = now

@@ -12,7 +12,7 @@ import (
 func TestADigestReportsAProblemAndItsRecovery(t *testing.T) {
 	var d Digest
 	w := newWorld(t)
-	w.cfg.LastReconcile, w.cfg.Findings = nil, func() []Finding { return d.Findings(w.round, w.now) }
+	w.cfg.Findings = func() []Finding { return d.Findings(w.examine(), w.now) }
 	w.bind("tank/pvc-1", "shop", "data")
 	w.add("healthy")
 	v := w.add("pvc-1", closed)
@@ -24,7 +24,7 @@ func TestADigestReportsAProblemAndItsRecovery(t *testing.T) {
 	v.Conditions = nil
 	w.after(time.Minute)
 	w.want(t, "PersistentVolumeClaim shop/data NotExported x1", "PersistentVolumeClaim shop/data Recovered x1")
-	if list := d.Findings(w.round, w.now.Add(recoveryTime)); len(list) > 0 {
+	if list := d.Findings(w.examine(), w.now.Add(recoveryTime)); len(list) > 0 {
 		t.Errorf("the digest keeps %+v", list)
 	}
 }
@@ -35,7 +35,7 @@ func TestADigestLimitsVolumesButNotPools(t *testing.T) {
 		w.add(fmt.Sprint("pvc-", i), closed)
 	}
 	w.round.Pools = append(w.round.Pools, report.Pool{Name: "last", Condition: &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded}})
-	if list := new(Digest).Findings(w.round, w.now); len(list) != maxDigestVolumes+1 || list[maxDigestVolumes].Reason != report.PoolDegraded {
+	if list := new(Digest).Findings(w.examine(), w.now); len(list) != maxDigestVolumes+1 || list[0].Reason != report.PoolDegraded {
 		t.Errorf("got %+v", list)
 	}
 }

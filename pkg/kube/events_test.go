@@ -14,6 +14,7 @@ import (
 	logs "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -37,14 +38,17 @@ func newWorld(t *testing.T, change ...func(*RecorderConfig)) *world {
 	s, client := newServer(t)
 	log, hook := logs.NewNullLogger()
 	w := &world{server: s, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), log: hook}
+	w.round.Ended = w.now
 	w.round.Pools = []report.Pool{{Name: "tank", Parent: "tank/csi"}}
-	cfg := RecorderConfig{Driver: driver, Pod: pod, API: client, LastReconcile: func() report.Reconcile { return w.round }, OnSend: w.heard, Log: log}
+	cfg := RecorderConfig{Driver: driver, Pod: pod, API: client, Findings: func() []Finding { return Findings(w.examine()) }, OnSend: w.heard, Log: log}
 	for _, c := range change {
 		c(&cfg)
 	}
 	w.Recorder = NewRecorder(cfg)
 	return w
 }
+
+func (w *world) examine() status.Results { return status.Host{Reconcile: &w.round}.Examine(w.now) }
 
 func (w *world) heard(err error) {
 	if err != nil {
@@ -472,11 +476,11 @@ func TestNamesAndMessages(t *testing.T) {
 func TestProblemIsReportedOnThePod(t *testing.T) {
 	message := "restore the Secret"
 	w := newWorld(t, func(c *RecorderConfig) {
-		c.Problems = func() map[string]string { return map[string]string{"Missing": message, "Absent": ""} }
+		c.Findings = func() []Finding { return Findings(status.Keys{"MasterKeyMissing": message}.Examine()) }
 	})
 	w.after(0)
 	w.after(eventDelay)
 	message = ""
 	w.runPass(t.Context(), w.now) // without a new reconcile
-	w.want(t, "Pod tarn/tarn-controller-0 Missing x1", "Pod tarn/tarn-controller-0 Recovered x1")
+	w.want(t, "Pod tarn/tarn-controller-0 MasterKeyMissing x1", "Pod tarn/tarn-controller-0 Recovered x1")
 }

@@ -91,17 +91,23 @@ var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 type Classes map[string]string
 
 // classKinds lists the valid keys of Classes.
-var classKinds = []string{volume.NFS, volume.ISCSI, "iscsi/ext4", "iscsi/ext3", "iscsi/xfs", "iscsi/block"}
+func classKinds() []string {
+	kinds := volume.Protocols()
+	for _, p := range volume.Disk.Protocols() {
+		kinds = append(kinds, p+"/ext4", p+"/ext3", p+"/xfs", p+"/block")
+	}
+	return kinds
+}
 
 // ParseClasses parses the values of the --storage-class flag. A value of the form KIND=NAME
 // sets the class for one kind of volume. A plain NAME sets the class for all volumes.
 func ParseClasses(list []string) (Classes, error) {
 	classes := Classes{}
 	for _, text := range list {
-		of, name := []string{volume.NFS, volume.ISCSI}, text
+		of, name := volume.Protocols(), text
 		if kind, class, given := strings.Cut(text, "="); given {
-			if kind = input.Word(kind); !slices.Contains(classKinds, kind) {
-				return nil, fault.New(fault.Invalid, "--storage-class is %q; in KIND=NAME, KIND must be one of %s", volume.Printable(text), strings.Join(classKinds, ", "))
+			if kind = input.Word(kind); !slices.Contains(classKinds(), kind) {
+				return nil, fault.New(fault.Invalid, "--storage-class is %q; in KIND=NAME, KIND must be one of %s", volume.Printable(text), strings.Join(classKinds(), ", "))
 			}
 			of, name = []string{kind}, class
 		}

@@ -59,7 +59,7 @@ type kmsRow struct {
 	Volumes, Outdated, Locked int
 }
 
-func newKMSRows(list []kms.Status, pools []poolView) []kmsRow {
+func newKMSRows(list []kms.Status, pools []report.Pool) []kmsRow {
 	var rows []kmsRow
 	for _, k := range list {
 		row := kmsRow{Status: k}

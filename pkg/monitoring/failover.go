@@ -1,10 +1,6 @@
 package monitoring
 
-import (
-	"errors"
-
-	"github.com/tarn-csi/tarn/pkg/ha"
-)
+import "github.com/tarn-csi/tarn/pkg/status"
 
 var (
 	haActive         = desc("tarn_ha_active", "1 if this host has the highly available pool.", "zpool")
@@ -14,8 +10,8 @@ var (
 	haDamaged        = desc("tarn_ha_damaged", "1 if the last verification found damage that it could not repair.", "zpool")
 )
 
-func (s sink) failover(state ha.State, err error) {
-	if err != nil {
+func (s sink) failover(state status.Failover) {
+	if state.Err != nil {
 		return // the status page shows the error
 	}
 	s.gauge(haActive, boolValue(state.Active == state.Host), state.Pool)
@@ -25,26 +21,6 @@ func (s sink) failover(state ha.State, err error) {
 	}
 	if state.Active == state.Host && len(state.Copies) > 0 {
 		s.gauge(haVerified, float64(max(0, state.Upkeep.Verified.Unix())), state.Pool)
-		s.gauge(haDamaged, boolValue(state.Upkeep.IsDamaged), state.Pool)
-	}
-}
-
-// failoverView is the section of the status page about high availability.
-type failoverView struct {
-	ha.State
-	Err error
-}
-
-func (l *problemList) addFailover(v *failoverView) {
-	switch {
-	case v.Err != nil:
-		l.add(fair, "failover state unknown", v.Err)
-	case v.Waiting != "":
-		l.add(bad, "pool "+v.Pool+" waits", errors.New(v.Waiting))
-	case v.CurrentCopies() < len(v.Copies):
-		l.add(fair, "pool "+v.Pool+" not redundant", nil)
-	}
-	for _, warning := range v.Upkeep.Warnings {
-		l.add(fair, "pool "+v.Pool+" at risk", errors.New(warning))
+		s.gauge(haDamaged, boolValue(state.Upkeep.Damage != ""), state.Pool)
 	}
 }

@@ -3,6 +3,8 @@ package monitoring
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // hostLabel is not "host", which many scrape jobs set.
@@ -15,14 +17,14 @@ var (
 	routerUnbound  = desc("tarn_router_unbound_placements", "Placement Leases that have had no PersistentVolume for an hour.", "pool")
 )
 
-func (s sink) fleet(f Fleet) {
+func (s sink) fleet(f status.Fleet) {
 	s.gauge(routerLeader, boolValue(f.IsLeader))
 	for _, h := range f.Hosts {
 		s.gauge(routerHostUp, boolValue(h.Err == nil), h.Server)
 	}
 	for _, p := range f.Pools {
-		for _, status := range locationStatuses {
-			s.gauge(routerLocation, boolValue(p.Status == status), p.Name, string(status))
+		for _, at := range locationStatuses {
+			s.gauge(routerLocation, boolValue(p.Status == at), p.Name, string(at))
 		}
 		s.gauge(routerUnbound, float64(len(p.Unbound)), p.Name)
 	}
@@ -49,15 +51,15 @@ func (s Sources) Gather(address string) (Families, error) {
 // prometheus.Gatherers, it accepts help texts that differ between versions.
 func (m *Metrics) gather() ([]*dto.MetricFamily, error) {
 	all, err := m.registry.Gather()
-	if m.fleet == nil {
+	if m.hosts == nil {
 		return all, err
 	}
 	byName := map[string]*dto.MetricFamily{}
 	for _, f := range all {
 		byName[f.GetName()] = f
 	}
-	for _, h := range m.fleet().Hosts {
-		for _, relayed := range h.Metrics {
+	for _, ofHost := range m.hosts() {
+		for _, relayed := range ofHost {
 			f := byName[relayed.GetName()]
 			if f == nil {
 				f = &dto.MetricFamily{Name: relayed.Name, Help: relayed.Help, Type: relayed.Type}

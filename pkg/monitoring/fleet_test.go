@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 func TestTextOfHostsIsOnlyText(t *testing.T) {
 	s := sources()
-	s.LastReconcile, s.Fleet = nil, func() Fleet {
-		sum := Summary{Version: hostile, Problems: []problem{{bad, hostile, hostile}}, Pools: []PoolSummary{{Err: hostile}}}
-		return Fleet{Hosts: []FleetHost{{Name: hostile, Summary: sum}}, Pools: []FleetPool{{Name: "tank", Unbound: []string{hostile}}}}
+	s.LastReconcile, s.Fleet = nil, func() status.Fleet {
+		sum := status.Summary{Version: hostile, Problems: []status.Problem{{Reason: hostile, Summary: hostile, Message: hostile, Advice: hostile}}, Pools: []status.PoolSummary{{Err: hostile}}}
+		return status.Fleet{Hosts: []status.FleetHost{{Name: hostile, Summary: sum}}, Pools: []status.FleetPool{{Name: "tank", Unbound: []string{hostile}}}}
 	}
 	s.SearchHost = func(context.Context, string, Search) (Matches, error) { return Matches{}, errors.New("no answer") }
 	d := open(t, s, "/")
@@ -21,7 +23,7 @@ func TestTextOfHostsIsOnlyText(t *testing.T) {
 func TestOneRouterExportsTheCSIDriverCheck(t *testing.T) {
 	for _, isLeader := range []bool{true, false} {
 		s, m := host(), NewMetrics("")
-		s.Fleet = func() Fleet { return Fleet{IsLeader: isLeader} }
+		s.Fleet = func() status.Fleet { return status.Fleet{IsLeader: isLeader} }
 		m.Register(s)
 		if _, found := samples(t, m)["tarn_csidriver_differs field=attachRequired"]; found != isLeader {
 			t.Errorf("leader: %v, exported: %v", isLeader, found)

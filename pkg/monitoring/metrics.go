@@ -37,8 +37,8 @@ type Metrics struct {
 	children *prometheus.CounterVec
 	childAge *prometheus.HistogramVec
 	events   *prometheus.CounterVec
-	// fleet is nil unless the daemon is a router.
-	fleet func() Fleet
+	// hosts is nil unless the daemon is a router.
+	hosts func() []Families
 }
 
 // NewMetrics returns new metrics. The version is reported in tarn_build_info.
@@ -66,7 +66,7 @@ func NewMetrics(version string) *Metrics {
 
 // Register adds the metrics that are read from s on each scrape. Call it only once.
 func (m *Metrics) Register(s Sources) {
-	m.fleet = s.Fleet
+	m.hosts = s.HostMetrics
 	m.registry.MustRegister(stateCollector{s})
 }
 

@@ -16,16 +16,15 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -61,13 +60,13 @@ func host() Sources {
 		DirectoryServer: func() directory.Answer {
 			return directory.Answer{Reports: []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, State: directory.Online}}}
 		},
-		Fleet: func() Fleet {
-			return Fleet{Hosts: []FleetHost{{Server: "192.0.2.10:9806"}}, IsLeader: true, Pools: []FleetPool{{Name: "tank", Status: directory.Located}}}
+		Fleet: func() status.Fleet {
+			return status.Fleet{Hosts: []status.FleetHost{{Server: "192.0.2.10:9806"}}, IsLeader: true, Pools: []status.FleetPool{{Name: "tank", Status: directory.Located}}}
 		},
-		Failover: func() (ha.State, error) {
+		Failover: func() status.Failover {
 			s := redundant()
 			s.Active = s.Host
-			return s, nil
+			return s
 		},
 		Replicas: func() []report.Replica {
 			return []report.Replica{{Pool: "tank", Role: report.RoleActive, Host: "192.0.2.11", Synced: time.Now(), IntervalSeconds: 300}}
@@ -79,8 +78,8 @@ func host() Sources {
 		Locations: func() directory.Locations {
 			return directory.Locations{{Pool: "tank", Protocol: "nfs"}: {Status: directory.Conflict}}
 		},
-		CSIDriver: func() []kube.DriverField {
-			return []kube.DriverField{{Name: "attachRequired", Has: "false", Needs: "true"}, {Name: "tokenRequests", Has: "0", Needs: "0"}}
+		CSIDriver: func() []status.DriverField {
+			return []status.DriverField{{Name: "attachRequired", Has: "false", Needs: "true"}, {Name: "tokenRequests", Has: "0", Needs: "0"}}
 		},
 		Ready: func() error { return nil },
 		Stuck: func() error { return errors.New("a loop hangs") },
@@ -140,7 +139,7 @@ func want(t *testing.T, got map[string]float64, want map[string]float64) {
 func TestCallsAreCountedByVersionMethodAndCode(t *testing.T) {
 	m := NewMetrics("")
 	called(m, "/csi.v1.Controller/CreateVolume", nil)
-	called(m, "/csi.v1.Controller/CreateVolume", status.Error(codes.Aborted, "busy"))
+	called(m, "/csi.v1.Controller/CreateVolume", grpcstatus.Error(codes.Aborted, "busy"))
 	called(m, "/csi.v0.Controller/CreateVolume", nil)
 	called(m, "/csi.v0.Controller/CreateVolume", nil)
 	called(m, "/csi.v11.Controller/CreateVolume", nil)

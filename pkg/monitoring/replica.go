@@ -1,8 +1,6 @@
 package monitoring
 
 import (
-	"errors"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -46,12 +44,4 @@ func replicaViews(list []report.Replica) (views []replicaView) {
 		views = append(views, replicaView{r, r.Age(time.Now())})
 	}
 	return views
-}
-
-func (l *problemList) addReplicas(views []replicaView) {
-	for _, v := range views {
-		if warnings := v.Warnings(time.Now()); len(warnings) > 0 {
-			l.add(fair, "replication of pool "+v.Pool, errors.New(strings.Join(warnings, "; ")))
-		}
-	}
 }

@@ -11,11 +11,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // Sources supplies the data for the metrics and the HTTP pages. Its functions must not
@@ -47,17 +46,23 @@ type Sources struct {
 	// DirectoryServer returns the reports and the subscribers of this host's directory.
 	DirectoryServer func() directory.Answer
 	// Failover returns the state of the two hosts. It is nil without high availability.
-	Failover func() (ha.State, error)
+	Failover func() status.Failover
 	// Replicas returns the role of each pool. It is nil without replication.
 	Replicas func() []report.Replica
+	Standby  status.Standby
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
 	// Fleet returns a router's last view of its hosts. SearchHost runs Search on the host with the given
 	// address, and can take a few seconds.
-	Fleet      func() Fleet
+	Fleet      func() status.Fleet
 	SearchHost func(ctx context.Context, server string, q Search) (Matches, error)
+	// HostMetrics returns the last metrics of each host of a leading router.
+	HostMetrics func() []Families
+	// Certificate is nil without a directory, and Keys outside a cluster.
+	Certificate func() status.Certificate
+	Keys        func() status.Keys
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
-	CSIDriver func() []kube.DriverField
+	CSIDriver func() []status.DriverField
 	// Children lists the running child processes, with secrets masked.
 	Children func() []run.Child
 	// Operations maps a service name, "storage" or "node", to a function that lists the running

@@ -84,7 +84,7 @@ func (s stateCollector) Describe(to chan<- *prometheus.Desc) {
 // descs returns the descriptors of all metrics that Collect can emit.
 func descs() []*prometheus.Desc {
 	return []*prometheus.Desc{
-		ready, healthy, csiDriverDiffers, childrenRunning, childOldest, operationsRunning, operationsOverdue, locksHeld, lockOldest,
+		problems, ready, healthy, csiDriverDiffers, childrenRunning, childOldest, operationsRunning, operationsOverdue, locksHeld, lockOldest,
 		directoryServed, directorySubscribers, haActive, haCurrentCopies,
 		poolUsable, poolListed, poolUsed, poolAvailable, tombstones, volumes, volumeBytes, snapshots, conditions, exportsWanted, exportsSeen, exportsUnwanted, sessions,
 		trashVolumes, trashBytes, trashEvictions,
@@ -99,6 +99,7 @@ func descs() []*prometheus.Desc {
 // Collect implements prometheus.Collector.
 func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	out := sink(to)
+	out.problems(s.State().Examine(time.Now()))
 	if s.Ready != nil {
 		out.gauge(ready, boolValue(s.Ready() == nil))
 	}
@@ -259,7 +260,10 @@ func (s sink) pool(p report.Pool) {
 	s.counter(trashEvictions, p.Trash.Evicted, p.Name)
 
 	type count struct{ all, published, exported, bytes int64 }
-	byProtocol := map[string]*count{volume.NFS: {}, volume.ISCSI: {}}
+	byProtocol := map[string]*count{}
+	for _, protocol := range volume.Protocols() {
+		byProtocol[protocol] = &count{}
+	}
 	troubles := map[[2]string]int{}
 	var loggedIn int
 	for _, v := range p.Volumes {
@@ -300,7 +304,7 @@ func (s sink) pool(p report.Pool) {
 // ZFS property, which can contain any text if it is corrupt. All unknown protocols are
 // reported as run.Other, to limit the number of time series.
 func protocolOf(v report.Volume) string {
-	if v.Protocol == volume.NFS || v.Protocol == volume.ISCSI {
+	if volume.ProtocolNamed(v.Protocol).Name != "" {
 		return v.Protocol
 	}
 	return run.Other

@@ -24,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -66,10 +67,10 @@ type pageView struct {
 	Driver, Version, Mode, Node string
 	Now                         time.Time
 	// Problems is sorted by severity. The header shows the first one.
-	Problems []problem
+	Problems []status.Problem
 
-	Fleet    *Fleet
-	Failover *failoverView
+	Fleet    *status.Fleet
+	Failover *status.Failover
 	Replicas []replicaView
 	Storage  *storageView
 	Sweeps   *sweep.Stats
@@ -78,15 +79,13 @@ type pageView struct {
 	Operations                   []operation
 	Children                     []run.Child
 	MoreOperations, MoreChildren int
-	// Overdue counts all overdue operations.
-	Overdue int
 }
 
 // storageView is the controller's part of the page.
 type storageView struct {
 	report.Reconcile
 	Pools    []poolView
-	Exports  []exportCounts
+	Exports  []status.ExportCounts
 	KMS      []kmsRow
 	Repaired uint64
 	Usage    report.Usage
@@ -105,32 +104,9 @@ type storageView struct {
 }
 
 type poolView struct {
-	report.Pool
+	status.PoolSummary
 	// Host is empty except in a router.
 	Host string
-	// Count is the number of volumes. A router does not have their list.
-	Count                        int
-	TotalBytes, ProvisionedBytes int64
-	// Percent is the used space as a percentage of TotalBytes.
-	Percent float64
-	Level   string
-}
-
-// exportCounts compares the desired and actual exports of one protocol.
-type exportCounts struct {
-	Protocol                               string
-	Volumes, Published, Exported, Sessions int
-	Leftover                               int
-}
-
-type volumeRow struct {
-	report.Volume
-	Nodes     []string
-	MoreNodes int
-	Severity  string
-	// Usage is nil if the volume is newer than the listing of its space.
-	Usage       *report.VolumeUsage
-	HasCounters bool
 }
 
 type operation struct {
@@ -181,26 +157,19 @@ func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
 
 // view returns the page without its list of volumes.
 func (s Sources) view() pageView {
-	v := pageView{Driver: s.Driver, Version: s.Version, Mode: s.Mode, Node: s.Node, Now: time.Now()}
-	if s.Fleet != nil {
-		f := s.Fleet()
-		v.Fleet, v.Storage = &f, f.storage()
+	state := s.State()
+	v := pageView{Driver: s.Driver, Version: s.Version, Mode: s.Mode, Node: s.Node, Now: time.Now(), Failover: state.Failover, Replicas: replicaViews(state.Replication.Replicas)}
+	if f := state.Fleet; f != nil {
+		v.Fleet, v.Storage = f, fleetStorage(*f)
 		for _, h := range f.Hosts {
 			v.Replicas = append(v.Replicas, replicaViews(h.Replicas)...)
 		}
 	}
-	if s.LastReconcile != nil {
-		v.Storage = newStorage(s.LastReconcile())
+	if state.Reconcile != nil {
+		v.Storage = newStorage(*state.Reconcile)
 		if s.KMS != nil {
-			v.Storage.KMS = newKMSRows(s.KMS(), v.Storage.Pools)
+			v.Storage.KMS = newKMSRows(s.KMS(), state.Reconcile.Pools)
 		}
-	}
-	if s.Replicas != nil {
-		v.Replicas = replicaViews(s.Replicas())
-	}
-	if s.Failover != nil {
-		state, err := s.Failover()
-		v.Failover = &failoverView{state, err}
 	}
 	if s.NodeStats != nil {
 		stats := s.NodeStats()
@@ -209,15 +178,12 @@ func (s Sources) view() pageView {
 	for _, service := range slices.Sorted(maps.Keys(s.Operations)) {
 		for _, running := range s.Operations[service]() {
 			v.Operations = append(v.Operations, operation{running, service})
-			if running.Overdue {
-				v.Overdue++
-			}
 		}
 	}
 	slices.SortStableFunc(v.Operations, func(a, b operation) int { return a.Since.Compare(b.Since) })
 	v.Operations, v.MoreOperations = atMost(v.Operations, maxRunning)
 	v.Children, v.MoreChildren = atMost(s.Children(), maxRunning)
-	v.Problems = s.problems(v)
+	v.Problems = state.Problems(v.Now)
 	return v
 }
 
@@ -226,16 +192,16 @@ func newStorage(r report.Reconcile) *storageView {
 	for _, n := range r.Repairs {
 		s.Repaired += n
 	}
-	byProtocol := map[string]*exportCounts{volume.NFS: {Protocol: volume.NFS}, volume.ISCSI: {Protocol: volume.ISCSI}}
-	for protocol, n := range r.Unwanted {
-		byProtocol[protocol] = &exportCounts{Protocol: protocol, Leftover: n}
+	byProtocol := map[string]*status.ExportCounts{}
+	for _, protocol := range volume.Protocols() {
+		byProtocol[protocol] = &status.ExportCounts{Protocol: protocol, Leftover: r.Unwanted[protocol]}
 	}
 	for _, p := range r.Pools {
-		s.Pools = append(s.Pools, newPool(p))
+		s.Pools = append(s.Pools, poolView{PoolSummary: status.SummarizePool(p)})
 		for _, v := range p.Volumes {
 			s.All++
 			if e := byProtocol[v.Protocol]; e != nil {
-				e.count(v)
+				e.Count(v)
 			}
 			if len(v.Conditions) > 0 || v.Trouble != "" {
 				s.Troubles = append(s.Troubles, v)
@@ -309,34 +275,6 @@ func (s *storageView) pageURL(number int) string {
 		v.Set("q", s.Query)
 	}
 	return "?" + v.Encode() + "#volumes"
-}
-
-func (e *exportCounts) count(v report.Volume) {
-	e.Volumes++
-	if v.Published() {
-		e.Published++
-	}
-	if v.Exported() {
-		e.Exported++
-	}
-	e.Sessions += v.Sessions
-}
-
-func newPool(p report.Pool) poolView {
-	v := poolView{Pool: p, Count: len(p.Volumes), TotalBytes: p.UsedBytes + p.AvailableBytes, Level: "low"}
-	for _, s := range p.Volumes {
-		v.ProvisionedBytes += s.SizeBytes
-	}
-	if v.TotalBytes > 0 {
-		v.Percent = 100 * float64(p.UsedBytes) / float64(v.TotalBytes)
-	}
-	switch {
-	case v.Percent >= 90:
-		v.Level = "full"
-	case v.Percent >= 75:
-		v.Level = "high"
-	}
-	return v
 }
 
 func newRow(v report.Volume) volumeRow {

@@ -4,38 +4,19 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // maxSummaryTroubles limits the unhealthy volumes in a Summary.
 const maxSummaryTroubles = 10
 
-// Summary is a storage host's part of a router's status page. Its size does not depend on the number of
-// volumes. Summary, Search and Matches pass between versions as JSON, so their fields must keep their names.
-type Summary struct {
-	Version      string
-	Problems     []problem
-	Pools        []PoolSummary
-	Exports      []exportCounts
-	Replicas     []report.Replica
-	Troubles     []report.Volume
-	MoreTroubles int
-}
-
-// PoolSummary is a pool without its list of volumes.
-type PoolSummary struct {
-	poolView
-	// Err and Unlisted replace the errors of report.Pool, which JSON cannot hold.
-	Err, Unlisted string
-}
-
 // Summarize returns the summary of a storage host.
-func (s Sources) Summarize() Summary {
+func (s Sources) Summarize() status.Summary {
 	v := s.view()
 	v.Storage.keepWorst(maxSummaryTroubles)
-	sum := Summary{Version: s.Version, Problems: v.Problems, Exports: v.Storage.Exports, MoreTroubles: v.Storage.MoreTroubles}
+	sum := status.Summary{Version: s.Version, Problems: v.Problems, Exports: v.Storage.Exports, MoreTroubles: v.Storage.MoreTroubles}
 	for _, p := range v.Storage.Pools {
-		p.Volumes, p.Trash.Recent = nil, nil
-		sum.Pools = append(sum.Pools, PoolSummary{p, report.ErrorText(p.Err), report.ErrorText(p.Unlisted)})
+		sum.Pools = append(sum.Pools, p.PoolSummary)
 	}
 	for _, t := range v.Storage.Troubles {
 		t.PublishedTo, t.Clients = nil, nil
@@ -51,17 +32,28 @@ func (s Sources) Summarize() Summary {
 
 // Search selects the range From to To of the volumes that match Query. To is exclusive.
 type Search struct {
-	Query    string
-	From, To int
+	Query string `json:"Query"`
+	From  int    `json:"From"`
+	To    int    `json:"To"`
 }
 
-// Matches is the result of a Search.
+// Matches is the result of a Search. Both pass between hosts and routers of any version.
 type Matches struct {
 	// Count includes the volumes outside the range.
-	Count int
-	Rows  []volumeRow
+	Count int         `json:"Count"`
+	Rows  []volumeRow `json:"Rows"`
 	// UsageErr is the reason why some space and I/O is missing, or "".
-	UsageErr string
+	UsageErr string `json:"UsageErr"`
+}
+
+type volumeRow struct {
+	report.Volume
+	Nodes     []string `json:"Nodes"`
+	MoreNodes int      `json:"MoreNodes"`
+	Severity  string   `json:"Severity"`
+	// Usage is nil if the volume is newer than the listing of its space.
+	Usage       *report.VolumeUsage `json:"Usage"`
+	HasCounters bool                `json:"HasCounters"`
 }
 
 // Search returns a storage host's rows for the status page of a router.

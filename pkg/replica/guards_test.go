@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -246,7 +247,7 @@ func TestFailingRoundsDoNotFillThePool(t *testing.T) {
 	b.isOff.Store(true)
 	wantError(t, a.pool.Sync(t.Context()), "does not answer")
 	a.must(a.pool.Measure(t.Context()))
-	if s := a.pool.Status(); !s.Synced.Equal(synced) || !b.pool.Status().Synced.Equal(synced) || s.HeldBytes == 0 || len(s.Warnings(time.Now().Add(time.Hour))) != 2 {
+	if s := a.pool.Status(); !s.Synced.Equal(synced) || !b.pool.Status().Synced.Equal(synced) || s.HeldBytes == 0 || len(status.ReplicaWarnings(s, time.Now().Add(time.Hour))) != 2 {
 		t.Errorf("the status is %+v", s)
 	}
 	// The base, the interrupted stream and the last round each have a snapshot.

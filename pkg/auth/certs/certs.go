@@ -55,6 +55,9 @@ type identity struct {
 	files [3]string
 	cert  tls.Certificate
 	roots *x509.CertPool
+	// expiringFile and expires are the results of Expiry.
+	expiringFile string
+	expires      time.Time
 }
 
 // Open reads the certificates in dir. In a container, call Open before the chroot.
@@ -221,6 +224,7 @@ func (s *Source) load() (err error) {
 	if id.cert, err = tls.X509KeyPair([]byte(id.files[1]), []byte(id.files[2])); err != nil {
 		return fmt.Errorf("%s and %s are not a valid pair: %w", CertFile, KeyFile, err)
 	}
+	id.findExpiry()
 	s.last = id
 	return nil
 }

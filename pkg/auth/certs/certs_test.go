@@ -145,3 +145,14 @@ func TestCreateIsSafeToRepeat(t *testing.T) {
 	_, err := Open(dir, logrus.New())
 	wantError(t, err, "`tarn cert`")
 }
+
+func TestExpiryFollowsARenewalAndCountsTheCA(t *testing.T) {
+	dir := created(t)
+	s := open(t, dir+"/host")
+	for life, want := range map[time.Duration]string{year: CertFile, 2 * caLife: CAFile} {
+		reissue(t, dir, x509.Certificate{}, life)
+		if file, at := s.Expiry(); filepath.Base(file) != want || time.Until(at).Round(year) != min(life, caLife) {
+			t.Errorf("%s expires at %s, want %s", file, at, want)
+		}
+	}
+}

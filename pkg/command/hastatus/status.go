@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/holders"
-	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,8 +27,7 @@ var backoff = retry.Backoff{First: time.Second, Max: 3 * time.Second}
 
 // Pacemaker is implemented by pacemaker.Client.
 type Pacemaker interface {
-	Status(ctx context.Context) (pacemaker.Status, error)
-	Votes(ctx context.Context) (pacemaker.Votes, error)
+	fitness.Pacemaker
 	Ban(ctx context.Context, host string, lifetime time.Duration) error
 	Clear(ctx context.Context, host string) error
 }
@@ -55,6 +54,8 @@ type Status struct {
 	Problem string `json:"problem"`
 	// Warnings block nothing. Each names its remedy.
 	Warnings []string `json:"warnings,omitempty"`
+	// Reasons names the causes of Problem and Warnings, worst first.
+	Reasons []status.Reason `json:"reasons,omitempty"`
 
 	// canMove is true if there is no problem, or only one that a move can cure.
 	canMove bool
@@ -73,97 +74,62 @@ type Host struct {
 
 // Status returns the current state. A Pacemaker that does not answer is a problem, and not an error.
 func (v View) Status(ctx context.Context) (Status, error) {
-	cluster, unreachable := v.Pacemaker.Status(ctx)
-	local, err := v.Cluster.State(v.Root, v.Host)
+	cluster := fitness.Surveyor{Root: v.Root, Pacemaker: v.Pacemaker, Directories: v.Directories}.Read(ctx, v.Cluster)
+	f, err := v.Cluster.State(v.Root, v.Host)
 	if err != nil {
 		return Status{}, err
 	}
-	s := Status{Pool: local.Pool, Active: cluster.Active()}
-	answers, err := v.Directories(ctx, v.Cluster)
-	if err != nil {
-		s.Warnings = []string{"cannot tell whether the hosts have ZFS, a daemon and their keys: " + err.Error()}
-	}
-	var obstacle, weakness string
-	for i, h := range v.Cluster.Hosts {
-		row := describeHost(h.Name, cluster, local)
-		if unreachable != nil {
-			row.Obstacle = "Pacemaker does not answer on " + v.Host
-		}
-		if err == nil {
-			f := fitness.Of(h.Name, answers[i], answers[1-i])
-			s.Warnings = append(s.Warnings, f.Warnings...)
-			if h.Name == s.Active {
-				weakness = cmp.Or(unannounced(answers[i]), f.Obstacle)
-			} else {
-				row.Obstacle = cmp.Or(row.Obstacle, f.Obstacle)
-			}
-		}
-		s.Hosts, obstacle = append(s.Hosts, row), cmp.Or(obstacle, row.Obstacle)
-	}
-	if unreachable == nil && v.Cluster.SharedDisks && !cluster.HasFenceDevice() && ha.IsVirtual(v.Root) {
-		s.Warnings = append(s.Warnings, ha.PauseRisk+": "+ha.PauseAdvice)
-	}
-	slices.Sort(s.Warnings)
-	s.Warnings = slices.Compact(s.Warnings)
-	switch {
-	case unreachable != nil:
-		s.Problem = unreachable.Error()
-	case s.Active == "":
-		s.Problem = "no host serves the pool: " + cmp.Or(local.Waiting, obstacle, "Pacemaker has not started it; see `crm_mon -1`")
-	default:
-		s.unfenced = cmp.Or(v.fencingProblem(cluster), v.witnessProblem(ctx))
-		reason := cmp.Or(local.Waiting, obstacle, s.unfenced)
-		if s.Problem, s.canMove = weakness, reason == ""; !s.canMove {
-			s.Problem = strings.TrimSuffix("the pool cannot fail over: "+reason+"; "+weakness, "; ")
-		}
-	}
-	return s, nil
+	f.Cluster = cluster
+	return Describe(f), nil
 }
 
-func describeHost(name string, cluster pacemaker.Status, local ha.State) Host {
-	row := Host{Name: name, Obstacle: cluster.Obstacle(name)}
-	for _, c := range local.Copies {
-		if c.Host != name {
+// Describe arranges the problems of a state for the command. f.Cluster must be set.
+func Describe(f status.Failover) Status {
+	results := f.Examine(time.Now())
+	s := Status{Pool: f.Pool, Active: f.Cluster.Active, Warnings: slices.Clone(f.Cluster.Warnings)}
+	for _, p := range results.Problems() {
+		switch s.Reasons = append(s.Reasons, p.Reason); p.Reason {
+		case status.FencingDisabled:
+			s.Warnings = append(s.Warnings, p.Text())
+		case status.FencingBroken, status.WitnessLost, status.WitnessVoteMissing:
+			s.unfenced = cmp.Or(s.unfenced, p.Text())
+		}
+	}
+	obstacle := results.Message(status.PoolWaits)
+	for _, m := range f.Cluster.Members {
+		row := describeHost(m, f)
+		s.Hosts, obstacle = append(s.Hosts, row), cmp.Or(obstacle, row.Obstacle)
+	}
+	switch weakness := results.Message(status.ActiveHostUnfit); {
+	case slices.Contains(s.Reasons, status.FailoverUnknown):
+		s.Problem = results.Message(status.FailoverUnknown)
+	case slices.Contains(s.Reasons, status.NoActiveHost):
+		s.Problem = "no host serves the pool: " + cmp.Or(obstacle, "Pacemaker has not started it; see `crm_mon -1`")
+	case obstacle+s.unfenced != "":
+		s.Problem = strings.TrimSuffix("the pool cannot fail over: "+cmp.Or(obstacle, s.unfenced)+"; "+weakness, "; ")
+	default:
+		s.Problem, s.canMove = weakness, true
+	}
+	return s
+}
+
+func describeHost(m status.Member, f status.Failover) Host {
+	row := Host{Name: m.Name, Obstacle: m.Obstacle}
+	if f.Cluster.Err != nil {
+		row.Obstacle = "Pacemaker does not answer on " + f.Host
+	}
+	for _, c := range f.Copies {
+		if c.Host != m.Name {
 			continue
 		}
 		if row.Copy = c.Text; !c.Current {
-			row.Obstacle = cmp.Or(row.Obstacle, "the copy on "+name+" is not known to be current")
+			row.Obstacle = cmp.Or(row.Obstacle, "the copy on "+m.Name+" is not known to be current")
 		}
+	}
+	if m.Name != f.Cluster.Active {
+		row.Obstacle = cmp.Or(row.Obstacle, m.Unfit)
 	}
 	return row
-}
-
-// unannounced names a protocol that the active host does not serve. A pool that only receives a copy
-// counts as exported, and has nothing to serve.
-func unannounced(active directory.Answer) string {
-	for _, r := range active.Reports {
-		if !r.State.Healthy() && r.State != directory.Exported {
-			return fmt.Sprintf("%s is not served, but %s: see `journalctl -u tarn` on %s", r.Name(), r.State, r.Host)
-		}
-	}
-	return ""
-}
-
-func (v View) fencingProblem(cluster pacemaker.Status) string {
-	switch device := cluster.BrokenFenceDevice(); {
-	case device != "":
-		return "the fence device " + device + " is stopped or has failed"
-	case v.Cluster.Watchdog == ha.NoWatchdog && !cluster.HasFenceDevice():
-		return "there is neither a watchdog nor a fence device"
-	}
-	return ""
-}
-
-func (v View) witnessProblem(ctx context.Context) string {
-	switch votes, err := v.Pacemaker.Votes(ctx); {
-	case err != nil:
-		return err.Error()
-	case votes.Witness == 0:
-		return "the witness " + v.Cluster.Witness + " gives no vote"
-	case len(votes.WithoutWitness) > 0:
-		return votes.WithoutWitness[0] + " lacks the vote of the witness: start corosync-qdevice there"
-	}
-	return ""
 }
 
 // CheckStandby returns the reason why the other host could not take the pool from this one, or nil.

@@ -1,10 +1,7 @@
 package report
 
 import (
-	"fmt"
 	"time"
-
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Replica describes this host's copy of a pool. Its JSON fields must stay compatible.
@@ -41,29 +38,10 @@ const (
 	RoleAbsent  = "absent"
 )
 
-// staleGrace is added to two intervals to get the age at which a standing copy is stale. The alert
-// TarnStandbyStale has the same rule.
-const staleGrace = 15 * time.Minute
-
 // Age returns the age of the standby's oldest volume, in words.
 func (r Replica) Age(now time.Time) string {
 	if r.Synced.IsZero() {
 		return "no complete round"
 	}
 	return max(now.Sub(r.Synced), 0).Round(time.Second).String() + " old"
-}
-
-// Warnings returns the conditions that need an administrator.
-func (r Replica) Warnings(now time.Time) (list []string) {
-	if r.Problem != "" {
-		list = append(list, r.Problem)
-	}
-	list = append(list, r.Concerns...)
-	if r.IntervalSeconds > 0 && now.Sub(r.Synced).Seconds() > 2*r.IntervalSeconds+staleGrace.Seconds() {
-		list = append(list, fmt.Sprintf("the standby on %s is stale (%s)", r.Host, r.Age(now)))
-	}
-	if r.Role == RoleActive && r.HeldBytes > r.AvailableBytes/4 {
-		list = append(list, fmt.Sprintf("the snapshots for other hosts hold %s: update their copies, add space, or run `tarn pool forget %s`", volume.Size(r.HeldBytes).Rounded(), r.Pool))
-	}
-	return list
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/verify"
 	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
 
@@ -59,15 +60,16 @@ func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
 				LookPath:     func(string) (string, error) { return "", c.tool },
 				CheckCache:   func(string) error { return c.cache },
 				SectorBytes:  func(string) (int, error) { return 512, nil },
+				Survey:       func(context.Context, *ha.Cluster) *status.Cluster { return &status.Cluster{Active: "b"} },
 				LastVerified: func(context.Context, string) (verify.Record, error) { return verify.Record{Result: c.result}, nil },
 			}
 			w.Start(t.Context())
 			synctest.Wait()
 			f := w.Report()
-			s, err := w.State()
-			if err != nil || !has(f.Obstacle, c.obstacle) || !has(strings.Join(f.Warnings, ";"), c.warning) ||
-				s.Upkeep.VolatileCaches != c.caches || s.Upkeep.IsDamaged != (c.warning == "is damaged") {
-				t.Errorf("case %d: %+v, %+v, %v", i, f, s.Upkeep, err)
+			s := w.State()
+			if s.Err != nil || s.Cluster.Active != "b" || !has(f.Obstacle, c.obstacle) || !has(strings.Join(f.Warnings, ";"), c.warning) ||
+				s.Upkeep.VolatileCaches != c.caches || (s.Upkeep.Damage != "") != (c.warning == "is damaged") {
+				t.Errorf("case %d: %+v, %+v, %v", i, f, s.Upkeep, s.Err)
 			}
 		})
 	}

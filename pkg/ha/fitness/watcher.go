@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -17,14 +18,16 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/verify"
 	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 const (
 	diskInterval   = 10 * time.Second
 	recordInterval = time.Minute
+	surveyInterval = 30 * time.Second
 )
 
-// Watcher runs in the daemon. It reads the disks and the pool in the background, so that no reader waits.
+// Watcher runs in the daemon. It reads the disks, the pool and Pacemaker in the background, so that no reader waits.
 type Watcher struct {
 	Host string
 	Root fs.FS
@@ -37,7 +40,10 @@ type Watcher struct {
 	CheckCache   func(disk string) error
 	SectorBytes  func(disk string) (int, error)
 	LastVerified func(ctx context.Context, pool string) (verify.Record, error)
+	// Survey is Surveyor.Read.
+	Survey func(context.Context, *ha.Cluster) *status.Cluster
 
+	surveyed  atomic.Pointer[status.Cluster]
 	mu        sync.Mutex
 	caches    []error
 	sectors   []int
@@ -57,6 +63,7 @@ func (w *Watcher) Start(ctx context.Context) {
 	}
 	go every(diskInterval, w.readDisks)
 	go every(recordInterval, func(c *ha.Cluster) { w.readRecord(ctx, c) })
+	go every(surveyInterval, func(c *ha.Cluster) { w.surveyed.Store(w.Survey(ctx, c)) })
 }
 
 func (w *Watcher) readDisks(c *ha.Cluster) {
@@ -85,31 +92,32 @@ func (w *Watcher) readRecord(ctx context.Context, c *ha.Cluster) {
 	}
 }
 
-// State returns the state of this host for the metrics and the status page.
-func (w *Watcher) State() (ha.State, error) {
+// State returns the last known state of this host and its cluster.
+func (w *Watcher) State() status.Failover {
 	c, typo := w.Cluster()
 	if c == nil {
-		return ha.State{}, errors.Join(errors.New("cannot read "+ha.File), typo)
+		return status.Failover{Err: errors.Join(errors.New("cannot read "+ha.File), typo)}
 	}
 	s, err := c.State(w.Root, w.Host)
-	s.Upkeep = w.upkeep(c, typo)
-	return s, err
+	s.Err, s.Upkeep, s.Cluster = err, w.upkeep(c, typo), w.surveyed.Load()
+	return s
 }
 
-func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u ha.Upkeep) {
+func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u status.Upkeep) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	warn := func(applies bool, format string, args ...any) {
 		if applies {
-			u.Warnings = append(u.Warnings, fmt.Sprintf(format, args...))
+			u.OtherRisks = append(u.OtherRisks, fmt.Sprintf(format, args...))
 		}
 	}
 	if u.VolatileCaches = len(w.caches); u.VolatileCaches > 0 {
-		warn(true, "%v: %s", w.caches[0], CacheAdvice)
+		u.CacheRisk = fmt.Sprintf("%v: %s", w.caches[0], CacheAdvice)
 	}
 	if ha.HasPool(w.Root, c.Pool) {
-		u.Verified, u.IsDamaged = w.record.Time, w.record.Result == verify.ActiveDamaged || w.record.Result == verify.StandbyDamaged
-		warn(u.IsDamaged, "a copy of pool %s is damaged: run `tarn ha verify` on %s for the steps", c.Pool, w.Host)
+		if u.Verified = w.record.Time; w.record.Result == verify.ActiveDamaged || w.record.Result == verify.StandbyDamaged {
+			u.Damage = fmt.Sprintf("a copy of pool %s is damaged: run `tarn ha verify` on %s for the steps", c.Pool, w.Host)
+		}
 		warn(w.record.Result == verify.Repaired, "the last verification of pool %s has repaired a copy: check the disks, and repeat `tarn ha verify`", c.Pool)
 		warn(w.recordErr != nil, "cannot read the last verification: %v", w.recordErr)
 	}
@@ -126,7 +134,7 @@ func (w *Watcher) Report() *directory.Fitness {
 	if c == nil {
 		return nil
 	}
-	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings}
+	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.SectorBytes = w.sectors

@@ -1,24 +1,12 @@
 package view
 
 import (
-	"fmt"
-
-	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/monitoring"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
-// The reasons of the events that only a router sends.
-const (
-	reasonSilent   = "HostNotAnswering"
-	reasonUnserved = "PoolNotServed"
-	reasonConflict = "PoolClaimedTwice"
-	reasonUnbound  = "PlacementUnbound"
-)
-
-// Findings implements kube.RecorderConfig.Findings. Only the leader has findings.
-func (p *Poller) Findings() (list []kube.Finding) {
+// Findings returns the findings of all hosts, and those for the router's own results. Only the leader has findings.
+func (p *Poller) Findings(own status.Results) (list []kube.Finding) {
 	last := p.last.Load()
 	if !last.fleet.IsLeader {
 		return nil
@@ -28,31 +16,9 @@ func (p *Poller) Findings() (list []kube.Finding) {
 			if f.Volume == nil {
 				f.Key += " on " + h.Server
 			}
-			f.Prefix, f.Unknown = "host "+h.Name+": ", f.Unknown || h.Err != nil
+			f.Prefix, f.Unknown = "host "+h.Name+": "+f.Prefix, f.Unknown || h.Err != nil
 			list = append(list, f)
 		}
 	}
-	add := func(key, subject, reason string, err error) {
-		f := kube.Finding{Key: key, Prefix: subject + ": "}
-		if err != nil {
-			f.Reason, f.Message = reason, err.Error()
-		}
-		list = append(list, f)
-	}
-	for _, h := range last.fleet.Hosts {
-		add("host "+h.Server, "host "+h.Name, reasonSilent, h.Err)
-	}
-	for _, pool := range last.fleet.Pools {
-		reason := reasonUnserved
-		if pool.Status == directory.Conflict {
-			reason = reasonConflict
-		}
-		add("location "+pool.Name, "pool "+pool.Name, reason, pool.Err)
-		var unbound error
-		if len(pool.Unbound) > 0 {
-			unbound = fmt.Errorf("no PersistentVolume exists for %s: %s", report.JoinNames(pool.Unbound), monitoring.UnboundAdvice)
-		}
-		add("placements "+pool.Name, "pool "+pool.Name, reasonUnbound, unbound)
-	}
-	return list
+	return append(list, kube.Findings(own)...)
 }

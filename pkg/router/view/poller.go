@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // Config holds the settings of a Poller.
@@ -17,7 +18,7 @@ type Config struct {
 	Hosts *hosts.Set
 	// VolumeMetricsLimit is divided among the hosts.
 	VolumeMetricsLimit int
-	// Unbound returns the values of monitoring.FleetPool.Unbound, by pool. It can be nil.
+	// Unbound returns the values of status.FleetPool.Unbound, by pool. It can be nil.
 	Unbound func() map[string][]string
 	// IsLeader reports whether this router exports the metrics of the hosts and sends their events.
 	IsLeader func() bool
@@ -75,7 +76,10 @@ func (r *round) indexOf(address string) int {
 }
 
 // Fleet returns the result of the last poll. The caller must not change it.
-func (p *Poller) Fleet() monitoring.Fleet { return p.last.Load().fleet }
+func (p *Poller) Fleet() status.Fleet { return p.last.Load().fleet }
+
+// HostMetrics implements monitoring.Sources.HostMetrics.
+func (p *Poller) HostMetrics() []monitoring.Families { return p.last.Load().metrics }
 
 // SearchHost implements monitoring.Sources.SearchHost.
 func (p *Poller) SearchHost(ctx context.Context, address string, q monitoring.Search) (monitoring.Matches, error) {

@@ -12,10 +12,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 const (
-	getStatus   link.Method[statusRequest, status]             = "Status"
+	getStatus   link.Method[statusRequest, hostStatus]         = "Status"
 	searchPage  link.Method[searchRequest, monitoring.Matches] = "Search"
 	listVolumes link.Method[[]string, inventory]               = "Inventory"
 	measure     link.Method[usageRequest, usage]               = "Usage"
@@ -41,8 +42,8 @@ type statusRequest struct {
 	VolumeMetricsLimit int
 }
 
-type status struct {
-	Summary monitoring.Summary
+type hostStatus struct {
+	Summary status.Summary
 	// Only the leader gets Metrics and Findings.
 	Metrics  monitoring.Families
 	Findings []kube.Finding

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // Reader reads the current state of all hosts.
@@ -28,34 +29,35 @@ func NewReader(set *hosts.Set) *Reader { return &Reader{set: set, timeout: answe
 
 // round is the result of one call of getStatus on each host. Its lists have the order of fleet.Hosts.
 type round struct {
-	fleet    monitoring.Fleet
+	fleet    status.Fleet
 	members  []member
 	findings [][]kube.Finding
+	metrics  []monitoring.Families
 }
 
 func (r *Reader) read(ctx context.Context, isLeader bool, volumeMetricsLimit int) round {
 	all, pools := r.set.Hosts(), r.set.Pools()
 	result := round{members: assign(all, pools)}
 	share := (volumeMetricsLimit + len(result.members) - 1) / len(result.members)
-	answers, errs := callAll(ctx, result.members, r.timeout, func(ctx context.Context, m member) (status, error) {
+	answers, errs := callAll(ctx, result.members, r.timeout, func(ctx context.Context, m member) (hostStatus, error) {
 		return getStatus.Call(ctx, m, statusRequest{Pools: m.pools, IsLeader: isLeader, Server: m.Server, VolumeMetricsLimit: share})
 	})
 	for i, m := range result.members {
 		a := answers[i]
-		result.findings = append(result.findings, a.Findings)
-		result.fleet.Hosts = append(result.fleet.Hosts, monitoring.FleetHost{
-			Server: m.Server, Name: m.Name, Err: errs[i], Summary: a.Summary, Metrics: a.Metrics,
+		result.findings, result.metrics = append(result.findings, a.Findings), append(result.metrics, a.Metrics)
+		result.fleet.Hosts = append(result.fleet.Hosts, status.FleetHost{
+			Server: m.Server, Name: m.Name, Err: errs[i], Summary: a.Summary,
 		})
 	}
 	for _, p := range pools {
-		result.fleet.Pools = append(result.fleet.Pools, monitoring.FleetPool{Name: p.Name, Status: locate(all, p), Err: p.Err, KeyErr: p.KeyErr})
+		result.fleet.Pools = append(result.fleet.Pools, status.FleetPool{Name: p.Name, Status: locate(all, p), Err: p.Err, KeyErr: p.KeyErr})
 	}
 	result.fleet.Time, result.fleet.IsLeader = time.Now(), isLeader
 	return result
 }
 
 // Fleet returns the summaries of all hosts.
-func (r *Reader) Fleet(ctx context.Context) monitoring.Fleet { return r.read(ctx, false, 0).fleet }
+func (r *Reader) Fleet(ctx context.Context) status.Fleet { return r.read(ctx, false, 0).fleet }
 
 // serving returns the members with the pools that they serve. The error names the other pools.
 func (r *Reader) serving() (members []member, err error) {

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // relayTimeout is how long after the leading router's last poll a host sends its own events again.
@@ -20,13 +20,11 @@ func (r *Relay) renew() {
 	r.lastPoll.Store(&now)
 }
 
-// Unreported wraps the source of a host's own events. The result has no pools while a router reports them.
-func (r *Relay) Unreported(last func() report.Reconcile) func() report.Reconcile {
-	return func() report.Reconcile {
-		result := last()
-		if at := r.lastPoll.Load(); at != nil && time.Since(*at) < relayTimeout {
-			result.Pools, result.Lost = nil, nil
-		}
-		return result
+// Unreported returns the results for a host's own events. While a router sends the others, these are only
+// the results about the keys, which the host's pod manages.
+func (r *Relay) Unreported(h status.Host) status.Results {
+	if at := r.lastPoll.Load(); at != nil && time.Since(*at) < relayTimeout {
+		return h.Keys.Examine()
 	}
+	return h.Examine(time.Now())
 }

@@ -5,19 +5,19 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
-func TestAHostReportsItsPoolsOnlyWithoutARouter(t *testing.T) {
+func TestAHostReportsItsProblemsOnlyWithoutARouter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Relay
-		own := r.Unreported(func() report.Reconcile { return report.Reconcile{Pools: make([]report.Pool, 1)} })
-		before := len(own().Pools)
+		own := func() int { return len(r.Unreported(status.Host{Overdue: 1}).Problems()) }
+		before := own()
 		r.renew()
-		during := len(own().Pools)
+		during := own()
 		time.Sleep(relayTimeout)
-		if after := len(own().Pools); before != 1 || during != 0 || after != 1 {
-			t.Errorf("the host reports %d, %d and %d pools, want 1, 0 and 1", before, during, after)
+		if after := own(); before != 1 || during != 0 || after != 1 {
+			t.Errorf("the host reports %d, %d and %d problems, want 1, 0 and 1", before, during, after)
 		}
 	})
 }

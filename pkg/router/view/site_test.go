@@ -132,10 +132,15 @@ func (s *site) startRouter() *view.Poller {
 	return p
 }
 
+func findings(p *view.Poller) []kube.Finding {
+	return p.Findings(monitoring.Sources{Fleet: p.Fleet}.State().Examine(time.Now()))
+}
+
 // get returns a page of a router's HTTP server.
 func get(p *view.Poller, path string) string {
 	sources, metrics := idle(), monitoring.NewMetrics("v1")
 	sources.Fleet, sources.SearchHost, sources.Metrics = p.Fleet, p.SearchHost, metrics.Handler()
+	sources.HostMetrics = p.HostMetrics
 	metrics.Register(sources)
 	w := httptest.NewRecorder()
 	monitoring.Handler(sources).ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))

@@ -65,13 +65,13 @@ func usageOf(pools []string, u report.Usage) report.Usage {
 	return u
 }
 
-func (s *Source) status(_ context.Context, r statusRequest) (status, error) {
+func (s *Source) status(_ context.Context, r statusRequest) (hostStatus, error) {
 	state := s.stateOf(r.Pools)
-	st := status{Summary: state.Summarize()}
+	st := hostStatus{Summary: state.Summarize()}
 	if r.IsLeader {
 		s.Relay.renew()
 		state.VolumeMetricsLimit = r.VolumeMetricsLimit
-		st.Findings = s.digest.Findings(state.LastReconcile(), time.Now())
+		st.Findings = s.digest.Findings(state.State().Examine(time.Now()), time.Now())
 		var err error
 		if st.Metrics, err = state.Gather(r.Server); s.logOnce.IsNewError("metrics", err) {
 			state.Log.WithError(err).Warn("cannot gather all metrics for the router")

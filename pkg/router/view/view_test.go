@@ -87,13 +87,13 @@ func TestOneOfTwoRoutersExportsTheMetricsOfTheHosts(t *testing.T) {
 func TestOneOfTwoRoutersSendsTheEvents(t *testing.T) {
 	s, active, _ := troubled(t)
 	first, second := s.startRouter(), s.startRouter()
-	both := append(first.Findings(), second.Findings()...)
+	both := append(findings(first), findings(second)...)
 	wantCount(t, both, 1, "HostNotAnswering", "PoolClaimedTwice", "PlacementUnbound", "pvc-leaked", report.PoolSuspended, "false "+report.NotMounted)
 	wantCount(t, both, 2, "PoolNotServed")
 
 	active.Stop()
 	first.Poll(t.Context())
-	if !slices.ContainsFunc(first.Findings(), func(f kube.Finding) bool { return f.Reason == report.NotMounted && f.Unknown }) {
+	if !slices.ContainsFunc(findings(first), func(f kube.Finding) bool { return f.Reason == report.NotMounted && f.Unknown }) {
 		t.Error("the problem of a silent host is not kept as unknown")
 	}
 }
@@ -102,7 +102,7 @@ func TestThePageCoversAllHosts(t *testing.T) {
 	s, _, dead := troubled(t)
 	s.startRouter()
 	page := get(s.startRouter(), "/")
-	wantCount(t, page, 1, "pair/csi on active", "stuck/csi on broken", "SUSPENDED", "reconnect its disks", "not mounted", "pvc-leaked",
+	wantCount(t, page, 1, "pair/csi on active", "stuck/csi on broken", "SUSPENDED", "reconnect its disks", "tank/pvc-000", "active: 1 volume inaccessible", "pvc-leaked",
 		"pool twice claimed twice", "1 to 6 of 6", "do not answer: "+dead.Address)
 	wantCount(t, page, 6, "7.0 ops/s")
 }
@@ -160,7 +160,7 @@ func TestCheckCoversAllHosts(t *testing.T) {
 	s.Config.Instance, s.Config.RetiredPools = config.Default().Instance, []string{"retired"}
 	s.Config.Routing.Pools = s.Config.Routing.Pools[:len(s.Config.Routing.Pools)-2]
 	found := check.New(s.Config, nil).Router(t.Context(), s.query())
-	wantCount(t, found, 1, dead.Address+" FAIL", active.Address+" OK active answers with version v1, and passes 1 of 2", active.Address+": clock WARN",
+	wantCount(t, found, 1, dead.Address+" FAIL", active.Address+" OK active answers with version v1, and passes 1 of 3", active.Address+": clock WARN",
 		"{pool pair OK is served by active", "{pool stuck FAIL", "{pool twice FAIL", "{pool gone FAIL", "hosts of pool pair OK",
 		odd.Address+`: settings FAIL instance is "another"`, "pool retired is retired", "does not use pool unused")
 	wantCount(t, found, 3, ": settings")

@@ -261,3 +261,80 @@ groups:
         annotations:
           summary: CSIDriver field {{ $labels.field }} does not match the configuration of Tarn on {{ $labels.instance }}
           description: The log shows the actual and required values (see docs/development/csidriver.md). To change an immutable field, delete and recreate the object. Mounts are not affected.
+      - alert: TarnWitnessLost
+        expr: tarn_problems{reason=~"WitnessLost|WitnessVoteMissing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The pair with {{ or $labels.storage_host $labels.instance }} lacks the vote of its witness
+          description: The loss of one host would stop the pool. Run `tarn ha status`, and stop neither host.
+      - alert: TarnFailoverBlocked
+        expr: tarn_problems{reason=~"FailoverBlocked|FailoverUnknown|StandbyUnfit|FencingBroken"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The pool of {{ or $labels.storage_host $labels.instance }} cannot fail over ({{ $labels.reason }})
+          description: Run `tarn ha status`, and do not stop the active host.
+      - alert: TarnFailoverStuck
+        expr: tarn_problems{reason=~"NoActiveHost|PoolWaits"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The highly available pool cannot be served by {{ or $labels.storage_host $labels.instance }} ({{ $labels.reason }})
+          description: Run `tarn ha status`, and never import the pool yourself.
+      - alert: TarnPoolAtRisk
+        expr: tarn_problems{reason=~"PoolAtRisk|ActiveHostUnfit|FencingDisabled"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The highly available pool of {{ or $labels.storage_host $labels.instance }} is at risk ({{ $labels.reason }})
+          description: Run `tarn ha status` for the cause and the remedy.
+      - alert: TarnReplicationFails
+        expr: tarn_problems{reason="ReplicationFailed"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A round or a handover keeps failing on {{ or $labels.storage_host $labels.instance }}
+          description: Run `tarn pool status` on both hosts.
+      - alert: TarnStandbyNotRunning
+        expr: tarn_problems{reason="StandbyNotRunning"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby that is configured on {{ or $labels.storage_host $labels.instance }} gets no rounds
+          description: A promotion would lose more writes than planned, or find no copy. Run `tarn check` there.
+      - alert: TarnCertificateExpiring
+        expr: tarn_problems{reason="CertificateExpiring"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of {{ or $labels.storage_host $labels.instance }} expires within 90 days
+          description: Renew it with `tarn cert` or your own CA. Tarn needs no restart.
+      - alert: TarnCertificateExpired
+        expr: tarn_problems{reason="CertificateExpired"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The certificate of {{ or $labels.storage_host $labels.instance }} has expired
+          description: Replication and routers fail, and nodes cannot follow a pool. Renew it with `tarn cert` or your own CA.
+      - alert: TarnCHAPKeysUnusable
+        expr: tarn_problems{reason=~"MasterKeyMissing|MasterKeyRefused|MasterKeyDiffers|KeyServiceUnavailable"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The CHAP keys of {{ or $labels.storage_host $labels.instance }} are unusable ({{ $labels.reason }})
+          description: Nodes may be unable to attach iSCSI volumes. Run `tarn check` there.
+      - alert: TarnStorageImpaired
+        expr: tarn_problems{reason=~"PoolDegraded|LastCheckFailed|ReconcileFailed"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A pool, server or export of {{ or $labels.storage_host $labels.instance }} is impaired ({{ $labels.reason }})
+          description: Run `tarn check` there.
+      - alert: TarnDatasetMissing
+        expr: tarn_problems{reason="DatasetMissing"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Published volumes have lost their datasets on {{ or $labels.storage_host $labels.instance }}
+          description: Restore the datasets, or delete their claims and restart Tarn. The status page names the first.

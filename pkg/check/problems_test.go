@@ -1,0 +1,29 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/status"
+)
+
+func TestProblemsJoinTheLinesOfTheirSubjects(t *testing.T) {
+	witness := status.Problem{Subject: "witness", Reason: "A", Message: "lost"}
+	list := AddProblems([]Finding{ok("pool", "online"), fail("server", "start it", "stopped"), ofProblem(witness, true)}, []status.Problem{
+		{Subject: "pool", Reason: "B", Message: "slow"}, {Subject: "server", Reason: "C", Message: "unused"}, witness,
+		{Subject: "driver", Reason: "D", Message: "one"}, {Subject: "driver", Reason: "D", Message: "two"}, {Summary: "old"},
+	}, nil)
+	const lines = "[{pool WARN slow  [B]} {server FAIL stopped; unused start it [C]} {witness FAIL lost  [A]} {driver WARN one; two  [D]} {old WARN old  []}]"
+	if got := fmt.Sprint(list); got != lines {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestOnlyADaemonThatRunsMustAnswer(t *testing.T) {
+	if list := AddProblems(nil, nil, admin.ErrNotRunning); len(list) > 0 {
+		t.Errorf("got %v", list)
+	}
+	want(t, named(t, AddProblems(nil, nil, context.DeadlineExceeded), "daemon"), Warn, "cannot read")
+}

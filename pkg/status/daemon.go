@@ -1,0 +1,95 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+)
+
+// certificateNotice is how long before its expiry a certificate becomes a problem.
+const certificateNotice = 90 * 24 * time.Hour
+
+// Host is the state of one daemon in any mode. A field is zero if the daemon lacks that part.
+type Host struct {
+	// Stuck and NotReady are the errors of /healthz and /readyz.
+	Stuck, NotReady error
+	// Overdue counts the operations that have timed out and still hold their locks.
+	Overdue     int
+	CSIDriver   []DriverField
+	Certificate Certificate
+	Keys        Keys
+	KMS         []KMS
+	Reconcile   *report.Reconcile
+	Replication Replication
+	Failover    *Failover
+	Node        *Node
+	Fleet       *Fleet
+}
+
+// DriverField is a CSIDriver field with its actual and required values.
+type DriverField struct{ Name, Has, Needs string }
+
+// IsCompatible reports whether the field has the required value.
+func (f DriverField) IsCompatible() bool { return f.Has == f.Needs }
+
+// Certificate is the file that expires first, of those that identify the daemon to other machines.
+type Certificate struct {
+	File    string
+	Expires time.Time
+}
+
+// KMS is the health of one plugin.
+type KMS struct {
+	Name string
+	Err  error
+}
+
+// Keys has the errors of a cluster's CHAP keys by reason. An empty text means success.
+type Keys map[string]string
+
+// keySubject is the subject of all problems with CHAP keys.
+const keySubject = "chap key"
+
+// Examine applies the rules for keys.
+func (k Keys) Examine() (l Results) {
+	for _, reason := range []Reason{MasterKeyMissing, MasterKeyRefused, KeyServiceUnavailable} {
+		text := k[string(reason)]
+		l = append(l, rule(keySubject, when(text != "", reason, "CHAP keys unusable", "%s", text)))
+	}
+	return l
+}
+
+// Examine applies all rules. For a router, it omits the problems that its hosts have found themselves.
+func (h Host) Examine(now time.Time) Results {
+	ready := rule("daemon", when(h.NotReady != nil, NotReady, "not ready", "%v", h.NotReady))
+	ready.IsUnknown = h.Reconcile != nil && h.Reconcile.Ended.IsZero() // a slow start needs no event
+	l := slices.Concat(
+		Results{rule("daemon", when(h.Stuck != nil, DaemonStuck, "stuck", "%v", h.Stuck)), ready, h.Certificate.examine(now)},
+		h.Keys.Examine(), h.Replication.Examine(now), h.Failover.Examine(now), h.Fleet.examine())
+	for _, k := range h.KMS {
+		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
+	}
+	l = slices.Concat(l, examineStorage(h.Reconcile), h.Node.examine())
+	operations := count(h.Overdue, "operation")
+	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))
+	for _, f := range h.CSIDriver {
+		r := rule("csidriver", when(!f.IsCompatible(), CSIDriverDiffers, "CSIDriver differs", "%s is %s, but must be %s", f.Name, f.Has, f.Needs))
+		r.Key += " " + f.Name
+		l = append(l, r)
+	}
+	return l
+}
+
+// Problems returns the problems of the daemon and of a router's hosts, worst first.
+func (h Host) Problems(now time.Time) []Problem {
+	return worstFirst(append(h.Examine(now).Problems(), h.Fleet.problemsOfHosts()...))
+}
+
+func (c Certificate) examine(now time.Time) Result {
+	day := c.Expires.UTC().Format(time.DateOnly)
+	return rule("certificate",
+		when(now.After(c.Expires), CertificateExpired, "certificate expired", "%s expired on %s, so other machines refuse this one", c.File, day),
+		when(c.Expires.Sub(now) < certificateNotice, CertificateExpiring, "certificate expires soon", "%s expires on %s", c.File, day),
+	).unknownIf(c.File == "")
+}

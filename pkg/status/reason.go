@@ -1,0 +1,139 @@
+package status
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+)
+
+// Reason names a kind of problem in events, metrics and JSON, so its values never change. The conditions
+// of package report are reasons too. docs/monitoring.md explains all of them.
+type Reason string
+
+// The reasons about the daemon.
+const (
+	DaemonStuck           Reason = "DaemonStuck"
+	NotReady              Reason = "NotReady"
+	OperationOverdue      Reason = "OperationOverdue"
+	CSIDriverDiffers      Reason = "CSIDriverDiffers"
+	CertificateExpiring   Reason = "CertificateExpiring"
+	CertificateExpired    Reason = "CertificateExpired"
+	MasterKeyMissing      Reason = "MasterKeyMissing"
+	MasterKeyRefused      Reason = "MasterKeyRefused"
+	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
+	KMSUnhealthy          Reason = "KMSUnhealthy"
+)
+
+// The reasons about pools and servers.
+const (
+	PoolUnlisted    Reason = "PoolUnlisted"
+	PoolNearlyFull  Reason = "PoolNearlyFull"
+	TrashEvicted    Reason = "TrashEvicted"
+	ExportUnwanted  Reason = "ExportUnwanted"
+	LastCheckFailed Reason = "LastCheckFailed"
+	ReconcileFailed Reason = "ReconcileFailed"
+	DatasetMissing  Reason = "DatasetMissing"
+)
+
+// The reasons about replication.
+const (
+	ReplicationFailed     Reason = "ReplicationFailed"
+	StandbyNeedsAttention Reason = "StandbyNeedsAttention"
+	StandbyStale          Reason = "StandbyStale"
+	StandbyHoldsSpace     Reason = "StandbyHoldsSpace"
+	StandbyNotRunning     Reason = "StandbyNotRunning"
+)
+
+// The reasons about failover.
+const (
+	FailoverUnknown    Reason = "FailoverUnknown"
+	NoActiveHost       Reason = "NoActiveHost"
+	ActiveHostUnfit    Reason = "ActiveHostUnfit"
+	PoolWaits          Reason = "PoolWaits"
+	PoolNotRedundant   Reason = "PoolNotRedundant"
+	FailoverBlocked    Reason = "FailoverBlocked"
+	StandbyUnfit       Reason = "StandbyUnfit"
+	FencingBroken      Reason = "FencingBroken"
+	FencingDisabled    Reason = "FencingDisabled"
+	WitnessLost        Reason = "WitnessLost"
+	WitnessVoteMissing Reason = "WitnessVoteMissing"
+	VolatileWriteCache Reason = "VolatileWriteCache"
+	CopyDamaged        Reason = "CopyDamaged"
+	CopiesNotVerified  Reason = "CopiesNotVerified"
+	PoolAtRisk         Reason = "PoolAtRisk"
+)
+
+// The reasons about nodes and routers.
+const (
+	SessionsLost     Reason = "SessionsLost"
+	PoolClaimedTwice Reason = "PoolClaimedTwice"
+	PoolNotServed    Reason = "PoolNotServed"
+	PoolNotReported  Reason = "PoolNotReported"
+	HostNotAnswering Reason = "HostNotAnswering"
+	MasterKeyDiffers Reason = "MasterKeyDiffers"
+	PlacementUnbound Reason = "PlacementUnbound"
+)
+
+// reasons has no advice where the message already names the remedy.
+var reasons = map[Reason]struct {
+	severity Severity
+	advice   string
+}{
+	DaemonStuck:           {Critical, "look for hung tasks in `dmesg`"},
+	NotReady:              {Critical, "see the daemon's log"},
+	OperationOverdue:      {Critical, "find their commands on the status page or with `tarn report`"},
+	CSIDriverDiffers:      {Warning, "recreate the CSIDriver object"},
+	CertificateExpiring:   {Warning, "renew it with `tarn cert` or your own CA"},
+	CertificateExpired:    {Critical, "renew it with `tarn cert` or your own CA"},
+	MasterKeyMissing:      {Critical, ""},
+	MasterKeyRefused:      {Critical, ""},
+	KeyServiceUnavailable: {Critical, ""},
+	KMSUnhealthy:          {Warning, "see `tarn keys status`, and do not reboot this host"},
+
+	PoolUnlisted:    {Warning, "look for slow disks in `zpool status`"},
+	PoolNearlyFull:  {Warning, "add space, or see `tarn volumes --sort used` and `tarn orphans`"},
+	TrashEvicted:    {Warning, "add space or shorten keepDeleted"},
+	ExportUnwanted:  {Warning, "see `tarn orphans`"},
+	LastCheckFailed: {Warning, "see the daemon's log"},
+	ReconcileFailed: {Warning, ""},
+	DatasetMissing:  {Critical, "restore the dataset, or delete its claim and restart Tarn"},
+
+	ReplicationFailed:     {Warning, "see `tarn pool status` on both hosts"},
+	StandbyNeedsAttention: {Warning, "see `tarn pool status` on both hosts"},
+	StandbyStale:          {Warning, "see `tarn pool status` on both hosts"},
+	StandbyHoldsSpace:     {Warning, "see `tarn pool status` on both hosts"},
+	StandbyNotRunning:     {Warning, "give all hosts the same replication.standby, and see `tarn pool status` on the active host"},
+
+	FailoverUnknown:    {Warning, "see `tarn ha status`"},
+	NoActiveHost:       {Critical, "see `tarn ha status`"},
+	ActiveHostUnfit:    {Warning, "see `tarn ha status`"},
+	PoolWaits:          {Critical, "start the other host, or repair the network"},
+	PoolNotRedundant:   {Warning, "wait with `tarn ha status --wait`, and do not stop a host that has the only current copy"},
+	FailoverBlocked:    {Warning, "see `tarn ha status`"},
+	StandbyUnfit:       {Warning, "see `tarn ha status`"},
+	FencingBroken:      {Warning, "see `crm_mon -1`"},
+	FencingDisabled:    {Warning, "run `tarn ha setup` again"},
+	WitnessLost:        {Warning, "start corosync-qnetd on the witness and corosync-qdevice here, and check the firewall for 5403/tcp"},
+	WitnessVoteMissing: {Warning, "start corosync-qdevice there"},
+	VolatileWriteCache: {Warning, ""},
+	CopyDamaged:        {Critical, ""},
+	CopiesNotVerified:  {Warning, "see `journalctl -u tarn-ha-verify`, and run `tarn ha verify`"},
+	PoolAtRisk:         {Warning, ""},
+
+	SessionsLost:     {Critical, "check the network and `iscsiadm -m session -P 1`"},
+	PoolClaimedTwice: {Critical, "see `tarn directory`"},
+	PoolNotServed:    {Critical, "see `tarn directory`"},
+	PoolNotReported:  {Warning, "see `tarn directory`"},
+	HostNotAnswering: {Critical, "run `tarn check` on that host"},
+	MasterKeyDiffers: {Critical, "use one master key on all hosts"},
+	PlacementUnbound: {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
+
+	// Each condition has its own severity.
+	report.PoolDegraded: {}, report.PoolSuspended: {}, report.PoolUnavailable: {}, report.ServerUnavailable: {},
+	report.PropertiesUnreadable: {}, report.EncryptionKeyMissing: {}, report.WrappedKeyUnusable: {}, report.NotMounted: {},
+	report.MountedElsewhere: {}, report.CHAPPairMissing: {}, report.NotExported: {}, report.ExportIncomplete: {},
+}
+
+// Reasons returns all reasons, sorted.
+func Reasons() []Reason { return slices.Sorted(maps.Keys(reasons)) }

@@ -1,0 +1,213 @@
+// Package problems tests that each view shows each problem.
+package problems
+
+import (
+	"errors"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/monitoring"
+	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakenode"
+)
+
+func init() { volume.AddProtocol(fakenode.CableProtocol) }
+
+const day = 24 * time.Hour
+
+var errCause = errors.New("the cause")
+
+// state is a daemon that has the parts of all modes. Its volume has a protocol that no view names.
+type state struct {
+	stuck, notReady error
+	operation       op.Running
+	field           status.DriverField
+	expires         time.Time
+	keys            status.Keys
+	kms             kms.Status
+	round           report.Reconcile
+	pool            report.Pool
+	volume          report.Volume
+	replica         report.Replica
+	standby         status.Standby
+	failover        status.Failover
+	cluster         status.Cluster
+	node            sweep.Stats
+	location        directory.Status
+	host            status.FleetHost
+	routed          status.FleetPool
+}
+
+// healthy returns a state that is just within each limit.
+func healthy() *state {
+	now := time.Now()
+	return &state{
+		expires: now.Add(91 * day), keys: status.Keys{}, kms: kms.Status{Name: "vault"},
+		round:   report.Reconcile{Ended: now, Unwanted: map[string]int{}},
+		pool:    report.Pool{Name: "tank", State: "ONLINE", UsedBytes: 89, AvailableBytes: 11},
+		volume:  report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
+		replica: report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
+		standby: status.Standby{Host: "b", Interval: time.Hour},
+		failover: status.Failover{
+			Pool: "tank", Host: "a", Active: "a", Upkeep: status.Upkeep{Verified: now.Add(-34 * day)},
+			Copies: []status.Copy{{Host: "a", Current: true}, {Host: "b", Current: true}},
+		},
+		cluster: status.Cluster{Active: "a", Members: []status.Member{{Name: "a"}, {Name: "b"}}, Fencing: status.Fencing{HasWatchdog: true}, Votes: status.Votes{Expected: 3, Witness: 1}},
+		node:    sweep.Stats{Direct: map[string]int{"tank": 0}}, location: directory.Located,
+		host: status.FleetHost{Server: "c:9806", Name: "c"}, routed: status.FleetPool{Name: "far", Status: directory.Located},
+	}
+}
+
+func always[T any](value T) func() T { return func() T { return value } }
+
+func (s *state) sources() monitoring.Sources {
+	s.pool.Volumes, s.failover.Cluster = []report.Volume{s.volume}, &s.cluster
+	s.round.Pools = []report.Pool{s.pool}
+	return monitoring.Sources{
+		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
+		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
+		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires}),
+		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round),
+		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
+		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
+		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
+	}
+}
+
+// scope is the part of a daemon that has a problem.
+type scope int
+
+const (
+	// ofHost is also shown by a router.
+	ofHost scope = iota
+	// ofPair is also shown by tarn ha status.
+	ofPair
+	// local is for the problems of nodes and routers.
+	local
+)
+
+// row is a state with exactly one problem, or with none if reason is empty.
+type row struct {
+	reason   status.Reason
+	severity status.Severity
+	header   string
+	scope    scope
+	change   func(*state)
+}
+
+func (r row) sources() monitoring.Sources {
+	s := healthy()
+	r.change(s)
+	return s.sources()
+}
+
+func ofVolume(reason status.Reason, severity volume.Severity) row {
+	r := row{reason, critical, "1 volume inaccessible", ofHost, func(s *state) {
+		s.volume.Conditions = []volume.Condition{{Severity: severity, Reason: string(reason), Message: "the cause"}}
+	}}
+	if severity == volume.Degraded {
+		r.severity, r.header = warning, "1 volume degraded"
+	}
+	return r
+}
+
+func ofPool(reason status.Reason, severity volume.Severity) func(*state) {
+	return func(s *state) {
+		ofVolume(reason, severity).change(s)
+		if s.pool.Condition = &s.volume.Conditions[0]; severity == volume.Inaccessible {
+			s.pool.Err, s.round.Err = errCause, errCause
+		}
+	}
+}
+
+func ofKeys(reason status.Reason) row {
+	return row{reason, critical, "CHAP keys unusable", ofHost, func(s *state) { s.keys[string(reason)] = "the cause" }}
+}
+
+// oldCopy gives the host a copy that a sender has not updated for a day.
+func oldCopy(sender string, isStandbyHost bool) func(*state) {
+	return func(s *state) {
+		s.replica, s.standby.IsHere = report.Replica{Pool: "tank", Role: report.RoleStandby, Host: sender, Synced: time.Now().Add(-day)}, isStandbyHost
+	}
+}
+
+const critical, warning = status.Critical, status.Warning
+
+// The reasons are written out, because users' scripts and alerts depend on their spelling.
+var table = []row{
+	{"", "good", "healthy", ofPair, func(*state) {}},
+	{"", "good", "healthy", ofHost, oldCopy("the target of a migration", false)},
+	{"", "good", "healthy", local, func(s *state) { s.location, s.node.Direct = directory.Unknown, nil }},
+
+	{"DaemonStuck", critical, "stuck", ofHost, func(s *state) { s.stuck = errCause }},
+	{"NotReady", critical, "not ready", ofHost, func(s *state) { s.notReady = errCause }},
+	{"OperationOverdue", critical, "1 operation overdue", ofHost, func(s *state) { s.operation.Overdue = true }},
+	{"CSIDriverDiffers", warning, "CSIDriver differs", local, func(s *state) { s.field.Has = "false" }},
+	{"CertificateExpiring", warning, "certificate expires soon", ofHost, func(s *state) { s.expires = time.Now().Add(89 * day) }},
+	{"CertificateExpired", critical, "certificate expired", ofHost, func(s *state) { s.expires = time.Now().Add(-time.Hour) }},
+	ofKeys("MasterKeyMissing"), ofKeys("MasterKeyRefused"), ofKeys("KeyServiceUnavailable"),
+	{"KMSUnhealthy", warning, "KMS vault unhealthy", ofHost, func(s *state) { s.kms.Err = errCause }},
+
+	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},
+	{"PoolSuspended", critical, "pool tank unavailable", ofHost, ofPool("PoolSuspended", volume.Inaccessible)},
+	{"PoolUnavailable", critical, "pool tank unavailable", ofHost, ofPool("PoolUnavailable", volume.Inaccessible)},
+	{"PoolUnlisted", warning, "pool tank not listed", ofHost, func(s *state) { s.pool.Unlisted, s.round.Err = errCause, errCause }},
+	{"PoolNearlyFull", warning, "pool tank 91 % full", ofHost, func(s *state) { s.pool.UsedBytes, s.pool.AvailableBytes = 91, 9 }},
+	{"TrashEvicted", warning, "trash of pool tank evicted", ofHost, func(s *state) { s.pool.Trash = report.Trash{Evicted: 1, Recent: make([]report.Eviction, 1)} }},
+	{"ServerUnavailable", critical, "cable server unavailable", ofHost, ofVolume("ServerUnavailable", volume.Inaccessible).change},
+	{"ExportUnwanted", warning, "2 cable exports left over", ofHost, func(s *state) { s.round.Unwanted["cable"] = 2 }},
+	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.round.Err = errCause }},
+	{"ReconcileFailed", warning, "1 volume degraded", ofHost, func(s *state) { s.volume.Trouble = "the cause" }},
+	{"DatasetMissing", critical, "1 volume missing", ofHost, func(s *state) { s.round.Lost, s.volume.ID = []report.Entry{s.volume.Entry}, "tank/other" }},
+	ofVolume("PropertiesUnreadable", volume.Inaccessible),
+	ofVolume("EncryptionKeyMissing", volume.Inaccessible),
+	ofVolume("NotMounted", volume.Inaccessible),
+	ofVolume("MountedElsewhere", volume.Inaccessible),
+	ofVolume("CHAPPairMissing", volume.Inaccessible),
+	ofVolume("NotExported", volume.Inaccessible),
+	ofVolume("ExportIncomplete", volume.Degraded),
+	ofVolume("WrappedKeyUnusable", volume.Degraded),
+
+	{"ReplicationFailed", warning, "replication of pool tank fails", ofHost, func(s *state) { s.replica.Problem = "the cause" }},
+	{"StandbyNeedsAttention", warning, "replication of pool tank needs attention", ofHost, func(s *state) { s.replica.Concerns = []string{"the cause"} }},
+	{"StandbyStale", warning, "replication of pool tank is late", ofHost, func(s *state) { s.replica.Synced = time.Now().Add(-3 * time.Hour) }},
+	{"StandbyHoldsSpace", warning, "replication of pool tank holds space", ofHost, func(s *state) { s.replica.HeldBytes = 3 }},
+	{"StandbyNotRunning", warning, "standby not running", ofHost, func(s *state) { s.standby.LacksHost = true }},
+	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("a", true)},
+	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("b", false)},
+
+	{"FailoverUnknown", warning, "failover state unknown", ofPair, func(s *state) { s.failover.Err = errCause }},
+	{"FailoverUnknown", warning, "failover state unknown", ofPair, func(s *state) { s.cluster = status.Cluster{Err: errCause} }},
+	{"NoActiveHost", critical, "no active host", ofPair, func(s *state) { s.cluster.Active = "" }},
+	{"PoolWaits", critical, "pool tank waits", ofPair, func(s *state) { s.failover.Waiting = "the cause" }},
+	{"PoolNotRedundant", warning, "pool tank not redundant", ofPair, func(s *state) { s.failover.Copies[1].Current = false }},
+	{"FailoverBlocked", warning, "failover blocked", ofPair, func(s *state) { s.cluster.Members[1].Obstacle = "the cause" }},
+	{"ActiveHostUnfit", warning, "active host unfit", ofPair, func(s *state) { s.cluster.Members[0].Unfit = "the cause" }},
+	{"StandbyUnfit", warning, "other host unfit", ofPair, func(s *state) { s.cluster.Members[1].Unfit = "the cause" }},
+	{"FencingBroken", warning, "fencing broken", ofPair, func(s *state) { s.cluster.Fencing.HasWatchdog = false }},
+	{"FencingDisabled", warning, "fencing disabled", ofPair, func(s *state) { s.cluster.Fencing.IsDisabled = true }},
+	{"WitnessLost", warning, "witness lost", ofPair, func(s *state) { s.cluster.Votes.Witness = 0 }},
+	{"WitnessVoteMissing", warning, "vote of the witness missing", ofPair, func(s *state) { s.cluster.Votes.WithoutWitness = []string{"b"} }},
+	{"PoolAtRisk", warning, "pool tank at risk", ofPair, func(s *state) { s.cluster.Warnings = []string{"the cause"} }},
+	{"PoolAtRisk", warning, "pool tank at risk", ofHost, func(s *state) { s.failover.Upkeep.OtherRisks = []string{"the cause"} }},
+	{"VolatileWriteCache", warning, "pool tank at risk", ofHost, func(s *state) { s.failover.Upkeep.VolatileCaches, s.failover.Upkeep.CacheRisk = 1, "the cause" }},
+	{"CopyDamaged", critical, "a copy of pool tank damaged", ofHost, func(s *state) { s.failover.Upkeep.Damage, s.cluster.Warnings = "the cause", []string{"the cause"} }},
+	{"CopiesNotVerified", warning, "pool tank not verified", ofHost, func(s *state) { s.failover.Upkeep.Verified = time.Now().Add(-39 * day) }},
+
+	{"SessionsLost", critical, "1 iSCSI session lost", local, func(s *state) { s.node.Lost = 1 }},
+	{"PoolClaimedTwice", critical, "pool tank claimed twice", local, func(s *state) { s.location = directory.Conflict }},
+	{"PoolNotServed", critical, "pool tank not served", local, func(s *state) { s.location = directory.Nowhere }},
+	{"PoolNotReported", warning, "pool tank not reported", local, func(s *state) { s.location = directory.Unknown }},
+	{"HostNotAnswering", critical, "host c does not answer", local, func(s *state) { s.host.Err = errCause }},
+	{"PoolClaimedTwice", critical, "pool far claimed twice", local, func(s *state) { s.routed.Status, s.routed.Err = directory.Conflict, errCause }},
+	{"PoolNotServed", critical, "pool far not served", local, func(s *state) { s.routed.Status, s.routed.Err = directory.Nowhere, errCause }},
+	{"MasterKeyDiffers", critical, "pool far has another key", local, func(s *state) { s.routed.KeyErr = errCause }},
+	{"PlacementUnbound", warning, "1 volume of pool far without a PersistentVolume", local, func(s *state) { s.routed.Unbound = []string{"pvc-1"} }},
+}
