@@ -23,6 +23,7 @@ func checkCommand() *cobra.Command {
 		Short: "Check that this host is ready for Tarn and suggest fixes",
 		Long: `Check the tools, kernel modules, services, pools and exports that this host needs
 for its mode and protocols. Each result is OK, or WARN or FAIL with a suggested fix.
+A running daemon adds its problems, such as a full pool or an expiring certificate.
 In a router, the command checks all storage hosts and compares their settings.
 
 The command changes nothing and works with or without a running daemon. The exit
@@ -73,9 +74,10 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 		defer cancel()
 		findings = append(findings, check.Replication(client.Replicas(limited, cfg, false))...)
 	}
+	problems, unread := client.Problems(ctx, cfg)
 	return func(ctx context.Context) []check.Finding {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
-		return append(findings, checker.Run(ctx)...)
+		return check.AddProblems(append(findings, checker.Run(ctx)...), problems, unread)
 	}, hostroot.Enter(cfg.HostRoot)
 }

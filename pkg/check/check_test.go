@@ -23,7 +23,7 @@ func TestWorst(t *testing.T) {
 }
 
 func TestPrintWritesOneLinePerFinding(t *testing.T) {
-	list := []Finding{{"clock", OK, "right", ""}, {"pool tank", Fail, "is not imported", "zpool import tank"}}
+	list := []Finding{{"clock", OK, "right", "", nil}, {"pool tank", Fail, "is not imported", "zpool import tank", nil}}
 	var b bytes.Buffer
 	if err := Print(&b, list); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestPrintWritesOneLinePerFinding(t *testing.T) {
 }
 
 func TestFindingsKeepTheirJSONFields(t *testing.T) {
-	raw, err := json.Marshal(Finding{"a", Warn, "x", "y"})
+	raw, err := json.Marshal(Finding{"a", Warn, "x", "y", nil})
 	if want := `{"name":"a","status":"WARN","found":"x","advice":"y"}`; err != nil || string(raw) != want {
 		t.Errorf("got %s, %v", raw, err)
 	}

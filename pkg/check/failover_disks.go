@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"

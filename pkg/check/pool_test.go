@@ -202,6 +202,8 @@ func TestISCSIExports(t *testing.T) {
 	c := newTestChecker(t, storageFiles, healthy(a))
 	c.exported = map[string]statusReader{"iscsi": seen(nil)}
 	want(t, named(t, look1(c), "exports of tank"), Fail, "configfs is not there")
+	c.exported = map[string]statusReader{}
+	want(t, named(t, look1(c), "exports of tank"), Fail, "cannot read the exports of protocol iscsi")
 }
 
 // A concurrent publish or unpublish is not a failure. An export must be missing twice.

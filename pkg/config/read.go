@@ -50,6 +50,8 @@ func (c *Config) Parse(path, text string) error {
 	for _, w := range r.warnings {
 		c.warn("%s: %s", path, w)
 	}
+	has := func(key string) bool { return slices.Contains(r.keys, "replication.standby."+key) }
+	c.Origin.LacksStandbyHost = (has("interval") || has("pools")) && !has("host")
 	c.normalize()
 	return nil
 }
@@ -120,6 +122,8 @@ func checkKeys(n *yaml.Node) error {
 type reader struct {
 	warnings []string
 	values   int
+	// keys lists the paths of the settings that the file names.
+	keys []string
 }
 
 func (r *reader) document(text string, to any) error {
@@ -134,6 +138,7 @@ func (r *reader) value(key string, n *yaml.Node, to reflect.Value) error {
 	if r.values++; r.values > maxValues {
 		return fmt.Errorf("line %d: more than %d values: check that you passed the right file", n.Line, maxValues)
 	}
+	r.keys = append(r.keys, key)
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}

@@ -49,3 +49,11 @@ func TestInvalidReplication(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAForgottenStandbyHostIsRecorded(t *testing.T) {
+	for section, want := range map[string]bool{"interval: 5m": true, "pools: tank": true, "": false, "host: '', interval: 1h": false, "host: 192.0.2.2, pools: tank": false} {
+		if c, err := readReplication(t, "directory: {address: 9806}\nreplication: {standby: {"+section+"}}"); err != nil || c.Origin.LacksStandbyHost != want {
+			t.Errorf("%s: got %t, %v", section, c.Origin.LacksStandbyHost, err)
+		}
+	}
+}

@@ -18,6 +18,8 @@ type Origin struct {
 	// Explicit lists the keys whose values differ from the defaults. Flags lists those that a flag
 	// or its variable has changed.
 	Explicit, Flags []string
+	// LacksStandbyHost is true if the file has replication.standby without the key host. An empty host is deliberate.
+	LacksStandbyHost bool
 }
 
 // Summary identifies the settings of a process without their values. A daemon sends it to

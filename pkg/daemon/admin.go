@@ -49,9 +49,7 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	summary := d.cfg.Summary()
 	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
 	d.handleState(&commands)
-	if d.cfg.Mode == config.Router {
-		d.handleRouterState(&commands)
-	}
+	d.handleProblems(&commands)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)
 }
 

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"os"
 	"sync"
 
 	"github.com/sirupsen/logrus"
@@ -12,10 +11,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
-	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
-	"github.com/tarn-csi/tarn/pkg/monitoring"
 )
 
 // The manifests pass the identity of the controller's pod in these environment variables.
@@ -64,18 +61,14 @@ func newCluster(account *kube.Account, c config.Config, log logrus.FieldLogger) 
 	return &cluster{account: account, client: client, watcher: object, log: log}
 }
 
-// run watches the CSIDriver object and manages the CHAP keys until ctx is canceled. If
-// c.Events is set, run also reports storage problems as Kubernetes events.
-func (k *cluster) run(ctx context.Context, c config.Config, lastResult func() report.Reconcile, m *monitoring.Metrics) {
+// run watches the CSIDriver object and manages the CHAP keys until ctx is canceled.
+func (k *cluster) run(ctx context.Context) {
 	defer k.account.Close() //nolint:errcheck // nothing was written
 	defer k.client.Close()
 	var work sync.WaitGroup
 	work.Go(func() { k.watcher.Run(ctx) })
 	if k.keeper != nil {
 		work.Go(func() { k.keeper.Run(ctx) })
-	}
-	if c.Events {
-		k.recordEvents(ctx, kube.RecorderConfig{Driver: c.DriverName, LastReconcile: lastResult, OnSend: m.Events()})
 	}
 	work.Wait()
 }
@@ -90,14 +83,4 @@ func claimRecords(volumes *controller.Service) kube.ClaimRecords {
 		*reconcile.Reconciler
 		*provision.Provisioner
 	}{volumes.Reconciler(), volumes.Provisioner()}
-}
-
-func (k *cluster) recordEvents(ctx context.Context, cfg kube.RecorderConfig) {
-	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
-	k.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
-	cfg.Pod, cfg.API, cfg.Log = pod, k.client, k.log
-	if k.keeper != nil {
-		cfg.Problems = k.keeper.Problems
-	}
-	kube.NewRecorder(cfg).Run(ctx)
 }

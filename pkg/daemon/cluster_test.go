@@ -43,12 +43,12 @@ func TestTheCSIDriverObjectIsCompared(t *testing.T) {
 	k := newCluster(account, c, log)
 	o := newMonitor(c, log)
 	o.sources.CSIDriver = k.watcher.Fields
-	o.server(func() error { return nil })
+	o.server()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	ended := make(chan struct{})
-	go func() { k.run(ctx, c, nil, o.metrics); close(ended) }()
+	go func() { k.run(ctx); close(ended) }()
 	differ := map[string]float64{}
 	for pause := time.Millisecond; len(differ) == 0 && ctx.Err() == nil; pause *= 2 {
 		time.Sleep(pause)

@@ -68,10 +68,11 @@ type daemon struct {
 	// volumes and node are nil if the mode lacks their service.
 	volumes *controller.Service
 	node    *csi.Node
-	// router and hosts are nil unless this process is a router. janitor also needs Kubernetes.
+	// router, hosts and poller are nil unless this process is a router. janitor also needs Kubernetes.
 	router  *router.Router
 	janitor *placement.Janitor
 	hosts   *hosts.Set
+	poller  *view.Poller
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -190,8 +191,7 @@ func (d *daemon) startController(background context.Context) error {
 	})
 	if k8s != nil {
 		d.mon.sources.CSIDriver = k8s.watcher.Fields
-		unreported := d.relay.Unreported(volumes.Reconciler().Last)
-		d.work.Go(func() error { k8s.run(background, d.cfg, unreported, d.mon.metrics); return nil })
+		d.work.Go(func() error { k8s.run(background); return nil })
 		d.work.Go(func() error { k8s.trackClaims(background, d.cfg, volumes); return nil })
 	}
 	d.atExit(func() { assemble.DrainOperations(d.log, volumes.Shutdown, assemble.DrainTimeout) })
@@ -253,7 +253,8 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	if err := d.listenForRouters(); err != nil {
+	forRouters, err := d.listenForRouters()
+	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	if hosted != nil {
@@ -262,6 +263,9 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		d.watchFailover(background, hosted)
 		d.work.Go(func() error { return hosted.run(background) })
 	}
+	d.completeSources()
+	d.serveRouters(forRouters)
+	d.startEvents(background)
 	var ctrl *csi.Controller
 	if volumes != nil {
 		ctrl = &csi.Controller{Volumes: volumes}
@@ -281,7 +285,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	}
 	d.work.Go(func() error { d.serveSummary(background); return nil })
 	if httpListener != nil {
-		http := mon.server(readyOrStandby(volumes, d.identity.Ready))
+		http := mon.server()
 		d.work.Go(func() error {
 			err := serveHTTP(background, httpListener, http)
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 	"github.com/tarn-csi/tarn/pkg/ha/verify"
 	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 )
@@ -28,6 +29,7 @@ func (d *daemon) watchFailover(background context.Context, hosted *hostDirectory
 		Host: hosted.host, Root: os.DirFS("/"), Cluster: files.Cluster, UsesLastGood: d.cfg.Origin.File == lastgood.ConfigFile,
 		KMS: d.volumes.Keys().KMSStatus, LookPath: exec.LookPath, CheckCache: writecache.Check, SectorBytes: fitness.SectorBytes,
 		LastVerified: func(ctx context.Context, pool string) (verify.Record, error) { return verify.Last(ctx, d.runner, pool) },
+		Survey:       fitness.Surveyor{Root: os.DirFS("/"), Pacemaker: pacemaker.Client{Runner: d.runner}, Directories: fitness.Pair{Directory: d.cfg.Directory, Certs: d.tlsFiles}.Query}.Read,
 	}
 	w.Start(background)
 	d.mon.sources.Failover, hosted.server.Fitness = w.State, w.Report

@@ -66,8 +66,7 @@ func (o *monitor) checkLoops() error {
 }
 
 // server returns the HTTP server. Call it after all services have been added.
-func (o *monitor) server(ready func() error) *http.Server {
-	o.sources.Ready = ready
+func (o *monitor) server() *http.Server {
 	o.metrics.Register(o.sources)
 	return monitoring.Server(o.sources)
 }

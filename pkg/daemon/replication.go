@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
@@ -60,6 +61,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 	}
 	service.Handle(server)
 	d.mon.sources.Replicas = service.Status
+	d.mon.sources.Standby.IsHere = slices.ContainsFunc(own, func(a netip.Addr) bool { return a.String() == c.Replication.Standby.Host })
 	d.work.Go(func() error { return server.Serve(background, listener) })
 	d.work.Go(func() error { service.Run(background, started); return nil })
 	return service, nil

@@ -8,15 +8,23 @@ import (
 	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
-// listenForRouters serves the controller to routers, if this host accepts them.
-func (d *daemon) listenForRouters() error {
+// listenForRouters returns nil unless this host accepts routers.
+func (d *daemon) listenForRouters() (net.Listener, error) {
 	if !d.cfg.AcceptsRouters() {
-		return nil
+		return nil, nil
 	}
 	host, _, _ := net.SplitHostPort(d.cfg.Directory.Address) // the configuration is valid
 	listener, err := net.Listen("tcp", net.JoinHostPort(host, fmt.Sprint(d.cfg.Routing.Port)))
 	if err != nil {
-		return fmt.Errorf("cannot listen on router.port: %w", err)
+		return nil, fmt.Errorf("cannot listen on router.port: %w", err)
+	}
+	return listener, nil
+}
+
+// serveRouters serves the controller on the result of listenForRouters.
+func (d *daemon) serveRouters(listener net.Listener) {
+	if listener == nil {
+		return
 	}
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes}, nil)
@@ -30,5 +38,4 @@ func (d *daemon) listenForRouters() error {
 		}
 		return err
 	})
-	return nil
 }

@@ -46,7 +46,7 @@ type KMS struct {
 }
 
 // Keys has the errors of a cluster's CHAP keys by reason. An empty text means success.
-type Keys map[string]string
+type Keys map[Reason]string
 
 // keySubject is the subject of all problems with CHAP keys.
 const keySubject = "chap key"
@@ -54,7 +54,7 @@ const keySubject = "chap key"
 // Examine applies the rules for keys.
 func (k Keys) Examine() (l Results) {
 	for _, reason := range []Reason{MasterKeyMissing, MasterKeyRefused, KeyServiceUnavailable} {
-		text := k[string(reason)]
+		text := k[reason]
 		l = append(l, rule(keySubject, when(text != "", reason, "CHAP keys unusable", "%s", text)))
 	}
 	return l

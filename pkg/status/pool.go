@@ -37,7 +37,8 @@ func examineStorage(r *report.Reconcile) (l Results) {
 			rule(protocol+" exports", when(r.Unwanted[protocol] > 0, ExportUnwanted, exports+" left over", "cannot remove %s without a published volume", exports)))
 	}
 	isExplained := slices.ContainsFunc(l, func(r Result) bool { return r.Severity == Critical || r.Reason == PoolUnlisted })
-	l = append(l, rule("daemon", when(r.Err != nil, LastCheckFailed, "last check failed", "%v", r.Err)).unknownIf(isExplained))
+	// A host without a pool needs no server. Pacemaker even stops its NFS server.
+	l = append(l, rule("daemon", when(r.Err != nil && len(r.Pools) > 0, LastCheckFailed, "last check failed", "%v", r.Err)).unknownIf(isExplained))
 	for _, p := range r.Pools {
 		for i := range p.Volumes {
 			l = append(l, examineVolume(&p.Volumes[i]).unknownIf(isInaccessible(p)))

@@ -41,6 +41,9 @@ var layers = [][]string{
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/holders", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
 
+	// The rules for problems.
+	{"pkg/status"},
+
 	// Services, which hold the policy.
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
 	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},

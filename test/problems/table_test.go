@@ -69,7 +69,9 @@ func always[T any](value T) func() T { return func() T { return value } }
 
 func (s *state) sources() monitoring.Sources {
 	s.pool.Volumes, s.failover.Cluster = []report.Volume{s.volume}, &s.cluster
-	s.round.Pools = []report.Pool{s.pool}
+	if s.pool.Name != "" {
+		s.round.Pools = []report.Pool{s.pool}
+	}
 	return monitoring.Sources{
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
@@ -128,7 +130,7 @@ func ofPool(reason status.Reason, severity volume.Severity) func(*state) {
 }
 
 func ofKeys(reason status.Reason) row {
-	return row{reason, critical, "CHAP keys unusable", ofHost, func(s *state) { s.keys[string(reason)] = "the cause" }}
+	return row{reason, critical, "CHAP keys unusable", ofHost, func(s *state) { s.keys[reason] = "the cause" }}
 }
 
 // oldCopy gives the host a copy that a sender has not updated for a day.
@@ -145,6 +147,7 @@ var table = []row{
 	{"", "good", "healthy", ofPair, func(*state) {}},
 	{"", "good", "healthy", ofHost, oldCopy("the target of a migration", false)},
 	{"", "good", "healthy", local, func(s *state) { s.location, s.node.Direct = directory.Unknown, nil }},
+	{"", "good", "healthy", local, func(s *state) { s.pool.Name, s.round.Err = "", errCause }},
 
 	{"DaemonStuck", critical, "stuck", ofHost, func(s *state) { s.stuck = errCause }},
 	{"NotReady", critical, "not ready", ofHost, func(s *state) { s.notReady = errCause }},

@@ -17,7 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/command/check"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/command/hastatus"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -178,7 +178,7 @@ func (r row) wantBehindRouter(t *testing.T) {
 	p := view.NewPoller(view.Config{Hosts: set, IsLeader: always(true), Log: quiet.Logger()})
 	var loops sync.WaitGroup
 	t.Cleanup(func() { loops.Wait(); set.Close() })
-	loops.Go(func() { set.Run(t.Context()) })
+	loops.Go(func() { set.Follow(t.Context()) })
 	loops.Go(func() { p.Run(t.Context()) })
 	poll.Until(t, "the router has read its host", func() bool { f := p.Fleet(); return len(f.Hosts) == 1 && len(f.Hosts[0].Pools) == 1 })
 

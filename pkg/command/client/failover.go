@@ -3,11 +3,8 @@ package client
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
@@ -17,8 +14,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	dirclient "github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 )
 
@@ -85,31 +82,10 @@ func QueryPair(ctx context.Context, cluster *ha.Cluster) ([]directory.Answer, er
 	if err != nil {
 		return nil, err
 	}
-	_, port, err := net.SplitHostPort(cfg.Directory.Address)
-	if err != nil {
-		return nil, err
-	}
-	var pair []string
-	for _, h := range cluster.Hosts {
-		pair = append(pair, net.JoinHostPort(h.Address, port))
-	}
 	files, err := certs.Open(cfg.Directory.CertDir, quiet.Logger())
 	if err != nil {
 		return nil, err
 	}
 	defer files.Close() //nolint:errcheck // nothing was written
-	answers := dirclient.Query(ctx, dirclient.Options{Servers: pair, TLS: files.Client})
-	// A directory can listen at another address than the nodes' storage traffic.
-	others := slices.DeleteFunc(slices.Clone(cfg.Directory.Followed()), func(server string) bool { return slices.Contains(pair, server) })
-	if answers[0].Err == nil && answers[1].Err == nil {
-		return answers, nil
-	}
-	for _, a := range dirclient.Query(ctx, dirclient.Options{Servers: others, TLS: files.Client}) {
-		for i, h := range cluster.Hosts {
-			if answers[i].Err != nil && len(a.Reports) > 0 && strings.EqualFold(a.Reports[0].Host, h.Name) {
-				answers[i] = a
-			}
-		}
-	}
-	return answers, nil
+	return fitness.Pair{Directory: cfg.Directory, Certs: files}.Query(ctx, cluster)
 }

@@ -7,11 +7,9 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 )
@@ -37,10 +35,8 @@ func CheckRouter(ctx context.Context, c config.Config, log logrus.FieldLogger) [
 		return checker.Directories(nil, err)
 	}
 	defer set.Close()
-	limited, cancel := context.WithTimeout(ctx, summaryTimeout)
-	defer cancel()
-	own := check.RouterDaemon(api.GetRouterState.Call(limited, api.SummarySocket(c), admin.None{}, nil))
-	return append(own, checker.Router(ctx, set)...)
+	problems, err := Problems(ctx, c)
+	return check.AddRouterProblems(checker.Router(ctx, set), problems, err)
 }
 
 // openAndWarn is like OpenHosts, and names each host that does not answer. A command reports only

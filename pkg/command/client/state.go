@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // summaryTimeout limits how long a hung daemon can delay a command.
@@ -53,4 +54,11 @@ func Replicas(ctx context.Context, c config.Config, refresh bool) ([]report.Repl
 		return nil, err
 	}
 	return api.ListReplicas.Call(ctx, socket, refresh, nil)
+}
+
+// Problems returns the problems of the running daemon. Use it before hostroot.Enter.
+func Problems(ctx context.Context, c config.Config) ([]status.Problem, error) {
+	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
+	defer cancel()
+	return api.GetProblems.Call(ctx, filepath.Join(c.HostRoot, api.SummarySocket(c)), admin.None{}, nil)
 }

@@ -3,8 +3,8 @@ package api
 import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // GetSummary describes the daemon's configuration, on SummarySocket.
@@ -23,5 +23,5 @@ type DaemonState struct {
 	Goroutines string      `json:"goroutines"`
 }
 
-// GetRouterState returns the findings of a running router, on SummarySocket.
-const GetRouterState admin.Method[admin.None, admin.None, []check.Finding] = "router/state"
+// GetProblems returns the problems of a running daemon, on SummarySocket. A router omits those of its hosts.
+const GetProblems admin.Method[admin.None, admin.None, []status.Problem] = "daemon/problems"

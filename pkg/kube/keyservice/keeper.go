@@ -16,13 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/kube"
-)
-
-// The reasons of the events about keys.
-const (
-	ReasonMasterKeyMissing      = "MasterKeyMissing"
-	ReasonMasterKeyRefused      = "MasterKeyRefused"
-	ReasonKeyServiceUnavailable = "KeyServiceUnavailable"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // secretField is the entry of the Secret that holds the master key.
@@ -57,7 +51,7 @@ type Keeper struct {
 
 	// mu also guards Master against the handlers, because only Run changes it.
 	mu       sync.Mutex
-	problems map[string]string
+	problems status.Keys
 }
 
 // Run obtains the master key if necessary, and then serves node keys until ctx ends. It
@@ -66,7 +60,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	for range backoff.Attempts(ctx) {
 		switch identity := k.identity(ctx); {
 		case identity != nil && k.Listen != nil:
-			k.report(ctx, ReasonKeyServiceUnavailable, k.serve(ctx, identity))
+			k.report(ctx, status.KeyServiceUnavailable, k.serve(ctx, identity))
 		case k.Master != nil:
 			return
 		}
@@ -81,14 +75,14 @@ func (k *Keeper) identity(ctx context.Context) chap.Key {
 	}
 	master, err := k.obtainMaster(ctx)
 	if errors.Is(err, errNoMaster) {
-		k.report(ctx, ReasonMasterKeyMissing, k.checkUnneeded(ctx))
+		k.report(ctx, status.MasterKeyMissing, k.checkUnneeded(ctx))
 		shared, err := k.Router.SharedSecret()
 		if err != nil {
-			k.report(ctx, ReasonKeyServiceUnavailable, err)
+			k.report(ctx, status.KeyServiceUnavailable, err)
 		}
 		return shared
 	}
-	if k.report(ctx, ReasonMasterKeyMissing, err); err != nil {
+	if k.report(ctx, status.MasterKeyMissing, err); err != nil {
 		return nil
 	}
 	k.Pools.SetMasterKey(master)
@@ -100,8 +94,8 @@ func (k *Keeper) identity(ctx context.Context) chap.Key {
 
 // Problems returns a message for each event reason. An empty message means that the problem
 // is absent.
-func (k *Keeper) Problems() map[string]string {
-	all := map[string]string{ReasonMasterKeyRefused: message(k.Pools.MasterKeyError())}
+func (k *Keeper) Problems() status.Keys {
+	all := status.Keys{status.MasterKeyRefused: message(k.Pools.MasterKeyError())}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.Copy(all, k.problems)
@@ -116,11 +110,11 @@ func message(err error) string {
 }
 
 // report records the result of a step, and logs an error once.
-func (k *Keeper) report(ctx context.Context, reason string, err error) {
+func (k *Keeper) report(ctx context.Context, reason status.Reason, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.problems == nil {
-		k.problems = map[string]string{}
+		k.problems = status.Keys{}
 	}
 	if err != nil && ctx.Err() == nil && k.problems[reason] != err.Error() {
 		k.Log.WithError(err).WithField("reason", reason).Error("CHAP keys are not available")

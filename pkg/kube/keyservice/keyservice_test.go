@@ -22,6 +22,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 )
 
@@ -222,7 +223,7 @@ func TestRefusedMasterKeyReachesNoNode(t *testing.T) {
 	request.Header.Set("Authorization", "Bearer "+validToken)
 	k.Master = chap.Key("wrong")
 	k.answer(response, request)
-	if response.Code != http.StatusServiceUnavailable || k.Problems()[ReasonMasterKeyRefused] != "another key" {
+	if response.Code != http.StatusServiceUnavailable || k.Problems()[status.MasterKeyRefused] != "another key" {
 		t.Errorf("got %d, with the problems %v", response.Code, k.Problems())
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 type fakeRouter struct{ unconfirmed error }
@@ -75,7 +76,7 @@ func (r replica) wantZone(ctx context.Context, t *testing.T, want string) {
 func TestRoutersWaitForTheSecret(t *testing.T) {
 	w := &world{published: make(chan map[string]string, 8), user: "tank", refusal: errors.New("a later pool has another key")}
 	a, b := w.startRouter(t, fakeRouter{}), w.startRouter(t, fakeRouter{errors.New("not confirmed")})
-	if got := a.Problems()[ReasonMasterKeyMissing]; !strings.Contains(got, "kubectl create secret generic tarn-master-key --from-file=master.key") {
+	if got := a.Problems()[status.MasterKeyMissing]; !strings.Contains(got, "kubectl create secret generic tarn-master-key --from-file=master.key") {
 		t.Errorf("the problem is %q", got)
 	}
 	if err := a.keys.refresh(t.Context()); !errors.Is(err, errNoMaster) {
@@ -87,7 +88,7 @@ func TestRoutersWaitForTheSecret(t *testing.T) {
 	w.project(t, b)
 	must(t, a.keys.refresh(t.Context()))
 	wantKey(t, a.keys, chap.NodeKey(master, "worker-1"))
-	if got := a.Problems(); got[ReasonMasterKeyMissing] != "" || got[ReasonMasterKeyRefused] == "" {
+	if got := a.Problems(); got[status.MasterKeyMissing] != "" || got[status.MasterKeyRefused] == "" {
 		t.Errorf("the problems are %q", got)
 	}
 	b.dir[certificateFile] = a.dir[certificateFile]
@@ -105,7 +106,7 @@ func TestZonesNeedNoMasterKey(t *testing.T) {
 		w.mu.Unlock()
 		r.wantZone(t.Context(), t, zone)
 	}
-	problem, before := r.Problems()[ReasonMasterKeyMissing], r.keys.refresh(t.Context())
+	problem, before := r.Problems()[status.MasterKeyMissing], r.keys.refresh(t.Context())
 	r.stop()
 	if after := r.keys.refresh(t.Context()); !errors.Is(before, errNoMaster) || !errors.Is(after, errNoMaster) {
 		t.Errorf("the node asks again for a key: %v, then %v", before, after)

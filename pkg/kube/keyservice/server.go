@@ -19,6 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -88,7 +89,7 @@ func (k *Keeper) serve(ctx context.Context, identity chap.Key) error {
 			return errors.Join(err, server.Close(), <-served)
 		}
 		err := k.API.FillConfigMap(ctx, k.ConfigMap, map[string]string{certificateFile: published, addressesFile: strings.Join(addresses, " ")})
-		k.report(ctx, ReasonKeyServiceUnavailable, apiError("update the ConfigMap "+k.ConfigMap, err))
+		k.report(ctx, status.KeyServiceUnavailable, apiError("update the ConfigMap "+k.ConfigMap, err))
 	}
 	return errors.Join(server.Close(), <-served)
 }

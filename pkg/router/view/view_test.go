@@ -88,7 +88,7 @@ func TestOneOfTwoRoutersSendsTheEvents(t *testing.T) {
 	s, active, _ := troubled(t)
 	first, second := s.startRouter(), s.startRouter()
 	both := append(findings(first), findings(second)...)
-	wantCount(t, both, 1, "HostNotAnswering", "PoolClaimedTwice", "PlacementUnbound", "pvc-leaked", report.PoolSuspended, "false "+report.NotMounted)
+	wantCount(t, both, 1, "false HostNotAnswering", "false PoolClaimedTwice", "false PlacementUnbound", "pvc-leaked", report.PoolSuspended, "false "+report.NotMounted)
 	wantCount(t, both, 2, "PoolNotServed")
 
 	active.Stop()
