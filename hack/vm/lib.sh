@@ -12,7 +12,7 @@ hash_of() { cat -- "$@" | sha256sum | cut -c1-16; }
 # build_tools builds vmctl for the host and the agent for the guests. They are cached by source hash.
 build_tools() {
   local key tools temp
-  key=$(cd "$TARN_TREE/test/vm" && hash_of $(find vmctl agent internal ../poll -type f ! -name '*_test.go' | LC_ALL=C sort))
+  key=$(cd "$TARN_TREE/test/vm" && find vmctl agent internal ../poll -type f ! -name '*_test.go' | LC_ALL=C sort | xargs cat | hash_of -)
   tools=$TARN_VM_CACHE/vm-tools-$key
   if [[ ! -d $tools ]]; then
     mkdir -p "$TARN_VM_CACHE"
@@ -21,6 +21,7 @@ build_tools() {
     chmod 755 "$temp"
     mv -T "$temp" "$tools" 2>/dev/null || rm -rf "$temp" # another runner was faster
   fi
+  # shellcheck disable=SC2034 # the callers run it
   vmctl=$tools/vmctl
   TARN_VM_AGENT=$tools/agent
   export TARN_VM_AGENT

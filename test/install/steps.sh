@@ -226,9 +226,9 @@ uninstall-from-a-host() {
   next >/root/out
   grep -B6 -A1 'zfs destroy' /root/out
   not pgrep -x tarn
-  [ ! -e /usr/bin/tarn -a -e /etc/tarn/tarn.yaml ]
+  [[ ! -e /usr/bin/tarn && -e /etc/tarn/tarn.yaml ]]
   next
-  [ ! -e /etc/tarn/tarn.yaml -a -z "$(find /etc/systemd -name 'tarn*')" ]
+  [[ ! -e /etc/tarn/tarn.yaml && -z "$(find /etc/systemd -name 'tarn*')" ]]
   keys | cmp - /root/keys
   volumes-work
 }
@@ -271,7 +271,7 @@ switch-to-the-package() {
   grep overrides /root/out
   [ "/proc/$(pid tarn)/exe" -ef /usr/local/bin/tarn ]
   rest
-  [ "/proc/$(pid tarn)/exe" -ef /usr/bin/tarn -a -e /etc/systemd/system/multi-user.target.wants/tarn.service ]
+  [[ "/proc/$(pid tarn)/exe" -ef /usr/bin/tarn && -e /etc/systemd/system/multi-user.target.wants/tarn.service ]]
   wait-for-tarn
   volumes-work
 }
