@@ -1,46 +1,37 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tarn-csi/tarn/test/vm"
 )
 
 const nodeAddress = "192.0.2.2"
 
-const (
-	// commandTimeout allows for building a guest image.
-	commandTimeout = 30 * time.Minute
-	guestSeconds   = "14400"
-)
-
-// output runs a command on the host.
-func output(ctx context.Context, argv ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
-	var stderr bytes.Buffer
-	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	c.Stderr = &stderr
-	out, err := c.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, &stderr)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
+// commandTimeout allows for building a guest image.
+const commandTimeout = 30 * time.Minute
 
 // guest is the name of a running virtual machine.
 type guest string
 
+func (g guest) machine() vm.Guest { return vm.Guest{Name: string(g), Lifetime: 4 * time.Hour} }
+
 func (g guest) output(ctx context.Context, argv ...string) (string, error) {
-	return output(ctx, slices.Concat([]string{"hack/vm/exec", string(g), "--"}, argv)...)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	out, err := g.machine().Output(ctx, argv...)
+	if err != nil {
+		return "", fmt.Errorf("%s: %s: %w", g, strings.Join(argv, " "), err)
+	}
+	return out, nil
 }
 
 // step runs a function of steps.sh.
@@ -79,7 +70,9 @@ func newPair(ctx context.Context) (p *pair, err error) {
 }
 
 func (p *pair) boot(ctx context.Context) error {
-	fio, err := output(ctx, "hack/vm/fio")
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	fio, err := p.node.machine().Cached(ctx, "fio")
 	if err != nil {
 		return err
 	}
@@ -90,8 +83,7 @@ func (p *pair) boot(ctx context.Context) error {
 	isUp := make([]bool, len(guests))
 	for i, g := range guests {
 		boots.Go(func() error {
-			common := []string{"hack/vm/run", "--name", string(g), "--daemon", "--cached", "--cpus", "1", "--share", fio, "--timeout", guestSeconds}
-			_, err := output(ctx, slices.Concat(common, flags[i])...)
+			err := g.machine().Boot(ctx, append(flags[i], "--cached", "--share", fio)...)
 			isUp[i] = err == nil
 			return err
 		})
@@ -108,8 +100,7 @@ func (p *pair) boot(ctx context.Context) error {
 func (p *pair) stop(ctx context.Context) error {
 	var all []error
 	for _, g := range p.booted {
-		_, err := output(context.WithoutCancel(ctx), "hack/vm/stop", "--kill", string(g))
-		all = append(all, err)
+		all = append(all, g.machine().Kill(context.WithoutCancel(ctx)))
 	}
 	return errors.Join(append(all, os.RemoveAll(p.network))...)
 }

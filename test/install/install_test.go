@@ -3,6 +3,7 @@
 package install
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,10 +11,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-)
 
-// lifetime is the time limit of a guest in seconds.
-const lifetime = "7200"
+	"github.com/tarn-csi/tarn/test/vm"
+)
 
 // TestInstall builds the release files of the last commit, and follows the story on each system.
 func TestInstall(t *testing.T) {
@@ -28,25 +28,33 @@ func TestInstall(t *testing.T) {
 }
 
 func followStory(t *testing.T, suite, files string) {
-	dir, name := t.TempDir(), fmt.Sprint(suite, "-", os.Getpid())
-	run(t, "cp", "--sparse=always", run(t, "env", "TARN_IMAGE="+suite, "hack/vm/systemd-root"), dir+"/root")
-	boot := func() {
-		run(t, "hack/vm/run", "--daemon", "--name", name, "--image", suite, "--cpus", "1", "--timeout", lifetime,
-			"--root", dir+"/root", "--disk", dir+"/a:2G", "--disk", dir+"/b:2G", "--net", dir+":1", "--share", files)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	boot()
-	t.Cleanup(func() { run(t, "hack/vm/stop", "--kill", name) })
+	tree, err := filepath.Abs(root)
+	must(err)
+	ctx, dir := t.Context(), t.TempDir()
+	guest := vm.Guest{Tree: tree, Name: fmt.Sprint(suite, "-", os.Getpid()), Image: suite, Lifetime: 2 * time.Hour}
+	emptyRoot, err := guest.Cached(ctx, "systemd-root")
+	must(err)
+	run(t, "cp", "--sparse=always", emptyRoot, dir+"/root")
+	options := []string{"--root", dir + "/root", "--disk", dir + "/a:2G", "--disk", dir + "/b:2G", "--net", dir + ":1", "--share", files}
+	must(guest.Boot(ctx, options...))
+	t.Cleanup(func() { must(guest.Kill(context.WithoutCancel(ctx))) })
 	for _, s := range story {
 		start, out := time.Now(), ""
-		args := []string{"--timeout", lifetime, name, "--", "bash", "test/install/steps.sh", s.name}
+		args := []string{"bash", "test/install/steps.sh", s.name}
 		if s.page != "" {
 			args = append(args, commands(t, s.page)[s.name]...)
 		}
 		if s.name == reboot {
-			run(t, "hack/vm/stop", name)
-			boot()
-		} else {
-			out = run(t, "hack/vm/exec", args...)
+			must(guest.Stop(ctx))
+			must(guest.Boot(ctx, options...))
+		} else if out, err = guest.Output(ctx, args...); err != nil {
+			t.Fatalf("%s: %s\n%v", s.name, out, err)
 		}
 		t.Logf("%s: %s passed in %s\n%s", suite, s.name, time.Since(start).Round(time.Second), out)
 	}

@@ -42,7 +42,7 @@ func (c *cluster) startOutside(ctx context.Context) (string, error) {
 		"provisioner": "/mnt/" + base(c.programs) + "/csi-provisioner" + sidecarFlags,
 		"attacher":    "/mnt/" + base(c.programs) + "/csi-attacher" + sidecarFlags,
 	} {
-		err = errors.Join(err, c.daemon(name, "hack/vm/exec", strings.Fields("k8s-"+nodeName+" -- "+command)...))
+		err = errors.Join(err, c.supervise(name, c.guest(nodeName).Command(context.WithoutCancel(ctx), strings.Fields(command)...)))
 	}
 	return "", err
 }

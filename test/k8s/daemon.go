@@ -26,12 +26,17 @@ type daemon struct {
 // daemon starts a program that logs to logs/NAME.log. The run fails if the program exits
 // early.
 func (c *cluster) daemon(name, program string, args ...string) error {
+	return c.supervise(name, exec.Command(program, args...))
+}
+
+// supervise is like daemon for a prepared process.
+func (c *cluster) supervise(name string, cmd *exec.Cmd) error {
 	log, err := os.Create(filepath.Join(c.logs(), name+".log"))
 	if err != nil {
 		return err
 	}
 	defer log.Close() //nolint:errcheck // only the child writes
-	d := daemon{name, exec.Command(program, args...), make(chan struct{}), new(atomic.Bool)}
+	d := daemon{name, cmd, make(chan struct{}), new(atomic.Bool)}
 	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = c.environment(), log, log
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // keep Ctrl-C from reaching the child
 	if err := d.cmd.Start(); err != nil {

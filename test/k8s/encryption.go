@@ -81,7 +81,7 @@ func (c *cluster) unlockedOn(host string) func(context.Context) (string, error) 
 			return "", err
 		}
 		return dataset, until(ctx, func(ctx context.Context) error {
-			status, err := c.output(ctx, "hack/vm/exec", "k8s-"+host, "--", "zfs", "get", "-H", "-o", "value", "keystatus", dataset)
+			status, err := c.on(ctx, host, "zfs", "get", "-H", "-o", "value", "keystatus", dataset)
 			if err == nil && strings.TrimSpace(status) != "available" {
 				return fmt.Errorf("the key is %s", status)
 			}

@@ -112,6 +112,7 @@ func (c *cluster) run(ctx context.Context, parts ...func(context.Context) error)
 			return err
 		}
 	}
+	fmt.Println("k8s: all steps passed")
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/tarn-csi/tarn/test/vm"
 )
 
 // The test's own images. hack/k8s/containerd.toml also refers to the first.
@@ -68,13 +70,13 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	if _, err := c.output(ctx, "ip", "route", "add", "local", address, "dev", "lo", "src", "127.0.0.1"); err != nil {
 		return "", err
 	}
-	args := []string{"--name", "k8s-" + name, "--net", c.dir + ":" + id, "--forward", address + ":10250", "--memory", "3072", "--cpus", "1",
-		"--cached", "--timeout", fmt.Sprint(c.limit.Seconds()), "--shared-disk", c.path("pool.img") + ":32G", "--disk", c.path(name + ".img"), "--share", c.programs, "--share", c.dir, "--",
+	args := []string{"--net", c.dir + ":" + id, "--forward", address + ":10250", "--memory", "3072",
+		"--cached", "--shared-disk", c.path("pool.img") + ":32G", "--disk", c.path(name + ".img"), "--share", c.programs, "--share", c.dir, "--",
 		"hack/k8s/node", name, address, "/mnt/" + base(c.programs), "/mnt/" + base(c.dir)}
 	if c.slowTime {
 		args = append([]string{"--slow-time"}, args...)
 	}
-	if err := c.daemon(name, "hack/vm/run", args...); err != nil {
+	if err := c.supervise(name, c.guest(name).Runner(context.WithoutCancel(ctx), args...)); err != nil {
 		return "", err
 	}
 	if err := c.wait(ctx, "condition=Ready", "node/"+name); err != nil {
@@ -112,5 +114,9 @@ func (c *cluster) onNode(ctx context.Context, args ...string) (string, error) {
 
 // on runs a command on a node and returns what it printed.
 func (c *cluster) on(ctx context.Context, node string, args ...string) (string, error) {
-	return c.output(ctx, "hack/vm/exec", append([]string{"k8s-" + node, "--"}, args...)...)
+	return printed(c.guest(node).Command(ctx, args...))
+}
+
+func (c *cluster) guest(name string) vm.Guest {
+	return vm.Guest{Name: "k8s-" + name, Lifetime: c.limit}
 }

@@ -92,11 +92,11 @@ func (c *cluster) routerStep(title string) act {
 }
 
 func (c *cluster) createOutsideHost(ctx context.Context) (string, error) {
-	root, err := c.output(ctx, "hack/vm/systemd-root")
+	root, err := c.guest(outsideHost).Cached(ctx, "systemd-root")
 	if err != nil {
 		return "", err
 	}
-	if _, err := c.output(ctx, "cp", "--sparse=always", strings.TrimSpace(root), c.path("outside-root.img")); err != nil {
+	if _, err := c.output(ctx, "cp", "--sparse=always", root, c.path("outside-root.img")); err != nil {
 		return "", err
 	}
 	return c.bootOutsideHost(ctx)
@@ -104,14 +104,13 @@ func (c *cluster) createOutsideHost(ctx context.Context) (string, error) {
 
 // bootOutsideHost does not wait for the boot.
 func (c *cluster) bootOutsideHost(context.Context) (string, error) {
-	return "", c.daemon(outsideHost, "hack/vm/run", "--name", "k8s-"+outsideHost, "--net", c.dir+":2", "--net", "host", "--cpus", "1",
-		"--slow-time", "--cached", "--timeout", fmt.Sprint(c.limit.Seconds()), "--root", c.path("outside-root.img"), "--disk", c.path("outside-pool.img")+":32G",
-		"--share", c.programs, "--share", filepath.Join(c.built, "release-"+firstVersion), "--", "sleep", "infinity")
+	return "", c.supervise(outsideHost, c.guest(outsideHost).Runner(context.Background(), "--net", c.dir+":2", "--net", "host",
+		"--slow-time", "--cached", "--root", c.path("outside-root.img"), "--disk", c.path("outside-pool.img")+":32G",
+		"--share", c.programs, "--share", filepath.Join(c.built, "release-"+firstVersion), "--", "sleep", "infinity"))
 }
 
 func (c *cluster) cutPower(ctx context.Context) (string, error) {
 	machine := c.daemons[slices.IndexFunc(c.daemons, func(d daemon) bool { return d.name == outsideHost })]
 	machine.stopping.Store(true)
-	_, err := c.output(ctx, "hack/vm/stop", "--kill", "k8s-"+outsideHost)
-	return "", err
+	return "", c.guest(outsideHost).Kill(ctx)
 }

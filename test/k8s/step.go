@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // stepTimeout limits one step. On an idle machine, a step takes a few minutes at most.
@@ -72,15 +74,5 @@ func (c *cluster) report(begin time.Time, title, found string) {
 
 // until retries until try succeeds. If ctx is done first, it returns the last error.
 func until(ctx context.Context, try func(context.Context) error) error {
-	for {
-		err := try(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ctx.Err(), err)
-		case <-time.After(2 * time.Second):
-		}
-	}
+	return poll.Poller{}.Every(2*time.Second).Wait(ctx, "the cluster", func() error { return try(ctx) })
 }

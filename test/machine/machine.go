@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // timeout limits a command or a wait. It allows for an emulated processor.
@@ -49,12 +51,7 @@ func Sh(t testing.TB, tool string, args ...string) string {
 // Eventually polls until ok returns true, and fails the test on timeout.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("%s does not come about", what)
+	poll.Within(timeout).Every(50*time.Millisecond).Until(t, what, ok)
 }
 
 // Silence simulates a dead server by dropping NFS and iSCSI packets to a local address. It
