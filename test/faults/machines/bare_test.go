@@ -29,7 +29,7 @@ func TestMoveOnABareNode(t *testing.T) {
 	waitReady(t, m.storage, "")
 	m.createVolumes()
 	m.drain()
-	m.storage.stop("--kill")
+	m.storage.kill()
 	m.bootStandby()
 	m.takeOver("")
 	m.undisturbed()

@@ -15,15 +15,14 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/poll"
+	"github.com/tarn-csi/tarn/test/vm"
 )
 
 const failoverPage = "docs/high-availability.md"
 
 // patience limits a wait for the cluster.
 const patience = 15 * time.Minute
-
-// guestIsGone is an exit status of hack/vm/exec.
-const guestIsGone = 125
 
 const disksPerHost = 2
 
@@ -82,7 +81,7 @@ func describeCluster(t *testing.T, disksOfHost int) *cluster {
 			packages = append(packages, strings.Fields(names)...)
 		}
 	}
-	c.emptyRoot = output(t, "", c.node.script("systemd-root"), packages...)
+	c.emptyRoot = c.node.cached("systemd-root", packages...)
 	c.writeRoot(c.first, notOnHosts)
 	c.writeRoot(c.second, notOnHosts)
 	c.writeRoot(c.node, notOnTheNode)
@@ -161,8 +160,10 @@ func (c *cluster) follow(g *guest, section string, n int) {
 // awaitBoot is a script that accepts failed units.
 const awaitBoot = "systemctl is-system-running --wait || true\n"
 
-// installPackage installs the package that `make failover` has built.
-const installPackage = "dpkg --no-triggers --install build/failover/tarn_*.deb"
+// packageFile matches the package that `make failover` has built.
+const packageFile = "build/failover/tarn_*.deb"
+
+const installPackage = "dpkg --no-triggers --install " + packageFile
 
 // installTarn is a script that prepares a new machine.
 const installTarn = awaitBoot + installPackage + `
@@ -195,14 +196,19 @@ func (c *cluster) onEach(script string, guests ...*guest) {
 	}
 }
 
-// install boots three empty machines, and gives them the package and the lines of the cluster's description.
+// describe completes the lines of the cluster's description.
 // TARN_HA_TIMEOUT sets the cluster's timeout. TARN_CACHES=on leaves the volatile caches on.
-func (c *cluster) install(lines []string) {
+func (c *cluster) describe(lines []string) string {
 	description := strings.Join(lines, "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
 	if os.Getenv("TARN_CACHES") == "on" {
 		description = strings.ReplaceAll(description, "    disks:", "    protectedCache: true\n    disks:")
 	}
-	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(description), 0o600); err != nil {
+	return description
+}
+
+// install boots three empty machines, and gives them the package and the lines of the cluster's description.
+func (c *cluster) install(lines []string) {
+	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(c.describe(lines)), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 	c.bootAll(c.guests()...)
@@ -235,11 +241,10 @@ type scenario struct {
 	run  func()
 }
 
-// play sets up the cluster on the machines that install prepares, starts the writers, and runs the scenarios.
-func (c *cluster) play(install func(), scenarios []scenario) {
+// play sets up the cluster, starts the writers, and runs the scenarios.
+func (c *cluster) play(setUp func(), scenarios []scenario) {
 	c.playScenarios(func() {
-		install()
-		c.setUp()
+		setUp()
 		c.equipNode()
 		c.startNode(followingNode)
 		c.useVolumes()
@@ -274,26 +279,25 @@ func (c *cluster) keepGuests() {
 		return
 	}
 	mark := filepath.Join(c.dir, "keep")
-	err := os.WriteFile(mark, nil, 0o600)
+	c.node.must(os.WriteFile(mark, nil, 0o600))
 	fmt.Printf("the guests keep running for an hour, or until you remove %s\n", mark)
-	for end := time.Now().Add(time.Hour); err == nil && time.Now().Before(end); time.Sleep(time.Second) {
-		_, err = os.Stat(mark)
-	}
+	poll.Within(time.Hour).Until(c.t, "the removal of "+mark, func() bool {
+		_, err := os.Stat(mark)
+		return err != nil
+	})
 }
 
 // eventually repeats a script until it succeeds, and returns its output.
 func (c *cluster) eventually(g *guest, script string) string {
 	c.t.Helper()
-	for end := time.Now().Add(patience); ; {
-		out, err := g.try(script)
-		if err == nil {
-			return out
+	var out string
+	poll.Within(patience).Every(5*time.Second).Retry(c.t, g.name+": "+script, func() (err error) {
+		if out, err = g.try(script); err == nil || vm.IsGone(err) {
+			return poll.Stop(err)
 		}
-		if exit := new(exec.ExitError); time.Now().After(end) || errors.As(err, &exit) && exit.ExitCode() == guestIsGone {
-			c.t.Fatalf("%s: %s: %v\n%s", g.name, script, err, out)
-		}
-		time.Sleep(5 * time.Second)
-	}
+		return fmt.Errorf("%w\n%s", err, out)
+	})
+	return out
 }
 
 // settle waits until both hosts have the pool's data, and finds the active host.
@@ -334,13 +338,11 @@ func hasPool(g *guest) bool {
 // awaitReset waits until a host has reset itself, which ends the guest.
 func (c *cluster) awaitReset(g *guest) {
 	c.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); {
-		if _, err := g.try("sleep 60"); err != nil {
-			g.stop("--kill")
-			return
-		}
-	}
-	c.t.Fatalf("%s was not reset", g.name)
+	poll.Within(patience).Until(c.t, "the reset of "+g.name, func() bool {
+		_, err := g.try("sleep 60")
+		return err != nil
+	})
+	g.kill()
 }
 
 // rejoin boots a host, and waits until it has caught up by itself.

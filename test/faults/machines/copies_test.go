@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +24,7 @@ func (c *cluster) cutDuringBurst(hosts ...*guest) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), commandTimeout)
 	defer cancel()
 	path := fmt.Sprint("/tank/burst-", len(c.bursts))
-	writer := exec.CommandContext(ctx, c.storage.script("exec"), c.storage.name, "--", "bin/burst", "write", path)
-	writer.Dir = c.storage.root
+	writer := c.storage.machine().Command(ctx, "bin/burst", "write", path)
 	out, err := writer.StdoutPipe()
 	if err = errors.Join(err, writer.Start()); err != nil {
 		c.t.Fatal(err)
@@ -34,11 +32,7 @@ func (c *cluster) cutDuringBurst(hosts ...*guest) {
 	acknowledged, before := 0, 30+rand.N(20)
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if acknowledged++; acknowledged == before {
-			names := []string{"--kill"}
-			for _, g := range hosts[1:] {
-				names = append(names, g.name)
-			}
-			hosts[0].stop(names...)
+			hosts[0].kill(hosts[1:]...)
 			cancel()
 		}
 	}

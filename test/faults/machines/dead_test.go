@@ -138,7 +138,7 @@ func (p *pair) deadNode() {
 		p.work(v)
 	}
 	p.progress(volumes...)
-	p.node.stop("--kill")
+	p.node.kill()
 	// One after the other: the disk is still published when the share is deleted.
 	for _, v := range volumes {
 		p.remove(v)

@@ -54,7 +54,7 @@ func (p *pair) twoReaders() {
 func (p *pair) zeroedAfterReboot() {
 	v := p.create("zeroed", "iscsi")
 	p.up(v)
-	p.node.stop("--kill")
+	p.node.kill()
 	p.storage.sh("dd if=/dev/zero of=/dev/zvol/tank/csi/zeroed bs=1M count=64 conv=fsync status=none")
 	p.node.boot()
 	p.serveNode()

@@ -28,7 +28,7 @@ func numberFrom(t *testing.T, variable, byDefault string) int {
 func TestFailoverWithDRBD(t *testing.T) {
 	c := describeCluster(t, disksPerHost)
 	losses, published := numberFrom(t, "TARN_MOVES", "10"), numberFrom(t, "TARN_VOLUMES", "100")
-	c.play(func() { c.install(c.lines("set-up", 0)) }, []scenario{
+	c.play(c.setUpOrReuse, []scenario{
 		{"PlannedMove", c.plannedMove},
 		{"WriteLatency", c.writeLatency},
 		{"PausedHost", func() { c.pausedHost(false); c.pausedHost(true) }},
@@ -88,6 +88,7 @@ func TestFailoverWithSharedDisks(t *testing.T) {
 		c.install(append(lines, "sharedDisks: true"))
 		c.first.sh("tarn key --create; zpool create -o multihost=on tank /dev/disk/by-id/virtio-disk0; zfs create tank/csi; zpool export tank")
 		c.second.sh("blockdev --rereadpt /dev/disk/by-id/virtio-disk0")
+		c.setUp()
 	}, []scenario{
 		{"PlannedMove", c.plannedMove},
 		{"PowerLoss", func() { c.powerLoss() }},
@@ -204,10 +205,10 @@ func (c *cluster) refusesAlone(g *guest) {
 // staleHostAlone loses the standby host and then the active host. The standby host returns first.
 func (c *cluster) staleHostAlone() {
 	c.holdingLock(func() {
-		c.standby.stop("--kill")
+		c.standby.kill()
 		c.eventually(c.storage, "{ tarn ha status || true; } | grep offline")
 		c.undisturbed()
-		c.storage.stop("--kill")
+		c.storage.kill()
 		c.standby.boot()
 		c.refusesAlone(c.standby)
 		c.rejoin(c.storage)
@@ -220,7 +221,7 @@ func (c *cluster) sourceLostDuringResync() {
 		c.standby.sh("drbdadm pause-sync all")
 		c.storage.sh("nft delete table inet cut")
 		c.eventually(c.standby, "grep cs:PausedSyncT /proc/drbd")
-		c.storage.stop("--kill")
+		c.storage.kill()
 		c.refusesAlone(c.standby)
 		c.standby.sh("drbdadm resume-sync all")
 		c.rejoin(c.storage)

@@ -5,17 +5,17 @@
 package machines
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
+	"github.com/tarn-csi/tarn/test/vm"
 )
 
 const (
@@ -26,14 +26,14 @@ const (
 
 // lifetime returns the time limit for a guest and its commands. In the long tests, a node
 // must outlive fifty boots of its storage host.
-func lifetime() string {
+func lifetime() time.Duration {
 	if testing.Short() {
-		return "2400"
+		return 40 * time.Minute
 	}
-	return "21600"
+	return 6 * time.Hour
 }
 
-// guest is a virtual machine that can be stopped and booted again.
+// guest binds a virtual machine to a test.
 type guest struct {
 	t     *testing.T // the test that uses it now
 	owner *testing.T // the test whose cleanup stops the guest
@@ -52,39 +52,63 @@ func newGuest(t *testing.T, name string, flags ...string) *guest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guest{t: t, owner: t, root: root, name: fmt.Sprintf("%s-%d", name, os.Getpid()), flags: flags}
-	t.Cleanup(func() { g.stop("--kill") })
+	g := &guest{t: t, owner: t, root: root, name: fmt.Sprintf("%s-%d", name, nameSuffix()), flags: flags}
+	t.Cleanup(func() { g.kill() })
 	return g
 }
 
-func (g *guest) script(name string) string { return filepath.Join(g.root, "hack", "vm", name) }
+func (g *guest) machine() vm.Guest { return vm.Guest{Tree: g.root, Name: g.name, Lifetime: lifetime()} }
+
+func (g *guest) must(err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+// cached returns the path that a script of hack/vm prints.
+func (g *guest) cached(script string, args ...string) string {
+	g.t.Helper()
+	path, err := g.machine().Cached(g.t.Context(), script, args...)
+	g.must(err)
+	return path
+}
 
 // boot is like tryBoot but fails the test on error.
 func (g *guest) boot() {
 	g.t.Helper()
-	if err := g.tryBoot(); err != nil {
-		g.t.Fatal(err)
-	}
+	g.must(g.tryBoot())
 }
 
 // tryBoot boots the guest with no service started.
 func (g *guest) tryBoot() error {
 	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
 	defer cancel()
-	args := append([]string{"--name", g.name, "--cached", "--cpus", "1", "--daemon", "--no-services", "--timeout", lifetime()}, g.flags...)
-	c := exec.CommandContext(ctx, g.script("run"), args...)
-	if out, err := c.CombinedOutput(); err != nil {
-		return fmt.Errorf("boot %s: %w\n%s", g.name, err, out)
+	if err := g.machine().Boot(ctx, append([]string{"--cached", "--no-services"}, g.flags...)...); err != nil {
+		return fmt.Errorf("cannot boot %s: %w", g.name, err)
 	}
 	return nil
 }
 
-// stop powers the guest off, or with --kill cuts its power.
-func (g *guest) stop(flags ...string) {
+// stop shuts the guest down.
+func (g *guest) stop() { g.end(g.machine().Stop) }
+
+// kill cuts the power of the guest and the others at the same moment.
+func (g *guest) kill(others ...*guest) {
+	var machines []vm.Guest
+	for _, other := range others {
+		machines = append(machines, other.machine())
+	}
+	g.end(func(ctx context.Context) error { return g.machine().Kill(ctx, machines...) })
+}
+
+func (g *guest) end(request func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
 	defer cancel()
-	// It may be down already.
-	_ = exec.CommandContext(ctx, g.script("stop"), append(flags, g.name)...).Run()
+	// The guest may be down already, or end during the request.
+	if err := request(ctx); err != nil && !vm.IsGone(err) {
+		g.owner.Logf("%s: %v", g.name, err)
+	}
 	for _, c := range g.background {
 		_ = c.Wait()
 	}
@@ -95,15 +119,7 @@ func (g *guest) stop(flags ...string) {
 func (g *guest) try(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	c := exec.CommandContext(ctx, g.script("exec"), g.name, "--", "bash", "-euo", "pipefail", "-c", script)
-	c.Dir = g.root
-	var stderr bytes.Buffer
-	c.Stderr = &stderr
-	out, err := c.Output()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
-	}
-	return strings.TrimSpace(string(out)), err
+	return g.machine().Output(ctx, "bash", "-euo", "pipefail", "-c", script)
 }
 
 // sh is like try but fails the test on error.
@@ -124,8 +140,8 @@ func (g *guest) start(argv ...string) {
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	c := exec.Command(g.script("exec"), append([]string{"--timeout", lifetime(), g.name, "--"}, argv...)...)
-	c.Dir, c.Stdout, c.Stderr = g.root, log, log
+	c := g.machine().Command(context.Background(), argv...)
+	c.Stdout, c.Stderr = log, log
 	if err := c.Start(); err != nil {
 		g.t.Fatal(err)
 	}
@@ -159,12 +175,15 @@ func (g *guest) callAt(endpoint, method, request string) string {
 func (g *guest) tryCall(endpoint string, timeout time.Duration, method, request string) (string, error) {
 	if g.router != nil && strings.Contains(method, ".Controller/") {
 		// Retry as a sidecar does. The router learns of a move a moment after the host.
-		for end := time.Now().Add(timeout); ; {
-			answer, err := g.router.tryCall(routerEndpoint, timeout, method, request)
-			if err == nil || !strings.Contains(err.Error(), "Unavailable") || time.Now().After(end) {
-				return answer, err
+		var answer string
+		err := poll.Within(timeout).Wait(context.Background(), "the router", func() (err error) {
+			answer, err = g.router.tryCall(routerEndpoint, timeout, method, request)
+			if err != nil && strings.Contains(err.Error(), "Unavailable") {
+				return err
 			}
-		}
+			return poll.Stop(err)
+		})
+		return answer, err
 	}
 	flags := "--timeout " + timeout.String()
 	if endpoint != "" {

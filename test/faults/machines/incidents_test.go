@@ -39,10 +39,10 @@ func (c *cluster) pausedHost(leads bool) {
 	// This writer leaves a mark if a write succeeds that began after the takeover.
 	old.sh(`setsid -f bash -c 'until ls /mnt/setup | grep -q resumed; do sleep 0.5; done
 dd if=/dev/urandom of=/tank/late bs=4k count=1 conv=fsync && mkdir /mnt/setup/acknowledged' &>/dev/null </dev/null`)
-	output(c.t, "", old.script("pause"), old.name)
+	old.must(old.machine().Pause(c.t.Context()))
 	c.takesOver()
 	before := c.storage.sh("mkdir /mnt/setup/resumed; " + stops)
-	output(c.t, "", old.script("resume"), old.name)
+	old.must(old.machine().Resume(c.t.Context()))
 	c.awaitReset(old)
 	c.rejoin(old)
 	if files := c.storage.sh("rmdir /mnt/setup/resumed; ls /mnt/setup"); strings.Contains(files, "acknowledged") {
@@ -59,7 +59,7 @@ func (c *cluster) typos() {
 	c.onEach("echo 'httpAdress: 1' | tee -a"+files+"; sync"+files+"; systemctl restart tarn", c.first, c.second)
 	c.eventually(c.storage, "[ $(tarn ha status 2>&1 | grep -c 'warning.*last working') = 4 ]")
 	c.monitorPasses()
-	c.storage.stop("--kill")
+	c.storage.kill()
 	c.rejoin(c.storage)
 	c.onEach("sed -i /httpAdress/d"+files+"; sync"+files+" /etc; systemctl restart tarn", c.first, c.second)
 	c.settle(c.storage)
@@ -161,16 +161,16 @@ func (c *cluster) peerLostDuringImport() {
 	c.activeLeads(false)
 	c.standby.sh("systemd-run --unit slow --collect flock /run/tarn/ha-arrival.lock sleep infinity; systemd-run tarn ha move")
 	c.eventually(c.standby, "pgrep -f 'tarn ha agent star[t]'")
-	c.storage.stop("--kill")
+	c.storage.kill()
 	c.standby.sh("systemctl stop slow")
 	c.takesOver()
 	c.rejoin(c.standby)
 }
 
 func (c *cluster) hungPool() {
-	output(c.t, "", c.storage.script("pause"), "--disks", c.storage.name)
+	c.storage.must(c.storage.machine().PauseDisks(c.t.Context()))
 	c.takesOver()
-	c.standby.stop("--kill") // after the reset, QEMU waits for the hung disks
+	c.standby.kill() // after the reset, QEMU waits for the hung disks
 	c.rejoin(c.standby)
 	c.t.Log(c.storage.sh("journalctl -q -b -u pacemaker | grep 'has stored nothing'"))
 }

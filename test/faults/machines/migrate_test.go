@@ -53,7 +53,7 @@ func describeCopies(t *testing.T) *copies {
 	c.first, c.second = machine("host-a", "1"), machine("host-b", "3")
 	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2")}}
 	for _, g := range []*guest{c.first, c.second} {
-		g.flags = append(g.flags, "--disk", c.diskFile(g, 0)+":6G", "--disk", c.diskFile(g, 1)+":256M", "--share", output(t, "", g.script("openssh")))
+		g.flags = append(g.flags, "--disk", c.diskFile(g, 0)+":6G", "--disk", c.diskFile(g, 1)+":256M", "--share", g.cached("openssh"))
 	}
 	text, err := os.ReadFile(filepath.Join(c.node.root, replicationPage))
 	if err = errors.Join(err, os.Mkdir(setup, 0o700)); err != nil {
@@ -260,7 +260,7 @@ func (c *copies) interruptions() {
 	c.storage.sh(cutReplication + "; nft flush table inet cut") // loading the modules would take too long later
 	c.interruptAt("final round", cutReplication)
 	c.eventually(c.storage, "grep 'this copy is demoted' /run/migration")
-	c.storage.stop("--kill")
+	c.storage.kill()
 	c.bootAgain(c.storage)
 	c.refuses(c.storage, releasedTarn+" volumes --mode controller --address 192.0.2.1 --pool tank="+c.zpoolOf(c.storage)+"/csi", "standby of")
 	startDaemon(c.storage)

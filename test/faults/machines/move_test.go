@@ -84,7 +84,7 @@ func (m *moveTest) plannedMove() {
 }
 
 func (m *moveTest) unplannedMove() {
-	m.storage.stop("--kill")
+	m.storage.kill()
 	m.takeOver("-f")
 }
 

@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 const storageAddress, nodeAddress = "192.0.2.1", "192.0.2.2"
@@ -286,16 +289,10 @@ func field(t *testing.T, answer string, path ...string) string {
 // waitReady waits until the daemon at an endpoint, or at the usual one, is ready.
 func waitReady(t *testing.T, g *guest, endpoint string) {
 	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for {
+	poll.Retry(t, "the daemon of "+g.name, func() error {
 		_, err := g.tryCall(endpoint, 20*time.Second, "csi.v0.Identity/Probe", "{}")
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s is not ready: %v", g.name, err)
-		}
-	}
+		return err
+	})
 }
 
 func acknowledged(t *testing.T, g *guest, v *volume) int {
@@ -313,15 +310,18 @@ func (p *pair) progress(volumes ...*volume) {
 	p.t.Helper()
 	const lines = 2
 	for _, v := range volumes {
-		deadline := time.Now().Add(4 * time.Minute)
 		start := acknowledged(p.t, p.node, v)
-		for acknowledged(p.t, p.node, v) < start+lines {
+		err := poll.Within(4*time.Minute).Wait(context.Background(), "the workload", func() error {
+			if acknowledged(p.t, p.node, v) >= start+lines {
+				return nil
+			}
 			if failed := p.node.sh("cat /run/" + v.name + ".error 2>/dev/null || true"); failed != "" {
 				p.t.Fatalf("%s: the workload ended after %d: %s", v.name, start, failed)
 			}
-			if time.Now().After(deadline) {
-				p.t.Fatalf("%s: the workload stands still at %d; the node's kernel:\n%s", v.name, start, p.node.sh("dmesg | tail -n 30"))
-			}
+			return poll.ErrNotYet
+		})
+		if err != nil {
+			p.t.Fatalf("%s: the workload stands still at %d; the node's kernel:\n%s", v.name, start, p.node.sh("dmesg | tail -n 30"))
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (p *pair) powerLoss() {
 			t.Logf("%d: the power fails %s after the begin of %s", lost+1, moment.Round(time.Millisecond), c.method)
 			p.storage.start("bin/csi-call", c.method, c.request)
 			time.Sleep(moment) // sets the moment of the power loss
-			p.storage.stop("--kill")
+			p.storage.kill()
 			p.bootStorage()
 			if after := p.exportsOf(volumes...); after != before {
 				t.Fatalf("the exports are not what they were\nbefore:\n%s\nafter:\n%s", before, after)
@@ -112,7 +112,7 @@ func (p *pair) wrongOrder(volumes []*volume) {
 	p.t.Helper()
 	const check = "bin/tarn check --mode controller --pool tank=tank/csi --address " + storageAddress
 	before := p.exportsOf(volumes...)
-	p.storage.stop("--kill")
+	p.storage.kill()
 	p.storage.boot()
 	p.storage.sh(persistent + "hack/vm/services start nfs lio")
 	time.Sleep(2 * time.Second) // the timestamps are too coarse to order closer events

@@ -91,7 +91,7 @@ func (c *cluster) replaceDisks() {
 // replaceHost destroys the active host with all its disks.
 func (c *cluster) replaceHost() {
 	c.holdingLock(func() {
-		c.storage.stop("--kill")
+		c.storage.kill()
 		c.storage, c.standby = c.standby, c.storage
 		c.undisturbed()
 		c.writeRoot(c.standby, notOnHosts)
@@ -122,9 +122,9 @@ func (c *cluster) growPool() {
 // staleCopy destroys the only current copy. The writers must have stopped.
 func (c *cluster) staleCopy() {
 	c.storage.sh("zfs create tank/replicated")
-	c.standby.stop("--kill")
+	c.standby.kill()
 	c.storage.sh("zfs create tank/lost")
-	c.storage.stop("--kill")
+	c.storage.kill()
 	c.storage, c.standby = c.standby, c.storage
 	c.storage.boot()
 	c.refusesAlone(c.storage)

@@ -40,7 +40,7 @@ func (c *copies) promotion() {
 		c.node.sh(stamp(v, "diverged"))
 	}
 	stopDaemon(c.node, "TERM")
-	c.first.stop("--kill")
+	c.first.kill()
 	for _, v := range c.volumes {
 		c.node.start("bash", "-c", stamp(v, "queued")+"; echo $? >/run/"+v.name+".status")
 	}

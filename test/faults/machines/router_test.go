@@ -5,7 +5,6 @@ package machines
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -125,8 +124,8 @@ func (c *cluster) nodeFlags() string {
 
 // sanity runs the program in ./sanity, which takes longer than commandTimeout.
 func (c *copies) sanity() {
-	suites := exec.Command(c.node.script("exec"), "--timeout", lifetime(), c.node.name, "--", "bin/sanity.test", "-test.v", "-test.timeout=2h")
-	suites.Dir, suites.Stdout, suites.Stderr = c.node.root, os.Stdout, os.Stderr
+	suites := c.node.machine().Command(c.t.Context(), "bin/sanity.test", "-test.v", "-test.timeout=2h")
+	suites.Stdout, suites.Stderr = os.Stdout, os.Stderr
 	if err := suites.Run(); err != nil {
 		c.t.Fatal(err)
 	}

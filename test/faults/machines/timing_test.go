@@ -55,7 +55,7 @@ func (c *cluster) logged(since float64, pattern string) float64 {
 func (c *cluster) powerLoss() (disks, nfs float64) {
 	c.holdingLock(func() {
 		began := c.number(c.standby.sh(now))
-		c.storage.stop("--kill")
+		c.storage.kill()
 		c.storage, c.standby = c.standby, c.storage
 		disks, nfs = c.resumed()
 		c.node.sh("mktemp -p /mnt/nfs/target")
@@ -134,7 +134,7 @@ func (c *cluster) deadNode() {
 	c.holdingLock(func() {
 		c.storage.sh("mkdir -p /srv/dead; exportfs -o ro,fsid=77 127.0.0.1:/srv/dead; mount -t nfs4 127.0.0.1:/srv/dead /media")
 		began := c.number(c.standby.sh(now))
-		c.storage.stop("--kill")
+		c.storage.kill()
 		c.storage, c.standby = c.standby, c.storage
 		_, nfs := c.resumed()
 		c.node.sh("touch /mnt/nfs/target/after-the-grace-period")

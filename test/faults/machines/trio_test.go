@@ -4,11 +4,11 @@ package machines
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -143,8 +143,8 @@ func (m *trio) startNode(flags string) {
 
 func (m *trio) startWorkload() {
 	m.t.Helper()
-	c := exec.Command(m.node.script("exec"), "--timeout", lifetime(), m.node.name, "--", "bin/writer")
-	c.Dir, c.Stderr = m.node.root, os.Stderr
+	c := m.node.machine().Command(context.Background(), "bin/writer")
+	c.Stderr = os.Stderr
 	in, inErr := c.StdinPipe()
 	out, outErr := c.StdoutPipe()
 	if err := errors.Join(inErr, outErr, c.Start()); err != nil {

@@ -26,7 +26,7 @@ func TestFailoverWithUpgrade(t *testing.T) {
 		c.follow(g, section, n)
 		c.page = page
 	}
-	c.play(func() { c.install(c.lines("set-up", 0)) }, []scenario{
+	c.play(func() { c.install(c.lines("set-up", 0)); c.setUp() }, []scenario{
 		{"Packages", func() {
 			active := c.storage
 			c.damageStandby()

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,7 +35,7 @@ func TestVolatileDisks(t *testing.T) {
 		return newGuest(t, name, append([]string{"--memory", "512", "--disk", file(name) + ":8M", "--shared-disk", file("shared") + ":8M"}, flags...)...)
 	}
 	cut, reset := machine("cut", "--root", file("root")), machine("reset", append(durableFlags(t), "--medium-delay", "1")...)
-	output(t, "", "cp", "--sparse=always", filepath.Join(output(t, "", cut.script("image")), "root.ext4"), file("root"))
+	output(t, "", "cp", "--sparse=always", filepath.Join(cut.cached("image"), "root.ext4"), file("root"))
 	output(t, "", "truncate", "--size=+8M", file("root"))
 	booted := make(chan error, 1)
 	go func() { booted <- reset.tryBoot() }()
@@ -56,7 +55,7 @@ func TestVolatileDisks(t *testing.T) {
   cache_off $d; put $d 3 uncached
 done`
 	cut.sh(slots + "for d in disk0 disk1 root" + writes)
-	output(t, "", cut.script("stop"), "--kill", cut.name)
+	cut.must(cut.machine().Kill(t.Context()))
 	reset.sh(slots + `[ "$(get disk1 2)" = unsynced ]; for d in disk0` + writes)
 	files := writeDurableFiles(reset)
 	if _, err := reset.try("echo b >/proc/sysrq-trigger"); err == nil || !strings.Contains(err.Error(), "reset itself") {
@@ -69,30 +68,30 @@ done`
 	reset.boot()
 	wantDurableFiles(reset, files)
 	reset.sh(slots + `for d in disk0 disk1; do [ -z "$(get $d 2)" ]; put $d 1 unsynced; done`)
-	output(t, "", reset.script("stop"), reset.name)
+	reset.must(reset.machine().Stop(t.Context()))
 	wantSlots(t, file("reset"), "unsynced")
 	wantSlots(t, file("shared"), "unsynced")
 }
 
 // hangDisks checks that only the data disks of g hang, and that the waiting writes finish after the release.
 func hangDisks(g, other *guest) {
-	output(g.t, "", g.script("pause"), "--disks", g.name)
+	g.must(g.machine().PauseDisks(g.t.Context()))
 	g.start("bash", "-ec", slots+"for d in disk0 disk1; do put $d 1 late && touch /run/$d.done & done; wait")
 	g.sh(`for d in vda vdb; do until read -r _ writes </sys/block/$d/inflight && ((writes)); do sleep 0.1; done; done`)
 	other.sh(slots + `[ "$(get disk1 1)" != late ]`)
 	g.sh(slots + "put root 1 working ,fsync; [[ ! -e /run/disk0.done && ! -e /run/disk1.done ]]")
-	output(g.t, "", g.script("resume"), "--disks", g.name)
+	g.must(g.machine().ResumeDisks(g.t.Context()))
 	g.sh("until [[ -e /run/disk0.done && -e /run/disk1.done ]]; do sleep 0.1; done")
 }
 
 func pauseGuest(g *guest) {
-	output(g.t, "", g.script("pause"), g.name)
+	g.must(g.machine().Pause(g.t.Context()))
 	ctx, cancel := context.WithTimeout(g.t.Context(), time.Second)
 	defer cancel()
-	if err := exec.CommandContext(ctx, g.script("exec"), g.name, "--", "true").Run(); ctx.Err() == nil {
+	if err := g.machine().Command(ctx, "true").Run(); ctx.Err() == nil {
 		g.t.Errorf("a command in the paused guest ended: %v", err)
 	}
-	output(g.t, "", g.script("resume"), g.name)
+	g.must(g.machine().Resume(g.t.Context()))
 }
 
 // wantSlots compares the first slots of a disk's file.

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
+	"github.com/tarn-csi/tarn/test/faults/storm"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 	"github.com/tarn-csi/tarn/test/poll"
@@ -238,8 +241,27 @@ func (w *real) tour(t *testing.T, u Use, disturb func(string) (string, int), ref
 
 func undisturbed(string) (string, int) { return Count, 0 }
 
+// sampler returns a function that selects the indexes of TARN_TOURS out of n tours, or of all if that is unset.
+func sampler(t *testing.T) func(n int) []int {
+	seed, err := storm.Seed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	random, text := rand.New(rand.NewPCG(seed, 0)), os.Getenv("TARN_TOURS")
+	if text == "" {
+		return random.Perm
+	}
+	size, err := strconv.Atoi(text)
+	if err != nil || size < 1 {
+		t.Fatalf("TARN_TOURS is %q: set it to a positive number", text)
+	}
+	t.Logf("repeat with TARN_SEED=%d", seed)
+	return func(n int) []int { return random.Perm(n)[:min(n, size)] }
+}
+
 // Each fault is injected at each step of each call on a real kernel.
 func TestEachStepInGuest(t *testing.T) {
+	sample := sampler(t)
 	for _, u := range Uses {
 		t.Run(u.Name, func(t *testing.T) {
 			w := newReal(t, u)
@@ -252,8 +274,13 @@ func TestEachStepInGuest(t *testing.T) {
 			for _, steps := range reference.Steps {
 				most = max(most, len(steps))
 			}
-			for _, what := range []string{KillBefore, KillAfter, Fail, Hang} {
+			faults := []string{KillBefore, KillAfter, Fail, Hang}
+			selected := sample(len(faults) * most)
+			for i, what := range faults {
 				for k := 1; k <= most; k++ {
+					if !slices.Contains(selected, i*most+k-1) {
+						continue
+					}
 					disturb := func(call string) (string, int) {
 						if k > len(reference.Steps[call]) {
 							return Count, 0
