@@ -1,0 +1,60 @@
+// Command qualify runs the tests that a release must pass, and stores the results by commit.
+// Run it with `make qualify`. docs/development/testing.md describes it.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+func main() {
+	startOnly := flag.Bool("start", false, "stop each piece at its first test, and store no result")
+	tableOnly := flag.Bool("table", false, "print the table, and run nothing")
+	flag.Parse()
+	if err := run(*startOnly, *tableOnly, flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, "qualify:", err)
+		os.Exit(1)
+	}
+}
+
+func run(startOnly, tableOnly bool, names []string) error {
+	cache, err := cacheDir()
+	if err != nil {
+		return err
+	}
+	q := qualifier{pieces: pieces, limit: pieceLimit, tree: ".", dir: filepath.Join(cache, "qualify"), out: os.Stdout, startOnly: startOnly}
+	if q.commit, err = git(q.tree, "rev-parse", "HEAD"); err != nil {
+		return err
+	}
+	if tableOnly {
+		return q.table()
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	return q.qualify(ctx, names)
+}
+
+// cacheDir returns the same directory as hack/vm/lib.sh.
+func cacheDir() (string, error) {
+	if dir := os.Getenv("TARN_CACHE"); dir != "" {
+		return filepath.Abs(dir)
+	}
+	dir, err := os.UserCacheDir()
+	return filepath.Join(dir, "tarn"), err
+}
+
+func git(tree string, args ...string) (string, error) {
+	out, err := exec.Command("git", append([]string{"-C", tree}, args...)...).Output()
+	if exit := new(exec.ExitError); errors.As(err, &exit) {
+		err = fmt.Errorf("cannot run git %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
+	}
+	return strings.TrimSpace(string(out)), err
+}

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+// grace is the time that a process has to exit after a signal.
+const grace = 30 * time.Second
+
+// play runs a piece, and returns the duration of its target.
+func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, error) {
+	if err := q.runMake(ctx, toolsLimit, p.tools, log, func() bool { return false }); err != nil {
+		return 0, err
+	}
+	proofs := p.proofs
+	if q.startOnly {
+		proofs = []string{p.started}
+	}
+	began := time.Now()
+	err := q.runMake(ctx, q.limit, p.target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
+	if err == nil {
+		err = checkLog(log, proofs)
+	}
+	return time.Since(began), err
+}
+
+func checkLog(log *os.File, proofs []string) error {
+	text, err := os.ReadFile(log.Name())
+	if err != nil {
+		return err
+	}
+	for _, proof := range proofs {
+		if !strings.Contains(string(text), proof) {
+			return fmt.Errorf("the output lacks %q", proof)
+		}
+	}
+	return nil
+}
+
+// runMake runs make until it exits or isEnough returns true. It then ends all processes, and removes the guests' disks.
+func (q qualifier) runMake(ctx context.Context, limit time.Duration, args []string, log *os.File, isEnough func() bool) (err error) {
+	temp, err := os.MkdirTemp("", "q") // short, because it will hold Unix sockets
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, endMarked(q.mark()), os.RemoveAll(temp)) }()
+	cmd := exec.Command("make", args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = q.tree, log, log
+	cmd.Env = append(q.environment(), "GOTMPDIR="+temp)   // for testing.T.TempDir; TMPDIR would break the chroots of hack/vm
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not look like a failure of the piece
+	fmt.Fprintln(log, "qualify: make", strings.Join(args, " "))
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	var status error
+	if poll.Within(limit).Wait(ctx, "make", func() error {
+		select {
+		case status = <-exited:
+		default:
+			if !isEnough() {
+				return poll.ErrNotYet
+			}
+		}
+		return nil
+	}) != nil {
+		return fmt.Errorf("make %s has not ended within %s", args[0], limit)
+	}
+	if status != nil {
+		return fmt.Errorf("make %s: %w", args[0], status)
+	}
+	return nil
+}
+
+// setting matches the variables with which a caller could change what a piece tests.
+var setting = regexp.MustCompile(`^(TARN_\w+|MAKE\w+|MFLAGS|SCENARIOS|DISKS|HOSTS|VERSION|RELEASE_FLAGS)=`)
+
+func (q qualifier) environment() []string {
+	return append(slices.DeleteFunc(os.Environ(), setting.MatchString), q.mark(),
+		"TARN_CACHE="+filepath.Dir(q.dir), "TARN_PREPARED="+q.dir, fmt.Sprint("TARN_SEED=", crc32.ChecksumIEEE([]byte(q.commit))))
+}
+
+// mark returns the variable that all processes of a piece inherit. A process group would miss the guests,
+// which leave it. The lock makes the value unique.
+func (q qualifier) mark() string { return "TARN_QUALIFY=" + q.dir }
+
+// endMarked ends all processes that have mark in their environment. SIGTERM lets a guest's runner remove its files.
+func endMarked(mark string) (err error) {
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		signaled := map[int]bool{}
+		err = poll.Within(grace).Wait(context.Background(), "the end of the piece", func() error {
+			pids, err := marked(mark)
+			if err != nil || len(pids) == 0 {
+				return poll.Stop(err)
+			}
+			for _, pid := range pids {
+				if !signaled[pid] {
+					signaled[pid] = syscall.Kill(pid, signal) == nil
+				}
+			}
+			return fmt.Errorf("the processes %v remain", pids)
+		})
+	}
+	return err
+}
+
+func marked(mark string) (pids []int, err error) {
+	entries, err := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue // a file of the kernel
+		}
+		// An unreadable process has exited, or belongs to another user.
+		if text, err := os.ReadFile(filepath.Join("/proc", entry.Name(), "environ")); err == nil && slices.Contains(strings.Split(string(text), "\x00"), mark) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids, err
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// qualifier runs pieces on one commit.
+type qualifier struct {
+	pieces       []piece
+	limit        time.Duration
+	tree, commit string
+	// dir holds the prepared disks, and a directory of results for each commit.
+	dir       string
+	out       io.Writer
+	startOnly bool
+}
+
+// qualify runs the named pieces, or else those that have not passed. It continues after a failed piece.
+func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
+	pending, err := q.pending(names)
+	if err != nil {
+		return err
+	}
+	if err := q.checkTree(); err != nil {
+		return err
+	}
+	lock, err := q.lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	// A killed run leaves its guests behind.
+	if err := endMarked(q.mark()); err != nil {
+		return err
+	}
+	if !q.startOnly {
+		defer func() { err = errors.Join(err, q.table()) }()
+	}
+	var failures []string
+	for _, p := range pending {
+		r, err := q.record(ctx, p)
+		if err != nil {
+			return fmt.Errorf("cannot finish %s: %w", p.name, err)
+		}
+		if r.State == failed {
+			failures = append(failures, p.name)
+		}
+	}
+	if len(failures) > 0 {
+		return fmt.Errorf("failed: %s", strings.Join(failures, " "))
+	}
+	return nil
+}
+
+// pending puts failed pieces last, so that repeated short runs reach every piece.
+func (q qualifier) pending(names []string) ([]piece, error) {
+	var first, last []piece
+	for _, name := range names {
+		i := slices.IndexFunc(q.pieces, func(p piece) bool { return p.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("the piece %q is unknown: `make qualify-table` lists the names", name)
+		}
+		first = append(first, q.pieces[i])
+	}
+	if len(names) > 0 {
+		return first, nil
+	}
+	for _, p := range q.pieces {
+		switch r, err := q.load(p); {
+		case err != nil:
+			return nil, err
+		case r.State == failed:
+			last = append(last, p)
+		case r.State != passed:
+			first = append(first, p)
+		}
+	}
+	return append(first, last...), nil
+}
+
+// record runs a piece and stores its result. An error means that there is no result.
+func (q qualifier) record(ctx context.Context, p piece) (result, error) {
+	r, suffix := result{State: passed}, ".log"
+	if q.startOnly {
+		r.State, suffix = started, ".start.log"
+	}
+	log, err := os.Create(q.file(p, suffix))
+	if err != nil {
+		return r, err
+	}
+	defer log.Close()
+	fmt.Fprintf(q.out, "%s: running, see %s\n", p.name, log.Name())
+	if r.Took, err = q.play(ctx, p, log); err != nil {
+		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
+	}
+	if err := errors.Join(context.Cause(ctx), q.checkTree()); err != nil {
+		return r, err
+	}
+	fmt.Fprintf(q.out, "%s: %s after %s %s\n", p.name, r.State, r.Took.Round(time.Second), r.Reason)
+	if q.startOnly {
+		return r, nil
+	}
+	return r, q.store(p, r)
+}
+
+// checkTree returns an error if a result would not describe the commit.
+func (q qualifier) checkTree() error {
+	if q.startOnly {
+		return nil
+	}
+	head, headErr := git(q.tree, "rev-parse", "HEAD")
+	changes, err := git(q.tree, "status", "--porcelain", "--untracked-files=normal")
+	switch err = errors.Join(err, headErr); {
+	case err != nil:
+		return err
+	case head != q.commit:
+		return errors.New("the checkout is at another commit now: qualify in a separate clone")
+	case changes != "":
+		return fmt.Errorf("the checkout has changes: commit or remove them\n%s", changes)
+	}
+	return nil
+}
+
+// lock excludes other runs, which would share the prepared disks and starve the guests.
+func (q qualifier) lock() (*os.File, error) {
+	if err := os.MkdirAll(filepath.Join(q.dir, q.commit), 0o755); err != nil {
+		return nil, err
+	}
+	file, err := os.Create(filepath.Join(q.dir, "lock"))
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot lock %s, which another run may hold: %w", file.Name(), err), file.Close())
+	}
+	return file, nil
+}

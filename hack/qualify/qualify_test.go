@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fake returns a qualifier for a new repository with testdata/Makefile. Each target is a piece.
+func fake(t *testing.T, targets ...string) qualifier {
+	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: t.TempDir(), out: new(strings.Builder)}
+	for _, target := range targets {
+		q.pieces = append(q.pieces, goTests(target, 1, target, "TestA/One"))
+	}
+	must(t, os.CopyFS(q.tree, os.DirFS("testdata")))
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	for _, command := range []string{"init", "config user.name a", "config user.email a@example.com", "add .", "commit -m a", "rev-parse HEAD"} {
+		var err error
+		q.commit, err = git(q.tree, strings.Fields(command)...)
+		must(t, err)
+	}
+	return q
+}
+
+// note returns the words of a file that the Makefile has written.
+func note(t *testing.T, q qualifier, name string) string {
+	text, err := os.ReadFile(filepath.Join(q.dir, name))
+	if !errors.Is(err, os.ErrNotExist) {
+		must(t, err)
+	}
+	return strings.Join(strings.Fields(string(text)), " ")
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Fatalf("got %v, want an error with %q", err, text)
+	}
+}
+
+func wantResult(t *testing.T, q qualifier, state, reason string) {
+	t.Helper()
+	if r, err := q.load(q.pieces[0]); err != nil || r.State != state || !strings.Contains(r.Reason, reason) {
+		t.Errorf("got %+v and %v, want %s with %q", r, err, state, reason)
+	}
+}
+
+func wantNoGuest(t *testing.T, q qualifier) {
+	t.Helper()
+	pid, temp, hasRun := strings.Cut(note(t, q, "guest"), " ")
+	if command, _ := os.ReadFile("/proc/" + pid + "/cmdline"); !hasRun || len(command) > 0 {
+		t.Errorf("the guest %q runs %q", pid, command)
+	}
+	if _, err := os.Stat(temp); err == nil {
+		t.Errorf("%s remains", temp)
+	}
+}
+
+func TestResumesWithFailuresLast(t *testing.T) {
+	q := fake(t, "fails", "passes", "also")
+	wantError(t, q.qualify(t.Context(), []string{"fails", "passes"}), "failed: fails")
+	wantError(t, q.qualify(t.Context(), nil), "failed: fails")
+	must(t, q.qualify(t.Context(), []string{"passes"}))
+	if got, want := note(t, q, "runs"), "fails passes also fails passes"; got != want {
+		t.Errorf("ran %q, want %q", got, want)
+	}
+	for _, want := range []string{"also    not run", "fails   FAILED", "passed 2 of 3"} {
+		if out := q.out.(*strings.Builder).String(); !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	q.commit = "another"
+	wantResult(t, q, notRun, "")
+}
+
+func TestStoresNoFalsePass(t *testing.T) {
+	for _, c := range []struct{ target, err, state, reason string }{
+		{"fails", "failed", failed, "exit status"},
+		{"empty", "failed", failed, "lacks"},
+		{"edits", "has changes", notRun, ""},
+		{"commits", "another commit", notRun, ""},
+	} {
+		t.Run(c.target, func(t *testing.T) {
+			q := fake(t, c.target)
+			wantError(t, q.qualify(t.Context(), nil), c.err)
+			wantResult(t, q, c.state, c.reason)
+		})
+	}
+}
+
+func TestRefusesToRun(t *testing.T) {
+	q := fake(t, "passes")
+	wantError(t, q.qualify(t.Context(), []string{"passes", "typo"}), "unknown")
+	lock, err := q.lock()
+	must(t, err)
+	wantError(t, q.qualify(t.Context(), nil), "another run")
+	must(t, errors.Join(lock.Close(), os.WriteFile(filepath.Join(q.tree, "new.go"), nil, 0o600)))
+	wantError(t, q.qualify(t.Context(), nil), "has changes")
+	if runs := note(t, q, "runs"); runs != "" {
+		t.Errorf("ran %q", runs)
+	}
+}
+
+func TestIgnoresTheCallersSettings(t *testing.T) {
+	t.Setenv("TARN_CACHES", "on")
+	t.Setenv("MAKEFLAGS", "-- SCENARIOS=One")
+	must(t, fake(t, "settings").qualify(t.Context(), nil))
+}
+
+func TestLimitFailsAPiece(t *testing.T) {
+	q := fake(t, "hangs")
+	q.limit = 100 * time.Millisecond
+	wantError(t, q.qualify(t.Context(), nil), "failed")
+	wantResult(t, q, failed, "has not ended")
+}
+
+func TestInterruptionEndsTheGuestsAndStoresNothing(t *testing.T) {
+	q := fake(t, "hangs")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- q.qualify(ctx, nil) }()
+	poll.Until(t, "the guest", func() bool { return note(t, q, "guest") != "" })
+	cancel()
+	wantError(t, <-done, "canceled")
+	wantResult(t, q, notRun, "")
+	wantNoGuest(t, q)
+}
+
+func TestStartStopsAtTheFirstTestAndStoresNothing(t *testing.T) {
+	q := fake(t, "hangs", "empty")
+	q.startOnly = true
+	wantError(t, q.qualify(t.Context(), nil), "failed: empty")
+	wantResult(t, q, notRun, "")
+	wantNoGuest(t, q)
+}

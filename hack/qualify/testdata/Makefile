@@ -1,0 +1,13 @@
+PASS = echo $@ >>$(TARN_PREPARED)/runs; echo '    --- PASS: TestA/One (1s)'
+.SILENT:
+
+vm-images: ; true
+passes also: ; $(PASS)
+fails: ; $(PASS); false
+empty: ; echo '--- PASS: TestA (1s)'; echo PASS
+edits: ; $(PASS); touch new.go
+commits: ; $(PASS); git commit --allow-empty -m b
+settings: ; $(PASS); test -z '$(TARN_CACHES)$(SCENARIOS)' && test '$(TARN_SEED)' -ge 0
+
+# Like a guest, the child leaves the process group.
+hangs: ; setsid bash guest & wait
