@@ -78,7 +78,8 @@ func TestMutableParametersAreListed(t *testing.T) {
 func TestJSONFieldsOfCheckAreListed(t *testing.T) {
 	var fields []string
 	for f := range reflect.TypeFor[check.Finding]().Fields() {
-		fields = append(fields, f.Tag.Get("json"))
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		fields = append(fields, name)
 	}
 	wantTable(t, "docs/cli.md", fields)
 }
