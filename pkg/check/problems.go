@@ -1,20 +1,22 @@
 package check
 
 import (
-	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
-// ofProblem returns the line for a problem. A host of version 0.3.0 may have sent only its summary.
+// probedReasons lists the problems that the command also detects itself. Its result is newer than the daemon's.
+var probedReasons = []status.Reason{
+	status.FailoverUnknown, status.NoActiveHost, status.FailoverBlocked, status.FencingBroken, status.FencingDisabled, status.WitnessLost,
+	status.WitnessVoteMissing, status.PoolWaits, status.PoolNotRedundant, status.VolatileWriteCache, status.PoolNotServed, status.PoolClaimedTwice,
+}
+
 func ofProblem(p status.Problem, isFailure bool) Finding {
-	f := Finding{Name: cmp.Or(p.Subject, p.Summary), Status: Warn, Found: cmp.Or(p.Message, p.Summary), Advice: p.Advice}
-	if p.Reason != "" {
-		f.Reasons = []status.Reason{p.Reason}
-	}
+	f := Finding{Name: p.Subject, Status: Warn, Found: p.Message, Advice: p.Advice, Reasons: []status.Reason{p.Reason}}
 	if isFailure {
 		f.Status = Fail
 	}
@@ -34,10 +36,13 @@ func AddProblems(list []Finding, problems []status.Problem, err error) []Finding
 		f := ofProblem(p, p.Reason == status.MasterKeyDiffers)
 		i := slices.IndexFunc(list, func(line Finding) bool { return line.Name == f.Name })
 		switch {
+		case p.Reason == "": // from a host of version 0.3.0, whose texts only suit the status page
 		case i < 0:
 			list = append(list, f)
 		case list[i].Status == OK:
-			list[i] = f
+			if !slices.Contains(probedReasons, p.Reason) {
+				list[i] = f
+			}
 		case i >= len(probed) || !slices.Contains(probed[i].Reasons, p.Reason):
 			list[i].join(f)
 		}
@@ -47,9 +52,12 @@ func AddProblems(list []Finding, problems []status.Problem, err error) []Finding
 
 // join adds a further problem of the same subject.
 func (f *Finding) join(other Finding) {
-	if other.Found != f.Found {
+	if !strings.Contains(f.Found+": "+f.Advice, other.Found) {
 		f.Found += "; " + other.Found
 	}
-	f.Status, f.Advice = Worst([]Finding{*f, other}), cmp.Or(f.Advice, other.Advice)
+	if !strings.Contains(f.Advice, other.Advice) {
+		f.Advice = strings.TrimPrefix(f.Advice+"; "+other.Advice, "; ")
+	}
+	f.Status = Worst([]Finding{*f, other})
 	f.Reasons = slices.Compact(append(f.Reasons, other.Reasons...))
 }

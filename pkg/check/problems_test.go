@@ -15,10 +15,15 @@ func TestProblemsJoinTheLinesOfTheirSubjects(t *testing.T) {
 		{Subject: "pool", Reason: "B", Message: "slow"}, {Subject: "server", Reason: "C", Message: "unused"}, witness,
 		{Subject: "driver", Reason: "D", Message: "one"}, {Subject: "driver", Reason: "D", Message: "two"}, {Summary: "old"},
 	}, nil)
-	const lines = "[{pool WARN slow  [B]} {server FAIL stopped; unused start it [C]} {witness FAIL lost  [A]} {driver WARN one; two  [D]} {old WARN old  []}]"
+	const lines = "[{pool WARN slow  [B]} {server FAIL stopped; unused start it [C]} {witness FAIL lost  [A]} {driver WARN one; two  [D]}]"
 	if got := fmt.Sprint(list); got != lines {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestANewerProbeOverridesTheDaemon(t *testing.T) {
+	list := AddProblems([]Finding{ok("ha witness", "votes")}, []status.Problem{{Subject: "ha witness", Reason: status.WitnessLost}}, nil)
+	want(t, named(t, list, "ha witness"), OK, "votes")
 }
 
 func TestOnlyADaemonThatRunsMustAnswer(t *testing.T) {

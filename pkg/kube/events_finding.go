@@ -30,9 +30,13 @@ func Findings(results status.Results) []Finding {
 	list := make([]Finding, len(results))
 	for i, r := range results {
 		list[i] = Finding{Key: r.Key, Volume: r.Volume, Unknown: r.IsUnknown, Reason: string(r.Reason), Message: r.Text()}
-		// All other subjects share one pod, so their events must name them.
-		if r.Volume == nil && r.Subject != "" && !strings.Contains(strings.ReplaceAll(r.Message, `"`, ""), r.Subject) {
+		// All subjects but volumes share one pod, so their events must name them.
+		switch {
+		case r.Volume != nil || r.Subject == "":
+		case r.Reason == "":
 			list[i].Prefix = r.Subject + ": "
+		case !strings.Contains(strings.ReplaceAll(r.Message, `"`, ""), r.Subject):
+			list[i].Message = r.Subject + ": " + r.Text() // a router of version 0.3.0 replaces Prefix
 		}
 	}
 	return list

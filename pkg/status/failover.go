@@ -80,19 +80,15 @@ func (f *Failover) Examine(now time.Time) Results {
 		return nil
 	}
 	name, u, isUnread := "pool "+f.Pool, f.Upkeep, f.Err != nil
-	risks := slices.Clone(u.OtherRisks)
-	if f.Cluster != nil {
-		risks = append(risks, slices.DeleteFunc(slices.Clone(f.Cluster.Warnings), func(w string) bool { return slices.Contains(u.Warnings(), w) })...)
-	}
 	return append(f.Cluster.Examine(),
 		rule("ha", when(isUnread, FailoverUnknown, "failover state unknown", "%v", f.Err)),
 		f.ExamineCopies().unknownIf(isUnread),
-		rule("ha caches", when(u.CacheRisk != "", VolatileWriteCache, name+" at risk", "%s", u.CacheRisk)).unknownIf(isUnread),
+		rule("ha caches", when(u.CacheRisk != "", VolatileWriteCache, name+" at risk", "%s", u.CacheRisk)).incompleteIf(isUnread),
 		rule("ha verification",
 			when(u.Damage != "", CopyDamaged, "a copy of "+name+" damaged", "%s", u.Damage),
 			when(!u.Verified.IsZero() && now.Sub(u.Verified) > verifyLimit, CopiesNotVerified, name+" not verified", "the copies were last verified on %s", u.Verified.UTC().Format(time.DateOnly)),
-		).unknownIf(isUnread),
-		rule("ha risks", when(len(risks) > 0, PoolAtRisk, name+" at risk", "%s", strings.Join(risks, "; "))).unknownIf(isUnread))
+		).incompleteIf(isUnread || f.Active != f.Host),
+		rule("ha risks", when(len(u.OtherRisks) > 0, PoolAtRisk, name+" at risk", "%s", strings.Join(u.OtherRisks, "; "))).incompleteIf(isUnread))
 }
 
 // ExamineCopies applies the rule for DRBD's copies.
@@ -111,7 +107,7 @@ type Cluster struct {
 	Members []Member
 	Fencing Fencing
 	Votes   Votes
-	// Warnings block nothing. Each names its remedy.
+	// Warnings are for tarn ha status. They repeat the Upkeep that each daemon reports itself, and add notes.
 	Warnings []string
 }
 
@@ -144,6 +140,7 @@ func (c *Cluster) Examine() Results {
 		rule("ha standby", when(standby != "", StandbyUnfit, "other host unfit", "%s", standby)).unknownIf(isUnread),
 		c.Fencing.ExamineOptions().unknownIf(isUnread),
 		c.Fencing.ExamineDevices().unknownIf(isUnread),
+		rule("ha fencing", when(c.Fencing.Risk != "", PoolAtRisk, "fencing unreliable", "%s", c.Fencing.Risk)).unknownIf(isUnread),
 		c.Votes.Examine().unknownIf(isUnread),
 	}
 }
@@ -166,6 +163,8 @@ type Fencing struct {
 	HasWatchdog, HasDevice    bool
 	// BrokenDevice is the ID of a fence device that runs on no host, or "".
 	BrokenDevice string
+	// Risk describes a case in which fencing would not work, with its remedy, or is "".
+	Risk string
 }
 
 // ExamineOptions applies the rule for Pacemaker's options.

@@ -24,7 +24,7 @@ func isInaccessible(p report.Pool) bool {
 	return p.Condition != nil && p.Condition.Severity == volume.Inaccessible
 }
 
-func examineStorage(r *report.Reconcile) (l Results) {
+func examineStorage(r *report.Reconcile, isPaired bool) (l Results) {
 	if r == nil || r.Ended.IsZero() {
 		return nil
 	}
@@ -34,18 +34,20 @@ func examineStorage(r *report.Reconcile) (l Results) {
 	for _, protocol := range volume.Protocols() {
 		exports := count(r.Unwanted[protocol], protocol+" export")
 		l = append(l, examineServer(protocol, r.Pools),
-			rule(protocol+" exports", when(r.Unwanted[protocol] > 0, ExportUnwanted, exports+" left over", "cannot remove %s without a published volume", exports)))
+			rule(protocol+" exports", when(r.Unwanted[protocol] > 0, ExportUnwanted, exports+" left over", "cannot remove %s without a published volume", exports)).
+				incompleteIf(r.Err != nil || len(r.Pools) == 0))
 	}
 	isExplained := slices.ContainsFunc(l, func(r Result) bool { return r.Severity == Critical || r.Reason == PoolUnlisted })
-	// A host without a pool needs no server. Pacemaker even stops its NFS server.
-	l = append(l, rule("daemon", when(r.Err != nil && len(r.Pools) > 0, LastCheckFailed, "last check failed", "%v", r.Err)).unknownIf(isExplained))
+	// Pacemaker stops the NFS server of the host without the pool.
+	l = append(l, rule("daemon", when(r.Err != nil, LastCheckFailed, "last check failed", "%v", r.Err)).unknownIf(isExplained || isPaired && len(r.Pools) == 0))
 	for _, p := range r.Pools {
 		for i := range p.Volumes {
 			l = append(l, examineVolume(&p.Volumes[i]).unknownIf(isInaccessible(p)))
 		}
 	}
 	for _, e := range r.Lost {
-		if key := "volume " + e.ID; !slices.ContainsFunc(l, func(r Result) bool { return r.Key == key }) {
+		isHere := slices.ContainsFunc(r.Pools, func(p report.Pool) bool { return strings.HasPrefix(e.ID, p.Name+"/") })
+		if key := "volume " + e.ID; isHere && !slices.ContainsFunc(l, func(r Result) bool { return r.Key == key }) {
 			lost := when(true, DatasetMissing, "missing", "dataset %s of a published volume is missing or no longer belongs to this driver", e.Dataset)
 			l = append(l, Result{Problem: lost.Problem, Key: key, Volume: &e})
 		}

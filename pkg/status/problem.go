@@ -92,6 +92,11 @@ func (r Result) unknownIf(isUnknown bool) Result {
 	return r
 }
 
+// incompleteIf keeps a problem, but does not trust its absence.
+func (r Result) incompleteIf(isIncomplete bool) Result {
+	return r.unknownIf(isIncomplete && r.Reason == "")
+}
+
 // Message returns the message of the first problem with a reason, or "".
 func (l Results) Message(of Reason) string {
 	if i := slices.IndexFunc(l, func(r Result) bool { return r.Reason == of }); i >= 0 {

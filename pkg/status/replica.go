@@ -32,9 +32,9 @@ type Standby struct {
 }
 
 // expectsRounds distinguishes a standing copy on this host from the remainder of a migration. The rounds
-// run in the other direction while Host is active.
+// run in the other direction while Host is active. Only the sender can tell whether a first copy is late.
 func (s Standby) expectsRounds(r report.Replica) bool {
-	return r.Role == report.RoleStandby && s.Host != "" && (s.IsHere || s.Host == r.Host) && (len(s.Pools) == 0 || slices.Contains(s.Pools, r.Pool))
+	return r.Role == report.RoleStandby && !r.Synced.IsZero() && s.Host != "" && (s.IsHere || s.Host == r.Host) && (len(s.Pools) == 0 || slices.Contains(s.Pools, r.Pool))
 }
 
 // Examine applies the rules for replication.

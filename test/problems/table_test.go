@@ -148,6 +148,8 @@ var table = []row{
 	{"", "good", "healthy", ofHost, oldCopy("the target of a migration", false)},
 	{"", "good", "healthy", local, func(s *state) { s.location, s.node.Direct = directory.Unknown, nil }},
 	{"", "good", "healthy", local, func(s *state) { s.pool.Name, s.round.Err = "", errCause }},
+	{"", "good", "healthy", ofHost, func(s *state) { s.round.Lost = []report.Entry{{ID: "moved/data"}} }},
+	{"", "good", "healthy", ofHost, func(s *state) { s.replica = report.Replica{Role: report.RoleStandby, Host: "b"} }},
 
 	{"DaemonStuck", critical, "stuck", ofHost, func(s *state) { s.stuck = errCause }},
 	{"NotReady", critical, "not ready", ofHost, func(s *state) { s.notReady = errCause }},
@@ -198,7 +200,7 @@ var table = []row{
 	{"FencingDisabled", warning, "fencing disabled", ofPair, func(s *state) { s.cluster.Fencing.IsDisabled = true }},
 	{"WitnessLost", warning, "witness lost", ofPair, func(s *state) { s.cluster.Votes.Witness = 0 }},
 	{"WitnessVoteMissing", warning, "vote of the witness missing", ofPair, func(s *state) { s.cluster.Votes.WithoutWitness = []string{"b"} }},
-	{"PoolAtRisk", warning, "pool tank at risk", ofPair, func(s *state) { s.cluster.Warnings = []string{"the cause"} }},
+	{"PoolAtRisk", warning, "fencing unreliable", ofPair, func(s *state) { s.cluster.Fencing.Risk = "the cause" }},
 	{"PoolAtRisk", warning, "pool tank at risk", ofHost, func(s *state) { s.failover.Upkeep.OtherRisks = []string{"the cause"} }},
 	{"VolatileWriteCache", warning, "pool tank at risk", ofHost, func(s *state) { s.failover.Upkeep.VolatileCaches, s.failover.Upkeep.CacheRisk = 1, "the cause" }},
 	{"CopyDamaged", critical, "a copy of pool tank damaged", ofHost, func(s *state) { s.failover.Upkeep.Damage, s.cluster.Warnings = "the cause", []string{"the cause"} }},

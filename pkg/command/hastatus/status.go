@@ -54,7 +54,7 @@ type Status struct {
 	Problem string `json:"problem"`
 	// Warnings block nothing. Each names its remedy.
 	Warnings []string `json:"warnings,omitempty"`
-	// Reasons names the causes of Problem and Warnings, worst first.
+	// Reasons names the problems of the cluster, worst first.
 	Reasons []status.Reason `json:"reasons,omitempty"`
 
 	// canMove is true if there is no problem, or only one that a move can cure.
@@ -89,7 +89,7 @@ func Describe(f status.Failover) Status {
 	s := Status{Pool: f.Pool, Active: f.Cluster.Active, Warnings: slices.Clone(f.Cluster.Warnings)}
 	for _, p := range results.Problems() {
 		switch s.Reasons = append(s.Reasons, p.Reason); p.Reason {
-		case status.FencingDisabled:
+		case status.FencingDisabled, status.PoolAtRisk:
 			s.Warnings = append(s.Warnings, p.Text())
 		case status.FencingBroken, status.WitnessLost, status.WitnessVoteMissing:
 			s.unfenced = cmp.Or(s.unfenced, p.Text())
@@ -104,6 +104,7 @@ func Describe(f status.Failover) Status {
 	case slices.Contains(s.Reasons, status.FailoverUnknown):
 		s.Problem = results.Message(status.FailoverUnknown)
 	case slices.Contains(s.Reasons, status.NoActiveHost):
+		s.unfenced = "" // no service is left to protect
 		s.Problem = "no host serves the pool: " + cmp.Or(obstacle, "Pacemaker has not started it; see `crm_mon -1`")
 	case obstacle+s.unfenced != "":
 		s.Problem = strings.TrimSuffix("the pool cannot fail over: "+cmp.Or(obstacle, s.unfenced)+"; "+weakness, "; ")

@@ -34,7 +34,7 @@ func (s Surveyor) Read(ctx context.Context, cluster *ha.Cluster) *status.Cluster
 	if c.Err = err; err == nil {
 		c.Votes = ReadVotes(ctx, s.Pacemaker, cluster)
 		if cluster.SharedDisks && !c.Fencing.HasDevice && ha.IsVirtual(s.Root) {
-			c.Warnings = append(c.Warnings, ha.PauseRisk+": "+ha.PauseAdvice)
+			c.Fencing.Risk = ha.PauseRisk + ": " + ha.PauseAdvice
 		}
 	}
 	answers, err := s.Directories(ctx, cluster)
