@@ -71,6 +71,7 @@ manifests: ## [5 min] Validate the overlays, Helm chart and systemd units (the f
 alerts: ## [1 min] Test the Prometheus rules
 	hack/promtool check rules deploy/monitoring/alerts.yaml
 	hack/promtool test rules test/alerts/*.yaml
+	CGO_ENABLED=0 $(GO) test -tags promtool -count 1 -run Alert ./test/problems
 
 .PHONY: scripts
 scripts: ## [10 s] Check the shell scripts with ShellCheck
@@ -148,9 +149,13 @@ build/failover-0.3.0:
 	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mv "$$source/build/failover" $@
 
 .PHONY: migrate
-migrate: build-tools bin/tarn-0.2.0 ## [90 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
-	$(if $(SCENARIOS),,hack/guest-tests --long ./pkg/replica)
+migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
+	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
+
+.PHONY: histories
+histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
+	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
 
 .PHONY: standby
 standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs

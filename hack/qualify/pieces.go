@@ -37,7 +37,7 @@ var pieces = []piece{
 	selected("migrate", 10, "migrate TARN_MOVES=1 TARN_IMAGE=trixie", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Damaged NewDisks Reinstalled"),
 	whole("router-hosts", 15, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion"),
-	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records"),
+	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems"),
 	goTests("bare", 12, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode"),
 	cluster("k8s", 25),
 	cluster("k8s-move", 12),

@@ -33,7 +33,7 @@ func TestEachProblemRaisesItsAlert(t *testing.T) {
 	if err := errors.Join(pathErr, err, os.WriteFile(file, text, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "../../hack/promtool", "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }

@@ -58,7 +58,18 @@ func TestRouterWithAPair(t *testing.T) {
 		{"PowerLoss", func() { c.powerLoss() }},
 		{"PlannedMove", func() { c.plannedMove(); c.callsWork() }},
 		{"Records", c.verifyRecords},
+		{"Problems", c.routerShowsTheWitness},
 	})
+}
+
+// routerShowsTheWitness also checks that neither host of a healthy pair has a problem.
+func (c *cluster) routerShowsTheWitness() {
+	const get = "busybox wget -qO- http://127.0.0.1:9815/"
+	c.node.sh("systemctl stop corosync-qnetd")
+	c.eventually(c.node, get+`metrics | grep -c 'tarn_problems{reason="WitnessLost"' | grep -x 2`)
+	c.storage.sh("{ tarn ha status --json || true; } | grep WitnessLost")
+	c.node.sh("systemctl start corosync-qnetd")
+	c.eventually(c.node, get+` | grep 'class="badge' | tee /dev/stderr | grep '>healthy<'`)
 }
 
 // migrateFromNode starts the writers on a pool of the node, and migrates that pool to the pair.
@@ -106,6 +117,7 @@ func (c *cluster) startRouter(pools ...string) {
 endpoint: %s
 stateDir: /run/router
 runDir: /run/router
+httpAddress: "9815"
 directory: {certDir: /run/router/certs}
 router: {pools: [{name: tank, hosts: %s}, %s]}`, routerEndpoint, hostsOfTank, strings.Join(pools, ", "))))
 	c.node.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml")...)
