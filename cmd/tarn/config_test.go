@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestCommandsReportAChangedConfiguration(t *testing.T) {
@@ -24,7 +26,7 @@ func TestCommandsReportAChangedConfiguration(t *testing.T) {
 		return string(out)
 	}
 	endpoint := "--endpoint=" + p.socket
-	p.eventually(func() bool { return strings.Contains(run("check", endpoint), "the running daemon has the same") })
+	poll.Until(p, "the comparison with the daemon", func() bool { return strings.Contains(run("check", endpoint), "the running daemon has the same") })
 	if out := run("keys", "status", endpoint); strings.Contains(out, "warning") {
 		t.Errorf("nothing has changed: %s", out)
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var pagesAt = regexp.MustCompile(`address="?(127\.0\.0\.1:[0-9]+)"? *`)
@@ -17,7 +19,7 @@ var pagesAt = regexp.MustCompile(`address="?(127\.0\.0\.1:[0-9]+)"? *`)
 func (p *process) address() string {
 	p.Helper()
 	var at string
-	p.eventually(func() bool {
+	poll.Until(p, "the HTTP address", func() bool {
 		m := pagesAt.FindStringSubmatch(p.log.String())
 		if m != nil {
 			at = m[1]
@@ -44,7 +46,7 @@ func (p *process) get(path string) (int, string) {
 func TestDaemonServesMonitoringEndpoints(t *testing.T) {
 	p := start(t, "--http-address=127.0.0.1:0")
 	// The daemon may become ready between the two requests.
-	p.eventually(func() bool {
+	poll.Until(p, "the same answer from Probe and /readyz", func() bool {
 		probe, err := csi.NewIdentityClient(p.conn).Probe(t.Context(), &csi.ProbeRequest{})
 		if err != nil {
 			t.Fatal(err)

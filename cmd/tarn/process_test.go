@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // asTarn makes the test binary run main, so that signals, exit status and race
@@ -112,7 +113,7 @@ func start(t *testing.T, more ...string) *process {
 			t.Logf("the log:\n%s", p.log.String())
 		}
 	})
-	p.eventually(p.listens)
+	poll.Until(p, "the socket", p.listens)
 	p.conn, err = grpc.NewClient("unix://"+p.socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
@@ -143,21 +144,10 @@ func (p *process) ended() error {
 	select {
 	case err := <-p.exit:
 		return err
-	case <-time.After(20 * time.Second):
-		p.Fatal("the process did not end in 20 s")
+	case <-time.After(poll.DefaultLimit):
+		p.Fatal("the process did not end")
 	}
 	return nil
-}
-
-func (p *process) eventually(ok func() bool) {
-	p.Helper()
-	end := time.Now().Add(20 * time.Second)
-	for pause := time.Millisecond; !ok(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Now().After(end) {
-			p.Fatal("it did not come true in 20 s")
-		}
-		time.Sleep(pause)
-	}
 }
 
 // stage begins a NodeStageVolume, and returns once it waits for mount(8).
@@ -177,7 +167,7 @@ func (p *process) stage() <-chan error {
 		})
 		result <- err
 	}()
-	p.eventually(func() bool {
+	poll.Until(p, "the start of mount(8)", func() bool {
 		select {
 		case err := <-result:
 			p.Fatalf("the call ended before mount(8) did: %v", err)
@@ -203,7 +193,7 @@ func TestTheFirstSignalDrains(t *testing.T) {
 			p := start(t)
 			staged := p.stage()
 			p.signal(s)
-			p.eventually(func() bool { return !p.listens() })
+			poll.Until(p, "a closed socket", func() bool { return !p.listens() })
 			select {
 			case err := <-p.exit:
 				t.Fatalf("the process ended before its call: %v", err)
@@ -231,9 +221,9 @@ func TestTheSecondSignalEndsAtOnce(t *testing.T) {
 	p := start(t)
 	staged := p.stage()
 	p.signal(syscall.SIGTERM)
-	p.eventually(func() bool { return !p.listens() })
+	poll.Until(p, "a closed socket", func() bool { return !p.listens() })
 	var err error
-	p.eventually(func() bool {
+	poll.Until(p, "the end of the process", func() bool {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 		select {
 		case err = <-p.exit:

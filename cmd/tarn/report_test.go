@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The report of a node whose mount(8) hangs shows that child, but not the secrets of its call.
@@ -18,7 +19,7 @@ func TestReportShowsWhatTheDaemonIsDoing(t *testing.T) {
 	p := start(t)
 	p.stage()
 	defer p.release()
-	p.eventually(func() bool {
+	poll.Until(p, "the configuration socket", func() bool {
 		sockets, err := filepath.Glob(p.dir + "/run/config-*.sock")
 		return err == nil && len(sockets) > 0
 	})

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 	logs "github.com/sirupsen/logrus/hooks/test"
@@ -13,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestOpenClusterIsSilentOutsideKubernetes(t *testing.T) {
@@ -45,13 +45,12 @@ func TestTheCSIDriverObjectIsCompared(t *testing.T) {
 	o.sources.CSIDriver = k.watcher.Fields
 	o.server()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ended := make(chan struct{})
 	go func() { k.run(ctx); close(ended) }()
 	differ := map[string]float64{}
-	for pause := time.Millisecond; len(differ) == 0 && ctx.Err() == nil; pause *= 2 {
-		time.Sleep(pause)
+	poll.Until(t, "the metric", func() bool {
 		families, err := o.metrics.Gatherer().Gather()
 		if err != nil {
 			t.Fatal(err)
@@ -63,7 +62,8 @@ func TestTheCSIDriverObjectIsCompared(t *testing.T) {
 				}
 			}
 		}
-	}
+		return len(differ) > 0
+	})
 	cancel()
 	<-ended
 	if len(differ) != 5 || differ["attachRequired"] != 0 || differ["volumeLifecycleModes"] != 1 || differ["podInfoOnMount"] != 1 {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -24,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // followingNode is a node with a fake kernel that subscribes to one real directory.
@@ -99,17 +99,16 @@ func (f *followingNode) publish(state directory.State, guid string) {
 // wantAnswer waits for an ACK if the text is empty, and otherwise expects a NACK with that text.
 func (f *followingNode) wantAnswer(text string) {
 	f.t.Helper()
-	var late []string
-	for range (retry.Backoff{First: time.Millisecond, Max: 20 * time.Millisecond}).Attempts(f.ctx) {
-		late = laggards(f.host.Subscribers(), "tank", []string{"w"})
+	poll.Retry(f.t, "the node's answer", func() error {
+		late := laggards(f.host.Subscribers(), "tank", []string{"w"})
 		if text == "" && len(late) == 0 || text != "" && slices.ContainsFunc(late, func(s string) bool { return strings.Contains(s, text) }) {
-			return
+			return nil
 		}
 		if len(late) == 0 {
 			f.t.Fatalf("the node sent an ACK, want a NACK with %q", text)
 		}
-	}
-	f.t.Fatalf("a drain would wait for %q, want %q", late, text)
+		return fmt.Errorf("a drain would wait for %q, want %q", late, text)
+	})
 }
 
 func (f *followingNode) unstage() {

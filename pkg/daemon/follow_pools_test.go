@@ -9,13 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
@@ -24,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // fleet is a node with a fake kernel, and three real directories. The pool left can move from host 0 to
@@ -38,7 +37,7 @@ type fleet struct {
 }
 
 func newFleet(t *testing.T) *fleet {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), poll.DefaultLimit)
 	t.Cleanup(cancel)
 	f := &fleet{followingNode: followingNode{t: t, ctx: ctx}, cfg: config.Default(), kernel: fakenode.New(t), stopNode: func() {}}
 	c := &f.cfg
@@ -77,7 +76,7 @@ func (f *fleet) background(start func(context.Context, *errgroup.Group)) (stop f
 
 func (f *fleet) restart() {
 	f.stopNode()
-	f.await("no streams", func() bool { return f.streams() == [3]int{} })
+	poll.Until(f.t, "no streams", func() bool { return f.streams() == [3]int{} })
 	log := quiet.Logger()
 	files, err := assemble.Certs(f.cfg, log)
 	f.check(err)
@@ -131,17 +130,10 @@ func (f *fleet) streams() (counts [3]int) {
 	return counts
 }
 
-func (f *fleet) await(what string, isDone func() bool) {
-	f.t.Helper()
-	if op.Every(f.ctx, time.Millisecond, func() bool { return !isDone() }); f.ctx.Err() != nil {
-		f.t.Fatalf("timed out waiting for %s", what)
-	}
-}
-
 // awaitLaggards waits until the list of the nodes that delay a drain contains a text.
 func (f *fleet) awaitLaggards(host int, pool, want string) {
 	f.t.Helper()
-	f.await(want+" for pool "+pool, func() bool {
+	poll.Until(f.t, want+" for pool "+pool, func() bool {
 		return strings.Contains(fmt.Sprint(laggards(f.hosts[host].followers(pool), pool, []string{"w"})), want)
 	})
 }

@@ -14,13 +14,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The node needs only the directory's address and the files of `tarn cert`.
@@ -56,10 +56,7 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 		check(err)
 		mon := newMonitor(c, log)
 		pools.start(ctx, &work, n, nodeFiles, mon)
-		for mon.sources.Locations()[key].Status != status {
-			retry.Sleep(ctx, time.Millisecond)
-			check(ctx.Err())
-		}
+		poll.Until(t, "the status of the pool", func() bool { return mon.sources.Locations()[key].Status == status })
 		got, err := pools.table.Locate(ctx, "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:3260")})
 		if err != nil || got[0].String() != "127.0.0.2:3260" || n.ID() != "w@127.0.0.1" {
 			t.Errorf("%s: node %s uses %v, %v", status, n.ID(), got, err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestAnAddressInUseIsRefused(t *testing.T) {
@@ -56,7 +57,7 @@ func TestIdleConnectionsDoNotBlockTheProbes(t *testing.T) {
 	if err := flood(); err != nil {
 		t.Fatal(err)
 	}
-	r, err := (&http.Client{Timeout: 30 * time.Second}).Get("http://" + l.Addr().String() + "/healthz")
+	r, err := (&http.Client{Timeout: poll.DefaultLimit}).Get("http://" + l.Addr().String() + "/healthz")
 	if err != nil || r.Body.Close() != nil || r.StatusCode != http.StatusOK {
 		t.Errorf("got %v, %v", r, err)
 	}
@@ -108,7 +109,7 @@ func TestHTTPDrains(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(poll.DefaultLimit):
 		t.Fatal("it does not end")
 	}
 	if _, err := net.Dial("tcp", l.Addr().String()); err == nil {

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
@@ -19,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestFirstPoolWithAKeyConfirmsTheRoutersKey(t *testing.T) {
@@ -60,7 +60,7 @@ func TestOnlyRoutersShareTheirSecret(t *testing.T) {
 }
 
 func TestRouterPublishesTheAddressOfItsService(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), poll.DefaultLimit)
 	defer cancel()
 	published := make(chan string, 1)
 	account, accountErr := kube.OpenAccount(fakekube.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // keyLosses lists the ways in which the kernel ends up with the last usable copy of the key of
@@ -156,17 +157,14 @@ func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 
 func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	h := rig.NewKeyedHost(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // less than the reconcile interval
+	h.Config.ReconcileInterval = time.Hour
+	h.Start()
+	ctx, cancel := context.WithCancel(t.Context())
 	var daemon sync.WaitGroup
 	defer daemon.Wait()
 	defer cancel()
 	await := func(what string, done func(report.Reconcile) bool) {
-		for range zfs.BusyBackoff.Attempts(ctx) {
-			if done(h.Reconciler().Last()) {
-				return
-			}
-		}
-		t.Fatalf("no reconcile has %s", what)
+		poll.Until(t, "a reconcile that has "+what, func() bool { return done(h.Reconciler().Last()) })
 	}
 	rounds := h.Reconciler().Last().Rounds
 	daemon.Go(func() { h.Run(ctx) })

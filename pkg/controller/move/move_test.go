@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -19,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestReportsFollowThePoolWithoutCommands(t *testing.T) {
@@ -107,13 +109,13 @@ func TestDrainLastsUntilTheNextImport(t *testing.T) {
 
 func TestDisksAreAnnouncedWhileTheNFSServerStarts(t *testing.T) {
 	var isStarting atomic.Bool
-	m := rig.NewMovableHost(t, func(c *controller.Config) { c.IsNFSStarting, c.Operation = isStarting.Load, time.Minute })
+	m := rig.NewMovableHost(t, func(c *controller.Config) { c.IsNFSStarting = isStarting.Load })
 	rig.Must(t, m.DrainPool(false))
 	m.CurrentImport.Store("second")
 	isStarting.Store(true)
 	ended := make(chan error)
 	go func() { ended <- m.Reconcile(t.Context()) }()
-	rig.WaitFor(t, func() bool { return m.Mover().Reports(t.Context())[0].State.Healthy() })
+	poll.Until(t, "the announcement of the disks", func() bool { return m.Mover().Reports(t.Context())[0].State.Healthy() })
 	m.WantStates("online restoring")
 	m.WantOpened("worker-b")
 	isStarting.Store(false)
@@ -168,26 +170,27 @@ func (z pausedZFS) Create(ctx context.Context, s zfs.Spec) error {
 }
 
 func TestDrainLetsRunningCallsEnd(t *testing.T) {
-	began, proceed := make(chan struct{}), make(chan struct{})
-	m := rig.NewMovableHost(t, func(c *controller.Config) { c.ZFS, c.Operation = pausedZFS{c.ZFS, began, proceed}, time.Minute })
-	var calls sync.WaitGroup
-	var created, drained error
-	calls.Go(func() { _, created = m.Create(t.Context(), rig.Request("slow", volume.NFS)) })
-	<-began
-	_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond, Force: true}, m, func(string) {})
-	rig.WantKind(t, err, fault.Busy, "CreateVolume is still running")
+	synctest.Test(t, func(t *testing.T) {
+		began, proceed := make(chan struct{}), make(chan struct{})
+		m := rig.NewMovableHost(t, func(c *controller.Config) { c.ZFS = pausedZFS{c.ZFS, began, proceed} })
+		var calls sync.WaitGroup
+		var created, drained error
+		calls.Go(func() { _, created = m.Create(t.Context(), rig.Request("slow", volume.NFS)) })
+		<-began
+		_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond, Force: true}, m, func(string) {})
+		rig.WantKind(t, err, fault.Busy, "CreateVolume is still running")
 
-	calls.Go(func() { drained = m.DrainPool(false) })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for err = nil; err == nil; {
-		_, err = m.Get(ctx, m.DiskVolume.ID)
-	}
-	rig.WantKind(t, err, fault.Unavailable, "drained")
-	m.WantStates("online online")
-	close(proceed)
-	calls.Wait()
-	rig.Must(t, errors.Join(created, drained))
+		calls.Go(func() { drained = m.DrainPool(false) })
+		poll.Until(t, "a refused call", func() bool {
+			_, err = m.Get(t.Context(), m.DiskVolume.ID)
+			return err != nil
+		})
+		rig.WantKind(t, err, fault.Unavailable, "drained")
+		m.WantStates("online online")
+		close(proceed)
+		calls.Wait()
+		rig.Must(t, errors.Join(created, drained))
+	})
 }
 
 func TestStandbyIsQuietAndKnowsNoVolume(t *testing.T) {
@@ -251,30 +254,32 @@ func (z pausedZFS) Copy(ctx context.Context, snapshot string, s zfs.Spec) error 
 }
 
 func TestDrainWaitsForACopyOutOfThePool(t *testing.T) {
-	began, proceed := make(chan struct{}), make(chan struct{})
-	m := &rig.MovableHost{OnAwait: func() error { return nil }}
-	m.CurrentImport.Store("first")
-	m.Env = rig.New(t, rig.SecondPool, func(c *controller.Config) {
-		c.Movable, c.ZFS, c.Operation = m, pausedZFS{c.ZFS, began, proceed}, time.Minute
+	synctest.Test(t, func(t *testing.T) {
+		began, proceed := make(chan struct{}), make(chan struct{})
+		m := &rig.MovableHost{OnAwait: func() error { return nil }}
+		m.CurrentImport.Store("first")
+		m.Env = rig.New(t, rig.SecondPool, func(c *controller.Config) {
+			c.Movable, c.ZFS = m, pausedZFS{c.ZFS, began, proceed}
+		})
+		rig.Must(t, m.Pool.Make("tank/other"))
+		rig.Must(t, m.Reconcile(t.Context()))
+		m.MustCreate(rig.Request("v", volume.NFS))
+		copied := make(chan error, 1)
+		go func() {
+			_, err := m.Create(t.Context(), rig.With(rig.FullCopy(rig.Request("c", volume.NFS), rig.OfVolume("tank/v")), "pool", "other"))
+			copied <- err
+		}()
+		select {
+		case <-began:
+		case err := <-copied:
+			t.Fatalf("the copy did not start: %v", err)
+		}
+		_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond}, m, func(string) {})
+		close(proceed)
+		rig.Must(t, <-copied)
+		rig.WantKind(t, err, fault.Busy, `copy from pool "tank"`, "not drained")
+		rig.Must(t, m.DrainPool(false))
 	})
-	rig.Must(t, m.Pool.Make("tank/other"))
-	rig.Must(t, m.Reconcile(t.Context()))
-	m.MustCreate(rig.Request("v", volume.NFS))
-	copied := make(chan error, 1)
-	go func() {
-		_, err := m.Create(t.Context(), rig.With(rig.FullCopy(rig.Request("c", volume.NFS), rig.OfVolume("tank/v")), "pool", "other"))
-		copied <- err
-	}()
-	select {
-	case <-began:
-	case err := <-copied:
-		t.Fatalf("the copy did not start: %v", err)
-	}
-	_, err := m.Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank", Timeout: time.Millisecond}, m, func(string) {})
-	close(proceed)
-	rig.Must(t, <-copied)
-	rig.WantKind(t, err, fault.Busy, `copy from pool "tank"`, "not drained")
-	rig.Must(t, m.DrainPool(false))
 }
 
 // sharedExporter also has an export of another zpool, and records each removal.

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A missing pool is reported, does not affect other pools, and is used once it is imported.
@@ -47,7 +48,7 @@ func TestReadyWithOneOfTwoPools(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { e.Run(ctx); close(ended) }()
-	rig.WaitFor(t, func() bool { return e.Ready() == nil })
+	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
 	_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
 	rig.WantKind(t, err, fault.Unavailable, `"other"`)
 	e.MustCreate(rig.Request("v", "nfs"))
@@ -217,7 +218,7 @@ func TestReadyWithOneOfTwoProtocols(t *testing.T) {
 		ended := make(chan struct{})
 		go func() { e.Run(ctx); close(ended) }()
 		var err error
-		rig.WaitFor(t, func() bool { err = e.Ready(); return err == nil || !strings.Contains(err.Error(), "starting") })
+		poll.Until(t, "the end of the start", func() bool { err = e.Ready(); return err == nil || !strings.Contains(err.Error(), "starting") })
 		cancel()
 		<-ended
 		if (err == nil) != c.ready {

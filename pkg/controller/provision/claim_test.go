@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -121,15 +122,17 @@ func (z *busyZvol) SetAll(ctx context.Context, name string, list []zfs.Setting) 
 }
 
 func TestExpandWaitsForABusyZvol(t *testing.T) {
-	e := rig.New(t)
-	v := e.MustCreate(rig.Request("v", "iscsi"))
-	z := &busyZvol{ZFS: e.Config.ZFS, refusals: 2}
-	e.Config.ZFS, e.Config.Operation = z, time.Second
-	e.Start()
-	_, _, err := e.Expand(t.Context(), rig.Larger(v.ID, 2*rig.GiB, 0))
-	rig.Must(t, err)
-	z.refusals = 1000
-	_, _, err = e.Expand(t.Context(), rig.Larger(v.ID, 3*rig.GiB, 0))
-	rig.WantKind(t, err, fault.Busy, "tank/v")
-	wantSize(e, volume.ISCSI, 2*rig.GiB)
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		v := e.MustCreate(rig.Request("v", "iscsi"))
+		z := &busyZvol{ZFS: e.Config.ZFS, refusals: 2}
+		e.Config.ZFS, e.Config.Operation = z, time.Second
+		e.Start()
+		_, _, err := e.Expand(t.Context(), rig.Larger(v.ID, 2*rig.GiB, 0))
+		rig.Must(t, err)
+		z.refusals = 1000
+		_, _, err = e.Expand(t.Context(), rig.Larger(v.ID, 3*rig.GiB, 0))
+		rig.WantKind(t, err, fault.Busy, "tank/v")
+		wantSize(e, volume.ISCSI, 2*rig.GiB)
+	})
 }

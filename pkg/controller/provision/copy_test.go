@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -261,58 +262,64 @@ func copying(e *rig.Env, timeout time.Duration) (z slowCopy, done chan error) {
 
 // A copy may exceed the operation timeout. Its source can be used and deleted meanwhile.
 func TestLongCopy(t *testing.T) {
-	e := rig.New(t)
-	const bound = time.Second
-	z, done := copying(e, bound)
-	rig.WantKind(t, func() error {
-		_, err := e.Create(t.Context(), rig.FullCopy(rig.Request("c", "nfs"), rig.OfVolume("tank/v")))
-		return err
-	}(), fault.Busy, "CreateVolume")
-	rig.Must(t, e.Reconcile(t.Context()))
-	if got := hiddenOf(e, "v"); !strings.HasPrefix(got, "v@.copy.") {
-		t.Error("the snapshot that is copied was destroyed")
-	}
-	timer := time.NewTimer(bound + 100*time.Millisecond)
-	select {
-	case err := <-done:
-		t.Fatalf("it ended: %v", err)
-	case <-timer.C:
-	}
-	e.MustPublish(rig.To(volume.Volume{ID: "tank/v"}, rig.NodeA))
-	rig.Must(t, e.Unpublish(t.Context(), "tank/v", rig.NodeA))
-	rig.Must(t, e.Delete(t.Context(), "tank/v"))
-	rig.Must(t, e.Reconcile(t.Context()))
-	close(z.gate)
-	if err := <-done; err != nil {
-		// The copy used the snapshot's old name. A retry reports that the source is gone.
-		rig.WantKind(t, err, fault.NotFound)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		const bound = time.Second
+		z, done := copying(e, bound)
+		rig.WantKind(t, func() error {
+			_, err := e.Create(t.Context(), rig.FullCopy(rig.Request("c", "nfs"), rig.OfVolume("tank/v")))
+			return err
+		}(), fault.Busy, "CreateVolume")
+		rig.Must(t, e.Reconcile(t.Context()))
+		if got := hiddenOf(e, "v"); !strings.HasPrefix(got, "v@.copy.") {
+			t.Error("the snapshot that is copied was destroyed")
+		}
+		timer := time.NewTimer(bound + 100*time.Millisecond)
+		select {
+		case err := <-done:
+			t.Fatalf("it ended: %v", err)
+		case <-timer.C:
+		}
+		e.MustPublish(rig.To(volume.Volume{ID: "tank/v"}, rig.NodeA))
+		rig.Must(t, e.Unpublish(t.Context(), "tank/v", rig.NodeA))
+		rig.Must(t, e.Delete(t.Context(), "tank/v"))
+		rig.Must(t, e.Reconcile(t.Context()))
+		close(z.gate)
+		if err := <-done; err != nil {
+			// The copy used the snapshot's old name. A retry reports that the source is gone.
+			rig.WantKind(t, err, fault.NotFound)
+		}
+	})
 }
 
 // Shutdown does not wait for a copy. The copy resumes after the next start.
 func TestShutdownInterruptsACopy(t *testing.T) {
-	e := rig.New(t)
-	z, done := copying(e, 5*time.Second)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	rig.Must(t, e.Shutdown(ctx))
-	rig.WantKind(t, <-done, fault.Unavailable, "resume the copy")
-	close(z.gate)
-	e.Start()
-	e.MustCreate(rig.FullCopy(rig.Request("c", "nfs"), rig.OfVolume("tank/v")))
-	rig.Must(t, e.Delete(t.Context(), "tank/c"))
-	rig.Must(t, e.Delete(t.Context(), "tank/v"))
-	e.WantDatasets()
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		z, done := copying(e, 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		rig.Must(t, e.Shutdown(ctx))
+		rig.WantKind(t, <-done, fault.Unavailable, "resume the copy")
+		close(z.gate)
+		e.Start()
+		e.MustCreate(rig.FullCopy(rig.Request("c", "nfs"), rig.OfVolume("tank/v")))
+		rig.Must(t, e.Delete(t.Context(), "tank/c"))
+		rig.Must(t, e.Delete(t.Context(), "tank/v"))
+		e.WantDatasets()
+	})
 }
 
 func TestDeleteEndsACopy(t *testing.T) {
-	e := rig.New(t)
-	_, done := copying(e, 5*time.Second)
-	if err := e.Delete(t.Context(), "tank/c"); err != nil {
-		rig.WantKind(t, err, fault.Busy)
-	}
-	rig.WantKind(t, <-done, fault.Aborted, "deleted")
-	rig.Must(t, e.Delete(t.Context(), "tank/c"))
-	rig.Must(t, e.Reconcile(t.Context()))
-	e.WantDatasets("v")
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		_, done := copying(e, 5*time.Second)
+		if err := e.Delete(t.Context(), "tank/c"); err != nil {
+			rig.WantKind(t, err, fault.Busy)
+		}
+		rig.WantKind(t, <-done, fault.Aborted, "deleted")
+		rig.Must(t, e.Delete(t.Context(), "tank/c"))
+		rig.Must(t, e.Reconcile(t.Context()))
+		e.WantDatasets("v")
+	})
 }

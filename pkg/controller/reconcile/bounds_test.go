@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // journal is a log that may be read while it is written.
@@ -53,56 +54,59 @@ func logged(c *controller.Config) *journal {
 // If a command hangs on one pool, reconciles still finish and other pools are served. No
 // further commands start on that pool, and its RPCs fail immediately.
 func TestReconcileBesideAPoolThatDoesNotAnswer(t *testing.T) {
-	e := rig.New(t)
-	e.MustPublish(rig.To(e.MustCreate(rig.Request("v", "nfs")), rig.NodeA))
-	rig.Must(t, e.Pool.Make("tank/other"))
-	rig.SecondPool(&e.Config)
-	slices.Reverse(e.Config.Pools) // the one that hangs comes first
-	gate := make(chan struct{})
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "get tank/other", Gate: gate, Entered: make(chan struct{}, 64)}
-	e.Config.Operation = 300 * time.Millisecond
-	loseExports(e)
-	begin := time.Now()
-	e.Start()
-	e.WantOpened("v 192.0.2.21 rw")
-	for range 3 {
-		rig.WantKind(t, e.Reconcile(t.Context()), fault.Unavailable, `"other" does not respond`)
-	}
-	if d := time.Since(begin); d > 5*time.Second {
-		t.Errorf("four reconciles took %s", d)
-	}
-	if n := len(e.Pools().Operations()); n != 1 {
-		t.Errorf("%d operations run, want the one that hangs", n)
-	}
-	_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
-	rig.WantKind(t, err, fault.Unavailable, "does not respond")
-	close(gate)
-	rig.WaitFor(t, func() bool { return e.Reconcile(t.Context()) == nil })
-	e.MustCreate(rig.With(rig.Request("w", "nfs"), "pool", "other"))
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		e.MustPublish(rig.To(e.MustCreate(rig.Request("v", "nfs")), rig.NodeA))
+		rig.Must(t, e.Pool.Make("tank/other"))
+		rig.SecondPool(&e.Config)
+		slices.Reverse(e.Config.Pools) // the one that hangs comes first
+		gate := make(chan struct{})
+		e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "get tank/other", Gate: gate, Entered: make(chan struct{}, 64)}
+		e.Config.Operation = 300 * time.Millisecond
+		loseExports(e)
+		begin := time.Now()
+		e.Start()
+		e.WantOpened("v 192.0.2.21 rw")
+		for range 3 {
+			rig.WantKind(t, e.Reconcile(t.Context()), fault.Unavailable, `"other" does not respond`)
+		}
+		if d := time.Since(begin); d > 5*time.Second {
+			t.Errorf("four reconciles took %s", d)
+		}
+		if n := len(e.Pools().Operations()); n != 1 {
+			t.Errorf("%d operations run, want the one that hangs", n)
+		}
+		_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
+		rig.WantKind(t, err, fault.Unavailable, "does not respond")
+		close(gate)
+		poll.Until(t, "a reconcile without errors", func() bool { return e.Reconcile(t.Context()) == nil })
+		e.MustCreate(rig.With(rig.Request("w", "nfs"), "pool", "other"))
+	})
 }
 
 // A responsive pool whose listing times out remains usable. Its timeout grows until the
 // listing succeeds.
 func TestReconcileOfAPoolThatIsSlow(t *testing.T) {
-	e := rig.New(t)
-	e.MustPublish(rig.To(e.MustCreate(rig.Request("v", "nfs")), rig.NodeA))
-	slow := &slowly{ZFS: e.Config.ZFS, takes: 400 * time.Millisecond}
-	e.Config.ZFS = slow
-	e.Config.Operation = 300 * time.Millisecond
-	for _, verb := range []string{"children", "snapshots"} {
-		slow.verb.Store("")
-		e.Start()
-		slow.verb.Store(verb)
-		rig.Must(t, e.LoseExports(true))
-		rig.WantKind(t, e.Reconcile(t.Context()), fault.Unavailable, `"tank" responds`)
-		e.MustCreate(rig.Request("beside-"+verb, "nfs"))
-		// With such a short timeout, an export may also need several reconciles on a busy machine.
-		rig.WaitFor(t, func() bool { return e.Reconcile(t.Context()) == nil && len(e.Opened()) > 0 })
-		e.WantOpened("v 192.0.2.21 rw")
-	}
-	if n := slow.cut.Load(); n < 2 || n > 6 {
-		t.Errorf("%d listings were interrupted", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		e.MustPublish(rig.To(e.MustCreate(rig.Request("v", "nfs")), rig.NodeA))
+		slow := &slowly{ZFS: e.Config.ZFS, takes: 400 * time.Millisecond}
+		e.Config.ZFS = slow
+		e.Config.Operation = 300 * time.Millisecond
+		for _, verb := range []string{"children", "snapshots"} {
+			slow.verb.Store("")
+			e.Start()
+			slow.verb.Store(verb)
+			rig.Must(t, e.LoseExports(true))
+			rig.WantKind(t, e.Reconcile(t.Context()), fault.Unavailable, `"tank" responds`)
+			e.MustCreate(rig.Request("beside-"+verb, "nfs"))
+			poll.Until(t, "the export", func() bool { return e.Reconcile(t.Context()) == nil && len(e.Opened()) > 0 })
+			e.WantOpened("v 192.0.2.21 rw")
+		}
+		if n := slow.cut.Load(); n < 2 || n > 6 {
+			t.Errorf("%d listings were interrupted", n)
+		}
+	})
 }
 
 // Exports are restored before the snapshot listing, which can be slow.
@@ -165,7 +169,7 @@ func TestReconcileOfManyExports(t *testing.T) {
 	for i := range volumes {
 		e.MustPublish(rig.To(e.MustCreate(rig.Request(fmt.Sprint("v", i), "nfs")), rig.NodeA))
 	}
-	c := &crowd{Exporter: e.Exporters(storage.Quiet())["nfs"], wanted: volumes, patience: 10 * time.Second, there: make(chan struct{})}
+	c := &crowd{Exporter: e.Exporters(storage.Quiet())["nfs"], wanted: volumes, patience: poll.DefaultLimit, there: make(chan struct{})}
 	e.Config.Exporters = map[string]export.Exporter{"nfs": c}
 	rig.Must(t, e.LoseExports(true))
 	e.Start()
@@ -236,23 +240,25 @@ func (h hanging) Ensure(ctx context.Context, v export.Volume) error {
 }
 
 func TestReconcileBesideAVolumeThatHangs(t *testing.T) {
-	e := rig.New(t)
-	for _, name := range []string{"a", "b", "c"} {
-		e.MustPublish(rig.To(e.MustCreate(rig.Request(name, "nfs")), rig.NodeA))
-	}
-	gate := make(chan struct{})
-	e.Config.Exporters = e.Exporters(e.Config.Log.(*logrus.Logger))
-	e.Config.Exporters["nfs"] = hanging{e.Config.Exporters["nfs"], "/a", gate}
-	e.Config.Operation = time.Second
-	loseExports(e)
-	begin := time.Now()
-	e.Start()
-	if d := time.Since(begin); d > 15*time.Second {
-		t.Errorf("the reconcile took %s", d)
-	}
-	e.WantOpened("b 192.0.2.21 rw", "c 192.0.2.21 rw")
-	close(gate)
-	rig.WaitFor(t, func() bool { return len(e.Pools().Operations()) == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		for _, name := range []string{"a", "b", "c"} {
+			e.MustPublish(rig.To(e.MustCreate(rig.Request(name, "nfs")), rig.NodeA))
+		}
+		gate := make(chan struct{})
+		e.Config.Exporters = e.Exporters(e.Config.Log.(*logrus.Logger))
+		e.Config.Exporters["nfs"] = hanging{e.Config.Exporters["nfs"], "/a", gate}
+		e.Config.Operation = time.Second
+		loseExports(e)
+		begin := time.Now()
+		e.Start()
+		if d := time.Since(begin); d > 15*time.Second {
+			t.Errorf("the reconcile took %s", d)
+		}
+		e.WantOpened("b 192.0.2.21 rw", "c 192.0.2.21 rw")
+		close(gate)
+		poll.Until(t, "the end of the operations", func() bool { return len(e.Pools().Operations()) == 0 })
+	})
 }
 
 // No command runs on a suspended pool, and RPC errors name the cause.
@@ -283,16 +289,16 @@ func TestRunNoticesAnImport(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { e.Run(ctx); close(ended) }()
-	rig.WaitFor(t, func() bool { return e.Ready() == nil })
+	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
 
 	e.Pool.SetState("DEGRADED")
 	rig.Must(t, e.LoseExports(true))
-	rig.WaitFor(t, func() bool { return slices.Equal(e.Opened(), []string{"v 192.0.2.21 rw"}) })
+	poll.Until(t, "the export", func() bool { return slices.Equal(e.Opened(), []string{"v 192.0.2.21 rw"}) })
 
 	e.Pool.Suspend()
-	rig.WaitFor(t, func() bool { return contains(e.Ready(), "suspended") })
+	poll.Until(t, "the suspension", func() bool { return contains(e.Ready(), "suspended") })
 	e.Pool.Resume()
-	rig.WaitFor(t, func() bool { return e.Ready() == nil })
+	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
 	cancel()
 	<-ended
 }

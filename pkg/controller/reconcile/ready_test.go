@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -14,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // slowSnapshots delays the result of listing the snapshots of the first pool.
@@ -47,7 +49,7 @@ func startSlowly(t *testing.T, e *rig.Env, listErr error) (finish func()) {
 	finish = sync.OnceFunc(func() { close(slow.gate) })
 	t.Cleanup(running.Wait)
 	t.Cleanup(finish)
-	rig.WaitFor(t, func() bool { return s.Ready() == nil })
+	poll.Until(t, "readiness", func() bool { return s.Ready() == nil })
 	return finish
 }
 
@@ -85,50 +87,52 @@ func TestSnapshotSurvivesItsVolumesEvictionBeforeTheSnapshotsAreListed(t *testin
 }
 
 func TestCallsWaitForTheFirstListingOfSnapshots(t *testing.T) {
-	e := rig.New(t, rig.SecondPool)
-	rig.Must(t, errors.Join(e.Pool.Make("tank/other"), e.Reconcile(t.Context())))
-	v, gone := e.MustCreate(rig.Request("v", volume.NFS)), e.MustCreate(rig.Request("gone", volume.NFS))
-	far := e.MustCreate(rig.With(rig.Request("far", volume.NFS), "pool", "other"))
-	kept, ofGone, doomed := e.MustSnapshot("s", v.ID), e.MustSnapshot("t", gone.ID), e.MustSnapshot("u", v.ID)
-	group, err1 := e.CreateGroup(t.Context(), "g", []string{v.ID}, nil)
-	doomedGroup, err2 := e.CreateGroup(t.Context(), "h", []string{v.ID}, nil)
-	rig.Must(t, errors.Join(err1, err2))
-	e.PutInTrash("old", 1)
-	trashed := e.Trashed("old")
-	finish := startSlowly(t, e, nil)
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t, rig.SecondPool)
+		rig.Must(t, errors.Join(e.Pool.Make("tank/other"), e.Reconcile(t.Context())))
+		v, gone := e.MustCreate(rig.Request("v", volume.NFS)), e.MustCreate(rig.Request("gone", volume.NFS))
+		far := e.MustCreate(rig.With(rig.Request("far", volume.NFS), "pool", "other"))
+		kept, ofGone, doomed := e.MustSnapshot("s", v.ID), e.MustSnapshot("t", gone.ID), e.MustSnapshot("u", v.ID)
+		group, err1 := e.CreateGroup(t.Context(), "g", []string{v.ID}, nil)
+		doomedGroup, err2 := e.CreateGroup(t.Context(), "h", []string{v.ID}, nil)
+		rig.Must(t, errors.Join(err1, err2))
+		e.PutInTrash("old", 1)
+		trashed := e.Trashed("old")
+		finish := startSlowly(t, e, nil)
 
-	calls := []struct {
-		name string
-		want error
-		do   func(context.Context) error
-	}{
-		{"repeat a snapshot", nil, func(ctx context.Context) error { return second(e.CreateSnapshot(ctx, "s", v.ID, nil)) }},
-		{"reuse its name in another pool", fault.Exists, func(ctx context.Context) error { return second(e.CreateSnapshot(ctx, "s", far.ID, nil)) }},
-		{"reuse a group's name", fault.Exists, func(ctx context.Context) error { return second(e.CreateGroup(ctx, "g", []string{far.ID}, nil)) }},
-		{"get a snapshot", nil, func(ctx context.Context) error { return second(e.GetSnapshot(ctx, kept.ID)) }},
-		{"get a group", nil, func(ctx context.Context) error { return second(e.GetGroup(ctx, group.ID, idsOf(group))) }},
-		{"delete a snapshot", nil, func(ctx context.Context) error { return e.DeleteSnapshot(ctx, doomed.ID) }},
-		{"delete a group", nil, func(ctx context.Context) error { return e.DeleteGroup(ctx, doomedGroup.ID, idsOf(doomedGroup)) }},
-		{"delete a volume", nil, func(ctx context.Context) error { return e.Delete(ctx, gone.ID) }},
-		{"restore from the trash", nil, func(ctx context.Context) error { return second(e.Trash().Restore(ctx, trashed)) }},
-		{"clone a snapshot", nil, func(ctx context.Context) error {
-			return second(e.Create(ctx, rig.From(rig.Request("clone", volume.NFS), rig.OfSnapshot(kept.ID))))
-		}},
-	}
-	for _, c := range calls {
-		t.Run(c.name+" until its deadline", func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-			defer cancel()
-			rig.WantKind(t, c.do(ctx), fault.Unavailable, "still being listed")
-		})
-	}
-	time.AfterFunc(10*time.Millisecond, finish) // the first call is probably waiting by then
-	for _, c := range calls {
-		if err := c.do(t.Context()); !errors.Is(err, c.want) {
-			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+		calls := []struct {
+			name string
+			want error
+			do   func(context.Context) error
+		}{
+			{"repeat a snapshot", nil, func(ctx context.Context) error { return second(e.CreateSnapshot(ctx, "s", v.ID, nil)) }},
+			{"reuse its name in another pool", fault.Exists, func(ctx context.Context) error { return second(e.CreateSnapshot(ctx, "s", far.ID, nil)) }},
+			{"reuse a group's name", fault.Exists, func(ctx context.Context) error { return second(e.CreateGroup(ctx, "g", []string{far.ID}, nil)) }},
+			{"get a snapshot", nil, func(ctx context.Context) error { return second(e.GetSnapshot(ctx, kept.ID)) }},
+			{"get a group", nil, func(ctx context.Context) error { return second(e.GetGroup(ctx, group.ID, idsOf(group))) }},
+			{"delete a snapshot", nil, func(ctx context.Context) error { return e.DeleteSnapshot(ctx, doomed.ID) }},
+			{"delete a group", nil, func(ctx context.Context) error { return e.DeleteGroup(ctx, doomedGroup.ID, idsOf(doomedGroup)) }},
+			{"delete a volume", nil, func(ctx context.Context) error { return e.Delete(ctx, gone.ID) }},
+			{"restore from the trash", nil, func(ctx context.Context) error { return second(e.Trash().Restore(ctx, trashed)) }},
+			{"clone a snapshot", nil, func(ctx context.Context) error {
+				return second(e.Create(ctx, rig.From(rig.Request("clone", volume.NFS), rig.OfSnapshot(kept.ID))))
+			}},
 		}
-	}
-	rig.Must(t, second(e.GetSnapshot(t.Context(), ofGone.ID)))
+		for _, c := range calls {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			if err := c.do(ctx); !errors.Is(err, fault.Unavailable) || !contains(err, "still being listed") {
+				t.Errorf("%s until its deadline: %v", c.name, err)
+			}
+			cancel()
+		}
+		time.AfterFunc(10*time.Millisecond, finish) // the first call is waiting by then
+		for _, c := range calls {
+			if err := c.do(t.Context()); !errors.Is(err, c.want) {
+				t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+			}
+		}
+		rig.Must(t, second(e.GetSnapshot(t.Context(), ofGone.ID)))
+	})
 }
 
 func TestFailedListingOfSnapshotsEndsTheWait(t *testing.T) {

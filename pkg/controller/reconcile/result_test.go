@@ -3,6 +3,7 @@ package reconcile_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -142,27 +143,29 @@ func TestUnavailablePoolKeepsLastResult(t *testing.T) {
 // A slow pool is usable. It reports the volumes of the previous reconcile, without
 // conditions.
 func TestSlowPoolKeepsLastResult(t *testing.T) {
-	e := rig.New(t)
-	v := e.MustCreate(rig.Request("v", volume.NFS))
-	e.MustPublish(rig.To(v, rig.NodeA))
-	slow := &slowly{ZFS: e.Config.ZFS, takes: 400 * time.Millisecond}
-	slow.verb.Store("")
-	e.Config.ZFS = slow
-	e.Config.Operation = 300 * time.Millisecond
-	e.Start()
-	reconcileOnce(e)
-	slow.verb.Store("children")
-	p := reconcileOnce(e).Pools[0]
-	if p.Err != nil || p.Unlisted == nil || len(p.Volumes) != 1 || len(p.Volumes[0].Conditions) != 0 {
-		t.Errorf("the pool is %+v", p)
-	}
-	// The conditions of an outage are cleared once the pool is merely slow.
-	e.Pool.Suspend()
-	reconcileOnce(e)
-	e.Pool.Resume()
-	if p := reconcileOnce(e).Pools[0]; p.Unlisted == nil || len(p.Volumes) != 1 || len(p.Volumes[0].Conditions) != 0 {
-		t.Errorf("after it was away it is %+v", p)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		v := e.MustCreate(rig.Request("v", volume.NFS))
+		e.MustPublish(rig.To(v, rig.NodeA))
+		slow := &slowly{ZFS: e.Config.ZFS, takes: 400 * time.Millisecond}
+		slow.verb.Store("")
+		e.Config.ZFS = slow
+		e.Config.Operation = 300 * time.Millisecond
+		e.Start()
+		reconcileOnce(e)
+		slow.verb.Store("children")
+		p := reconcileOnce(e).Pools[0]
+		if p.Err != nil || p.Unlisted == nil || len(p.Volumes) != 1 || len(p.Volumes[0].Conditions) != 0 {
+			t.Errorf("the pool is %+v", p)
+		}
+		// The conditions of an outage are cleared once the pool is merely slow.
+		e.Pool.Suspend()
+		reconcileOnce(e)
+		e.Pool.Resume()
+		if p := reconcileOnce(e).Pools[0]; p.Unlisted == nil || len(p.Volumes) != 1 || len(p.Volumes[0].Conditions) != 0 {
+			t.Errorf("after it was away it is %+v", p)
+		}
+	})
 }
 
 // Changes by concurrent RPCs count neither as problems nor as repairs.

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestRollbackKeepsSizeAndReservation(t *testing.T) {
@@ -126,7 +127,7 @@ func TestRaceWithAPublish(t *testing.T) {
 					rig.WantKind(t, err, fault.Precondition, "published")
 				}
 			})
-			rig.WaitFor(t, func() bool {
+			poll.Until(t, "the publication", func() bool {
 				_, err := f.Publish(t.Context(), rig.To(f.v, rig.NodeA))
 				return err == nil
 			})

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
@@ -34,11 +33,11 @@ func newFixture(e *rig.Env, r provision.CreateRequest) fixture {
 	return f
 }
 
-func eachProtocol(t *testing.T, test func(t *testing.T, f fixture), change ...func(*controller.Config)) {
+func eachProtocol(t *testing.T, test func(t *testing.T, f fixture)) {
 	rig.EachProtocol(t, func(t *testing.T, e *rig.Env, protocol string) {
 		t.Parallel()
 		test(t, newFixture(e, rig.Request("v", protocol)))
-	}, change...)
+	})
 }
 
 func thick(protocol string) provision.CreateRequest {

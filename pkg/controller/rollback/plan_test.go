@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -189,16 +190,21 @@ func TestPublishedVolumeIsRefused(t *testing.T) {
 }
 
 func TestUserOnTheHostIsRefused(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, f fixture) {
-		release, err := f.Pool.HoldOpen(dataset)
-		rig.Must(t, err)
-		if err := f.apply(f.plan("s").Request(false)); err == nil || f.Pool.Rollbacks() > 0 {
-			t.Errorf("the volume was rolled back under its user: %v", err)
-		}
-		release()
-		rig.Must(t, f.Pools().Wait(t.Context()))
-		f.wantRolledBack()
-	}, func(c *controller.Config) { c.Operation = 2 * time.Second })
+	for _, protocol := range []string{volume.NFS, volume.ISCSI} {
+		t.Run(protocol, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(rig.New(t, func(c *controller.Config) { c.Operation = 2 * time.Second }), rig.Request("v", protocol))
+				release, err := f.Pool.HoldOpen(dataset)
+				rig.Must(t, err)
+				if err := f.apply(f.plan("s").Request(false)); err == nil || f.Pool.Rollbacks() > 0 {
+					t.Errorf("the volume was rolled back under its user: %v", err)
+				}
+				release()
+				rig.Must(t, f.Pools().Wait(t.Context()))
+				f.wantRolledBack()
+			})
+		})
+	}
 }
 
 func TestDrainedPoolIsRefused(t *testing.T) {

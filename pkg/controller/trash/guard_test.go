@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -141,22 +142,24 @@ func TestTrashExpiryKeepsForeignSnapshots(t *testing.T) {
 }
 
 func TestTrashRestoreWaitsForAnEviction(t *testing.T) {
-	e := rig.New(t)
-	limitParent(e, 1000*rig.MiB)
-	e.PutInTrash("a", 950*rig.MiB)
-	entry, restored := e.Trashed("a"), errors.New("not tried")
-	e.Pool.Observe(func(c fakezfs.Call) {
-		if c.Verb == "inventory" {
-			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-			defer cancel()
-			_, restored = e.Trash().Restore(ctx, entry)
+	synctest.Test(t, func(t *testing.T) {
+		e := rig.New(t)
+		limitParent(e, 1000*rig.MiB)
+		e.PutInTrash("a", 950*rig.MiB)
+		entry, restored := e.Trashed("a"), errors.New("not tried")
+		e.Pool.Observe(func(c fakezfs.Call) {
+			if c.Verb == "inventory" {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer cancel()
+				_, restored = e.Trash().Restore(ctx, entry)
+			}
+		})
+		rig.Must(t, e.Trash().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
+		if !errors.Is(restored, context.DeadlineExceeded) && !errors.Is(restored, fault.Busy) {
+			t.Errorf("the restore during the eviction: %v", restored)
 		}
+		e.WantDatasets()
 	})
-	rig.Must(t, e.Trash().CheckHeadroom(t.Context(), e.Pools().Find("tank")))
-	if !errors.Is(restored, context.DeadlineExceeded) && !errors.Is(restored, fault.Busy) {
-		t.Errorf("the restore during the eviction: %v", restored)
-	}
-	e.WantDatasets()
 }
 
 // fullParent is a host on which a new mount point needs a free mebibyte.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
@@ -28,19 +27,6 @@ func WantKind(t testing.TB, err, kind error, words ...string) {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("%q does not contain %q", err, w)
 		}
-	}
-}
-
-// WaitFor polls until ok returns true, and fails the test after a timeout.
-func WaitFor(t *testing.T, ok func() bool) {
-	t.Helper()
-	end := time.Now().Add(10 * time.Second)
-	for pause := time.Millisecond; !ok(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out after 10 s")
-		}
-		timer := time.NewTimer(pause)
-		<-timer.C
 	}
 }
 

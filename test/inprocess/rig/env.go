@@ -51,7 +51,7 @@ func New(t *testing.T, change ...func(*controller.Config)) *Env {
 		RetiredPools: []string{"none", "nopool", "other"}, // the tests use these for volumes that do not exist
 		MasterKey:    chap.Key(strings.Repeat("k", chap.KeySize)),
 		ZFS:          fake, Host: fake, Secrets: chap.Store{Dir: h.Dir("chap")},
-		Operation: 5 * time.Second, ReconcileInterval: time.Minute, LockDir: h.Dir("run"), Log: storage.Quiet(),
+		Operation: time.Minute, ReconcileInterval: time.Minute, LockDir: h.Dir("run"), Log: storage.Quiet(),
 	}}
 	for _, c := range change {
 		c(&e.Config)

@@ -27,7 +27,7 @@ type KeyedHost struct {
 func NewKeyedHost(t *testing.T) KeyedHost {
 	plugin := fakekms.Start(t)
 	h := KeyedHost{New(t, func(c *controller.Config) {
-		c.KMS, c.Operation = kms.Clients{plugin.Client(t, "local", time.Minute)}, time.Minute
+		c.KMS = kms.Clients{plugin.Client(t, "local", time.Minute)}
 	}), plugin}
 	h.MustCreate(Request("plain", volume.NFS))
 	for _, pair := range [][2]string{{"other", ""}, {"a", ""}, {"b", "tank/a"}, {"c", "tank/b"}} {
