@@ -15,11 +15,12 @@ RUN go mod download
 COPY cmd cmd
 COPY pkg pkg
 COPY proto proto
-ARG VERSION=dev
+# Without this argument, the program has the version in pkg/base/version/VERSION.
+ARG VERSION
 RUN CGO_ENABLED=0 go build -buildvcs=false -trimpath -tags disable_pgv -ldflags "-s -w -X github.com/tarn-csi/tarn/pkg/base/version.Version=${VERSION}" -o /tarn ./cmd/tarn
 
 FROM ${BASE_IMAGE}
-ARG VERSION=dev
+ARG VERSION
 LABEL org.opencontainers.image.title="Tarn" \
       org.opencontainers.image.description="CSI plugin: ZFS pools as container storage, over NFS and iSCSI" \
       org.opencontainers.image.source="https://github.com/tarn-csi/tarn" \

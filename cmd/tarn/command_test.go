@@ -11,6 +11,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/check"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 )
@@ -61,7 +62,7 @@ func TestCommands(t *testing.T) {
 		status int
 		out    string // expected in stdout on success, in stderr on failure
 	}{
-		{"version", 0, "tarn dev serving csi.v0 (0.2.0) and csi.v1\n"},
+		{"version", 0, "tarn " + version.Version + " serving csi.v0 (0.2.0) and csi.v1\n"},
 		{"help", 0, "serve"},
 		{"help", 0, "check"},
 		{"serve --help", 0, "--endpoint"},

@@ -35,7 +35,7 @@ func TestReportShowsWhatTheDaemonIsDoing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		"tarn.txt": "tarn dev", "versions.txt": "Linux version", "checks.json": `"status"`, "staged.json": "tank/pvc-1", "index.json": "mounts.txt",
+		"tarn.txt": "tarn " + versionText(), "versions.txt": "Linux version", "checks.json": `"status"`, "staged.json": "tank/pvc-1", "index.json": "mounts.txt",
 		"daemon/tarn.log": "msg=serving", "daemon/children.json": "192.0.2.10:/tank/csi/pvc-1", "daemon/goroutines.txt": "pkg/node",
 	} {
 		if !strings.Contains(files[name], want) {

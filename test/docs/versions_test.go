@@ -1,16 +1,20 @@
 package docs
 
 import (
+	"io/fs"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/base/version"
 )
 
 var (
 	// shortHash matches the form of an abbreviated commit.
 	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7}\b`)
-	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| [0-9a-f]{7} \|$`)
+	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7}|v[\d.]+) \|$`)
 )
 
 // Only the changelog's table of versions names commits.
@@ -30,17 +34,19 @@ func TestPagesNameVersionsInsteadOfCommits(t *testing.T) {
 
 func TestEveryVersionHasACommitAndAtMostFiveHighlights(t *testing.T) {
 	text := read(t, "CHANGELOG.md")
-	known := []string{"Unreleased"}
+	var known []string
 	for _, row := range versionRow.FindAllStringSubmatch(text, -1) {
 		known = append(known, row[1])
 	}
 	var versions []string
 	for _, section := range strings.Split(text, "\n## ")[1:] {
 		version, rest, _ := strings.Cut(section, "\n")
-		if version == "Versions" {
+		if version == "Versions" || version == "Unreleased" && rest == "" {
 			continue
 		}
-		versions = append(versions, version)
+		if version != "Unreleased" {
+			versions = append(versions, version)
+		}
 		start, _, _ := strings.Cut(rest, "\n### ")
 		if n := strings.Count(start, "\n- "); n < 1 || n > 5 {
 			t.Errorf("%s starts with %d highlights, want 1 to 5", version, n)
@@ -48,5 +54,44 @@ func TestEveryVersionHasACommitAndAtMostFiveHighlights(t *testing.T) {
 	}
 	if !slices.Equal(versions, known) {
 		t.Errorf("the changelog has the sections %q, and its table needs %q", versions, known)
+	}
+}
+
+func TestTheChartAndTheManifestsFollowTheVersion(t *testing.T) {
+	current := strings.TrimPrefix(version.Version, "v")
+	tag := current
+	if strings.HasSuffix(current, "-dev") {
+		tag = "dev"
+	}
+	for _, line := range []string{"version: " + current, "appVersion: " + tag} {
+		if !strings.Contains(read(t, "deploy/helm/tarn/Chart.yaml"), "\n"+line+"\n") {
+			t.Errorf("Chart.yaml lacks %q: run make set-version", line)
+		}
+	}
+	image, found := regexp.MustCompile(`/tarn(?::|,?\s+newTag: )([\w.-]+)`), 0
+	err := fs.WalkDir(os.DirFS(root), "deploy/kubernetes", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, ".yaml") {
+			return err
+		}
+		for _, m := range image.FindAllStringSubmatch(read(t, name), -1) {
+			if found++; m[1] != tag {
+				t.Errorf("%s has the tag %s instead of %s: run make set-version", name, m[1], tag)
+			}
+		}
+		return nil
+	})
+	if err != nil || found == 0 {
+		t.Errorf("%d images were found: %v", found, err)
+	}
+}
+
+func TestTheChangelogFollowsTheVersion(t *testing.T) {
+	number, _, isPrerelease := strings.Cut(strings.TrimPrefix(version.Version, "v"), "-")
+	text := read(t, "CHANGELOG.md")
+	if isPrerelease && strings.Contains(text, "\n## "+number+"\n") {
+		t.Errorf("%s is released: run make set-version with the next version", number)
+	}
+	if !isPrerelease && !strings.HasPrefix(text, "# Changelog\n\n## "+number+"\n") {
+		t.Errorf("the changelog does not start with %s", number)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -136,7 +137,7 @@ func (c *cluster) editKustomization(context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	edited := strings.NewReplacer("newTag: dev", "newTag: "+nextVersion, "- ../components/without-snapshots\n", "",
+	edited := strings.NewReplacer(regexp.MustCompile(`newTag: [\w.-]+`).FindString(string(text)), "newTag: "+nextVersion, "- ../components/without-snapshots\n", "",
 		"[../overlays/combined]", "[../overlays/encrypted]").Replace(string(text))
 	return file, os.WriteFile(c.userFile(file), []byte(edited), 0o644)
 }

@@ -2,7 +2,8 @@ apiVersion: v2
 name: tarn
 description: "CSI plugin: ZFS pools as container storage, over NFS and iSCSI"
 type: application
-version: 0.1.0
+# `make set-version` writes both versions. appVersion is the default tag of the image.
+version: 0.4.0-dev
 appVersion: dev
 # Newer fields and objects are rendered only if the cluster supports them.
 kubeVersion: ">=1.29.0-0"

@@ -73,16 +73,17 @@ func TestCommonLabelsReachAllObjectsButNoSelector(t *testing.T) {
 }
 
 func TestImageRegistryAppliesToAllImages(t *testing.T) {
+	_, tag, _ := strings.Cut(containersOf(t, everything)["DaemonSet/tarn"].Text("image"), ":")
 	for name, c := range containersOf(t, everything+"global: {imageRegistry: 'example.com:5000/mirror/', other: [1]}") {
-		if image := c.Text("image"); image != "example.com:5000/mirror/tarn-csi/tarn:dev" && !strings.HasPrefix(image, "example.com:5000/mirror/sig-storage/") {
+		if image := c.Text("image"); image != "example.com:5000/mirror/tarn-csi/tarn:"+tag && !strings.HasPrefix(image, "example.com:5000/mirror/sig-storage/") {
 			t.Errorf("%s has the image %s", name, image)
 		}
 	}
 	for values, want := range map[string]string{
-		"image: {repository: team/tarn}\nglobal: {imageRegistry: example.com}":            "example.com/team/tarn:dev",
-		"image: {repository: localhost/tarn}\nglobal: {imageRegistry: example.com}":       "example.com/tarn:dev",
-		"image: {repository: example.com/a/tarn}\nglobal: {imageRegistry: example.com/a}": "example.com/a/tarn:dev",
-		"image: {repository: 'example.com:5000/tarn'}":                                    "example.com:5000/tarn:dev",
+		"image: {repository: team/tarn}\nglobal: {imageRegistry: example.com}":            "example.com/team/tarn:" + tag,
+		"image: {repository: localhost/tarn}\nglobal: {imageRegistry: example.com}":       "example.com/tarn:" + tag,
+		"image: {repository: example.com/a/tarn}\nglobal: {imageRegistry: example.com/a}": "example.com/a/tarn:" + tag,
+		"image: {repository: 'example.com:5000/tarn'}":                                    "example.com:5000/tarn:" + tag,
 		"image: {repository: example.com/tarn@sha256, tag: abc}":                          "example.com/tarn@sha256:abc",
 	} {
 		if got := containersOf(t, values)["DaemonSet/tarn"].Text("image"); got != want {
