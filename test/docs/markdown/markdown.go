@@ -36,7 +36,7 @@ type Block struct {
 // Read parses the top-level pages and the pages in docs, deploy and test.
 func Read(root string) ([]Doc, error) {
 	var paths []string
-	for _, pattern := range []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "docs/*.md", "docs/*/*.md", "deploy/*/README.md", "deploy/helm/*/README.md", "test/cases/README.md"} {
+	for _, pattern := range []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "docs/*.md", "docs/*/*.md", "deploy/*/README.md", "deploy/helm/*/README.md", "test/cases/README.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			return nil, err
