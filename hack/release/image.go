@@ -9,14 +9,14 @@ import (
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// repository is the chart's default image.
-const repository = "ghcr.io/tarn-csi/tarn"
+// defaultImage is the image's name in the checkout, and in a release that is not published.
+const defaultImage = "ghcr.io/tarn-csi/tarn"
 
 var schema = specs.Versioned{SchemaVersion: 2}
 
 // addImage packs the image of the Dockerfile, with the licenses, for all architectures into an OCI archive.
 func (r *release) addImage() error {
-	layout := files{oci.ImageLayoutFile: []byte(`{"imageLayoutVersion":"1.0.0"}`)}
+	layout := files{}
 	index := oci.Index{Versioned: schema, MediaType: oci.MediaTypeImageIndex}
 	for _, arch := range r.arches {
 		manifest, err := r.addPlatform(layout, arch)
@@ -29,13 +29,21 @@ func (r *release) addImage() error {
 	if err != nil {
 		return err
 	}
-	image.Annotations = map[string]string{"io.containerd.image.name": repository + ":" + r.version, oci.AnnotationRefName: r.version}
-	index.Manifests = []oci.Descriptor{image}
-	if layout[oci.ImageIndexFile], err = json.Marshal(index); err != nil {
-		return err
-	}
-	r.out["tarn-"+r.version+".oci.tar"], err = r.archive(layout, 0o644)
+	image.Annotations = map[string]string{"io.containerd.image.name": r.image + ":" + r.version, oci.AnnotationRefName: r.version}
+	r.out[r.imageName()], err = r.packLayout(layout, image)
 	return err
+}
+
+func (r *release) imageName() string { return "tarn-" + r.version + ".oci.tar" }
+
+// packLayout returns an OCI archive of the blobs in layout, with one entry.
+func (r *release) packLayout(layout files, entry oci.Descriptor) ([]byte, error) {
+	index, err := json.Marshal(oci.Index{Versioned: schema, MediaType: oci.MediaTypeImageIndex, Manifests: []oci.Descriptor{entry}})
+	if err != nil {
+		return nil, err
+	}
+	layout[oci.ImageIndexFile], layout[oci.ImageLayoutFile] = index, []byte(`{"imageLayoutVersion":"1.0.0"}`)
+	return r.archive(layout, 0o644)
 }
 
 // addPlatform adds the layers, configuration and manifest of one architecture to the layout.
@@ -69,7 +77,7 @@ func (r *release) addPlatform(layout files, arch string) (oci.Descriptor, error)
 		Platform: platform,
 		RootFS:   oci.RootFS{Type: "layers", DiffIDs: diffIDs},
 		Config: oci.ImageConfig{Entrypoint: []string{"/tarn"}, Cmd: []string{"serve"}, Labels: map[string]string{
-			oci.AnnotationTitle: "Tarn", oci.AnnotationDescription: summary, oci.AnnotationSource: homepage,
+			oci.AnnotationTitle: "Tarn", oci.AnnotationDescription: summary, oci.AnnotationSource: r.source,
 			oci.AnnotationLicenses: license, oci.AnnotationVersion: r.version, oci.AnnotationRevision: r.commit,
 		}},
 	})

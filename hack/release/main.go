@@ -1,4 +1,4 @@
-// Command release builds the files of a release from the checkout in the working directory.
+// Command release builds and publishes the files of a release from the checkout in the working directory.
 // The same commit and Go version always produce the same bytes.
 package main
 
@@ -34,10 +34,16 @@ type release struct {
 	version   string // a semantic version without "v"
 	commit    string
 	time      time.Time // the commit's time, which all timestamps use
+	image     string    // the name of the image, without a tag
+	source    string    // the URL of the repository
 	arches    []string
 	libraries []library
 	work      string // a temporary directory
 	out       files
+}
+
+func newRelease(arches ...string) *release {
+	return &release{image: defaultImage, source: homepage, arches: arches, out: files{}}
 }
 
 var parts = map[string]func(*release) error{
@@ -49,13 +55,23 @@ var parts = map[string]func(*release) error{
 }
 
 func main() {
-	version := flag.String("version", "", "version, such as 1.2.0 (default: the commit's tag, or a pseudo-version)")
+	version := flag.String("version", "", "version, such as 1.2.0 (default: from "+versionFile+")")
 	arches := flag.String("arch", "amd64,arm64", "architectures")
 	only := flag.String("only", "deb,rpm,chart,image,sbom", "parts to build in addition to the binaries")
 	out := flag.String("out", "build/release", "output directory")
+	publish := flag.Bool("publish", false, "also publish the release to $REGISTRY and $RELEASE_API")
+	set := flag.Bool("set-version", false, "write the version into the checkout, and build nothing")
 	flag.Parse()
-	r := &release{arches: strings.Split(*arches, ","), out: files{}}
-	if err := r.build(*version, strings.Split(*only, ","), *out); err != nil {
+	var err error
+	switch r := newRelease(strings.Split(*arches, ",")...); {
+	case *set:
+		err = setVersion(*version)
+	case *publish:
+		err = r.publish(*version, strings.Split(*only, ","), *out)
+	default:
+		err = r.build(*version, strings.Split(*only, ","), *out)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}

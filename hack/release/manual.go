@@ -13,6 +13,7 @@ const docDir = "/usr/share/doc/tarn"
 // manualDirs maps patterns in the repository to directories below docDir.
 var manualDirs = map[string]string{
 	"CHANGELOG.md":                 ".",
+	"SECURITY.md":                  ".",
 	"docs/*.md":                    ".",
 	"docs/development/*.md":        "development",
 	"docs/images/*.png":            "images",

@@ -66,7 +66,7 @@ func (r *release) addPackages(f format) error {
 		content[program] = r.out[r.binaryName(arch)]
 		info := nfpm.WithDefaults(&nfpm.Info{
 			Name: "tarn", Arch: arch, Version: version, Prerelease: prerelease, MTime: r.time,
-			Section: "admin", Maintainer: maintainer, Homepage: homepage, License: license,
+			Section: "admin", Maintainer: maintainer, Homepage: r.source, License: license,
 			Description: summary + "\nTarn creates volumes in ZFS pools and serves them to Kubernetes and other\ncontainer orchestrators.",
 		})
 		info.Recommends = f.recommends

@@ -37,7 +37,7 @@ func mustRead(t *testing.T, path string) string {
 func TestRelease(t *testing.T) {
 	t.Chdir("../..")
 	dir, unpacked := t.TempDir(), t.TempDir()
-	r := &release{arches: []string{"amd64"}, out: files{}}
+	r := newRelease("amd64")
 	if err := r.build(testVersion, []string{"deb", "rpm", "image", "sbom"}, dir); err != nil {
 		t.Fatal(err)
 	}

@@ -1,17 +1,24 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
+	"os"
+	"regexp"
 	"strings"
 	"time"
 
-	gomodule "golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 )
 
-// identify sets the commit, the time and the version. An empty version is derived from git.
+const (
+	versionFile = "pkg/base/version/VERSION"
+	// development ends the version of the commits between two releases.
+	development = "-dev"
+	// dirty ends the commit of a checkout with uncommitted changes.
+	dirty = "-dirty"
+)
+
+// identify sets the commit, the time and the version. An empty version is read from versionFile.
 func (r *release) identify(version string) error {
 	head, err := output("git", "log", "-1", "--no-show-signature", "--format=%H %ct")
 	if err != nil {
@@ -23,36 +30,72 @@ func (r *release) identify(version string) error {
 	}
 	r.commit, r.time = r.commit[:12], time.Unix(seconds, 0).UTC()
 	if version == "" {
-		if version, err = r.moduleVersion(); err != nil {
+		if version, err = readVersion(); err != nil {
 			return err
 		}
+		version = r.distinct(version)
 	}
-	r.version = strings.TrimPrefix(version, "v")
-	if !isVersion("v" + r.version) {
-		return fmt.Errorf("the version %q is invalid: use a form such as 1.2.0 or 1.2.0-rc.1", version)
+	if r.version, err = parseVersion(version); err != nil {
+		return err
 	}
 	changes, err := output("git", "status", "--porcelain")
 	if changes != "" {
-		r.commit += "-dirty"
+		r.commit += dirty
 	}
 	return err
 }
 
-// moduleVersion returns the version that `go install` reports for the commit.
-func (r *release) moduleVersion() (string, error) {
-	exact, err := highestTag("--points-at")
-	if err != nil {
-		return "", err
+// distinct adds the time and the commit to a development version. Package managers and nodes
+// would otherwise keep the build of an earlier commit.
+func (r *release) distinct(version string) string {
+	if !strings.HasSuffix(version, development) {
+		return version
 	}
-	earlier, err := highestTag("--merged")
-	return cmp.Or(exact, gomodule.PseudoVersion("", earlier, r.time, r.commit)), err
+	return version + "." + r.time.Format("20060102150405") + "-" + r.commit
 }
 
-// highestTag returns the highest version among the tags that a filter of git-tag(1) selects, or "".
-func highestTag(filter string) (string, error) {
-	out, err := output("git", "tag", filter, "HEAD")
-	tags := slices.DeleteFunc(strings.Fields(out), func(tag string) bool { return !isVersion(tag) })
-	return slices.MaxFunc(append(tags, ""), semver.Compare), err
+func readVersion() (string, error) {
+	text, err := os.ReadFile(versionFile)
+	return strings.TrimSpace(string(text)), err
 }
 
-func isVersion(v string) bool { return semver.Canonical(v) == v }
+// parseVersion returns a semantic version without "v".
+func parseVersion(text string) (string, error) {
+	version := strings.TrimPrefix(text, "v")
+	if semver.Canonical("v"+version) != "v"+version {
+		return "", fmt.Errorf("the version %q is invalid: use a form such as VERSION=1.2.0 or VERSION=1.2.0-rc.1", text)
+	}
+	return version, nil
+}
+
+var (
+	chartVersion = regexp.MustCompile(`(?m)^(version: ).*$`)
+	imageTag     = regexp.MustCompile(`(?m)(^appVersion: |` + regexp.QuoteMeta(defaultImage) + `(?::|, newTag: ))[\w.-]+`)
+)
+
+// setVersion writes the version to versionFile, and to the chart and the manifests, which cannot read that file.
+func setVersion(text string) error {
+	version, err := parseVersion(text)
+	if err != nil {
+		return err
+	}
+	tag := version
+	if strings.HasSuffix(version, development) {
+		tag = "dev"
+	}
+	paths, err := output("git", "grep", "-lF", "-e", defaultImage, "-e", "appVersion:", "--", "deploy/*.yaml")
+	if err != nil {
+		return err
+	}
+	for path := range strings.SplitSeq(paths, "\n") {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		content = imageTag.ReplaceAll(chartVersion.ReplaceAll(content, []byte("${1}"+version)), []byte("${1}"+tag))
+		if err := os.WriteFile(path, content, 0o644); err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(versionFile, []byte(version+"\n"), 0o644)
+}
