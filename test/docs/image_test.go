@@ -17,6 +17,11 @@ func TestTheImageIsMadeOfWhatThereIs(t *testing.T) {
 	if !strings.Contains(file, "golang:"+want+"\n") {
 		t.Errorf("the image is not made with Go %s", want)
 	}
+	for _, name := range []string{"ci.yaml", "release.yaml"} {
+		if text := read(t, ".github/workflows/"+name); strings.Count(text, "golang:") != strings.Count(text, "golang:"+want+"-") {
+			t.Errorf("the workflow %s does not use Go %s", name, want)
+		}
+	}
 	copied := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^COPY ([a-z][\w. ]*) \S+$`).FindAllStringSubmatch(file, -1) {
 		for _, name := range strings.Fields(m[1]) {
