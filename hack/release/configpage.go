@@ -16,7 +16,9 @@ import (
 
 // samples are the source of tarn.yaml(5). A test in pkg/config ensures that they explain every key,
 // and that the first one has the defaults. The first comment of a key wins.
-var samples = []string{"deploy/samples/single.yaml", "deploy/samples/two-pools.yaml", "deploy/samples/node.yaml", "deploy/samples/appliance.yaml"}
+var samples = []string{
+	"deploy/samples/single.yaml", "deploy/samples/two-pools.yaml", "deploy/samples/node.yaml", "deploy/samples/appliance.yaml", "deploy/samples/router.yaml",
+}
 
 const configPageHead = `.TH TARN.YAML 5 "%s" "Tarn %s" "File Formats"
 .nh
