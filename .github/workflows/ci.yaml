@@ -38,4 +38,4 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: make workflows test-release test-publish
+      - run: make test-release test-publish
