@@ -117,10 +117,9 @@ func (c *cluster) startRouter(pools ...string) {
 endpoint: %s
 stateDir: /run/router
 runDir: /run/router
-httpAddress: "9815"
 directory: {certDir: /run/router/certs}
 router: {pools: [{name: tank, hosts: %s}, %s]}`, routerEndpoint, hostsOfTank, strings.Join(pools, ", "))))
-	c.node.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml")...)
+	c.node.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml --http-address 9815")...)
 	c.node.sh("echo >/run/node.yaml " + quote("directory: {certDir: /mnt/setup/certs/node, pools: {tank: "+hostsOfTank+"}}"))
 	c.first.router, c.second.router = c.node, c.node
 	c.startNode(c.nodeFlags())
