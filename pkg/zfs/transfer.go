@@ -140,7 +140,7 @@ func receiveError(text, dataset string, version uint64) error {
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
 	}
-	first, _, _ := strings.Cut(text, "\n") // the other lines repeat the token
+	first, _, _ := strings.Cut(strings.Replace(text, "does not\n", "does not ", 1), "\n") // the other lines repeat the token
 	cause := receiveCause(text, dataset)
 	switch {
 	case has("checksum mismatch", "incomplete stream", "failed to read from stream"):

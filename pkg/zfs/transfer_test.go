@@ -63,3 +63,35 @@ func FuzzPeekStream(f *testing.F) {
 		}
 	})
 }
+
+func TestReceiveError(t *testing.T) {
+	const largeDnodes = 1 << 25
+	for _, c := range []struct {
+		text  string
+		cause error
+		want  string
+	}{
+		{"checksum mismatch or incomplete stream.\nPartially received snapshot is saved.", ErrBadStream, "incomplete stream."},
+		{"failed to read from stream", ErrBadStream, "from stream"},
+		{"kernel modules must be upgraded to receive this stream.", ErrMismatch, "tank/v as invalid"},
+		{"incremental send stream requires -L (--large-block), to match previous receive.", ErrMismatch, "previous receive."},
+		{"most recent snapshot of tank/v does not\nmatch incremental source", ErrMismatch, "does not match incremental source"},
+		{"destination tank/v has been modified\nsince most recent snapshot", nil, "has been modified"},
+		{"IV set guid mismatch.", ErrMismatch, "guid mismatch."},
+		{"invalid backup stream", ErrMismatch, "backup stream"},
+		{"destination tank/v space quota exceeded.", ErrQuota, "exceeded."},
+		{"out of space", ErrNoSpace, "out of space"},
+		{"dataset is busy", ErrBusy, "busy"},
+		{"pool must be upgraded to receive this stream.", nil, "features large_dnode: enable them with `zpool set feature@NAME=enabled tank`"},
+	} {
+		err := receiveError("cannot receive incremental stream: "+c.text, "tank/v", largeDnodes)
+		if !strings.HasSuffix(err.Error(), c.want) {
+			t.Errorf("%q gives %q, want the end %q", c.text, err, c.want)
+		}
+		for _, kind := range []error{ErrBadStream, ErrMismatch, ErrQuota, ErrNoSpace, ErrBusy} {
+			if got := errors.Is(err, kind); got != errors.Is(c.cause, kind) {
+				t.Errorf("%q has the cause %q: %t", c.text, kind, got)
+			}
+		}
+	}
+}
