@@ -1,7 +1,10 @@
 package receive
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -83,12 +86,29 @@ func (c Copy) setProperties(ctx context.Context, d zfs.Dataset, wanted map[strin
 	return len(set)+len(cleared) > 0, c.setAll(ctx, d.Name, set)
 }
 
-// setAll accepts an empty list.
+// setAll accepts an empty list. If ZFS refuses a native property, setAll names it, and still sets the others.
 func (c Copy) setAll(ctx context.Context, name string, list []zfs.Setting) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return c.ZFS.SetAll(ctx, name, list)
+	if err := c.ZFS.SetAll(ctx, name, list); !errors.Is(err, zfs.ErrBadValue) {
+		return err
+	}
+	var refusal error
+	var user []zfs.Setting
+	for _, s := range list {
+		if strings.Contains(s.Name, ":") {
+			user = append(user, s)
+		} else if err := c.ZFS.SetAll(ctx, name, []zfs.Setting{s}); errors.Is(err, zfs.ErrBadValue) {
+			refusal = cmp.Or(refusal, fmt.Errorf("the receiver refuses %s=%s: %w", s.Name, s.Value, err))
+		} else if err != nil {
+			return err
+		}
+	}
+	if len(user) == 0 {
+		return refusal
+	}
+	return cmp.Or(c.ZFS.SetAll(ctx, name, user), refusal)
 }
 
 // setNotes stores manifest.Manifest.Notes.
