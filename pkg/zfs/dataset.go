@@ -62,6 +62,20 @@ func (d Dataset) Value(name string) (string, bool) {
 	return p.Value, true
 }
 
+// Stored is like Value, but ignores the options of a mount, which no child inherits. ZFS shows such an option only if it is the
+// opposite of the property (get_numeric_property in libzfs_dataset.c). Stored returns false if that leaves several values.
+func (d Dataset) Stored(name string) (string, bool) {
+	switch p := d.properties[name]; {
+	case p.Source != "temporary":
+		return d.Value(name)
+	case name == "xattr":
+		return "", false
+	case p.Value == "off":
+		return "on", true
+	}
+	return "off", true
+}
+
 // Own returns the value of a property that is set on the dataset itself, either locally or
 // by `zfs receive`. It ignores inherited values, because they describe a different dataset.
 func (d Dataset) Own(name string) (string, bool) {

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
+
+// PropMixedRecords marks a filesystem whose recordsize has grown. Its value is the term in which the copy accepts
+// incremental streams.
+const PropMixedRecords = volume.PropPrefix + "mixed-records"
 
 // inheritable lists the native properties that a copy gets, apart from those in Resets. It omits those that
 // act outside the dataset, such as mountpoint and sharenfs, and those that a stream carries.
@@ -84,11 +89,17 @@ func PropertiesOf(d zfs.Dataset) map[string]string {
 func ParentPropertiesOf(parent zfs.Dataset) map[string]string {
 	properties := map[string]string{}
 	for _, name := range append(slices.Clone(inheritable), volume.PropMasterKey) {
-		if value, ok := parent.Value(name); ok {
+		if value, ok := parent.Stored(name); ok {
 			properties[name] = value
 		}
 	}
 	return properties
+}
+
+// RecordBytes returns the recordsize of a filesystem, which can be that of the parent.
+func (m Manifest) RecordBytes(v Volume) int64 {
+	parent := Volume{Properties: m.Parent}
+	return cmp.Or(v.Dataset("").Bytes("recordsize"), parent.Dataset("").Bytes("recordsize"))
 }
 
 // Dataset returns the volume as it would be below a parent.

@@ -76,6 +76,8 @@ type Copy struct {
 	ZFS    ZFS
 	Keys   Keys
 	Parent string
+	// Term is the term of the active copy.
+	Term uint64
 	// HasDiverged keeps each dataset that a round would destroy or roll back, under record.DivergedPrefix.
 	HasDiverged bool
 	Devices     Devices

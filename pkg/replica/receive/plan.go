@@ -53,7 +53,7 @@ func canStay(v manifest.Volume, e *manifest.Entry, base string, s zfs.Dataset) b
 // mustRestart reports whether the volume needs a full stream, for which a dataset is of no use.
 func (r *Round) mustRestart(l listing, uuid string, e *manifest.Entry) bool {
 	old := l.volumes[uuid]
-	return r.restarts[uuid] || old != nil && (isDamaged(old) || r.hasSplitKey[uuid]) && (e == old || e.Origin != nil)
+	return r.restarts[uuid] || old != nil && (isDamaged(old) || r.hasSplitKey[uuid] || r.hasOtherBlocks[uuid]) && (e == old || e.Origin != nil)
 }
 
 // historyOf returns the snapshots that a dataset will have as the volume with the given UUID.
@@ -76,7 +76,7 @@ func (r *Round) plan(ctx context.Context, l listing) error {
 	for _, entries := range []map[string]*manifest.Entry{l.volumes, l.partials} {
 		for _, e := range entries {
 			for _, s := range e.Snapshots {
-				names[manifest.GUID(s)], isUnreadable[s.Name] = s.Name, isDamaged(e)
+				names[manifest.GUID(s)], isUnreadable[s.Name] = s.Name, isDamaged(e) || e.IsVolume() && r.hasOtherBlocks[e.UUID()]
 			}
 		}
 	}

@@ -29,6 +29,8 @@ type Round struct {
 	// restarts has the UUIDs of the volumes that start again with a full stream. Only Prepare uses it.
 	restarts    map[string]bool
 	hasSplitKey map[string]bool
+	// hasOtherBlocks has the UUIDs of the volumes that an incremental stream could corrupt.
+	hasOtherBlocks map[string]bool
 	// before is the listing from which the streams were planned.
 	before listing
 
@@ -57,7 +59,7 @@ func (c Copy) newRound(parent zfs.Dataset, m manifest.Manifest) *Round {
 	r := &Round{
 		Copy: c, Manifest: m, availableBytes: parent.Bytes("available"),
 		wanted: map[string]manifest.Volume{}, pending: map[string][]stream{}, refusals: map[string]error{},
-		restarts: map[string]bool{}, hasSplitKey: map[string]bool{},
+		restarts: map[string]bool{}, hasSplitKey: map[string]bool{}, hasOtherBlocks: map[string]bool{},
 	}
 	for _, v := range m.Volumes {
 		_, isMismatched := c.Memory.mismatched.LoadAndDelete(v.UUID)
@@ -70,7 +72,8 @@ func (c Copy) newRound(parent zfs.Dataset, m manifest.Manifest) *Round {
 // Prepare begins a round. The manifest must be valid.
 func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
 	r := c.newRound(parent, m)
-	l, err := c.apply(ctx, c.createContainers, c.finishPartials, r.findSplitKeys, r.abortStale, r.shortenPartials, r.markVanished, r.removeUnwanted, r.renameVolumes, r.rewind)
+	l, err := c.apply(ctx, c.createContainers, c.finishPartials, c.clearMountpoints, r.findSplitKeys, r.findMixedRecords(parent),
+		r.abortStale, r.shortenPartials, r.markVanished, r.removeUnwanted, r.renameVolumes, r.rewind)
 	if err != nil {
 		return nil, err
 	}

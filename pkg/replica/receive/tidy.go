@@ -26,6 +26,17 @@ func (c Copy) createContainers(ctx context.Context, l listing) (changed bool, er
 	return changed, nil
 }
 
+// clearMountpoints removes the mount points that an administrator has set since Park.
+func (c Copy) clearMountpoints(ctx context.Context, l listing) (changed bool, err error) {
+	for _, e := range l.volumes {
+		if _, isOwn := e.Own("mountpoint"); isOwn {
+			c.noteCleanup(e, c.ZFS.Inherit(ctx, e.Name, "mountpoint"))
+			changed = true
+		}
+	}
+	return changed, ctx.Err()
+}
+
 func (r *Round) isSkipped(uuid, path string) bool {
 	return slices.ContainsFunc(r.Manifest.Skipped, func(p manifest.Problem) bool { return p.UUID == uuid || p.Name == path })
 }
