@@ -6,15 +6,18 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
-// This file has situations from the bug reports of other projects.
+// This file has situations from the bug reports of other projects, and the mistakes of administrators.
 
 // newest returns the full name of a volume's newest snapshot.
 func (h *host) newest(name string) string {
@@ -154,4 +157,77 @@ func TestReportOfABackupThatReadsTheStandby(t *testing.T) {
 		return err
 	}))
 	a.sync()
+}
+
+// See https://github.com/openzfs/zfs/issues/3490.
+func TestReportOfAMountedStandby(t *testing.T) {
+	a, b := newRealHosts(t)
+	a.create("share")
+	a.must(a.pool.Sync(t.Context()))
+	dir := t.TempDir()
+	b.must(unix.Mount(b.child("share"), dir, "zfs", unix.MS_RDONLY, ""))
+	defer unix.Unmount(dir, 0)
+	f, err := os.Open(filepath.Join(dir, "data"))
+	b.must(err)
+	defer f.Close()
+	for _, data := range []string{"second", "third"} {
+		a.write("share", data)
+		machine.Sh(t, "zpool", "sync", "receiver")
+		a.sync()
+		a.wantStreams(0, 1, 0)
+	}
+}
+
+// ZFS shows the options of a mount as properties. See https://github.com/bolthole/zrep/issues/111.
+func TestReportOfATemporaryProperty(t *testing.T) {
+	a, b := newRealHosts(t)
+	a.create("share")
+	dir := t.TempDir()
+	a.must(unix.Mount(a.parent, dir, "zfs", unix.MS_RDONLY, ""))
+	defer unix.Unmount(dir, 0)
+	machine.Sh(t, "zfs", "set", "readonly=on", "receiver")
+	a.wantValues(a.parent, "readonly=on")
+	a.wantValues(a.child("share"), "readonly=off")
+	a.must(a.pool.Sync(t.Context()))
+	b.wantValues(b.child("share"), "readonly=off")
+}
+
+// See https://github.com/openzfs/zfs/issues/10144.
+func TestReportOfADiskWithLargeBlocks(t *testing.T) {
+	a, b := newRealHosts(t)
+	s, data := a.spec("disk"), noise()
+	s.Thin, s.Properties = false, append(s.Properties, settings("volblocksize=524288")...)
+	a.must(a.Create(t.Context(), s))
+	a.must(a.pool.Sync(t.Context()))
+	a.write("disk", data)
+	a.set("disk", "volsize=16777216")
+	a.sync()
+	b.wantData("disk", data)
+	b.wantValues(b.child("disk"), "volblocksize=524288 volsize=16777216")
+}
+
+func TestMistakeOfAMountPointOnTheStandby(t *testing.T) {
+	a, b := newRealHosts(t)
+	a.create("share")
+	a.must(a.pool.Sync(t.Context()))
+	b.set("share", "mountpoint="+t.TempDir())
+	a.write("share", "newer")
+	a.sync()
+	b.wantValues(b.child("share"), "mountpoint=none mounted=no")
+}
+
+func TestMistakesOfACleanup(t *testing.T) {
+	a, b := newRealHosts(t)
+	names := []string{"destroyed", "renamed", "pruned-here", "pruned-there", "cloned"}
+	a.create(names...)
+	a.must(a.pool.Sync(t.Context()))
+	b.lose("destroyed")
+	b.rename("renamed", "renamed-old")
+	a.destroyAfter("pruned-here", "")
+	b.destroyAfter("pruned-there", "")
+	b.must(b.Clone(t.Context(), b.newest("cloned"), zfs.Spec{Name: "receiver/drill"}))
+	a.write("cloned", "newer")
+	a.sync()
+	a.wantStreams(3, 1, 0)
+	b.wantDiverged()
 }
