@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -42,39 +43,43 @@ func TestFindingsKeepTheirJSONFields(t *testing.T) {
 
 // A hung probe is reported as a failure and keeps its earlier findings.
 func TestHungProbeFails(t *testing.T) {
-	c := newTestChecker(t, nil, nil)
-	c.timeout = 30 * time.Millisecond
-	release := make(chan struct{})
-	defer close(release)
-	began := time.Now()
-	list := c.runProbe(t.Context(), probe{"dead", func(_ context.Context, add func(...Finding)) {
-		add(ok("first", "seen"))
-		<-release // ignores cancellation
-	}})
-	if time.Since(began) > 10*time.Second {
-		t.Errorf("it took %s", time.Since(began))
-	}
-	want(t, named(t, list, "first"), OK)
-	want(t, named(t, list, "dead"), Fail, "no answer")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestChecker(t, nil, nil)
+		c.timeout = 30 * time.Millisecond
+		release := make(chan struct{})
+		defer close(release)
+		began := time.Now()
+		list := c.runProbe(t.Context(), probe{"dead", func(_ context.Context, add func(...Finding)) {
+			add(ok("first", "seen"))
+			<-release // ignores cancellation
+		}})
+		if time.Since(began) > 10*time.Second {
+			t.Errorf("it took %s", time.Since(began))
+		}
+		want(t, named(t, list, "first"), OK)
+		want(t, named(t, list, "dead"), Fail, "no answer")
+	})
 }
 
 // If all tools and connections hang, each check still times out with a finding.
 func TestChecksTimeOutOnAnUnresponsiveHost(t *testing.T) {
-	tl := tools{}
-	for name := range packages {
-		tl[name] = toolResult{err: errHangs}
-	}
-	tl["lvm"], tl["lvmconfig"] = toolResult{err: errHangs}, toolResult{err: errHangs}
-	c := newTestChecker(t, storageFiles.with(files{"etc/lvm/devices/system.devices": ""}), tl)
-	c.timeout = 50 * time.Millisecond
-	c.dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	list := c.Run(t.Context())
-	for _, name := range []string{"zfs version", "tool iscsiadm", "parent tank/csi", "lvm", "portal 192.0.2.10:2049", "portal 192.0.2.10:3260"} {
-		want(t, named(t, list, name), Fail)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		tl := tools{}
+		for name := range packages {
+			tl[name] = toolResult{err: errHangs}
+		}
+		tl["lvm"], tl["lvmconfig"] = toolResult{err: errHangs}, toolResult{err: errHangs}
+		c := newTestChecker(t, storageFiles.with(files{"etc/lvm/devices/system.devices": ""}), tl)
+		c.timeout = 50 * time.Millisecond
+		c.dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		list := c.Run(t.Context())
+		for _, name := range []string{"zfs version", "tool iscsiadm", "parent tank/csi", "lvm", "portal 192.0.2.10:2049", "portal 192.0.2.10:3260"} {
+			want(t, named(t, list, name), Fail)
+		}
+	})
 }
 
 func TestChecksDependOnModeAndProtocols(t *testing.T) {

@@ -40,7 +40,7 @@ func NewBreakablePool(t testing.TB, name string, options ...string) *BreakablePo
 	t.Cleanup(func() {
 		f.Heal()
 		// The kernel's caches may keep previously exported filesystems busy for a while.
-		Eventually(t, "the end of pool "+name, func() bool {
+		await(t, "the end of pool "+name, func() bool {
 			return Run("zpool", "list", name) != nil || Run("zpool", "destroy", "-f", name) == nil
 		})
 	})

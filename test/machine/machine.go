@@ -48,8 +48,8 @@ func Sh(t testing.TB, tool string, args ...string) string {
 	return out
 }
 
-// Eventually polls until ok returns true, and fails the test on timeout.
-func Eventually(t testing.TB, what string, ok func() bool) {
+// await polls until ok returns true, and fails the test on timeout.
+func await(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	poll.Within(timeout).Every(50*time.Millisecond).Until(t, what, ok)
 }

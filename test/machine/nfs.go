@@ -30,7 +30,7 @@ func Unmounting(t testing.TB, tool string, args ...string) {
 // FlushExports waits until a flush can empty the NFS server's export caches, and flushes them.
 func FlushExports(t testing.TB) {
 	t.Helper()
-	Eventually(t, "a second without a flush of the export caches", func() bool {
+	await(t, "a second without a flush of the export caches", func() bool {
 		raw, err := os.ReadFile("/proc/net/rpc/nfsd.export/flush")
 		if errors.Is(err, fs.ErrNotExist) {
 			return true

@@ -103,8 +103,8 @@ func (p *Pool) DestroyAtEnd(t testing.TB, dataset string) {
 func Device(t testing.TB, zvol string) string {
 	t.Helper()
 	device := "/dev/zvol/" + zvol
-	Eventually(t, "quiet in udev", func() bool { return Run("udevadm", "settle", "--timeout=60") == nil })
-	Eventually(t, device, func() bool {
+	await(t, "quiet in udev", func() bool { return Run("udevadm", "settle", "--timeout=60") == nil })
+	await(t, device, func() bool {
 		st, err := os.Stat(device)
 		return err == nil && st.Mode()&os.ModeDevice != 0
 	})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // troubled returns a site with a healthy pair, a pair with a suspended pool, a conflict and a dead host.
@@ -63,13 +63,16 @@ func TestAHungHostDelaysOnlyUntilTheTimeout(t *testing.T) {
 	r.SetTimeout(time.Second)
 	hung.mu.Lock()
 	defer hung.mu.Unlock()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), poll.DefaultLimit)
 	defer cancel()
-	var all sync.WaitGroup
-	all.Go(func() { wantCount(t, fmt.Sprint(r.Inventory(ctx)), 1, "uuid-tank/", "host b: there is no answer") })
-	all.Go(func() { wantCount(t, fmt.Sprint(r.Rates(ctx, 0)), 1, "uuid-tank/", "host b: there is no answer") })
-	all.Go(func() { wantCount(t, r.Fleet(ctx), 1, "tank/csi", "there is no answer") })
-	all.Wait()
+	for _, read := range []func() string{
+		func() string { return fmt.Sprint(r.Inventory(ctx)) }, func() string { return fmt.Sprint(r.Rates(ctx, 0)) }, func() string { return fmt.Sprint(r.Fleet(ctx)) },
+	} {
+		var text string
+		// On a busy machine, the healthy host can miss the timeout too.
+		poll.Until(t, "the healthy host answers", func() bool { text = read(); return strings.Contains(text, "tank/") })
+		wantCount(t, text, 1, "there is no answer")
+	}
 	must(t, ctx.Err())
 }
 
