@@ -37,12 +37,13 @@ func (h *host) withFile(name string, fn func(*os.File) error) {
 // See https://github.com/openzfs/zfs/pull/18663.
 func TestReportOfARaisedRecordSize(t *testing.T) {
 	a, b := newRealHosts(t)
-	sizes := map[string]int{"large": 1 << 20, "small": 100 << 10}
+	sizes := map[string]int{"large": 1 << 20, "small": 100 << 10, "early": 100 << 10}
 	for name, size := range sizes {
 		a.create(name)
 		a.set(name, "recordsize=16384")
 		a.write(name, noise()[:size])
 	}
+	a.set("early", "recordsize=131072 tarn:mixed-records=yes") // as ModifyVolume and the manual do
 	a.must(a.pool.Sync(t.Context()))
 	for name, size := range sizes {
 		a.set(name, "recordsize=131072")

@@ -16,6 +16,10 @@ const PropMasterKey = "tarn:masterkey"
 // PropZone is set on the parent dataset of a pool. Its value is the zone that the router gives the pool.
 const PropZone = "tarn:zone"
 
+// PropMixedRecords marks a filesystem whose recordsize has grown, so that its copies can have other block sizes.
+// On a copy, its value is the term in which that copy accepts incremental streams.
+const PropMixedRecords = "tarn:mixed-records"
+
 // PropImports is set on the parent dataset of a pool with high availability. It lists the last import
 // of each host, starting with the oldest.
 const PropImports = "tarn:imports"

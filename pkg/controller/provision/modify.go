@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -11,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -61,7 +63,7 @@ func (pr *Provisioner) remount(ctx context.Context, r *record.Volume, atime bool
 // modify sets the given ZFS properties on the volume. It skips properties that already have
 // the desired value.
 func (pr *Provisioner) modify(ctx context.Context, r *record.Volume, want map[string]string) error {
-	var list []zfs.Setting
+	list := markGrownRecords(r.Dataset, want)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if have, _ := r.Dataset.Own(name); have != want[name] {
 			list = append(list, zfs.Setting{Name: name, Value: want[name]})
@@ -82,4 +84,14 @@ func (pr *Provisioner) modify(ctx context.Context, r *record.Volume, want map[st
 		return fault.New(fault.Unavailable, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}
 	return refused
+}
+
+// markGrownRecords returns the mark that replication needs if the recordsize grows. A round also detects that, but a
+// volume can get its first copy years later.
+func markGrownRecords(d zfs.Dataset, want map[string]string) []zfs.Setting {
+	size, err := strconv.ParseInt(want["recordsize"], 10, 64)
+	if _, isMarked := d.Own(volume.PropMixedRecords); err == nil && size > d.Bytes("recordsize") && !isMarked {
+		return []zfs.Setting{{Name: volume.PropMixedRecords, Value: "yes"}}
+	}
+	return nil
 }

@@ -176,3 +176,14 @@ func TestEveryMutableParameterCanChange(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyALargerRecordSizeMarksTheVolume(t *testing.T) {
+	e := rig.New(t)
+	v := e.MustCreate(rig.With(rig.Request("v", volume.NFS), "zfs.recordsize", "64K"))
+	for _, step := range [][2]string{{"64K", ""}, {"16K", ""}, {"32K", "yes"}, {"16K", "yes"}} {
+		rig.Must(t, e.Modify(t.Context(), v.ID, map[string]string{"zfs.recordsize": step[0]}))
+		if got := e.OwnProperties("v", volume.PropMixedRecords)[volume.PropMixedRecords]; got != step[1] {
+			t.Errorf("after %s, the mark is %q", step[0], got)
+		}
+	}
+}

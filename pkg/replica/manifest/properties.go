@@ -11,10 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// PropMixedRecords marks a filesystem whose recordsize has grown. Its value is the term in which the copy accepts
-// incremental streams.
-const PropMixedRecords = volume.PropPrefix + "mixed-records"
-
 // inheritable lists the native properties that a copy gets, apart from those in Resets. It omits those that
 // act outside the dataset, such as mountpoint and sharenfs, and those that a stream carries.
 var inheritable = []string{

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -15,7 +16,7 @@ import (
 // other direction then corrupts that file silently, unless it is raw (https://github.com/openzfs/zfs/pull/18663).
 func (r *Round) findMixedRecords(parent zfs.Dataset) step {
 	return func(ctx context.Context, l listing) (changed bool, err error) {
-		const mark = manifest.PropMixedRecords
+		const mark = volume.PropMixedRecords
 		term, owners := strconv.FormatUint(r.Term, 10), map[string]manifest.Volume{}
 		for _, v := range r.Manifest.Volumes { // each clone follows its origin
 			if v.IsDisk || v.Encryption == manifest.OwnKey {
