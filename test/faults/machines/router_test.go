@@ -99,6 +99,7 @@ pools: [{name: tank, parent: tank/csi, addresses: [`+nodeAddress+`]}]`))
 	c.undisturbed()
 	stopDaemon(c.node, "TERM")
 	c.node.sh("zpool destroy tank")
+	c.storage.sh("tarn pool forget tank")
 }
 
 func (c *cluster) joinRouter() {
