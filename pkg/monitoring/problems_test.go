@@ -41,7 +41,7 @@ func redundant() status.Failover {
 
 func TestThePageNamesTheActiveHost(t *testing.T) {
 	s := sources(pageSeen("data"))
-	s.Failover = func() status.Failover { return redundant() }
+	s.Failover = redundant
 	if text := open(t, s, "/").text("failover"); !regexp.MustCompile(`b is active.* a ?current ?b ?current`).MatchString(text) {
 		t.Errorf("the section is %q", text)
 	}

@@ -20,11 +20,23 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // pictures is the output directory for screenshots.
 const pictures = "../../build/screenshots"
+
+const bad, fair = string(status.Critical), string(status.Warning)
+
+func degradedPool(name string) *volume.Condition {
+	return &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool " + name + " is degraded"}
+}
+
+func absentPool(name string) report.Pool {
+	c := &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable, Message: "pool " + name + " is not imported: import it"}
+	return report.Pool{Name: name, Parent: name + "/csi", Err: errors.New(c.Message), Condition: c, UsedBytes: 1 << 40, AvailableBytes: 9 << 40}
+}
 
 // busy returns Sources that fill every section of the page.
 func busy() Sources {
@@ -47,8 +59,8 @@ func busy() Sources {
 	round.Rounds, round.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
 	round.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
 	round.Pools = append(round.Pools,
-		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3},
-		report.Pool{Name: "archive", Parent: "archive/csi", Err: errors.New("pool archive is not imported: import it"), UsedBytes: 1 << 40, AvailableBytes: 9 << 40})
+		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3, Condition: degradedPool("fast")},
+		absentPool("archive"))
 	s.LastReconcile = func() report.Reconcile { return round }
 	usage := usageOf(list...)
 	for i := range usage.Volumes {
@@ -89,9 +101,9 @@ func TestScreenshots(t *testing.T) {
 	}
 	healthy, degraded := sources(pageSeen("data")), sources(pageSeen("data"))
 	healthy.LastReconcile().Pools[0].UsedBytes = 1 << 38
-	degraded.LastReconcile().Pools[0].State = "DEGRADED"
+	degraded.LastReconcile().Pools[0].State, degraded.LastReconcile().Pools[0].Condition = "DEGRADED", degradedPool("tank")
 	unavailable := sources()
-	unavailable.LastReconcile().Pools[0].State, unavailable.LastReconcile().Pools[0].Err = "", errors.New("pool tank is not imported: import it")
+	unavailable.LastReconcile().Pools[0] = absentPool("tank")
 	for _, c := range []struct {
 		name          string
 		width, height int
