@@ -48,3 +48,27 @@ kms:
     endpoint: unix:///run/tarn/kms.sock
     # The timeout of one call to the plugin: 100ms to 5m.
     timeout: 3s
+
+# Backups by restic, for the volumes of each class with the parameter `backup`.
+backup:
+  # The path of restic 0.17.1 or later. An empty value uses the host's restic.
+  restic: ""
+  # The repositories that receive backups.
+  targets:
+      # The name used in storage classes. Volumes record it.
+    - name: offsite
+      # The address in restic's form, without a password.
+      repository: s3:https://s3.example.com/tarn-backups
+      # A file of NAME=VALUE lines that only root can read, or a directory with one
+      # file for each variable. It has RESTIC_PASSWORD and the server's credentials,
+      # such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Changes need no restart.
+      secrets: /etc/tarn/offsite.env
+      # The limit in bytes per second. The default of 0 means no limit.
+      bandwidthBytes: 50Mi
+      # Set this if the server refuses deletions. Another machine must then remove
+      # old backups.
+      appendOnly: false
+      # How long restic may run without progress: 1s to 24h.
+      timeout: 10m
+      # Settings from `restic options`.
+      options: [s3.region=eu-west-1]

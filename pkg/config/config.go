@@ -84,6 +84,8 @@ type Config struct {
 	Directory Directory `yaml:"directory"`
 	// Replication copies pools to other storage hosts.
 	Replication Replication `yaml:"replication"`
+	// Backup lists the repositories that receive backups of volumes.
+	Backup Backup `yaml:"backup"`
 	// Routing puts several storage hosts behind one driver.
 	Routing Routing `yaml:"router"`
 
@@ -303,6 +305,9 @@ func (c *Config) Complete() error {
 		return err
 	}
 	if err := c.completeReplication(); err != nil {
+		return err
+	}
+	if err := c.completeBackup(); err != nil {
 		return err
 	}
 	if err := c.checkRouting(); err != nil {

@@ -276,8 +276,8 @@ func invalidValue(key string, n *yaml.Node, want string) error {
 		found = "a list"
 	case n.Kind == yaml.MappingNode:
 		found = "a mapping"
-	case key == wholeFile:
-		found = "plain text" // do not quote the content, because the file could be a secret key
+	case key == wholeFile, key == "backup", key == "backup.targets":
+		found = "plain text" // do not quote the content, because it could be a secret key or contain a password
 	}
 	return fmt.Errorf("line %d: %s is %s; it must be %s", n.Line, key, found, want)
 }

@@ -50,6 +50,8 @@ type Sources struct {
 	// Replicas returns the role of each pool. It is nil without replication.
 	Replicas func() []report.Replica
 	Standby  status.Standby
+	// Backups returns the state of each backup target. It is nil without targets.
+	Backups func() []report.BackupTarget
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
 	// Fleet returns a router's last view of its hosts. SearchHost runs Search on the host with the given
