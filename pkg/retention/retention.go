@@ -1,0 +1,70 @@
+// Package retention decides when a snapshot or backup is due, and which ones to keep. Periods are
+// those of the UTC calendar, and a week starts on Monday. The package does no I/O and reads no clock.
+package retention
+
+import (
+	"slices"
+	"time"
+)
+
+// Rule holds the number of periods of each length that keep their newest item. Last is the number of
+// newest items that are kept whatever their period.
+type Rule struct{ Last, Hourly, Daily, Weekly, Monthly, Yearly int }
+
+const day = 24 * time.Hour
+
+// period is one length of a Rule. key returns the same number for all UTC times of one period.
+type period struct {
+	count   int
+	longest time.Duration
+	key     func(time.Time) int64
+}
+
+// periods returns the periods in use, shortest first.
+func (r Rule) periods() []period {
+	fixed := func(count int, d time.Duration) period {
+		return period{count, d, func(t time.Time) int64 { return t.Truncate(d).Unix() }} // the zero time is a Monday
+	}
+	return slices.DeleteFunc([]period{
+		fixed(r.Hourly, time.Hour), fixed(r.Daily, day), fixed(r.Weekly, 7*day),
+		{r.Monthly, 31 * day, func(t time.Time) int64 { return int64(t.Year())*12 + int64(t.Month()) }},
+		{r.Yearly, 366 * day, func(t time.Time) int64 { return int64(t.Year()) }},
+	}, func(p period) bool { return p.count <= 0 })
+}
+
+// IsZero reports whether r is the zero Rule, which is never due and keeps everything.
+func (r Rule) IsZero() bool { return r == Rule{} }
+
+// Interval returns an upper bound of the rule's shortest period, or 0 if it has no period.
+func (r Rule) Interval() time.Duration {
+	if list := r.periods(); len(list) > 0 {
+		return list[0].longest
+	}
+	return 0
+}
+
+// IsDue reports whether last is zero, or in another period than now. That includes a future period,
+// so that an item from a wrong clock cannot stop a schedule.
+func (r Rule) IsDue(last, now time.Time) bool {
+	return slices.ContainsFunc(r.periods(), func(p period) bool { return last.IsZero() || p.key(last.UTC()) != p.key(now.UTC()) })
+}
+
+// Keep reports for each item whether the rule keeps it. The times must be in the order of creation,
+// oldest first. Only that order decides which item is newer, because a clock can jump.
+//
+// Periods without an item do not count, so an outage expires nothing. The newest item is always kept.
+func (r Rule) Keep(times []time.Time) []bool {
+	keep := make([]bool, len(times))
+	for i := range keep {
+		keep[i] = r.IsZero() || len(times)-i <= max(r.Last, 1)
+	}
+	for _, p := range r.periods() {
+		seen := map[int64]bool{}
+		for i := len(times) - 1; i >= 0 && len(seen) < p.count; i-- {
+			if key := p.key(times[i].UTC()); !seen[key] {
+				seen[key], keep[i] = true, true
+			}
+		}
+	}
+	return keep
+}
