@@ -66,6 +66,8 @@ type Config struct {
 	IsNFSStarting func() bool
 	// KMS wraps the keys of encrypted volumes. Run polls the clients, and the caller closes them.
 	KMS kms.Clients
+	// BackupTargets names the targets that the parameter backup can select.
+	BackupTargets []string
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
 	// The driver does so only if the volume has been deleted and nothing else depends on it.
 	DeleteForeignSnapshots bool
@@ -127,7 +129,7 @@ func New(cfg Config) (*Service, error) {
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin)
 	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.destroyer, s.bin)
 	s.provisioner = provision.New(provision.Config{
-		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, Operation: cfg.Operation, Log: cfg.Log,
+		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
 	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Log: cfg.Log}, s.pools, s.bin)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)

@@ -65,6 +65,12 @@ const (
 	PropDeleted = "tarn:deleted"
 	// PropRollback stores, as JSON, the size and reservation that a zvol must get back after a rollback.
 	PropRollback = "tarn:rollback"
+	// PropPolicy stores, as JSON, the schedule of a volume's snapshots and the target and schedule of its backups.
+	PropPolicy = "tarn:policy"
+	// PropBackup stores, as JSON, the time and target of the last backup, with the volume's UUID.
+	PropBackup = "tarn:backup"
+	// PropRestored identifies the backup from which a volume was restored.
+	PropRestored = "tarn:restored"
 	// PropFilesystemID stores the ID in the NFS file handles of a volume whose pool has been copied.
 	PropFilesystemID = "tarn:fsid"
 	// PropGeneration identifies the last promotion of the pool with this volume.

@@ -25,6 +25,17 @@ func (c *Client) History(ctx context.Context, dataset string) ([]Dataset, error)
 	return list, err
 }
 
+// TimelineProperties lists the properties that Timeline reads.
+var TimelineProperties = []string{"createtxg", "written", "used", "available", "refreservation", "usedbyrefreservation", "clones", "userrefs", "defer_destroy", volume.PropUUID, volume.PropPolicy}
+
+// Timeline lists a filesystem, its children and their snapshots, in the order of their creation. It can
+// include grandchildren. Timeline runs one command, and returns ErrNotExist if parent does not exist.
+func (c *Client) Timeline(ctx context.Context, parent string) ([]Dataset, error) {
+	list, err := c.get(ctx, query{names: []string{parent}, scope: []string{"-d", "2", "-t", "filesystem,volume,snapshot"}, properties: strings.Join(TimelineProperties, ",")})
+	SortByCreation(list)
+	return list, err
+}
+
 // SortByCreation sorts by transaction group. The creation time has only whole seconds, and follows
 // the clock when that is set back.
 func SortByCreation(list []Dataset) {

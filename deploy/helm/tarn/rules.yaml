@@ -181,6 +181,15 @@ parameters: &parameters
   fsType: {form: word, words: [ext4, ext3, xfs, nfs, nfs4], want: 'ext4, ext3, xfs or nfs'}
   thin: *bool
   keepDeleted: {form: duration, zero: '(?i)^(false|no|off|f|n)$', unclear: '^[\d.]*[1-9][\d.]*$|M$', min: 0, max: 315360000, want: '0, or a duration with a unit such as 30m, 12h or 7d, of at most 3650d'}
+  snapshots: &schedule
+    form: text
+    mutable: true
+    match: '(?i)none|false|no|off|[fn0]|[,;\s]*((keep[-_]?)?(last|hourly|hours|daily|days|weekly|weeks|monthly|months|yearly|years)\s*[=:]\s*\d{1,4}([,;\s]+|$))+'
+    # A period is given twice, or no period is above 0.
+    never: '(?is)last.*last|hour.*hour|da[iy].*da[iy]|week.*week|month.*month|year.*year|^[,;\s]*(([a-z_-]*last\s*[=:]\s*\d+|[a-z_-]+\s*[=:]\s*0+)[,;\s]*)+$'
+    want: 'none, or a schedule such as "hourly=24,daily=7"'
+  backup: {form: text, mutable: true, match: '[^=:/\s]+', want: 'the name of a backup target, or none'}
+  backups: *schedule
   cloneMode: {form: word, words: [linked, full], want: linked or full}
   encryption: {form: switch, meansOn: aes-256-gcm, match: 'on|off', want: on or off}
   kms: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a KMS}

@@ -51,7 +51,7 @@ type Devices interface {
 }
 
 // Adopt converts an existing filesystem or zvol into a volume without changing its data. The
-// replica of a volume keeps its parameters and its claim, and gets a new UUID.
+// replica of a volume keeps its parameters, its policy and its claim, and gets a new UUID.
 //
 // Adopt locks no volume, because the dataset only becomes a volume in the final step, which is
 // atomic. The final step moves the dataset below the pool's parent dataset. If the dataset is

@@ -70,6 +70,12 @@ func (a *adoption) tidyReplica(ctx context.Context, r *record.Volume) {
 	if warning != "" {
 		a.warn("%s", warning)
 	}
+	if a.former.PolicyErr != nil {
+		a.warn("%v", a.former.PolicyErr)
+	}
+	if rule := r.Policy.Snapshots; !rule.IsZero() {
+		a.warn("volume %s keeps the schedule %s, which also expires its older scheduled snapshots: change it with `tarn protect`", r.ID, rule)
+	}
 	snapshots, unlisted := a.ad.cfg.ZFS.Snapshots(ctx, a.p.Parent)
 	err = errors.Join(err, unlisted)
 	for _, d := range snapshots {

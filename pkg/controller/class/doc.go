@@ -3,6 +3,7 @@
 //   - [Rules] holds the configured pools and protocols, and parses a request.
 //   - [Params] are the parameters of one volume, with their defaults. They include its
 //     [Encryption].
+//   - A [Policy] holds the parameters for schedules and backups, which a [PolicyChange] sets.
 //   - A [Variant] is a request, resolved for one protocol. A request that names no protocol can
 //     have several.
 //

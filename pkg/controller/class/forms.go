@@ -41,6 +41,8 @@ func NormalizeValue(key, value string) string {
 		return word
 	case "encryption", "relock":
 		return normalizeEncryption(key, value)
+	case ParamSnapshots, ParamBackup, ParamBackups:
+		return normalizePolicy(word)
 	case "squash":
 		return cmp.Or(squashOptions[strings.ReplaceAll(word, "-", "_")], word)
 	case "mountOptions":

@@ -120,7 +120,7 @@ const (
 
 // KnownParameters returns the names of every parameter, sorted.
 func KnownParameters() []string {
-	list := slices.Clone(baseParameters)
+	list := slices.Concat(baseParameters, policyParameters)
 	for p := range zfsProperties {
 		list = append(list, "zfs."+p)
 	}
@@ -158,7 +158,7 @@ func (r Rules) Parse(protocol string, m map[string]string) (Params, error) {
 		Root: DefaultRoot,
 	}
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		if IsIgnoredKey(key) && key != ParamEphemeral {
+		if IsIgnoredKey(key) && key != ParamEphemeral || slices.Contains(policyParameters, key) {
 			continue
 		}
 		if err := p.set(key, m[key]); err != nil {

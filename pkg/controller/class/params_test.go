@@ -48,6 +48,9 @@ func TestParameters(t *testing.T) {
 		{"nfs", "zfs.primarycache", "metadata", "primarycache", "metadata"},
 		{"iscsi", "zfs.secondarycache", "none", "secondarycache", "none"},
 		{"iscsi", "zfs.checksum", "sha512", "checksum", "sha512"},
+		{"nfs", "snapshots", "Daily: 7", "tarn:policy", `{"snapshots":"daily=7"}`},
+		{"nfs", "backup", "none", "tarn:policy", ""},
+		{"nfs", "backups", "off", "tarn:policy", ""},
 		{"nfs", "csi.storage.k8s.io/pvc/name", "x", "", ""},
 		{"nfs", "csiProvisionerSecretName", "x", "", ""},
 		{"nfs", "csiNodePublishSecretNamespace", "x", "", ""},
@@ -77,7 +80,7 @@ func TestParameters(t *testing.T) {
 
 func TestRefusedParameters(t *testing.T) {
 	cases := []struct{ name, protocol, key, value, says string }{
-		{"unknown", "nfs", "colour", "blue", `"colour" is unknown; the known parameters are anongid, anonuid, cloneMode, encryption, fsType, gid`},
+		{"unknown", "nfs", "colour", "blue", `"colour" is unknown; the known parameters are anongid, anonuid, backup, backups, cloneMode, encryption, fsType, gid`},
 		{"without its prefix", "nfs", "compression", "lz4", "closest is zfs.compression"},
 		{"a property that is not allowed", "nfs", "zfs.mountpoint", "/etc", "known parameters are"},
 		{"a share of ZFS's own", "nfs", "zfs.sharenfs", "on", "known parameters are"},

@@ -33,6 +33,7 @@ type Variant struct {
 	// Properties contains the native ZFS properties of the new volume, including the properties from
 	// mutable parameters.
 	Properties map[string]string
+	Policy     Policy
 }
 
 // Variants parses a request once for each enabled protocol, and returns the valid results in
@@ -79,7 +80,11 @@ func (r Rules) parseVariant(protocol string, parameters, mutable map[string]stri
 		}
 	}
 	native, err := ParseMutable(p.Protocol, mutable)
-	return Variant{Params: p, Properties: Merge(p.ZFS, native)}, err
+	if err != nil {
+		return Variant{}, err
+	}
+	policy, err := PolicyChangeOf(parameters, mutable).Apply(Policy{}, p)
+	return Variant{Params: p, Properties: Merge(p.ZFS, native), Policy: policy}, err
 }
 
 // asksForDisk reports whether the request explicitly asks for a disk filesystem. It ignores

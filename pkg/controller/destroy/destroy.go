@@ -112,7 +112,7 @@ func (ds *Destroyer) destroyWhenIdle(ctx context.Context, r *record.Volume) erro
 	released := false
 	var err error
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		err = ds.destroyWithRounds(ctx, r)
+		err = ds.destroyWithAutomatic(ctx, r)
 		if !errors.Is(err, zfs.ErrBusy) {
 			return err
 		}

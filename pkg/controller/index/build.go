@@ -55,7 +55,7 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 	for _, d := range l.Snapshots {
 		dataset, name, _ := zfs.CutSnapshot(d.Name)
 		owner, ok := p.VolumeOf(dataset)
-		if !ok || record.IsRoundSnapshot(d.Name) {
+		if !ok || record.IsAutomatic(d.Name) {
 			continue
 		}
 		if record.IsHiddenName(name) {

@@ -377,8 +377,14 @@ func (x *Index) UnusedTombstones() map[string]string {
 	return free
 }
 
-// hasDependents reports whether the index has snapshots or clones of a volume. x.mu must be
-// held.
+// HasDependents reports whether the index has snapshots or clones of a volume.
+func (x *Index) HasDependents(uuid string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.hasDependents(uuid)
+}
+
+// hasDependents is HasDependents for a caller that holds x.mu.
 func (x *Index) hasDependents(uuid string) bool {
 	for _, at := range x.snapshots.entries {
 		if at.UUID == uuid {

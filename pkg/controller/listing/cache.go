@@ -124,7 +124,7 @@ func (c *Cache) Parsed(parse func() (Children, error)) (Children, error) {
 	return read(c, &c.parsed, c.parent, parse)
 }
 
-// Snapshots implements ZFS, but omits the snapshots of other tools.
+// Snapshots implements ZFS, but omits automatic snapshots and those of other tools.
 func (c *Cache) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	return read(c, &c.snapshots, parent, func() ([]zfs.Dataset, error) {
 		list, err := c.zfs.Snapshots(ctx, parent)

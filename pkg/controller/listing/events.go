@@ -40,7 +40,7 @@ func staleAfter(e zfs.Event, parent string, isOwn func(snapshot string) bool) sc
 		return everything // the event names only one of the datasets that it changes
 	case !strings.HasPrefix(dataset+"/", parent+"/"):
 		return nothing
-	case record.IsRoundSnapshot(e.Dataset) && (e.Operation == "snapshot" || e.Operation == "destroy"):
+	case record.IsAutomatic(e.Dataset) && slices.Contains([]string{"snapshot", "destroy", "defer_destroy"}, e.Operation):
 		return nothing
 	case isSnapshot:
 		if isOwn(e.Dataset) || record.IsHiddenName(snapshot) || strings.HasPrefix(e.Detail, volume.PropPrefix) ||
@@ -66,7 +66,7 @@ func affectsTombstones(e zfs.Event, parent string) bool {
 	return strings.HasPrefix(e.Dataset, parent+"/"+record.TombstoneDir+"/") || strings.HasPrefix(e.Dataset, parent+"/"+record.TombstonePrefix)
 }
 
-// isUnrelated reports whether a snapshot has neither a name nor a property that belongs to Tarn.
+// isUnrelated reports whether a snapshot is automatic, or has neither a name nor a property that belongs to Tarn.
 func isUnrelated(d zfs.Dataset) bool {
-	return record.IsForeignSnapshot(d) && len(d.OwnPropertyNames(volume.PropPrefix)) == 0
+	return record.IsAutomatic(d.Name) || record.IsForeignSnapshot(d) && len(d.OwnPropertyNames(volume.PropPrefix)) == 0
 }

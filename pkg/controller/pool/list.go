@@ -10,7 +10,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -102,10 +101,7 @@ func (p *Pool) ParseChildren(ctx context.Context, read ChildrenReader) (c listin
 
 // AdmitChildren records the IDs of the volumes, and marks duplicate UUIDs. It does not change c.
 func (p *Pool) AdmitChildren(ctx context.Context, c listing.Children) index.Listing {
-	ids := make([]volume.ID, len(c.Volumes))
-	for i, r := range c.Volumes {
-		ids[i] = r.ID
-	}
-	p.setKnownVolumes(ids)
-	return index.Listing{Volumes: p.set.markDuplicateUUIDs(ctx, c.Volumes), Tombstones: c.Tombstones}
+	volumes := p.set.markDuplicateUUIDs(ctx, c.Volumes)
+	p.setKnownVolumes(volumes)
+	return index.Listing{Volumes: volumes, Tombstones: c.Tombstones}
 }

@@ -6,12 +6,14 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -62,6 +64,8 @@ type Pool struct {
 	// seen contains the IDs of the volumes that the last listing of the pool found. It is nil
 	// until the pool has been listed.
 	seen []volume.ID
+	// protected contains those volumes of that listing that have a policy.
+	protected []*record.Volume
 	// listTimeout is the extended timeout for listings. It is zero until a listing times out.
 	listTimeout time.Duration
 	// locked lists the datasets that are published but cannot be used, because their encryption
@@ -89,10 +93,26 @@ func (p *Pool) Endpoints(protocol string) []netip.AddrPort {
 
 // setKnownVolumes caches the IDs of the pool's volumes. Health reports use these IDs while
 // the pool is unavailable.
-func (p *Pool) setKnownVolumes(ids []volume.ID) {
+func (p *Pool) setKnownVolumes(list []*record.Volume) {
+	ids := make([]volume.ID, len(list))
+	var protected []*record.Volume
+	for i, r := range list {
+		ids[i] = r.ID
+		if r.Policy != (class.Policy{}) || r.PolicyErr != nil {
+			protected = append(protected, r)
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.seen = ids
+	p.seen, p.protected = ids, protected
+}
+
+// Protected returns the volumes of the last listing that have a policy, even a damaged one. It starts
+// no process. The caller must not change the records.
+func (p *Pool) Protected() []*record.Volume {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.protected)
 }
 
 // KnownVolumes returns the volumes of the last listing, or nil before the first listing.

@@ -37,6 +37,11 @@ func (c creation) checkMountOptions(ctx context.Context) error {
 	if err := input.CheckMountOptions(input.MountOptions(c.Params.MountOptions)); err != nil {
 		refusal = fmt.Errorf("parameter mountOptions is %q: %w", volume.Printable(c.Params.MountOptions), err)
 	}
+	return c.unlessExisting(ctx, refusal)
+}
+
+// unlessExisting returns refusal, which can be nil, unless the volume exists.
+func (c creation) unlessExisting(ctx context.Context, refusal error) error {
 	if refusal == nil {
 		return nil
 	}

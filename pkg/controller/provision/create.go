@@ -3,6 +3,8 @@ package provision
 import (
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -70,6 +72,9 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 		from:    from,
 	}
 	if err := c.checkMountOptions(ctx); err != nil {
+		return volume.Volume{}, err
+	}
+	if err := c.checkTarget(ctx); err != nil {
 		return volume.Volume{}, err
 	}
 	if from != nil && from.snapshot != "" {
@@ -184,8 +189,11 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
-	spec.Properties = append(spec.Properties, marks...)
-	spec.Properties = append(spec.Properties, record.OwnerSettings(c.owner)...)
+	policy, err := record.PolicySettings(c.Policy, time.Now())
+	if err != nil {
+		return spec, err
+	}
+	spec.Properties = slices.Concat(spec.Properties, marks, record.OwnerSettings(c.owner), policy)
 	for name, value := range c.Properties {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}
@@ -223,6 +231,7 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 func (c creation) finish(ctx context.Context, p *pool.Pool, dataset string) (volume.Volume, error) {
 	v := volume.Volume{ID: c.id.String(), CapacityBytes: c.bytes, Context: c.Params.WithFilesystemOf(c.caps).VolumeContext(), Source: c.request.Source}
 	c.provisioner.warnOfIneffective(c.id, c.Properties, c.Params.Encrypted)
+	c.provisioner.warnOfThickSchedule(c.id, c.Params, c.Policy)
 	if c.Params.Encrypted {
 		done, err := c.keys.UseDataset(ctx, c.id, dataset)
 		if err != nil {

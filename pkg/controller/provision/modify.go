@@ -38,9 +38,17 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		if err != nil {
 			return err
 		}
+		policy, settings, err := pr.changePolicy(rec, mutable)
+		if err != nil {
+			return err
+		}
+		for _, s := range settings {
+			want[s.Name] = s.Value
+		}
 		if err := pr.modify(ctx, rec, want); err != nil {
 			return err
 		}
+		pr.warnOfThickSchedule(id, rec.Params, policy)
 		pr.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.Dataset), want), rec.Dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
 			return pr.remount(ctx, rec, atime != "off")

@@ -165,6 +165,7 @@ func TestEveryMutableParameterCanChange(t *testing.T) {
 	values := map[string]string{
 		"zfs.atime": "off", "zfs.checksum": "sha256", "zfs.compression": "zle", "zfs.copies": "2", "zfs.dedup": "on", "zfs.logbias": "throughput",
 		"zfs.primarycache": "metadata", "zfs.recordsize": "16K", "zfs.secondarycache": "none", "zfs.sync": "disabled",
+		"snapshots": "daily=7", "backup": "offsite", "backups": "weekly=4",
 	}
 	if got := class.MutableParameters(""); !slices.Equal(got, slices.Sorted(maps.Keys(values))) {
 		t.Errorf("mutable are %q", got)
@@ -174,7 +175,7 @@ func TestEveryMutableParameterCanChange(t *testing.T) {
 		for _, key := range class.MutableParameters(protocol) {
 			rig.Must(t, e.Modify(t.Context(), v.ID, map[string]string{key: values[key]}))
 		}
-	})
+	}, withTargets)
 }
 
 func TestOnlyALargerRecordSizeMarksTheVolume(t *testing.T) {

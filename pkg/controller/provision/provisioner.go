@@ -23,6 +23,8 @@ type Config struct {
 	Movable pool.MovableHost
 	// KMS wraps the keys of encrypted volumes. Requests choose among these clients.
 	KMS kms.Clients
+	// BackupTargets names the targets that the parameter backup can select.
+	BackupTargets []string
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 	Log       logrus.FieldLogger

@@ -30,6 +30,9 @@ func (pr *Provisioner) Validate(ctx context.Context, volumeID string, caps []vol
 		if err == nil {
 			_, err = class.ParseMutable(rec.Params.Protocol, mutable)
 		}
+		if err == nil {
+			_, _, err = pr.changePolicy(rec, mutable)
+		}
 		if err != nil {
 			return err.Error(), nil //nolint:nilerr // the explanation is the result
 		}

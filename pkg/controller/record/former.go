@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -14,8 +15,11 @@ type Former struct {
 	Name   string
 	Params class.Params
 	Caps   []string
-	owner  volume.Owner
-	claims Claims
+	// Policy and PolicyErr are results of ReadPolicy.
+	Policy    class.Policy
+	PolicyErr error
+	owner     volume.Owner
+	claims    Claims
 	// CreatedBytes is the size before any expansion, or -1.
 	CreatedBytes int64
 }
@@ -32,6 +36,7 @@ func ReadFormer(d zfs.Dataset) *Former {
 	}
 	size, _ := d.Own(volume.PropSize)
 	v := &Former{Params: p, Caps: stored.Capabilities, owner: ReadOwner(d), claims: ReadClaims(d), CreatedBytes: class.ParseBytes(size)}
+	v.Policy, _, v.PolicyErr = ReadPolicy(d)
 	if p.Ephemeral {
 		v.Params.Ephemeral, v.owner = false, volume.Owner{}
 	}
@@ -52,7 +57,11 @@ func (v *Former) Settings(name string) ([]zfs.Setting, error) {
 	if name != v.Name {
 		o.Volume = "" // that PersistentVolume refers to the ID of the original
 	}
-	return v.claims.AppendTo(OwnerSettings(o))
+	policy, err := PolicySettings(v.Policy, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return v.claims.AppendTo(append(OwnerSettings(o), policy...))
 }
 
 // IsIdleReplica reports whether d is a received volume that this host has not published.

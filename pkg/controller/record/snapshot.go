@@ -26,6 +26,8 @@ const (
 	// RoundPrefix marks a snapshot that two hosts use to copy a pool. Only rounds and the deletion of
 	// its volume destroy it.
 	RoundPrefix = ".round."
+	// BackupPrefix marks the temporary snapshot that a backup reads.
+	BackupPrefix = ".backup."
 )
 
 // Snapshot holds the parsed properties of a ZFS snapshot.

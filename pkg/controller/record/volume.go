@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -42,6 +43,10 @@ type Volume struct {
 	Trash *TrashMark
 	// Rollback is nil unless a rollback has yet to restore the size. SizeBytes includes that size.
 	Rollback *RollbackMark
+	// Policy, BackupSince and PolicyErr are the results of ReadPolicy. A damaged policy leaves the volume usable.
+	Policy      class.Policy
+	BackupSince time.Time
+	PolicyErr   error
 	// Err is set if the properties are invalid. Such a volume can only be listed, unpublished
 	// and deleted.
 	Err error
@@ -57,6 +62,7 @@ func Read(id volume.ID, d zfs.Dataset) (*Volume, bool) {
 	}
 	r.ExportID, r.FilesystemID = ExportIDOf(d), FilesystemIDOf(d)
 	r.Trash, r.Err = ReadTrashMark(d), r.parse()
+	r.Policy, r.BackupSince, r.PolicyErr = ReadPolicy(d)
 	if r.Rollback = ReadRollbackMark(d); r.Rollback != nil {
 		r.SizeBytes = max(r.SizeBytes, r.Rollback.SizeBytes)
 	}

@@ -46,7 +46,11 @@ const (
 	KindCopy = "copy"
 	// KindRound is the state of a volume that another host has or is receiving.
 	KindRound = "round"
-	// KindBookmark is a bookmark, which only other tools create.
+	// KindScheduled is a snapshot that the volume's schedule has taken.
+	KindScheduled = "scheduled"
+	// KindBackup is the source of a running backup.
+	KindBackup = "backup"
+	// KindBookmark is a bookmark of a backup or of another tool.
 	KindBookmark = "bookmark"
 )
 

@@ -56,7 +56,7 @@ func (s *Store) poolInventory(ctx context.Context, p *pool.Pool) ([]report.Snaps
 // hiddenKinds maps the prefixes of hidden snapshots to their kinds.
 var hiddenKinds = map[string]string{
 	record.DeletedPrefix: report.KindDeleted, record.ClonePrefix: report.KindOrigin, record.CopyPrefix: report.KindCopy,
-	record.RoundPrefix: report.KindRound,
+	record.RoundPrefix: report.KindRound, record.BackupPrefix: report.KindBackup,
 }
 
 // EntryOf describes a snapshot or bookmark from ZFS.History. of is the dataset of its volume.
@@ -90,6 +90,9 @@ func kindOf(d zfs.Dataset) string {
 		if strings.HasPrefix(name, prefix) {
 			return kind
 		}
+	}
+	if record.IsScheduled(name) {
+		return report.KindScheduled
 	}
 	if record.IsMarked(d) {
 		return report.KindTarn

@@ -97,6 +97,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		NodeNetworks:      networks,
 		Exporters:         exporters,
 		KMS:               clients,
+		BackupTargets:     c.Backup.Names(),
 		ZFS:               client,
 		Events:            client,
 		Host:              host,

@@ -60,6 +60,8 @@ func checkClass(t *testing.T, class render.Object) {
 
 var ids = forms{`0|"1000"|1000660000|4294967294`, `-1|4294967295|nobody|1.5`}
 
+var schedules = forms{`none|off|daily=7|"hourly=24,daily=7"|" Days: 7; keep-last = 3,"|hourly=0 yearly=0010`, `""|on|7|daily|daily=7d|daily=10000|last=3|daily=0|dayly=7|daily=7 days=8|daily=7weekly=4`}
+
 var parameterForms = map[string]forms{
 	"pool":               {`tank|" Tank"`, `fast`},
 	"protocol":           {`NFS|" iscsi "`, `smb`},
@@ -67,6 +69,9 @@ var parameterForms = map[string]forms{
 	"fs_type":            {`ext4|ext4, protocol: nfs`, `ntfs|ntfs, protocol: nfs`},
 	"thin":               booleans,
 	"keepDeleted":        {`7d|"2 Days"|1h30m|0|"Off"|3650d|1w|2 Weeks 1d|3 wks|521w`, `7|1M|-1h|3651d|522w|1y|forever`},
+	"snapshots":          schedules,
+	"backup":             {`None|off`, `""|daily=7`},
+	"backups":            schedules,
 	"cloneMode":          {`Full`, `copy`},
 	"encryption":         {`on|"True"|off|AES-256-GCM|aes-256-gcm, Encryption: "on"`, `aes|aes-128-gcm`},
 	"kms":                {`Vault, encryption: on`, `"", encryption: on`},

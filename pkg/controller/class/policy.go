@@ -1,0 +1,118 @@
+package class
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/retention"
+)
+
+// The parameters of a Policy. They are mutable, and are not part of the stored request.
+const (
+	ParamSnapshots = "snapshots"
+	ParamBackup    = "backup"
+	ParamBackups   = "backups"
+)
+
+var policyParameters = []string{ParamBackup, ParamBackups, ParamSnapshots}
+
+// policyOff is the canonical value that clears a part of a Policy.
+const policyOff = "none"
+
+// Policy describes the scheduled snapshots and the backups of a volume. The zero value has neither.
+type Policy struct {
+	Snapshots retention.Rule `json:"snapshots,omitzero"`
+	// Backup names a configured target.
+	Backup string `json:"backup,omitempty"`
+	// Backups is zero for the default of BackupRule.
+	Backups retention.Rule `json:"backups,omitzero"`
+}
+
+// BackupRule returns Backups or its default.
+func (p Policy) BackupRule() retention.Rule {
+	return cmp.Or(p.Backups, retention.Rule{Last: 3, Daily: 7, Weekly: 4, Monthly: 6})
+}
+
+func normalizePolicy(word string) string {
+	if on, isBool := input.Bool(word); isBool && !on {
+		return policyOff
+	}
+	if rule, err := retention.Parse(word); err == nil {
+		return rule.String()
+	}
+	return word
+}
+
+// PolicyChange holds the normalized values of those parameters of a Policy that a request sets.
+type PolicyChange map[string]string
+
+// PolicyChangeOf extracts the change from sets of parameters. A later set takes precedence.
+func PolicyChangeOf(sets ...map[string]string) PolicyChange {
+	c := PolicyChange{}
+	for _, m := range sets {
+		for typed, value := range m {
+			if key := input.Key(typed, policyParameters); slices.Contains(policyParameters, key) {
+				c[key] = NormalizeValue(key, value)
+			}
+		}
+	}
+	return c
+}
+
+// Apply returns the changed policy of a volume with the given parameters, or fault.Invalid.
+func (c PolicyChange) Apply(p Policy, of Params) (Policy, error) {
+	if err := cmp.Or(c.setRule(ParamSnapshots, &p.Snapshots), c.setRule(ParamBackups, &p.Backups)); err != nil {
+		return Policy{}, err
+	}
+	switch name, isSet := c[ParamBackup]; {
+	case !isSet:
+	case name == policyOff:
+		p.Backup = ""
+	case name == "" || strings.ContainsAny(name, "=:/ "):
+		return Policy{}, InvalidParam(ParamBackup, name, "the name of a backup target, or none; the parameter backups sets the schedule")
+	default:
+		p.Backup = name
+	}
+	if of.Ephemeral && p != (Policy{}) {
+		return Policy{}, fault.New(fault.Invalid, "an ephemeral volume cannot have scheduled snapshots or backups: use a claim")
+	}
+	return p, nil
+}
+
+func (c PolicyChange) setRule(key string, to *retention.Rule) (err error) {
+	switch value, isSet := c[key]; {
+	case value == policyOff:
+		*to = retention.Rule{}
+	case isSet:
+		if *to, err = retention.Parse(value); err != nil {
+			return InvalidParam(key, value, `none, or a schedule such as "hourly=24,daily=7": `+err.Error())
+		}
+	}
+	return nil
+}
+
+// CheckTarget returns fault.Invalid if the change requests backups that a host with the given targets
+// would never make. result is the result of Apply.
+func (c PolicyChange) CheckTarget(result Policy, targets []string) error {
+	switch name := c[ParamBackup]; {
+	case name == "" && result.Backup == "" && cmp.Or(c[ParamBackups], policyOff) != policyOff:
+		return fault.New(fault.Invalid, "parameter backups needs a target: add the parameter backup")
+	case name == "" || name == policyOff || slices.Contains(targets, name):
+		return nil
+	case len(targets) == 0:
+		return InvalidParam(ParamBackup, name, "the name of a backup target: add one under backup.targets in the storage host's configuration")
+	default:
+		return InvalidParam(ParamBackup, name, "none, or the name of a configured backup target: "+strings.Join(targets, ", "))
+	}
+}
+
+// Warning describes the hidden cost of the policy for a volume with the given parameters, or returns "".
+func (p Policy) Warning(of Params) string {
+	if of.Thin || p.Snapshots.IsZero() {
+		return ""
+	}
+	return "a thick volume with snapshots reserves its whole size in addition to their data"
+}

@@ -1,0 +1,115 @@
+package record
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// storedPolicy is the value of volume.PropPolicy.
+type storedPolicy struct {
+	class.Policy
+	BackupSince time.Time `json:"backupSince,omitzero"`
+}
+
+// ReadPolicy returns the policy of a volume's dataset, and the time at which its target was set.
+func ReadPolicy(d zfs.Dataset) (p class.Policy, backupSince time.Time, err error) {
+	var stored storedPolicy
+	if raw, ok := d.Own(volume.PropPolicy); ok {
+		if err := json.Unmarshal([]byte(raw), &stored); err != nil {
+			return p, backupSince, fault.New(fault.Precondition, "invalid property %s on %s (%v): set the policy again with `tarn protect`", volume.PropPolicy, d.Name, err)
+		}
+	}
+	return stored.Policy, stored.BackupSince, nil
+}
+
+// PolicySettings returns the property that stores a policy, or nil for the zero policy.
+func PolicySettings(p class.Policy, backupSince time.Time) ([]zfs.Setting, error) {
+	if p == (class.Policy{}) {
+		return nil, nil
+	}
+	s, err := policySetting(p, backupSince)
+	return []zfs.Setting{s}, err
+}
+
+func policySetting(p class.Policy, backupSince time.Time) (zfs.Setting, error) {
+	if p.Backup == "" {
+		backupSince = time.Time{}
+	}
+	return jsonSetting(volume.PropPolicy, storedPolicy{p, backupSince.UTC().Truncate(time.Second)})
+}
+
+// ChangedPolicy returns the property that replaces the volume's policy, or nil if it already has p.
+func (r *Volume) ChangedPolicy(p class.Policy, now time.Time) ([]zfs.Setting, error) {
+	if p == r.Policy && r.PolicyErr == nil {
+		return nil, nil
+	}
+	since := r.BackupSince
+	if p.Backup != r.Policy.Backup {
+		since = now
+	}
+	s, err := policySetting(p, since)
+	return []zfs.Setting{s}, err
+}
+
+// HasHadPolicy reports whether the volume has or once had a policy, and may thus have scheduled snapshots.
+func (r *Volume) HasHadPolicy() bool {
+	_, stored := r.Dataset.Own(volume.PropPolicy)
+	return stored
+}
+
+// backupMark is the value of volume.PropBackup.
+type backupMark struct {
+	UUID   string    `json:"uuid"`
+	Target string    `json:"target"`
+	Time   time.Time `json:"time"`
+}
+
+// LastBackup returns the time of the volume's last backup to its current target, or the zero time.
+func (r *Volume) LastBackup() time.Time {
+	var m backupMark
+	if raw, _ := r.Dataset.Own(volume.PropBackup); json.Unmarshal([]byte(raw), &m) != nil || m.UUID != r.UUID || m.Target != r.Policy.Backup {
+		return time.Time{}
+	}
+	return m.Time
+}
+
+// BackupSetting returns the property that LastBackup reads.
+func (r *Volume) BackupSetting(last time.Time) (zfs.Setting, error) {
+	return jsonSetting(volume.PropBackup, backupMark{r.UUID, r.Policy.Backup, last.UTC()})
+}
+
+// The leftovers of backups, besides the snapshots with BackupPrefix.
+const (
+	// BackupBookmark marks the state of a volume in its last backup.
+	BackupBookmark = "tarn-backup"
+	// RestorePrefix starts the name of a child of IncomingDir that a restore is filling. BackupPrefix
+	// starts that of a clone that a backup is reading.
+	RestorePrefix = ".restore."
+)
+
+// scheduledLayout is the name of a scheduled snapshot. The name of a CSI snapshot never has a colon.
+// There is no leading dot, so that `ls .zfs/snapshot` shows the name.
+const scheduledLayout = "tarn-auto.2006-01-02T15:04:05Z"
+
+// ScheduledName returns the short name of the scheduled snapshot of the given time.
+func ScheduledName(t time.Time) string { return t.UTC().Format(scheduledLayout) }
+
+// ScheduledTime returns the time in a scheduled snapshot's short or full name. It returns false unless
+// the name is exactly a result of ScheduledName.
+func ScheduledTime(name string) (time.Time, bool) {
+	name = name[strings.IndexByte(name, '@')+1:]
+	t, err := time.Parse(scheduledLayout, name)
+	return t, err == nil && ScheduledName(t) == name
+}
+
+// IsScheduled reports whether a short or full name is that of a scheduled snapshot.
+func IsScheduled(name string) bool {
+	_, ok := ScheduledTime(name)
+	return ok
+}
