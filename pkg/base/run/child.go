@@ -29,8 +29,14 @@ type child struct {
 func (r *Runner) start(ctx context.Context, c Cmd, stdin io.Reader, stdout io.Writer) (*child, error) {
 	k := &child{Cmd: c, cmd: exec.CommandContext(ctx, cmp.Or(c.Path, c.Tool), c.Args...), stderr: tail{limit: maxStderrBytes}}
 	k.cmd.Args[0] = c.Tool
-	k.cmd.Env = environment()
+	k.cmd.Env, k.cmd.Dir = c.Env, c.Dir
+	if c.Env == nil {
+		k.cmd.Env = environment()
+	}
 	k.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if c.EndsWithThread {
+		k.cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	}
 	k.cmd.Cancel = func() error { return killGroup(k.cmd.Process.Pid) }
 	k.cmd.WaitDelay = pipeGrace
 	k.cmd.ExtraFiles = c.ExtraFiles
@@ -46,6 +52,9 @@ func (r *Runner) start(ctx context.Context, c Cmd, stdin io.Reader, stdout io.Wr
 		k.done(err)
 		k.ended()
 		return nil, err
+	}
+	if c.Started != nil {
+		c.Started(k.cmd.Process.Pid)
 	}
 	return k, nil
 }
@@ -65,7 +74,7 @@ func (k *child) launch(ctx context.Context, stdout io.Writer) (err error) {
 	for _, out := range []struct {
 		to   io.Writer
 		file *io.Writer
-	}{{stdout, &k.cmd.Stdout}, {&k.stderr, &k.cmd.Stderr}} {
+	}{{stdout, &k.cmd.Stdout}, {cmp.Or[io.Writer](k.Stderr, &k.stderr), &k.cmd.Stderr}} {
 		if f, ok := out.to.(*os.File); ok {
 			*out.file = f
 			continue

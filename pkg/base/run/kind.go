@@ -12,6 +12,7 @@ var kinds = map[string][]string{
 	"zpool":        {"events", "get"},
 	"iscsiadm":     {"iface", "node", "session"},
 	"multipathd":   {"resize", "show"},
+	"restic":       {"backup", "check", "dump", "forget", "prune", "restore", "snapshots"},
 	"dmsetup":      {"create", "remove"},
 	"tarn-diskio":  {"grow", "read", "trim"},
 	"tarn-syscall": {"bindro", "flush", "mount", "setro", "setrw", "stat", "statfs", "unmount", "write"},

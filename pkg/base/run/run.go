@@ -7,6 +7,7 @@ package run
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,17 @@ type Cmd struct {
 	SecretOptions []string
 	// ExtraFiles become the child's descriptors 3 and up.
 	ExtraFiles []*os.File
+	// Env replaces the environment of this process, and Dir its working directory. Both are optional.
+	Env []string
+	Dir string
+	// Stdout and Stderr receive the output as it arrives, without masking. Run and its error then
+	// omit that output. After a failed write, the caller must end the context. Both can be nil.
+	Stdout, Stderr io.Writer
+	// EndsWithThread makes the kernel kill the child when the calling thread or this process ends.
+	// It requires OnOwnThread.
+	EndsWithThread bool
+	// Started optionally receives the child's process ID.
+	Started func(pid int)
 }
 
 // Error describes a command that failed to start, was killed or exited with a non-zero
@@ -126,7 +138,7 @@ func (r *Runner) Run(ctx context.Context, c Cmd) ([]byte, error) {
 		return nil, c.startError(err)
 	}
 	var stdout bytes.Buffer
-	var output io.Writer = &stdout
+	output := cmp.Or[io.Writer](c.Stdout, &stdout)
 	if c.OutputFile != nil {
 		output = c.OutputFile
 	}
