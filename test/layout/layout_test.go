@@ -67,7 +67,7 @@ var layers = [][]string{
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},
 	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/export/lio", "pkg/export/nfsd"},
-	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
+	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
 	{"pkg/mount"},
 	{"pkg/mount/direct"},
 	{"pkg/mount/kernel"},

@@ -1,0 +1,203 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/tarn-csi/tarn/pkg/base/run"
+)
+
+// command describes one call of restic. Only args is required.
+type command struct {
+	args []string
+	// isRead selects normal priority, no bandwidth limit and no lock.
+	isRead bool
+	// skipsCache prevents a sound copy in the cache from hiding a damaged file.
+	skipsCache bool
+	mount      Mount
+	stdin      []byte
+	device     *os.File
+	// data receives stdout, which is then not parsed.
+	data     io.Writer
+	progress Progress
+	// onStdout and onStderr receive the lines of text, with secrets not yet masked.
+	onStdout, onStderr func(line string)
+}
+
+// locked runs a command that takes a lock, and removes stale locks if necessary. Plain `unlock`
+// removes a lock only if its process on this host has ended, or after 30 minutes without a refresh.
+func (r *Repository) locked(ctx context.Context, c command) (*output, error) {
+	// Stale shared locks do not block a backup, so they would pile up where nothing else runs.
+	orphans, err := r.orphanedScratch()
+	if err != nil {
+		return nil, fmt.Errorf("cannot read restic's temporary directory: %w", err)
+	}
+	if len(orphans) > 0 {
+		// After other errors, the command can still succeed, and the next one retries the removal.
+		if err := r.unlock(ctx); errors.Is(err, ErrStalled) {
+			return nil, err
+		} else if err != nil {
+			orphans = orphans[1:]
+		}
+		for _, dir := range orphans {
+			if err := os.RemoveAll(dir); err != nil {
+				return nil, fmt.Errorf("cannot remove restic's temporary files: %w", err)
+			}
+		}
+	}
+	out, err := r.attempt(ctx, c)
+	if !errors.Is(err, ErrLocked) {
+		return out, err
+	}
+	if err := r.unlock(ctx); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
+	}
+	return r.attempt(ctx, c)
+}
+
+func (r *Repository) unlock(ctx context.Context) error {
+	_, err := r.attempt(ctx, command{args: []string{"unlock"}})
+	return err
+}
+
+// attempt runs one process. The output can be nil only after an error.
+func (r *Repository) attempt(ctx context.Context, c command) (out *output, err error) {
+	cmd, v, err := r.config.Program.command(ctx, r.config.Runner)
+	if err != nil {
+		return nil, err
+	}
+	scratch, err := r.newScratch()
+	if err != nil {
+		return nil, fmt.Errorf("cannot create restic's temporary directory: %w", err)
+	}
+	defer func() {
+		if leftLock := out != nil && out.wasKilled && !c.isRead && c.args[0] != "unlock"; !leftLock {
+			err = cmp.Or(err, os.RemoveAll(scratch.Name()))
+		}
+		err = cmp.Or(err, scratch.Close())
+	}()
+	env, secrets, err := r.environment(c, v, scratch.Name())
+	if err != nil {
+		return nil, err
+	}
+	cmd.Args, cmd.Env, cmd.Dir = r.arguments(c), append(cmd.Env, env...), scratch.Name()
+	cmd.Stdin, cmd.InputFile, cmd.EndsWithThread = c.stdin, c.device, true
+	out = &output{command: c, secrets: secrets}
+	return out, run.OnOwnThread(func() error {
+		if c.mount == nil {
+			return r.supervise(ctx, cmd, out)
+		}
+		cmd.Dir = r.config.WorkDir
+		return withMount(c.mount, filepath.Join(cmd.Dir, filesName), func() error { return r.supervise(ctx, cmd, out) })
+	})
+}
+
+// supervise runs the process until it ends or stalls. It requires run.OnOwnThread.
+func (r *Repository) supervise(ctx context.Context, cmd run.Cmd, out *output) error {
+	if !out.isRead {
+		if err := lowerPriority(); err != nil {
+			return fmt.Errorf("cannot lower restic's priority: %w", err)
+		}
+	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	cmd.Started = func(pid int) {
+		if !out.isRead {
+			if err := preferForOOMKill(pid); err != nil {
+				stop(fmt.Errorf("cannot raise restic's OOM score: %w", err))
+			}
+		}
+		watcher.Go(func() { stop(out.watchdog.watch(running, pid, r.config.Timeout)) })
+	}
+	cmd.Stdout, cmd.Stderr = lines(out.readStdout), lines(out.readStderr)
+	if out.data != nil {
+		cmd.Stdout = writerFunc(func(p []byte) (int, error) {
+			n, err := out.data.Write(p)
+			if err != nil {
+				stop(err)
+			}
+			out.watchdog.advance()
+			return n, err
+		})
+	}
+	_, err := r.config.Runner.Run(running, cmd)
+	out.wasKilled = run.ExitCode(err) < 0
+	switch cause := context.Cause(running); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("restic %s was stopped: %w", out.args[0], ctx.Err())
+	case cause == ErrStalled:
+		return out.explain(fmt.Errorf("%w for %v", ErrStalled, r.config.Timeout), cmp.Or(out.lastRequest, out.lastLine), checkTarget)
+	case cause != nil:
+		return cause
+	}
+	return out.failure(err)
+}
+
+func (r *Repository) arguments(c command) []string {
+	args := slices.Clone(c.args)
+	for _, option := range r.config.Options {
+		args = append(args, "--option="+option)
+	}
+	if c.isRead {
+		return append(args, "--no-lock")
+	}
+	if r.config.BytesPerSecond > 0 {
+		kib := strconv.FormatInt(max(r.config.BytesPerSecond>>10, 1), 10)
+		args = append(args, "--limit-upload="+kib, "--limit-download="+kib)
+	}
+	return args
+}
+
+// environment returns restic's variables, of which the later ones win, and the texts to mask.
+func (r *Repository) environment(c command, v version, scratch string) (env, secrets []string, err error) {
+	s, err := r.config.Secrets()
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.Env["RESTIC_PASSWORD"]+s.Env["RESTIC_PASSWORD_FILE"]+s.Env["RESTIC_PASSWORD_COMMAND"] == "" {
+		return nil, nil, errors.New("the password is missing: add RESTIC_PASSWORD to the target's secrets")
+	}
+	secrets = passwordsIn(r.config.Repository)
+	for _, variable := range os.Environ() {
+		switch name, value, _ := strings.Cut(variable, "="); strings.ToUpper(name) {
+		case "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY":
+			env, secrets = append(env, variable), append(secrets, passwordsIn(value)...)
+		}
+	}
+	// Each ZFS snapshot has a new device number, which would store every directory again.
+	// An unknown feature is fatal, so only versions that are known to have this one get it.
+	if v.before(version{0, 20, 0}) {
+		env = append(env, "RESTIC_FEATURES=device-id-for-hardlinks")
+	}
+	for name, value := range s.Env {
+		env = append(env, name+"="+value)
+		if isSecret(name, value) {
+			secrets = append(append(secrets, strings.Split(value, "\n")...), passwordsIn(value)...)
+		}
+	}
+	if len(s.CA) > 0 {
+		file := filepath.Join(scratch, "ca.crt")
+		if err := os.WriteFile(file, s.CA, 0o600); err != nil {
+			return nil, nil, fmt.Errorf("cannot pass the CA to restic: %w", err)
+		}
+		env = append(env, "RESTIC_CACERT="+file)
+	}
+	cache := r.config.CacheDir
+	if c.skipsCache {
+		cache = scratch
+	}
+	return append(env, "RESTIC_REPOSITORY="+r.config.Repository, "RESTIC_CACHE_DIR="+cache, "TMPDIR="+scratch, "RESTIC_PROGRESS_FPS=2"), secrets, nil
+}

@@ -1,0 +1,70 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Dump streams one file of a snapshot. It returns the writer's error unchanged, and takes no lock.
+func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) error {
+	if err := checkIDs(id); err != nil {
+		return err
+	}
+	_, err := r.attempt(ctx, command{args: []string{"dump", id, filepath.Join("/", name)}, isRead: true, data: to})
+	return err
+}
+
+// RestoreFiles fills an empty filesystem from a snapshot of SaveFiles. It restores holes and all
+// metadata, including that of the root. It takes no lock.
+func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Progress) error {
+	if err := checkIDs(id); err != nil {
+		return err
+	}
+	args := []string{"restore", id, "--json", "--sparse", "--target=.", "--include=/" + filesName}
+	out, err := r.attempt(ctx, command{args: args, isRead: true, mount: m, progress: p})
+	if err == nil && out.summary.TotalFiles == 0 { // the root counts as a file
+		return fmt.Errorf("snapshot %.8s holds no filesystem: choose another backup", id)
+	}
+	return err
+}
+
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+
+// Extract restores files and directories from a snapshot of SaveFiles to the same paths below dir.
+// The paths are literal and relative to the volume's root. Each must exist in the snapshot, and not
+// yet below dir. Extract takes no lock.
+func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir string) error {
+	dir, err := filepath.Abs(dir)
+	if err := errors.Join(err, checkIDs(id)); err != nil {
+		return err
+	}
+	args := []string{"restore", id + ":/" + filesName, "--json", "--sparse", "--overwrite=never", "--target=" + dir}
+	for _, path := range paths {
+		if !filepath.IsLocal("./" + path) {
+			return fmt.Errorf("%q is outside the volume: give a path from the volume's root", path)
+		}
+		if path = filepath.Join("/", path); path == "/" {
+			args = append(args, "--include=/*")
+			continue
+		}
+		if _, err := os.Lstat(dir + path); !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%q exists or is inaccessible: choose an empty directory", dir+path)
+		}
+		args = append(args, "--include="+globEscaper.Replace(path))
+	}
+	if _, err := r.attempt(ctx, command{args: args, isRead: true}); err != nil {
+		return err
+	}
+	for _, path := range paths { // restic succeeds even if a pattern matches nothing
+		if _, err := os.Lstat(filepath.Join(dir, path)); err != nil {
+			return fmt.Errorf("%q is not in the backup: give a path from the volume's root", path)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+)
+
+// maxArguments keeps a list of IDs well below the kernel's limit for a command line.
+const maxArguments = 5000
+
+var errIncomplete = errors.New("restic cannot list all snapshots")
+
+// Snapshot describes a snapshot in the repository.
+type Snapshot struct {
+	ID   string
+	Time time.Time
+	Tags []string
+}
+
+// Snapshots returns the snapshots with a tag, oldest first, or all if tag is empty. It takes no lock.
+// It omits only snapshots whose own file is corrupt, which Check reports.
+func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
+	list, err := r.list(ctx, tag)
+	if errors.Is(err, errIncomplete) { // another process may have just removed a snapshot
+		return r.list(ctx, tag)
+	}
+	return list, err
+}
+
+func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
+	var list []Snapshot
+	from, to := io.Pipe()
+	decoded := make(chan error)
+	go func() {
+		var err error
+		if list, err = decodeSnapshots(from); err != nil {
+			err = fmt.Errorf("cannot read restic's list of snapshots: %w", err)
+		}
+		_, rest := io.Copy(io.Discard, from)
+		decoded <- cmp.Or(err, rest)
+	}()
+	var omitted string
+	c := command{args: []string{"snapshots", "--json"}, isRead: true, data: to, onStderr: func(line string) {
+		if isOmission(line) {
+			omitted = line
+		}
+	}}
+	if tag != "" {
+		c.args = append(c.args, "--tag="+tag)
+	}
+	out, err := r.attempt(ctx, c)
+	if err := cmp.Or(err, to.Close(), <-decoded); err != nil {
+		return nil, err
+	}
+	if omitted != "" {
+		return nil, out.explain(errIncomplete, omitted, checkTarget)
+	}
+	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
+	return list, nil
+}
+
+// isOmission recognizes the warnings with which restic skips sound snapshots and still exits with 0.
+func isOmission(line string) bool {
+	return strings.HasPrefix(line, "could not load snapshots") || strings.HasPrefix(line, "Ignoring ") && !corruptionPattern.MatchString(line)
+}
+
+// decodeSnapshots reads one element at a time, because most of the text is unused statistics.
+func decodeSnapshots(from io.Reader) (list []Snapshot, err error) {
+	decoder := json.NewDecoder(from)
+	if token, err := decoder.Token(); token != json.Delim('[') {
+		return nil, cmp.Or(err, errors.New("it is not an array"))
+	}
+	for decoder.More() {
+		var s Snapshot
+		if err := decoder.Decode(&s); err != nil {
+			return nil, err
+		}
+		if err := checkIDs(s.ID); err != nil {
+			return nil, err
+		}
+		list = append(list, s)
+	}
+	_, err = decoder.Token()
+	return list, err
+}
+
+// Forget removes snapshots, but not their data. It is idempotent.
+func (r *Repository) Forget(ctx context.Context, ids []string) error {
+	if err := checkIDs(ids...); err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(ids, maxArguments) {
+		out, err := r.locked(ctx, command{args: append([]string{"forget"}, batch...)})
+		if err != nil {
+			return err
+		}
+		// Before 0.19, restic exits with 0 even if the server refuses.
+		left, err := r.Snapshots(ctx, "")
+		if err != nil {
+			return err
+		}
+		for _, s := range left {
+			if slices.Contains(batch, s.ID) {
+				return out.explain(fmt.Errorf("cannot remove snapshot %.8s", s.ID), out.failedRequest, allowDeletion)
+			}
+		}
+	}
+	return nil
+}
+
+// Prune removes the data that no snapshot uses, and the caches that were unused for 30 days.
+func (r *Repository) Prune(ctx context.Context) error {
+	out, err := r.locked(ctx, command{args: []string{"prune", "--cleanup-cache"}})
+	if err == nil && strings.HasPrefix(out.failedRequest, "Remove(") {
+		return out.explain(errors.New("cannot remove unused data"), out.failedRequest, allowDeletion)
+	}
+	return err
+}

@@ -1,0 +1,107 @@
+package restic
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// watchdog measures how long a process has made no progress.
+//
+// Only restic's counters prove progress, but they stand still during a slow upload or while an index
+// loads. Time in which restic reads or computes is therefore subtracted from the idle time. Short
+// bursts, such as the refresh of a lock, cannot outweigh the pauses between them. Time between two
+// failed requests always counts as idle.
+type watchdog struct {
+	mu           sync.Mutex
+	advanced     bool
+	idle         time.Duration
+	failingSince time.Time
+}
+
+// advance records proven progress.
+func (w *watchdog) advance() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.advanced, w.idle, w.failingSince = true, 0, time.Time{}
+}
+
+// fail records a failed request.
+func (w *watchdog) fail(now time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.failingSince.IsZero() {
+		w.failingSince = now
+	}
+	w.idle = max(w.idle, now.Sub(w.failingSince))
+}
+
+// tick accounts for an interval, and returns the idle time.
+func (w *watchdog) tick(interval time.Duration, busy bool) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if busy || w.advanced {
+		interval = -interval
+	}
+	w.advanced, w.idle = false, max(w.idle+interval, 0)
+	return w.idle
+}
+
+// watch returns ErrStalled when the idle time reaches the timeout, or nil when ctx ends.
+func (w *watchdog) watch(ctx context.Context, pid int, timeout time.Duration) error {
+	interval := min(max(timeout/20, time.Second/2), 15*time.Second)
+	ticks := time.Tick(interval)
+	var last usage
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticks:
+		}
+		now := usageOf(pid)
+		if w.tick(interval, now.isBusySince(last, interval)) >= timeout {
+			return ErrStalled
+		}
+		last = now
+	}
+}
+
+// usage holds the totals of a process. An upload counts as reading, because its source is a file.
+type usage struct {
+	readBytes int64
+	cpu       time.Duration
+}
+
+const (
+	clockTick = 10 * time.Millisecond // USER_HZ
+	// busyBytesPerSecond is half of restic's lowest bandwidth limit.
+	busyBytesPerSecond = 512
+)
+
+func (u usage) isBusySince(last usage, interval time.Duration) bool {
+	return float64(u.readBytes-last.readBytes) > busyBytesPerSecond*interval.Seconds() || u.cpu-last.cpu > max(interval/50, 2*clockTick)
+}
+
+// usageOf reads rchar of proc_pid_io(5), and utime and stime of proc_pid_stat(5).
+func usageOf(pid int) usage {
+	return usage{sumOfFields(pid, "io", 1), time.Duration(sumOfFields(pid, "stat", 11, 12)) * clockTick}
+}
+
+// sumOfFields counts fields from the end of the process's name. It returns 0 if the process has ended.
+func sumOfFields(pid int, file string, indexes ...int) (sum int64) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
+	for _, i := range indexes {
+		if err != nil || i >= len(fields) {
+			return 0
+		}
+		if n, err := strconv.ParseInt(string(fields[i]), 10, 64); err == nil {
+			sum += n
+		}
+	}
+	return sum
+}
