@@ -75,7 +75,7 @@ var layers = [][]string{
 
 	// Shared types and helpers.
 	{"pkg/auth/grpctls"},
-	{"pkg/auth/certs", "pkg/auth/chap", "pkg/config/label"},
+	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/secrets", "pkg/config/label"},
 	{"pkg/directory", "pkg/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile", "pkg/base/version"},
