@@ -14,7 +14,7 @@ import (
 // systemd.service(5) and systemd.exec(5). systemd ignores misspelled names.
 var directives = map[string]string{
 	"Unit": "Description Documentation After Before Wants StartLimitIntervalSec",
-	"Service": "Type EnvironmentFile ExecStart Restart RestartSec KillMode TimeoutStopSec OOMScoreAdjust " +
+	"Service": "Type EnvironmentFile ExecStart Restart RestartSec KillMode TimeoutStopSec OOMScoreAdjust OOMPolicy " +
 		"RuntimeDirectory RuntimeDirectoryMode RuntimeDirectoryPreserve StateDirectory StateDirectoryMode " +
 		"NoNewPrivileges LockPersonality MemoryDenyWriteExecute RestrictRealtime RestrictNamespaces RestrictSUIDSGID RestrictAddressFamilies " +
 		"SystemCallArchitectures SystemCallFilter SystemCallErrorNumber CapabilityBoundingSet LimitCORE " +
