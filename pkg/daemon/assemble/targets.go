@@ -1,0 +1,36 @@
+package assemble
+
+import (
+	"path/filepath"
+
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/secrets"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/config"
+)
+
+// OpenBackupTargets returns a function that builds the repository of each target, by name. Call it
+// before hostroot.Enter, because restic and the secrets can be in the container. If either is
+// missing, only the commands of a repository fail.
+func OpenBackupTargets(c config.Config) func(*run.Runner) map[string]*restic.Repository {
+	program, configs := restic.Find(c.Backup.Restic), map[string]restic.Config{}
+	for _, t := range c.Backup.Targets {
+		source := secrets.Open(t.Secrets)
+		configs[t.Name] = restic.Config{
+			Program: program, Repository: t.Repository, Options: t.Options, BytesPerSecond: t.BandwidthBytes, Timeout: t.Timeout,
+			CacheDir: filepath.Join(c.StateDir, "restic", t.Name), WorkDir: filepath.Join(c.RunDir, "restic", t.Name),
+			Secrets: func() (restic.Secrets, error) {
+				v, err := source.Read()
+				return restic.Secrets{Env: v.Env, CA: v.CA}, err
+			},
+		}
+	}
+	return func(runner *run.Runner) map[string]*restic.Repository {
+		repositories := map[string]*restic.Repository{}
+		for name, target := range configs {
+			target.Runner = runner
+			repositories[name] = restic.New(target)
+		}
+		return repositories
+	}
+}
