@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
@@ -65,8 +66,9 @@ type daemon struct {
 	tracer   *trace.Tracer
 	runner   *run.Runner
 	identity *csi.Identity
-	// volumes and node are nil if the mode lacks their service.
+	// volumes, backups and node are nil if the mode lacks their service.
 	volumes *controller.Service
+	backups *backup.Service
 	node    *csi.Node
 	// router, hosts and poller are nil unless this process is a router. janitor also needs Kubernetes.
 	router  *router.Router
@@ -107,7 +109,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	if err := keys.openFetcher(c, log); err != nil {
 		return err
 	}
-	k8s := openCluster(c, log)
+	k8s, targets := openCluster(c, log), assemble.OpenBackupTargets(c)
 	if err := hostroot.Enter(c.HostRoot); err != nil {
 		return err
 	}
@@ -148,6 +150,11 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		if err := d.startController(background); err != nil {
 			return err
 		}
+		if d.backups, err = assemble.Backups(c, targets(runner), d.volumes, runner, log); err != nil {
+			return err
+		}
+		mon.sources.Backups = d.backups.Status
+		d.work.Go(func() error { d.backups.Run(background); return nil })
 	}
 	if c.HasNode() {
 		if err := d.startNode(background); err != nil {
@@ -271,6 +278,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		ctrl = &csi.Controller{Volumes: volumes}
 		var commands admin.Server
 		api.HandleKeys(&commands, volumes)
+		api.HandleBackups(&commands, d.backups)
 		api.HandleFind(&commands, volumes)
 		api.HandleTrash(&commands, volumes)
 		api.HandleRollback(&commands, volumes)

@@ -240,7 +240,7 @@ func normalizeAccessModes(list []string) []string {
 }
 
 // WriteManifests writes objects as YAML documents.
-func WriteManifests(w io.Writer, list []PersistentVolume) error {
+func WriteManifests[Object any](w io.Writer, list []Object) error {
 	var out bytes.Buffer
 	for _, o := range list {
 		out.WriteString("---\n")

@@ -28,7 +28,7 @@ import (
 // syncoidDir is where hack/guest-tests mounts the result of hack/vm/syncoid.
 const syncoidDir = "/mnt/syncoid"
 
-// backupPage runs the commands of docs/backups.md on the shared pool and a second pool.
+// backupPage runs the commands of docs/zfs-backups.md on the shared pool and a second pool.
 type backupPage struct {
 	t   *testing.T
 	doc markdown.Doc
@@ -39,7 +39,7 @@ type backupPage struct {
 
 func newBackupPage(t *testing.T) *backupPage {
 	root := must[string](t, "the repository")(harness.Root())
-	text := must[[]byte](t, "the manual")(os.ReadFile(filepath.Join(root, "docs/backups.md")))
+	text := must[[]byte](t, "the manual")(os.ReadFile(filepath.Join(root, "docs/zfs-backups.md")))
 	b := &backupPage{t: t, doc: markdown.Parse(string(text)), volumes: map[string]*testVolume{}, data: map[string]string{}}
 	_, long := startPlugins(t)
 	long.Set(fakekms.Behavior{Annotations: map[string][]byte{"example.com": make([]byte, 10<<10)}})

@@ -45,6 +45,10 @@ var layers = [][]string{
 	{"pkg/status"},
 
 	// Services, which hold the policy.
+	{"pkg/backup"},
+	{"pkg/backup/capture", "pkg/backup/restore"},
+	{"pkg/backup/scratch", "pkg/backup/target"},
+	{"pkg/backup/catalog"},
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
 	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
 	{"pkg/replica/manifest"},

@@ -56,7 +56,10 @@ func classify(p *pool.Pool, d zfs.Dataset, found record.Descendants) (Orphan, bo
 	dir, name, nested := strings.Cut(rest, "/")
 	marked := record.IsMarked(d)
 	_, partial := zfs.ParsePartialName(d.Name)
+	_, isScratch := p.ScratchID(d.Name)
 	switch {
+	case isScratch:
+		return Orphan{Kind: KindDataset, Name: d.Name, Removal: RemovalKept, Why: "a temporary dataset of a backup or a restore: a daemon with a backup target destroys it when it is unused"}, true
 	case rest == record.TombstoneDir || rest == record.IncomingDir:
 		return Orphan{}, false
 	case dir == record.TombstoneDir && marked && !strings.Contains(name, "/"), !nested && marked && strings.HasPrefix(dir, record.TombstonePrefix):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -34,9 +35,12 @@ func (p *Pool) hasDrainMark(importID string) (bool, error) {
 }
 
 // StopCalls refuses new calls of a pool until AdmitCalls is called. It waits for the running calls,
-// and for the full copies that read the pool.
+// and for the full copies that read the pool. It interrupts all jobs.
 func (p *Pool) StopCalls(ctx context.Context) error {
 	p.set.ops.Refuse(groupOf(p.Name), drainedError(p.Name))
+	if err := p.InterruptJobs(ctx, volume.ID{}, "a drain of the pool"); err != nil {
+		return err
+	}
 	if err := p.set.ops.DrainGroup(ctx, groupOf(p.Name)); err != nil {
 		return err
 	}

@@ -52,6 +52,8 @@ type Pool struct {
 	// outgoingCopies counts the running full copies from this pool to other pools.
 	outgoingCopies atomic.Int32
 	changes        atomic.Uint64
+	// jobs is the set of running jobs.
+	jobs sync.Map
 
 	mu sync.Mutex
 	// err is the reason why the pool is unusable, or nil if it is open.

@@ -50,6 +50,9 @@ func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.
 func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := p.InterruptJobs(ctx, r.ID, "the deletion of the volume"); err != nil {
+		return err
+	}
 	if err := rc.publisher.Unexport(ctx, p, r); err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (r Request) difference(p Plan) string {
 		return "another snapshot has taken the name " + p.Snapshot.Name
 	}
 	for _, n := range p.Newer {
-		if !confirmed[n.key()] {
+		if !confirmed[n.key()] && n.Kind != report.KindBackup {
 			return n.Dataset + " is new"
 		}
 	}
@@ -84,6 +84,9 @@ func (rv *Reverter) Apply(ctx context.Context, req Request) (Plan, error) {
 	return op.Get(ctx, rv.pools.Change(op.Spec{What: "roll back"}, id), func(ctx context.Context) (Plan, error) {
 		s, err := rv.verify(ctx, id, req)
 		if err != nil {
+			return Plan{}, err
+		}
+		if err := s.pool.InterruptJobs(ctx, id, "a rollback"); err != nil {
 			return Plan{}, err
 		}
 		done, err := rv.keys.Use(ctx, s.volume)
@@ -186,7 +189,7 @@ func (rv *Reverter) discard(ctx context.Context, s state) error {
 	dataset, log := s.volume.Dataset.Name, rv.pools.Log(s.volume.ID).WithField("snapshot", s.target.Name)
 	var snapshots, bookmarks []string
 	for _, n := range s.plan.Newer {
-		if n.Kind == report.KindBookmark {
+		if strings.Contains(n.Dataset, "#") {
 			bookmarks = append(bookmarks, n.Name)
 		} else {
 			snapshots = append(snapshots, n.Name)

@@ -185,6 +185,9 @@ func obstacleOf(l record.Layout, e report.SnapshotEntry) string {
 		reasons = append(reasons, "is the source of an unfinished copy")
 	}
 	for _, clone := range e.Clones {
+		if _, isScratch := l.ScratchID(clone); isScratch {
+			continue // it ends with its backup
+		}
 		if id, ok := l.VolumeOf(clone); ok {
 			clone = id.String() + " (deleted; see `tarn trash list` and `tarn orphans`)"
 		}

@@ -80,6 +80,10 @@ func (s *Store) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *r
 	if len(snap.Dataset.Clones()) == 0 && snap.Dataset.Bytes("userrefs") == 0 {
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
 	}
+	// On a full pool, a backup may be reading this snapshot.
+	if errors.Is(err, zfs.ErrBusy) && p.HasJob(snap.ID.Volume) && p.InterruptJobs(ctx, snap.ID.Volume, "the deletion of its snapshot") == nil {
+		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
+	}
 	if errors.Is(err, zfs.ErrDependents) {
 		err = s.hideSnapshot(ctx, p, snap)
 	}

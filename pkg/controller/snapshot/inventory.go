@@ -83,6 +83,9 @@ func EntryOf(l record.Layout, of, d zfs.Dataset) report.SnapshotEntry {
 
 func kindOf(d zfs.Dataset) string {
 	_, name, isSnapshot := zfs.CutSnapshot(d.Name)
+	if strings.HasSuffix(d.Name, "#"+record.BackupBookmark) {
+		return report.KindBackup
+	}
 	if !isSnapshot {
 		return report.KindBookmark
 	}

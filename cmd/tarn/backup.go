@@ -1,0 +1,208 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func backupCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "backup",
+		Short: "Back up volumes with restic, and restore them",
+		Long: `Manage the backups of the volumes whose class has the parameter backup. Run these
+commands on the storage host. VOLUME is NAMESPACE/CLAIM, the name of a
+PersistentVolume, an ID or a UUID. The exit status is 1 if any volume fails.`,
+		Example: `  tarn backup init
+  tarn backup restore shop/data --as data-restored`,
+	}
+	c.AddCommand(backupInitCommand(), backupRunCommand(), backupListCommand(), backupRestoreCommand(), backupVerifyCommand(), backupForgetCommand())
+	return c
+}
+
+// backupSession holds what the commands below `tarn backup` share.
+type backupSession struct {
+	command *cobra.Command
+	out     *printer
+	scope   backup.Scope
+	service client.Backups
+}
+
+// bindBackup adds the common flags, and makes the command call run.
+func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command {
+	s, flags := &backupSession{command: c, out: bindOutput(c)}, config.Bind(c.Flags())
+	c.Flags().StringVar(&s.scope.Target, "target", "", "name of the backup target, if there are several")
+	if c.Args == nil {
+		c.Args = cobra.ArbitraryArgs
+		c.Flags().StringVarP(&s.scope.Namespace, "namespace", "n", "", "select the claims of this namespace")
+	}
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		// An unset shell variable must not widen the selection.
+		c.Flags().Visit(func(f *pflag.Flag) {
+			if slices.Contains([]string{"namespace", "target", "at", "before", "as", "to"}, f.Name) && strings.TrimSpace(f.Value.String()) == "" {
+				err = fmt.Errorf("--%s is empty: give it a value, or omit it", f.Name)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		if s.service.Config, err = loadConfig(c, flags); err != nil {
+			return err
+		}
+		s.scope.Names = args
+		return run(s)
+	}
+	return c
+}
+
+func (s *backupSession) hasSelection() bool { return len(s.scope.Names) > 0 || s.scope.Namespace != "" }
+
+func callBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request) (backup.Result, error) {
+	line := progressLine{os.Stderr}
+	defer line.replace("")
+	return client.CallBackups(s.command.Context(), &s.service, call, request, line.show)
+}
+
+// runBackups makes a call, prints its result, and returns an error for its failures.
+func runBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request, text func(io.Writer, backup.Result) error) error {
+	r, err := callBackups(s, call, request)
+	if err != nil {
+		return err
+	}
+	return s.print(r, text)
+}
+
+func (s *backupSession) print(r backup.Result, text func(io.Writer, backup.Result) error) error {
+	r.Backups = append([]backup.Row{}, r.Backups...) // JSON gets a list, never null
+	err := printAs(s.out, r, text)
+	printWarnings(s.command, r.Warnings...)
+	for _, failure := range r.Failures {
+		err = errors.Join(err, errors.New(failure))
+	}
+	return err
+}
+
+func printBackups(w io.Writer, r backup.Result) error {
+	if len(r.Backups) == 0 && len(r.Failures) > 0 {
+		return nil
+	}
+	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID"}}
+	for _, b := range r.Backups {
+		state := "complete"
+		if b.Damaged {
+			state = "damaged"
+		} else if b.Unchanged {
+			state = "unchanged"
+		}
+		rows = append(rows, []string{orDash(b.Owner.String()), printTime(b.Time), volume.Size(b.SizeBytes).Rounded(), b.Target, state, b.Volume, b.UUID})
+	}
+	return printRows(w, rows)
+}
+
+func backupInitCommand() *cobra.Command {
+	return bindBackup(&cobra.Command{
+		Use:     "init",
+		Short:   "Create the repository of a backup target",
+		Long:    `Create the restic repository of a target. An existing repository stays unchanged.`,
+		Example: `  tarn backup init`,
+		Args:    cobra.NoArgs,
+	}, func(s *backupSession) error {
+		return runBackups(s, api.InitBackups, s.scope, func(w io.Writer, _ backup.Result) error {
+			_, err := fmt.Fprintln(w, "The repository is ready. Keep its address, credentials and password outside this host and cluster.\n"+
+				"Nobody can restore without the password, and it also opens the backups of encrypted volumes.")
+			return err
+		})
+	})
+}
+
+func backupRunCommand() *cobra.Command {
+	return bindBackup(&cobra.Command{
+		Use:   "run [VOLUME...]",
+		Short: "Back up volumes now",
+		Long: `Back up the selected volumes, or all that have a target, and apply their retention.
+The daemon also does this on its own.`,
+		Example: `  tarn backup run --namespace shop`,
+	}, func(s *backupSession) error { return runBackups(s, api.RunBackups, s.scope, printBackups) })
+}
+
+func backupListCommand() *cobra.Command {
+	return bindBackup(&cobra.Command{
+		Use:     "list [VOLUME...]",
+		Short:   "List the backups",
+		Long:    `List the backups, oldest first. The list includes deleted volumes and other hosts.`,
+		Example: `  tarn backup list shop/data`,
+	}, func(s *backupSession) error { return runBackups(s, api.ListBackups, s.scope, printBackups) })
+}
+
+func backupVerifyCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "verify [VOLUME...]",
+		Short: "Read a repository, and find damaged backups",
+		Long: `Read and check a whole repository, and list the backups of the selected volumes.
+A damaged backup no longer counts, so the daemon reads its volume again.`,
+		Example: `  tarn backup verify --subset 10%`,
+	}
+	subset := c.Flags().String("subset", "", "read only a part of the data, such as 10% or 5G")
+	return bindBackup(c, func(s *backupSession) error {
+		return runBackups(s, api.VerifyBackups, backup.VerifyRequest{Scope: s.scope, Subset: *subset}, printBackups)
+	})
+}
+
+func backupForgetCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "forget [VOLUME...]",
+		Short: "Remove backups and free their space",
+		Long: `Remove the backups that meet all given conditions, after asking for confirmation.
+Only this command removes the backups of a deleted volume.`,
+		Example: `  tarn backup forget shop/data
+  tarn backup forget --expired --yes`,
+	}
+	var req backup.ForgetRequest
+	c.Flags().BoolVar(&req.Expired, "expired", false, "only backups that their retention no longer keeps")
+	c.Flags().BoolVar(&req.Damaged, "damaged", false, "only damaged backups")
+	before := c.Flags().String("before", "", "only backups before a time or age, such as 2030-01-31 or 90d")
+	yes := c.Flags().Bool("yes", false, "skip the confirmation")
+	dryRun := c.Flags().Bool("dry-run", false, "only list the backups")
+	return bindBackup(c, func(s *backupSession) (err error) {
+		if req.Scope = s.scope; !s.hasSelection() && !req.Expired && !req.Damaged {
+			return errors.New("nothing is selected: name a volume, or pass --namespace, --expired or --damaged")
+		}
+		if req.Before, _, err = catalog.ParseTime(*before, time.Now()); err != nil {
+			return err
+		}
+		plan, err := callBackups(s, api.ForgetBackups, req)
+		if err != nil {
+			return err
+		}
+		if *dryRun {
+			return s.print(plan, printBackups)
+		}
+		if !*yes {
+			if err := errors.Join(printBackups(c.ErrOrStderr(), plan), confirm(c.Context(), len(plan.Backups))); err != nil {
+				return err
+			}
+		}
+		for _, b := range plan.Backups {
+			req.Confirmed = append(req.Confirmed, b.ID)
+		}
+		req.Apply = true
+		return runBackups(s, api.ForgetBackups, req, func(w io.Writer, r backup.Result) error {
+			_, err := fmt.Fprintln(w, "removed backups:", len(r.Backups))
+			return err
+		})
+	})
+}

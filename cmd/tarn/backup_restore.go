@@ -1,0 +1,74 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/kube"
+)
+
+func backupRestoreCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "restore [VOLUME...]",
+		Short: "Make new volumes from backups and print their manifests",
+		Long: `Make a new volume from the backup of each selected claim, and print its
+PersistentVolume and claim. A restore never overwrites a volume. Repeat the command
+after an interruption, or to print the manifests again.`,
+		Example: `  tarn backup restore shop/data --at 2d --as data-restored --storage-class tarn-nfs
+  tarn backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-iscsi
+  tarn backup restore shop/data --path reports/may.pdf --to /var/tmp/restored`,
+	}
+	var req backup.RestoreRequest
+	f := c.Flags()
+	all := f.Bool("all", false, "restore every claim that has a backup")
+	at := f.String("at", "", "use the last backup up to a time or age, such as 2030-01-31 or 3d")
+	classNames := f.StringSlice("storage-class", nil, "storage class of the claims, as NAME or KIND=NAME")
+	f.StringVar(&req.As, "as", "", "another claim for the volume, as CLAIM, NAMESPACE/CLAIM or NAMESPACE/")
+	f.StringVar(&req.Pool, "to-pool", "", "another pool for the volumes")
+	f.StringVar(&req.KMS, "to-kms", "", "encrypt the volumes with this KMS")
+	f.BoolVar(&req.Plaintext, "plaintext", false, "restore encrypted volumes without encryption")
+	f.BoolVar(&req.DryRun, "dry-run", false, "only list the backups that would be used")
+	f.StringArrayVar(&req.Paths, "path", nil, "a file or directory of an NFS volume; repeatable")
+	f.StringVar(&req.To, "to", "", "a new directory of the storage host for --path")
+	return bindBackup(c, func(s *backupSession) error {
+		switch {
+		case *all == s.hasSelection():
+			return errors.New("select either volumes or a --namespace, or pass --all")
+		case req.Plaintext && req.KMS != "":
+			return errors.New("cannot combine --plaintext with --to-kms: pass only one of them")
+		case (req.To == "") != (len(req.Paths) == 0), req.To != "" && req.As+req.Pool+req.KMS != "":
+			return errors.New("single files need both --path and --to, without --as, --to-pool or --to-kms")
+		}
+		classes, err := kube.ParseClasses(*classNames)
+		if err != nil {
+			return err
+		}
+		if _, req.At, err = catalog.ParseTime(*at, time.Now()); err != nil {
+			return err
+		}
+		req.Scope = s.scope
+		return runBackups(s, api.RestoreBackups, req, func(w io.Writer, r backup.Result) error {
+			if req.DryRun || req.To != "" {
+				return printBackups(w, r)
+			}
+			var volumes []record.Recoverable
+			for _, b := range r.Backups {
+				volumes = append(volumes, *b.Restored)
+			}
+			objects, warnings := kube.PersistentVolumes(s.service.Config.DriverName, volumes, classes)
+			if len(classes) == 0 && len(volumes) > 0 {
+				warnings = append(warnings, "the claims have no storage class, so they cannot grow: pass --storage-class")
+			}
+			err := printBackups(c.ErrOrStderr(), r)
+			printWarnings(c, warnings...)
+			return errors.Join(err, kube.WriteManifests(w, objects), kube.WriteBoundClaims(w, objects))
+		})
+	})
+}

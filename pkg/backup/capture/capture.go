@@ -1,0 +1,198 @@
+// Package capture backs up the volumes of one pool to one target. It removes no backup.
+//
+// A run snapshots one namespace at a time, passes each changed volume to restic, and saves receipts.
+// A bookmark then shows whether the volume has changed again. The run holds no lock while restic reads,
+// and gives way to a deletion, a rollback or a drain.
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/scratch"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// ZFS is a part of zfs.Client.
+type ZFS interface {
+	Sync(ctx context.Context, dataset string) error
+	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
+	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
+	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	SetEach(ctx context.Context, settings map[string]zfs.Setting) error
+	Bookmark(ctx context.Context, snapshot, name string) error
+	DestroyBookmark(ctx context.Context, dataset, name string) error
+	CloneReadOnly(ctx context.Context, snapshot, name string) error
+	OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error)
+	MountAt(ctx context.Context, name, dir string) error
+}
+
+// Host holds the dependencies of all runs.
+type Host struct {
+	Driver  string
+	ZFS     ZFS
+	Pools   *pool.Set
+	Keys    *keyring.Keyring
+	Scratch *scratch.Space
+	Now     func() time.Time
+	Log     logrus.FieldLogger
+}
+
+// Request describes a run.
+type Request struct {
+	Pool   *pool.Pool
+	Target *target.Target
+	// Wants selects among the volumes whose policy names the target.
+	Wants    func(*record.Volume, catalog.Series) bool
+	Progress func(admin.Progress)
+}
+
+// Outcome is the result for one volume.
+type Outcome struct {
+	Volume *record.Volume
+	// Backup is nil unless a receipt names it. On a full pool, an older state can be saved despite Err.
+	Backup *catalog.Backup
+	// IsIdle is true if the volume was not read.
+	IsIdle bool
+	Err    error
+}
+
+// item is a volume during a run.
+type item struct {
+	Outcome
+	series catalog.Series
+	// state and bookmark come from ZFS.Effective.
+	state, bookmark zfs.Dataset
+	// draft becomes Outcome.Backup with the next receipt, if it has its data.
+	draft catalog.Backup
+}
+
+type run struct {
+	*Host
+	Request
+	items []*item
+	// unconfirmed waits for a receipt. The last one was saved at lastReceipt.
+	unconfirmed []*item
+	lastReceipt time.Time
+	done        int
+	// unreachable is set after an error that the remaining volumes would repeat.
+	unreachable error
+	// hasStalled is true if the previous volume has stalled. One stall can be the fault of that volume.
+	hasStalled bool
+}
+
+// Run backs up the wanted volumes. One volume's failure is only in its outcome.
+func (h *Host) Run(ctx context.Context, req Request) (outcomes []Outcome, err error) {
+	r := &run{Host: h, Request: req, lastReceipt: h.Now()}
+	if err := r.choose(ctx); err != nil || len(r.items) == 0 {
+		return nil, err
+	}
+	began := r.Now()
+	if err := r.inspect(ctx); err != nil {
+		return nil, err
+	}
+	namespaces := map[string][]*item{}
+	for _, it := range r.items {
+		if it.Err = r.describe(it, began); it.Err == nil {
+			namespaces[it.draft.Owner.Namespace] = append(namespaces[it.draft.Owner.Namespace], it)
+		}
+	}
+	for name, items := range namespaces {
+		if !slices.ContainsFunc(items, (*item).hasChanged) {
+			r.reuse(items...)
+			delete(namespaces, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
+		r.backUpTogether(ctx, namespaces[name])
+	}
+	r.confirm(ctx)
+	for _, it := range r.items {
+		if it.Err != nil {
+			it.Err = fmt.Errorf("cannot back up %s: %w", it.draft.Label(), it.Err)
+		}
+		outcomes = append(outcomes, it.Outcome)
+	}
+	return outcomes, nil
+}
+
+// step returns the runner for short work on the pool. A drained pool refuses it.
+func (r *run) step() op.Runner { return r.Pools.Read("backup", r.Pool.Name) }
+
+// choose selects the volumes. It also corrects their marks, because backups can be lost, damaged or forgotten.
+func (r *run) choose(ctx context.Context) error {
+	volumes, err := op.Get(ctx, r.step(), r.Pool.ListVolumes)
+	volumes = slices.DeleteFunc(volumes, func(v *record.Volume) bool { return v.Policy.Backup != r.Target.Name })
+	if err != nil || len(volumes) == 0 {
+		return err
+	}
+	c, err := r.Target.Load(ctx)
+	if err != nil {
+		return err
+	}
+	corrections := map[*record.Volume]time.Time{}
+	for _, v := range volumes {
+		series := c.Of(v.UUID)
+		if last := series.Sound().Newest().Time; !last.Equal(v.LastBackup()) {
+			corrections[v] = last
+		}
+		if r.Wants(v, series) {
+			r.items = append(r.items, &item{Outcome: Outcome{Volume: v}, series: series})
+		}
+	}
+	r.mark(ctx, corrections)
+	return nil
+}
+
+// confirm saves one receipt for all finished volumes.
+func (r *run) confirm(ctx context.Context) {
+	if len(r.unconfirmed) == 0 {
+		return
+	}
+	var receipt catalog.Receipt
+	for _, it := range r.unconfirmed {
+		receipt.Backups = append(receipt.Backups, it.draft)
+	}
+	err, times := r.Target.Save(ctx, receipt), map[*record.Volume]time.Time{}
+	for _, it := range r.unconfirmed {
+		if it.Err = errors.Join(it.Err, err); err == nil {
+			it.Backup, times[it.Volume] = &it.draft, it.draft.Time
+		}
+	}
+	r.mark(ctx, times)
+	r.unconfirmed, r.lastReceipt = nil, r.Now()
+}
+
+// mark stores the time of each volume's last backup, for the views. After a failure, the next run corrects it.
+func (r *run) mark(ctx context.Context, times map[*record.Volume]time.Time) {
+	if len(times) == 0 {
+		return
+	}
+	err := r.step().Do(ctx, func(ctx context.Context) (err error) {
+		settings := map[string]zfs.Setting{}
+		for v, last := range times {
+			if settings[v.Dataset.Name], err = v.BackupSetting(last); err != nil {
+				return err
+			}
+		}
+		return r.ZFS.SetEach(ctx, settings)
+	})
+	if err != nil {
+		r.Log.WithError(err).WithField("pool", r.Pool.Name).Warn("cannot record the times of backups, will retry")
+	}
+}

@@ -1,0 +1,110 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// backUpTogether saves the state that the volumes have at one instant.
+func (r *run) backUpTogether(ctx context.Context, items []*item) {
+	id, release := r.Scratch.Reserve(ctx, r.Pool)
+	snapshotOf := func(it *item) string { return it.Volume.Dataset.Name + "@" + record.BackupPrefix + id }
+	var snapshots []string
+	for _, it := range items {
+		snapshots = append(snapshots, snapshotOf(it))
+	}
+	now := wholeSeconds(r.Now())
+	var failures map[string]error
+	err := cmp.Or(r.unreachable, ctx.Err())
+	if err != nil {
+		snapshots = nil
+	} else {
+		failures, err = op.Get(ctx, r.step(), func(ctx context.Context) (map[string]error, error) { return r.ZFS.SnapshotEach(ctx, snapshots) })
+	}
+	defer release(snapshots...)
+	if err == nil {
+		err = r.inspectIdleAgain(ctx, items)
+	}
+	// Small volumes come first, so that they do not wait for a large one.
+	slices.SortStableFunc(items, func(a, b *item) int { return cmp.Compare(a.draft.DataBytes, b.draft.DataBytes) })
+	for _, it := range items {
+		it.draft.Time = now
+		switch failure := failures[snapshotOf(it)]; {
+		case err != nil:
+			it.Err = err
+		case !it.hasChanged():
+			r.reuse(it)
+		case errors.Is(failure, zfs.ErrNoSpace):
+			it.Err = r.saveOlderState(ctx, it)
+		case errors.Is(failure, zfs.ErrNotExist):
+			it.Err = errGone
+		case failure != nil:
+			it.Err = pool.WrapError(failure, "take a snapshot")
+		default:
+			if it.Err = r.save(ctx, it, snapshotOf(it)); it.Err == nil {
+				r.moveBookmark(ctx, it, snapshotOf(it))
+			}
+		}
+	}
+}
+
+// inspectIdleAgain finds the volumes that have changed between the start of the run and their snapshot.
+func (r *run) inspectIdleAgain(ctx context.Context, items []*item) error {
+	idle := slices.DeleteFunc(slices.Clone(items), (*item).hasChanged)
+	var names []string
+	for _, it := range idle {
+		names = append(names, it.Volume.Dataset.Name)
+	}
+	if len(idle) == 0 || r.readStates(ctx, names, idle) == nil {
+		return nil
+	}
+	return r.readStates(ctx, []string{r.Pool.Parent}, idle) // slower, but tolerates a deleted volume
+}
+
+// saveOlderState saves the newest existing snapshot of a volume for which the pool has no room. It always
+// returns an error, because the backup is still due.
+func (r *run) saveOlderState(ctx context.Context, it *item) error {
+	full := fault.New(fault.Exhausted, "pool %q has no room for a snapshot: free up space", r.Pool.Name)
+	dataset := it.Volume.Dataset.Name
+	history, err := op.Get(ctx, r.step(), func(ctx context.Context) ([]zfs.Dataset, error) { return r.ZFS.History(ctx, dataset) })
+	for _, d := range slices.Backward(history) {
+		if !strings.HasPrefix(d.Name, dataset+"@") || record.IsRoundSnapshot(d.Name) || strings.Contains(d.Name, "@"+record.BackupPrefix) {
+			continue
+		}
+		if it.draft.Time = time.Unix(d.Bytes("creation"), 0).UTC(); !it.draft.Time.After(it.series.Sound().Newest().Time) {
+			break
+		}
+		if err := r.save(ctx, it, d.Name); err != nil {
+			return fmt.Errorf("%w; an older snapshot failed too: %v", full, err)
+		}
+		return fmt.Errorf("%w; the snapshot of %s was read instead", full, it.draft.Time.Format(time.RFC3339))
+	}
+	return errors.Join(full, err)
+}
+
+// moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID.
+func (r *run) moveBookmark(ctx context.Context, it *item, snapshot string) {
+	v, hasBookmark := it.Volume, it.bookmark.Name != ""
+	err := r.step().Do(ctx, func(ctx context.Context) error {
+		if hasBookmark {
+			if err := r.ZFS.DestroyBookmark(ctx, v.Dataset.Name, record.BackupBookmark); err != nil {
+				return err
+			}
+		}
+		return r.ZFS.Bookmark(ctx, snapshot, record.BackupBookmark)
+	})
+	if err != nil {
+		r.Pools.Log(v.ID).WithError(err).Warn("cannot create a bookmark; the next backup reads the volume again")
+	}
+}

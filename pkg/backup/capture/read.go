@@ -1,0 +1,124 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Finished volumes get their receipt before a large volume is read, and at intervals.
+const (
+	largeBytes      = 10 << 30
+	receiptInterval = 5 * time.Minute
+)
+
+var errGone = fault.New(fault.Aborted, "the volume was deleted or rolled back")
+
+// save passes a snapshot to restic, and queues the backup for a receipt.
+func (r *run) save(ctx context.Context, it *item, snapshot string) error {
+	if r.unreachable != nil {
+		return r.unreachable
+	}
+	if it.draft.DataBytes > largeBytes || r.Now().Sub(r.lastReceipt) > receiptInterval {
+		r.confirm(ctx)
+	}
+	err := r.readAsJob(ctx, it, snapshot)
+	if r.done++; err == nil {
+		r.unconfirmed = append(r.unconfirmed, it)
+	} else if errors.Is(err, restic.ErrLocked) || errors.Is(err, restic.ErrStalled) && r.hasStalled {
+		r.unreachable = err
+	}
+	r.hasStalled = errors.Is(err, restic.ErrStalled)
+	return err
+}
+
+// source is a volume and its snapshot, as read under the volume's lock.
+type source struct {
+	volume   *record.Volume
+	snapshot zfs.Dataset
+}
+
+func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err error) {
+	v, relock := it.Volume, func() {}
+	ctx, end := r.Pool.BeginJob(ctx, v.ID)
+	defer func() {
+		if err != nil {
+			err = cmp.Or(context.Cause(ctx), err)
+		}
+		end()
+		relock() // calls the KMS, so no call must wait for it
+	}()
+	s, err := op.Get(ctx, r.Pools.Background("begin backup", r.Pool.Name, v.ID.String()), func(ctx context.Context) (s source, err error) {
+		if _, s.volume, err = r.Pools.Load(ctx, v.ID, pool.OnlyUsable); err == nil {
+			s.snapshot, err = r.ZFS.Lookup(ctx, snapshot)
+		}
+		if errors.Is(err, zfs.ErrNotExist) || err == nil && s.volume.UUID != v.UUID {
+			err = errGone
+		}
+		return s, err
+	})
+	if err != nil {
+		return err
+	}
+	done, err := r.Keys.Use(ctx, s.volume)
+	if err != nil {
+		return err
+	}
+	relock = done
+	b := &it.draft
+	b.GUID, _ = s.snapshot.Value("guid")
+	b.SizeBytes, b.ClaimedBytes = s.volume.SizeBytes, s.volume.ClaimedBytes()
+	if v.DatasetKind() == volume.Disk {
+		b.DataBytes = s.snapshot.Bytes("volsize")
+		b.Data, err = r.readImage(ctx, it, snapshot)
+		return err
+	}
+	mount := func(dir string) error { return r.ZFS.MountAt(ctx, snapshot, dir) }
+	b.Data, err = r.Target.Repository.SaveFiles(ctx, mount, it.series.Sound().Newest().Data, b.Tags(), r.progressOf(it))
+	return err
+}
+
+func (r *run) readImage(ctx context.Context, it *item, snapshot string) (string, error) {
+	id, release := r.Scratch.Reserve(ctx, r.Pool)
+	container := r.Pool.Dataset(record.IncomingDir)
+	clone := container + "/" + record.BackupPrefix + id
+	defer release(clone)
+	// A killed command could create the clone after its release.
+	err := r.step().Do(context.WithoutCancel(ctx), func(ctx context.Context) error {
+		if err := r.Pools.CreateContainer(ctx, container); err != nil {
+			return err
+		}
+		return r.ZFS.CloneReadOnly(ctx, snapshot, clone)
+	})
+	if err != nil {
+		return "", pool.WrapError(err, "clone the snapshot")
+	}
+	device, err := r.ZFS.OpenDevice(ctx, clone, os.O_RDONLY)
+	if err != nil {
+		return "", err
+	}
+	data, err := r.Target.Repository.SaveImage(ctx, device, it.draft.DataBytes, it.draft.Tags(), r.progressOf(it))
+	return data, errors.Join(err, device.Close())
+}
+
+// progressOf reports that the reading of a volume begins, and returns the function for further reports.
+func (r *run) progressOf(it *item) restic.Progress {
+	done, label, total := r.done, it.draft.Label(), volume.Size(it.draft.DataBytes).Rounded()
+	report := func(bytes int64) {
+		r.Progress(admin.Progress{Done: done, Total: len(r.items), Text: fmt.Sprintf("%s: %s of %s", label, volume.Size(bytes).Rounded(), total)})
+	}
+	report(0)
+	return report
+}

@@ -1,0 +1,125 @@
+// Package catalog defines the receipts, and derives from them which backups exist, which of them a command
+// means, and what retention removes. It does no I/O.
+//
+// restic also saves snapshots that lack files, so data counts as a [Backup] only once a [Receipt] names it.
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Contents holds Tarn's snapshots in one repository, by their IDs.
+type Contents struct {
+	// Data has the tags of each snapshot with files or an image.
+	Data       map[string][]string
+	Receipts   map[string]Receipt
+	Unreadable map[string]error
+}
+
+// Catalog is an index of the Contents. It never changes.
+type Catalog struct {
+	Contents
+	// Verification is the latest one, or the zero value.
+	Verification Verification
+	series       map[string]Series
+}
+
+// Entry is a backup with its condition.
+type Entry struct {
+	Backup
+	Damaged bool `json:"damaged"`
+}
+
+// Series lists the backups of one volume, oldest first.
+type Series []Entry
+
+// New indexes the contents. It omits a backup whose data is gone.
+func New(contents Contents) *Catalog {
+	c := &Catalog{Contents: contents, series: map[string]Series{}}
+	receipts := slices.Sorted(maps.Keys(c.Receipts))
+	for _, id := range receipts {
+		if v := c.Receipts[id].Verification; v != nil && v.Serial > c.Verification.Serial {
+			c.Verification = *v
+		}
+	}
+	seen, damaged := map[string]bool{}, setOf(c.Verification.Damaged)
+	for _, id := range receipts {
+		for _, b := range c.Receipts[id].Backups {
+			if c.Data[b.Data] != nil && !seen[b.ID()] { // an interrupted removal leaves a backup in two receipts
+				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{b, damaged[b.Data]})
+			}
+		}
+	}
+	for _, s := range c.series {
+		slices.SortStableFunc(s, func(a, b Entry) int {
+			return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Serial, b.Serial))
+		})
+	}
+	return c
+}
+
+// Of returns the backups of the volume with a UUID.
+func (c *Catalog) Of(uuid string) Series { return c.series[uuid] }
+
+// All returns the backups of all volumes, sorted by claim.
+func (c *Catalog) All() []Series {
+	return slices.SortedFunc(maps.Values(c.series), func(a, b Series) int {
+		return cmp.Or(cmp.Compare(a.Newest().Label(), b.Newest().Label()), a[0].Time.Compare(b[0].Time), cmp.Compare(a[0].UUID, b[0].UUID))
+	})
+}
+
+// Damage describes what is known to be wrong with the repository, or returns "".
+func (c *Catalog) Damage() string {
+	if text := c.Verification.Unrepaired; text != "" {
+		return "the repository is damaged (" + text + "): run `tarn backup verify` on a machine that may delete from it"
+	}
+	if len(c.damagedSnapshots()) > 0 {
+		return "backups have lost data: after the next backups, run `tarn backup verify`, and then `tarn backup forget --damaged`"
+	}
+	if ids := slices.Sorted(maps.Keys(c.Unreadable)); len(ids) > 0 {
+		return fmt.Sprintf("cannot read receipt %.8s, so backups may be missing from the list (%v): run `tarn backup verify`", ids[0], c.Unreadable[ids[0]])
+	}
+	return ""
+}
+
+// damagedSnapshots omits the snapshots of other programs, and those that have been forgotten since.
+func (c *Catalog) damagedSnapshots() []string {
+	return slices.DeleteFunc(slices.Clone(c.Verification.Damaged), func(id string) bool {
+		_, isReceipt := c.Receipts[id]
+		return !isReceipt && c.Data[id] == nil && c.Unreadable[id] == nil
+	})
+}
+
+// Newest returns the last entry, or the zero value.
+func (s Series) Newest() Entry {
+	if len(s) == 0 {
+		return Entry{}
+	}
+	return s[len(s)-1]
+}
+
+// Sound omits the damaged backups.
+func (s Series) Sound() Series {
+	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return e.Damaged })
+}
+
+// Until omits the backups after a time. The zero time omits none.
+func (s Series) Until(t time.Time) Series {
+	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !t.IsZero() && e.Time.After(t) })
+}
+
+// NextSerial returns a serial above the previous one. It follows the clock where it can, so that it also
+// exceeds the serials in an unreadable receipt.
+func NextSerial(previous int64, now time.Time) int64 { return max(previous+1, now.UnixMilli()) }
+
+func setOf(list []string) map[string]bool {
+	set := map[string]bool{}
+	for _, s := range list {
+		set[s] = true
+	}
+	return set
+}

@@ -1,0 +1,137 @@
+package catalog
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// These names are part of the stored format. Each of Tarn's restic snapshots has Tag and one of the other two tags.
+const (
+	Tag         = "tarn"
+	DataTag     = "tarn-data"
+	ReceiptTag  = "tarn-receipt"
+	ReceiptName = "receipt.json"
+
+	uuidTag   = "uuid="
+	serialTag = "serial="
+	format    = 1
+)
+
+// Receipt is a small restic snapshot that confirms complete backups, or records a verification.
+type Receipt struct {
+	Format       int           `json:"format"`
+	Backups      []Backup      `json:"backups,omitempty"`
+	Verification *Verification `json:"verification,omitempty"`
+}
+
+// Backup is the state of one volume at one time. It has all that a restore needs.
+type Backup struct {
+	// Time is when the volume had this state, in whole seconds.
+	Time time.Time `json:"time"`
+	// Generation counts the promotions of the pool. With Serial, it orders a volume's backups whatever the clock did.
+	Generation uint64 `json:"generation,omitempty"`
+	Serial     int64  `json:"serial"`
+	// Data is the restic snapshot with the files or the image. The backups of an idle volume share it.
+	Data string `json:"data"`
+	// DataBytes is the size of an image, or an estimate for files.
+	DataBytes int64 `json:"dataBytes"`
+	// GUID identifies the ZFS snapshot that was read.
+	GUID string `json:"guid"`
+
+	Driver string `json:"driver"`
+	Volume string `json:"volume"`
+	UUID   string `json:"uuid"`
+	// Predecessors lists the UUIDs of the volumes from whose backups this volume descends.
+	Predecessors []string       `json:"predecessors,omitempty"`
+	Name         string         `json:"name"`
+	Owner        volume.Owner   `json:"owner"`
+	Request      record.Request `json:"request"`
+	Policy       class.Policy   `json:"policy"`
+	SizeBytes    int64          `json:"sizeBytes"`
+	ClaimedBytes int64          `json:"claimedBytes"`
+	// Encrypted is also true for a volume that inherited the key of its parent.
+	Encrypted bool `json:"encrypted,omitempty"`
+	// Properties has the effective values of the package's Properties.
+	Properties map[string]string `json:"properties"`
+}
+
+// Properties lists the ZFS properties that a restored volume keeps, even if the original inherited them.
+var Properties = []string{
+	"acltype", "atime", "casesensitivity", "checksum", "compression", "copies", "dedup", "dnodesize", "logbias",
+	"normalization", "primarycache", "recordsize", "secondarycache", "sync", "utf8only", "xattr",
+}
+
+// Verification is the result of reading a repository.
+type Verification struct {
+	Serial int64     `json:"serial"`
+	Time   time.Time `json:"time"`
+	// Unrepaired describes damage whose extent is unknown, because the repository's index still lists the lost data.
+	Unrepaired string `json:"unrepaired,omitempty"`
+	// Damaged lists the restic snapshots that lack data.
+	Damaged []string `json:"damaged,omitempty"`
+}
+
+// Encode returns the content of the file ReceiptName.
+func (r Receipt) Encode() ([]byte, error) {
+	r.Format = format
+	return json.Marshal(r)
+}
+
+var snapshotID = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// Decode is the inverse of Encode.
+func Decode(content []byte) (r Receipt, err error) {
+	if err := json.Unmarshal(content, &r); err != nil {
+		return Receipt{}, err
+	}
+	if r.Format != format {
+		return Receipt{}, fmt.Errorf("its format is %d: use the version of Tarn that wrote it", r.Format)
+	}
+	for _, b := range r.Backups {
+		if !volume.ValidUUID(b.UUID) || !snapshotID.MatchString(b.Data) || b.Time.IsZero() {
+			return Receipt{}, errors.New("a backup lacks its UUID, data or time")
+		}
+	}
+	return r, nil
+}
+
+// ID identifies the backup, also after its receipt has been rewritten.
+func (b Backup) ID() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %s", b.UUID, b.Generation, b.Serial, b.Data))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// Label returns the name by which users know the volume.
+func (b Backup) Label() string { return cmp.Or(b.Owner.String(), b.Volume) }
+
+// Kind returns whether the backup has files or an image.
+func (b Backup) Kind() volume.Kind { return volume.KindOf(b.Request.Parameters["protocol"]) }
+
+// Tags returns the tags of the data. Those for the volume and the claim serve a restore with restic alone.
+func (b Backup) Tags() []string {
+	tags := []string{Tag, DataTag, uuidTag + b.UUID, serialTag + strconv.FormatInt(b.Serial, 10), "volume=" + b.Volume}
+	if volume.ValidSubdomain(b.Owner.Namespace) && volume.ValidSubdomain(b.Owner.Claim) { // restic splits a tag at commas
+		tags = append(tags, "claim="+b.Owner.String())
+	}
+	return tags
+}
+
+func tagValue(tags []string, prefix string) string {
+	for _, tag := range tags {
+		if value, ok := strings.CutPrefix(tag, prefix); ok {
+			return value
+		}
+	}
+	return ""
+}

@@ -1,0 +1,39 @@
+package catalog
+
+import (
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// age needs a unit. It excludes M, which could mean months or minutes.
+var age = regexp.MustCompile(`^\d.*[a-zHDW]$`)
+
+// ParseTime returns the first and the last second of a date, a time, or an age such as 3d.
+// A value without a zone has that of now. An empty value gives zero times.
+func ParseTime(text string, now time.Time) (first, last time.Time, err error) {
+	if text = strings.TrimSpace(text); text == "" {
+		return first, last, nil
+	}
+	stamp := strings.Replace(strings.ToUpper(text), " ", "T", 1)
+	stamp = strings.NewReplacer("UTC", "Z", " ", "").Replace(stamp)
+	if t, err := time.ParseInLocation(time.DateOnly, stamp, now.Location()); err == nil && t.Unix() > 0 {
+		return t, t.AddDate(0, 0, 1).Add(-time.Second), nil
+	}
+	for layout, length := range map[string]time.Duration{"2006-01-02T15:04": time.Minute, "2006-01-02T15:04:05": time.Second} {
+		for _, zone := range []string{"", "Z07:00", "Z0700"} {
+			if t, err := time.ParseInLocation(layout+zone, stamp, now.Location()); err == nil && t.Unix() > 0 {
+				return t, t.Add(length - time.Second), nil
+			}
+		}
+	}
+	duration := strings.TrimSpace(strings.TrimSuffix(text, "ago"))
+	if d, ok := input.Duration(duration); ok && d > 0 && age.MatchString(duration) {
+		return now.Add(-d), now.Add(-d), nil
+	}
+	return first, last, fault.New(fault.Invalid, "the time is %q; it must be like 2030-01-31, \"2030-01-31 14:00\", 2030-01-31T14:00:00Z or an age such as 3d", volume.Printable(text))
+}

@@ -1,0 +1,176 @@
+// Package backup decides when volumes are backed up, and carries out the commands of tarn backup.
+// Its parts, from top to bottom:
+//
+//   - capture backs up the volumes of a pool, and restore makes a volume from a backup.
+//   - scratch destroys their temporary snapshots and datasets.
+//   - target keeps the receipts of a repository, and removes and verifies backups.
+//   - catalog defines the receipts and the rules that follow from them.
+//   - restic runs that program, with the variables that the package secrets reads.
+//
+// All state is in the pools and the repositories. Work that changes a target takes turns. Lists and restores
+// never wait.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/backup/capture"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restore"
+	"github.com/tarn-csi/tarn/pkg/backup/scratch"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// ZFS is a part of zfs.Client.
+type ZFS interface {
+	capture.ZFS
+	restore.ZFS
+	scratch.ZFS
+}
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Targets []*target.Target
+	Now     func() time.Time
+	Log     logrus.FieldLogger
+
+	// Volumes and the fields after it are unset in a command that works without the daemon.
+	Volumes       *controller.Service
+	Driver        string
+	KMS           []string
+	ZFS           ZFS
+	ReleaseDevice func(ctx context.Context, device string) error
+}
+
+// Service manages the backups of one host.
+type Service struct {
+	cfg     Config
+	lanes   []*lane
+	capture *capture.Host
+	restore *restore.Host
+}
+
+// lane is a target with the state of its work.
+type lane struct {
+	*target.Target
+	// turn is held while the repository is being changed.
+	turn chan struct{}
+	// restores counts the readers that a prune would disturb, because they take no lock in the repository.
+	restores atomic.Int32
+	// isStale makes the schedule compare the volumes with the repository soon.
+	isStale atomic.Bool
+
+	mu                              sync.Mutex
+	backupErr, expiryErr, upkeepErr error
+}
+
+// Progress receives reports during a command.
+type Progress = func(admin.Progress)
+
+// Scope selects volumes and targets. An empty Target selects all of them.
+type Scope struct {
+	catalog.Selection
+	Target string `json:"target,omitempty"`
+}
+
+// New returns a service. It accesses neither pools nor targets.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg}
+	for _, t := range cfg.Targets {
+		s.lanes = append(s.lanes, &lane{Target: t, turn: make(chan struct{}, 1)})
+	}
+	if v := cfg.Volumes; v != nil {
+		space := &scratch.Space{ZFS: cfg.ZFS, Pools: v.Pools(), ReleaseDevice: cfg.ReleaseDevice, Log: cfg.Log}
+		s.capture = &capture.Host{Driver: cfg.Driver, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Now: cfg.Now, Log: cfg.Log}
+		s.restore = &restore.Host{ZFS: cfg.ZFS, Pools: v.Pools(), Provisioner: v.Provisioner(), Scratch: space, KMS: cfg.KMS, Now: cfg.Now}
+	}
+	return s
+}
+
+// Status returns the last known problems of each target.
+func (s *Service) Status() (list []report.BackupTarget) {
+	for _, l := range s.lanes {
+		l.mu.Lock()
+		list = append(list, report.BackupTarget{
+			Name: l.Name, Failure: report.ErrorText(l.backupErr), RetentionFailure: report.ErrorText(cmp.Or(l.expiryErr, l.upkeepErr)), Damage: l.Damage(),
+		})
+		l.mu.Unlock()
+	}
+	return list
+}
+
+var errNoDaemon = fault.New(fault.Unavailable, "this command needs the daemon of a storage host: start `tarn serve`, and run the command there as root")
+
+// find returns the named target, or all targets for an empty name.
+func (s *Service) find(name string) ([]*lane, error) {
+	if len(s.lanes) == 0 {
+		return nil, fault.New(fault.Precondition, "no backup target is configured: add one under backup.targets on the storage host, and restart Tarn")
+	}
+	if name == "" {
+		return s.lanes, nil
+	}
+	for _, l := range s.lanes {
+		if l.Name == input.Word(name) {
+			return []*lane{l}, nil
+		}
+	}
+	return nil, fault.New(fault.Invalid, "no backup target %q is configured: use one of %s", volume.Printable(name), s.names())
+}
+
+// findOne is like find, but refuses to guess among several targets.
+func (s *Service) findOne(name string) (*lane, error) {
+	lanes, err := s.find(name)
+	if err != nil {
+		return nil, err
+	}
+	if len(lanes) > 1 {
+		return nil, fault.New(fault.Invalid, "several backup targets are configured: pass --target with one of %s", s.names())
+	}
+	return lanes[0], nil
+}
+
+func (s *Service) names() string {
+	var names []string
+	for _, l := range s.lanes {
+		names = append(names, l.Name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// inTurn calls work once all other changes to the repository have ended.
+func (l *lane) inTurn(ctx context.Context, progress Progress, work func() error) error {
+	if len(l.turn) > 0 {
+		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
+	}
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+		return work()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// set stores one of the lane's errors, and logs it if it is new.
+func (l *lane) set(field *error, err error, log logrus.FieldLogger) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil && err.Error() != report.ErrorText(*field) && !errors.Is(err, context.Canceled) {
+		log.WithError(err).WithField("target", l.Name).Error("backup target needs attention")
+	}
+	*field = err
+}

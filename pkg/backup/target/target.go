@@ -1,0 +1,138 @@
+// Package target keeps the receipts in one restic repository, and removes and verifies its backups.
+// It needs no pool, and stores nothing outside the repository.
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+)
+
+// Repository is implemented by restic.Repository, which documents the methods.
+type Repository interface {
+	Init(ctx context.Context) error
+	Snapshots(ctx context.Context, tag string) ([]restic.Snapshot, error)
+	SaveFiles(ctx context.Context, m restic.Mount, parent string, tags []string, p restic.Progress) (string, error)
+	SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p restic.Progress) (string, error)
+	SaveBytes(ctx context.Context, name string, content []byte, tags []string) (string, error)
+	Dump(ctx context.Context, id, name string, to io.Writer) error
+	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
+	Extract(ctx context.Context, id string, paths []string, dir string) error
+	Forget(ctx context.Context, ids []string) error
+	Prune(ctx context.Context) error
+	Check(ctx context.Context, subset string) (restic.Damage, error)
+	Repair(ctx context.Context, d restic.Damage) ([]string, error)
+}
+
+// Target is a configured repository.
+type Target struct {
+	Name       string
+	Repository Repository
+	AppendOnly bool
+
+	mu sync.Mutex
+	// receipts saves a process for each receipt. The content of an ID never changes.
+	receipts map[string]catalog.Receipt
+	damage   string
+}
+
+// Load lists the repository, and reads the receipts that are new to this process.
+func (t *Target) Load(ctx context.Context) (*catalog.Catalog, error) {
+	list, err := t.Repository.Snapshots(ctx, catalog.Tag)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read backup target %s: %w", t.Name, err)
+	}
+	found := catalog.Contents{Data: map[string][]string{}, Receipts: map[string]catalog.Receipt{}, Unreadable: map[string]error{}}
+	for _, s := range list {
+		if slices.Contains(s.Tags, catalog.DataTag) {
+			found.Data[s.ID] = s.Tags
+		}
+		if !slices.Contains(s.Tags, catalog.ReceiptTag) {
+			continue
+		}
+		switch r, err := t.read(ctx, s.ID); {
+		case err == nil:
+			found.Receipts[s.ID] = r
+		case ctx.Err() != nil || errors.Is(err, restic.ErrStalled):
+			return nil, fmt.Errorf("cannot read backup target %s: %w", t.Name, err)
+		default:
+			found.Unreadable[s.ID] = err
+		}
+	}
+	c := catalog.New(found)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.receipts, t.damage = maps.Clone(found.Receipts), c.Damage()
+	return c, nil
+}
+
+// Damage returns catalog.Catalog.Damage as of the last Load.
+func (t *Target) Damage() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.damage
+}
+
+func (t *Target) read(ctx context.Context, id string) (catalog.Receipt, error) {
+	t.mu.Lock()
+	r, isCached := t.receipts[id]
+	t.mu.Unlock()
+	if isCached {
+		return r, nil
+	}
+	var content receiptBuffer
+	if err := t.Repository.Dump(ctx, id, catalog.ReceiptName, &content); err != nil {
+		return r, err
+	}
+	return t.remember(id, content)
+}
+
+// Save adds a receipt.
+func (t *Target) Save(ctx context.Context, r catalog.Receipt) error {
+	content, err := r.Encode()
+	if err != nil {
+		return err
+	}
+	id, err := t.Repository.SaveBytes(ctx, catalog.ReceiptName, content, []string{catalog.Tag, catalog.ReceiptTag})
+	if err == nil {
+		_, err = t.remember(id, content)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot save a receipt in backup target %s: %w", t.Name, err)
+	}
+	return nil
+}
+
+func (t *Target) remember(id string, content []byte) (catalog.Receipt, error) {
+	r, err := catalog.Decode(content)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.receipts == nil {
+		t.receipts = map[string]catalog.Receipt{}
+	}
+	if err == nil {
+		t.receipts[id] = r
+	}
+	return r, err
+}
+
+// maxReceiptBytes is enough for more than 100,000 volumes.
+const maxReceiptBytes = 256 << 20
+
+type receiptBuffer []byte
+
+func (b *receiptBuffer) Write(p []byte) (int, error) {
+	if len(*b)+len(p) > maxReceiptBytes {
+		return 0, fmt.Errorf("it exceeds %d MiB", maxReceiptBytes>>20)
+	}
+	*b = append(*b, p...)
+	return len(p), nil
+}

@@ -1,0 +1,121 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+)
+
+// CheckDeletable returns an error for an append-only target.
+func (t *Target) CheckDeletable() error {
+	if t.AppendOnly {
+		return fault.New(fault.Precondition, "backup target %s is append-only: run this command on a machine that may delete from it", t.Name)
+	}
+	return nil
+}
+
+// Remove applies catalog.Catalog.Remove. An interruption leaves all other backups intact. Only a prune frees the space.
+func (t *Target) Remove(ctx context.Context, c *catalog.Catalog, ids []string, damaged bool) error {
+	plan, err := c.Remove(ids, damaged)
+	if err != nil || len(plan.Forget) == 0 {
+		return err
+	}
+	for _, r := range plan.Save {
+		if err := t.Save(ctx, r); err != nil {
+			return err
+		}
+	}
+	if err := t.Repository.Forget(ctx, plan.Forget); err != nil {
+		return fmt.Errorf("cannot remove backups from target %s: %w", t.Name, err)
+	}
+	return nil
+}
+
+// Expire applies the retention of the volumes that have just been backed up.
+func (t *Target) Expire(ctx context.Context, uuids []string) error {
+	if t.AppendOnly {
+		return nil
+	}
+	c, err := t.Load(ctx)
+	if err != nil {
+		return err
+	}
+	if c.Verification.Unrepaired != "" {
+		return fault.New(fault.Precondition, "backup target %s keeps all backups until its damage is repaired", t.Name)
+	}
+	var ids []string
+	for _, uuid := range uuids {
+		for _, e := range c.Of(uuid).Expired() {
+			ids = append(ids, e.ID())
+		}
+	}
+	return t.Remove(ctx, c, ids, false)
+}
+
+// Verify checks the repository, reads a subset of its data or all of it, and returns the catalog with the result.
+// It removes lost data from restic's index, because later backups would otherwise rely on that data.
+func (t *Target) Verify(ctx context.Context, subset string, now time.Time) (*catalog.Catalog, error) {
+	c, err := t.Load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := c.Verification
+	if v.Unrepaired != "" {
+		subset = "" // another subset would miss the damage
+	}
+	damage, err := t.Repository.Check(ctx, subset)
+	if err != nil {
+		return nil, fmt.Errorf("cannot verify backup target %s: %w", t.Name, err)
+	}
+	save := func(unrepaired string, damaged []string) error {
+		v = catalog.Verification{Serial: catalog.NextSerial(v.Serial, now), Time: now.UTC(), Unrepaired: unrepaired, Damaged: damaged}
+		return t.Save(ctx, catalog.Receipt{Verification: &v})
+	}
+	var damaged []string
+	if damage.Text != "" {
+		// The finding must outlast an interrupted repair. A damaged index can refuse it, and needs the repair all the more.
+		unsaved := save(damage.Text, v.Damaged)
+		if err = t.CheckDeletable(); err == nil {
+			damaged, err = t.Repository.Repair(ctx, damage)
+		}
+		if err != nil {
+			_, unread := t.Load(ctx)
+			return nil, errors.Join(fmt.Errorf("cannot repair the damage in backup target %s (%s): %w", t.Name, damage.Text, err), unsaved, unread)
+		}
+	}
+	if err := errors.Join(save("", damaged), t.rescue(ctx, c, damaged)); err != nil {
+		return nil, err
+	}
+	return t.Load(ctx)
+}
+
+// rescue saves the damaged receipts again that this process still has in its cache.
+func (t *Target) rescue(ctx context.Context, c *catalog.Catalog, damaged []string) error {
+	for id, r := range c.Receipts {
+		if len(r.Backups) > 0 && slices.Contains(damaged, id) {
+			if err := t.Save(ctx, r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Each weekly verification reads one of this many parts of the data.
+const (
+	week  = 7 * 24 * time.Hour
+	parts = 12
+)
+
+// DueSubset returns the argument for the weekly Verify, or false if some host has verified the repository this week.
+func DueSubset(c *catalog.Catalog, now time.Time) (string, bool) {
+	isOld := !now.Truncate(week).Equal(c.Verification.Time.Truncate(week))
+	// A new repository waits for a later run, so that the first backups of other hosts do not meet its lock.
+	hasHistory := slices.ContainsFunc(c.All(), func(s catalog.Series) bool { return now.Sub(s[0].Time).Abs() >= time.Hour })
+	return fmt.Sprintf("%d/%d", now.Truncate(week).Unix()/int64(week.Seconds())%parts+1, parts), isOld && hasHistory
+}

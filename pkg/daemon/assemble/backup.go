@@ -1,0 +1,37 @@
+package assemble
+
+import (
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Backups builds the backup service for the result of OpenBackupTargets. volumes is nil outside the daemon.
+func Backups(c config.Config, repositories map[string]*restic.Repository, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*backup.Service, error) {
+	cfg := backup.Config{Now: time.Now, Log: log}
+	for _, t := range c.Backup.Targets {
+		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: repositories[t.Name], AppendOnly: t.AppendOnly})
+	}
+	if volumes == nil || len(cfg.Targets) == 0 {
+		return backup.New(cfg), nil
+	}
+	client, err := zfs.New(runner, c.OperationTimeout)
+	if err != nil {
+		return nil, err
+	}
+	client.UseModule()
+	cfg.Volumes, cfg.Driver, cfg.ZFS, cfg.ReleaseDevice = volumes, c.DriverName, client, blockdev.New(runner).ReleaseDevice
+	for _, k := range c.KMS {
+		cfg.KMS = append(cfg.KMS, k.Name)
+	}
+	return backup.New(cfg), nil
+}
