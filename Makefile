@@ -29,7 +29,7 @@ lint: ## [5 min] Run the linters configured in .golangci.yml
 	hack/lint
 
 .PHONY: test
-test: size unit scheduler guest machines ## [35 min] Run the unit, scheduler, guest and machines tests
+test: size unit scheduler restic guest machines ## [35 min] Run the unit, scheduler, restic, guest and machines tests
 
 ##@ Single checks
 
@@ -50,6 +50,11 @@ unit-steps:
 scheduler: ## [1 min] Test the configuration for high availability with Pacemaker's scheduler
 	[ -x /usr/sbin/crm_simulate ] || { apt-get update -q && apt-get install -qy --no-install-recommends pacemaker-cli-utils; }
 	CGO_ENABLED=0 $(GO) test -tags pacemaker -count 1 -run '^TestScheduler$$' ./pkg/command/hasetup
+
+# These tests mostly wait, so they all run at once.
+.PHONY: restic
+restic: ## [1 min] Test the client for backups with real restic and rclone, as root
+	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/backup/restic
 
 .PHONY: guest
 guest: build ## [25 min] Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs

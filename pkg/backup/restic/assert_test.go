@@ -37,7 +37,6 @@ func fails(t *testing.T, err error, text string) {
 	if err == nil || !strings.Contains(err.Error(), text) || strings.ContainsAny(err.Error(), "\n{") || len(err.Error()) > 400 {
 		t.Fatalf("got %v, want a short error with %q", err, text)
 	}
-	t.Log(err)
 }
 
 func equal[T any](t *testing.T, got, want T) {

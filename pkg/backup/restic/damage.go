@@ -21,9 +21,10 @@ const (
 )
 
 var (
-	corruptionPattern = regexp.MustCompile(corruption)
-	packPattern       = regexp.MustCompile(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
-	snapshotPattern   = regexp.MustCompile(`^snapshot ([0-9a-f]{8})`)
+	corruptionPattern   = regexp.MustCompile(corruption)
+	packPattern         = regexp.MustCompile(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
+	snapshotFilePattern = regexp.MustCompile(`^error: .*<snapshot/([0-9a-f]+)>`)
+	snapshotPattern     = regexp.MustCompile(`^snapshot ([0-9a-f]{8})`)
 )
 
 // Damage describes the defects of a repository. It is zero if there are none.
@@ -60,6 +61,9 @@ func (f *findings) read(line string) {
 			f.packs[strings.Clone(m[1])] = true
 		}
 	case (strings.HasPrefix(line, "error: ") || strings.HasPrefix(line, "  ")) && corruptionPattern.MatchString(line):
+		if m := snapshotFilePattern.FindStringSubmatch(line); m != nil { // no command of restic 0.18 removes this file
+			line = fmt.Sprintf("a snapshot's file is corrupt: delete snapshots/%s* from the repository", m[1])
+		}
 		f.first = cmp.Or(f.first, strings.TrimPrefix(line, "error: "))
 	}
 }
@@ -98,11 +102,15 @@ func (r *Repository) Repair(ctx context.Context, d Damage) (damagedSnapshots []s
 	return r.incompleteSnapshots(ctx)
 }
 
-// repair fails if a damaged file remains, because its contents could return to the index.
+// repair detects two failures after which restic exits with 0. A damaged pack that remains would return
+// to the index, and a sound pack that the server has refused would look lost.
 func (r *Repository) repair(ctx context.Context, args ...string) error {
 	out, err := r.locked(ctx, command{args: append([]string{"repair"}, args...), skipsCache: true})
 	if err == nil && strings.HasPrefix(out.failedRequest, "Remove(") {
 		return out.explain(errors.New("cannot remove a damaged file"), out.failedRequest, allowDeletion)
+	}
+	if err == nil && args[0] == "index" && out.failedRequest != "" {
+		return out.explain(errors.New("cannot complete the index"), out.failedRequest, checkTarget)
 	}
 	return err
 }

@@ -37,8 +37,10 @@ var remedies = []struct {
 	{regexp.MustCompile(`^Remove\(.*(?i:forbidden|denied)`), allowDeletion},
 	{regexp.MustCompile(`(?i)unauthorized|forbidden|access denied|access key|signature|credentials`), "check the target's credentials and their rights"},
 	{regexp.MustCompile(`<lock/.*invalid data|invalid lock file`), "run `restic unlock --remove-all` while nothing uses the repository"},
-	{regexp.MustCompile(`no matching ID|failed to (find|load) snapshot`), "choose another backup"},
-	{regexp.MustCompile(corruption + `|Load\(<data/.*(not exist|no such file)`), "run `tarn backup verify`"},
+	{regexp.MustCompile(corruption + `|Load\(<data/.*(not exist|no such file|too short|out of bounds|range)`), "run `tarn backup verify`"},
+	{regexp.MustCompile(`snapshot.*(not exist|no such file)`), "choose another backup"},
+	{regexp.MustCompile(`file name too long`), "shorten that path to less than 4,000 bytes"},
+	{regexp.MustCompile(`xattr.*argument list too long`), "shorten that file's list of extended attributes"},
 	{regexp.MustCompile(`dial tcp|parsing repository|unable to open (repository|config)`), "check the target's address and the network"},
 }
 
@@ -53,13 +55,17 @@ func (o *output) failure(err error) error {
 	case code == exitLocked:
 		return fmt.Errorf("%w by %s: retry later, because a lock expires at most 30 minutes after its process", ErrLocked, o.clean(cmp.Or(o.lockOwner, "another process")))
 	case code == exitIncomplete && verb == "backup":
-		return o.explain(errors.New("restic cannot read all files"), cause, "check the pool with `zpool status -v`")
+		return o.unreadable(cause)
 	case verb == "init" && (strings.Contains(cause, "config file already exists") || strings.Contains(cause, "already initialized")):
 		return ErrExists
 	case code < 0 || cause == "":
 		return fmt.Errorf("restic %s ended early (%v): check the host's memory and kernel log", verb, errors.Unwrap(err))
 	}
 	return o.explain(fmt.Errorf("restic %s failed", verb), cmp.Or(o.failedRequest, cause), "correct the cause and retry")
+}
+
+func (o *output) unreadable(cause string) error {
+	return o.explain(errors.New("restic cannot read all files"), cause, "check the pool with `zpool status -v`")
 }
 
 // explain adds restic's complaint to err, and the given advice unless remedies has a better one.
@@ -113,8 +119,12 @@ func passwordsIn(address string) []string {
 	if m == nil {
 		return nil
 	}
+	spellings := m[1:]
 	if plain, err := url.PathUnescape(m[1]); err == nil {
-		return []string{m[1], plain}
+		spellings = append(spellings, plain)
 	}
-	return m[1:]
+	if end := strings.IndexAny(m[1], "/?#"); end > 0 { // restic reports this part as an invalid port
+		spellings = append(spellings, m[1][:end])
+	}
+	return spellings
 }

@@ -124,6 +124,8 @@ func (o *output) readStderr(line string) {
 		o.watchdog.fail(time.Now())
 	case strings.HasPrefix(line, "Fatal: "), strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: "):
 		o.fatal = cmp.Or(o.fatal, strings.ReplaceAll(line, "Fatal: ", ""))
+	case strings.HasPrefix(line, "can not obtain extended attribute"): // restic omits it and exits with 0
+		o.firstFile = cmp.Or(o.firstFile, line)
 	case strings.Contains(line, " ") && line[0] != '\t': // other lines are part of a stack trace
 		o.lastLine = line
 	}

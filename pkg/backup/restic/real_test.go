@@ -46,7 +46,12 @@ func newFixture(t *testing.T) *fixture {
 			f.verbs = append(f.verbs, c.Verb)
 		}),
 	})
-	ok(t, f.Init(t.Context()))
+	// This repository's key has scrypt's lowest cost, which saves half a second in each process.
+	ok(t, os.CopyFS(f.dir, os.DirFS("testdata/empty")))
+	for _, dir := range []string{"data", "index", "locks", "snapshots"} {
+		ok(t, os.Mkdir(f.dir+"/"+dir, 0o700))
+	}
+	must(f.config.Program.Version(t.Context(), f.config.Runner))
 	f.verbs = nil
 	return f
 }

@@ -58,6 +58,9 @@ func (r *Repository) save(ctx context.Context, c command, tags []string) (status
 	if err != nil {
 		return status{}, err
 	}
+	if out.firstFile != "" {
+		return status{}, out.unreadable(out.firstFile)
+	}
 	if !idPattern.MatchString(out.summary.SnapshotID) {
 		return status{}, errors.New("restic reported no snapshot: retry the backup")
 	}

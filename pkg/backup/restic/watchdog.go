@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -53,17 +55,17 @@ func (w *watchdog) tick(interval time.Duration, busy bool) time.Duration {
 
 // watch returns ErrStalled when the idle time reaches the timeout, or nil when ctx ends.
 func (w *watchdog) watch(ctx context.Context, pid int, timeout time.Duration) error {
-	interval := min(max(timeout/20, time.Second/2), 15*time.Second)
-	ticks := time.Tick(interval)
+	period := min(max(timeout/20, time.Second/2), 15*time.Second)
 	var last usage
 	for {
+		interval := period + rand.N(period/4) // out of step with restic's own timers
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticks:
+		case <-time.After(interval):
 		}
 		now := usageOf(pid)
-		if w.tick(interval, now.isBusySince(last, interval)) >= timeout {
+		if w.tick(interval, now.isBusySince(last, interval) || isRunnable(pid)) >= timeout {
 			return ErrStalled
 		}
 		last = now
@@ -88,20 +90,26 @@ func (u usage) isBusySince(last usage, interval time.Duration) bool {
 
 // usageOf reads rchar of proc_pid_io(5), and utime and stime of proc_pid_stat(5).
 func usageOf(pid int) usage {
-	return usage{sumOfFields(pid, "io", 1), time.Duration(sumOfFields(pid, "stat", 11, 12)) * clockTick}
+	number := func(file string, index int) int64 {
+		n, _ := strconv.ParseInt(procField(pid, file, index), 10, 64) // 0 if the process has ended
+		return n
+	}
+	return usage{number("io", 1), time.Duration(number("stat", 11)+number("stat", 12)) * clockTick}
 }
 
-// sumOfFields counts fields from the end of the process's name. It returns 0 if the process has ended.
-func sumOfFields(pid int, file string, indexes ...int) (sum int64) {
+// isRunnable detects a process that has work, but gets little CPU time on an overloaded host.
+func isRunnable(pid int) bool {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	return err == nil && slices.ContainsFunc(threads, func(thread os.DirEntry) bool {
+		return procField(pid, "task/"+thread.Name()+"/stat", 0) == "R"
+	})
+}
+
+// procField returns a word of a process's file, or "". It counts from the end of the process's name.
+func procField(pid int, file string, index int) string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
-	for _, i := range indexes {
-		if err != nil || i >= len(fields) {
-			return 0
-		}
-		if n, err := strconv.ParseInt(string(fields[i]), 10, 64); err == nil {
-			sum += n
-		}
+	if fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]); err == nil && index < len(fields) {
+		return string(fields[index])
 	}
-	return sum
+	return ""
 }
