@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -107,8 +108,11 @@ func (s *Service) ListHealth(ctx context.Context, limit int, token string, only 
 	return s.observer.ListHealth(ctx, limit, token, only...)
 }
 
-// Run calls [reconcile.Reconciler.Run].
+// Run calls [reconcile.Reconciler.Run] and [schedule.Scheduler.Run].
 func (s *Service) Run(ctx context.Context) {
+	var schedules sync.WaitGroup
+	defer schedules.Wait()
+	schedules.Go(func() { s.scheduler.Run(ctx) })
 	s.reconciler.Run(ctx)
 }
 

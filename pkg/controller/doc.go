@@ -8,7 +8,7 @@
 //   - adopt turns a dataset into a volume, and orphan finds leftovers.
 //   - move drains a pool, and reconcile makes the kernel match the properties.
 //   - provision creates and changes volumes, rollback reverts them, and health reports them.
-//   - offer describes the pools to routers.
+//   - offer describes the pools to routers, and schedule takes and expires scheduled snapshots.
 //   - reclaim deletes volumes, and snapshot manages snapshots and groups.
 //   - trash keeps, restores and evicts deleted volumes.
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.

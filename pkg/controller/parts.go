@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
@@ -41,6 +42,9 @@ func (s *Service) Snapshots() *snapshot.Store { return s.snapshots }
 
 // Reverter returns the part that rolls volumes back.
 func (s *Service) Reverter() *rollback.Reverter { return s.reverter }
+
+// Scheduler returns the part that takes and expires scheduled snapshots.
+func (s *Service) Scheduler() *schedule.Scheduler { return s.scheduler }
 
 // Observer returns the part that reports volumes and their conditions.
 func (s *Service) Observer() *health.Observer { return s.observer }

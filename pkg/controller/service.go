@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -98,6 +99,7 @@ type Service struct {
 	provisioner *provision.Provisioner
 	advisor     *offer.Advisor
 	reverter    *rollback.Reverter
+	scheduler   *schedule.Scheduler
 	observer    *health.Observer
 	reconciler  *reconcile.Reconciler
 	mover       *move.Mover
@@ -131,8 +133,9 @@ func New(cfg Config) (*Service, error) {
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
-	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, Log: cfg.Log}, s.pools, s.bin)
+	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.bin)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
+	s.scheduler = schedule.New(schedule.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,

@@ -36,3 +36,21 @@ func (ds *Destroyer) destroyWithAutomatic(ctx context.Context, r *record.Volume)
 	}
 	return ds.cfg.ZFS.Destroy(ctx, name)
 }
+
+// DropScheduled frees the scheduled snapshots of a volume that only its dependents keep as a tombstone.
+// It only logs a failure, because the snapshots end with the tombstone at the latest.
+func (ds *Destroyer) DropScheduled(ctx context.Context, r *record.Volume, tombstone string) {
+	if !r.HasHadPolicy() {
+		return
+	}
+	history, err := ds.cfg.ZFS.History(ctx, tombstone)
+	var names []string
+	for _, d := range history {
+		if of, short, _ := zfs.CutSnapshot(d.Name); of == tombstone && record.IsScheduled(short) && record.EndsWithVolume(d) {
+			names = append(names, short)
+		}
+	}
+	if err := errors.Join(err, ds.cfg.ZFS.DestroySnapshots(ctx, tombstone, names)); err != nil {
+		ds.pools.Log(r.ID).WithError(err).Warn("cannot destroy the scheduled snapshots of a deleted volume")
+	}
+}

@@ -81,7 +81,10 @@ func (ds *Destroyer) RemoveDataset(ctx context.Context, p *pool.Pool, r *record.
 func (ds *Destroyer) DestroyOrHide(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	err := ds.Destroy(ctx, r)
 	if errors.Is(err, zfs.ErrDependents) {
-		return ds.MoveToTombstones(ctx, p, r)
+		if err = ds.MoveToTombstones(ctx, p, r); err == nil && r.Trash == nil {
+			ds.DropScheduled(ctx, r, p.Tombstone(r))
+		}
+		return err
 	}
 	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return pool.WrapError(err, "delete volume %s", r.ID)

@@ -105,7 +105,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		switch {
 		case record.IsForeignSnapshot(snapshot):
 			e.ForeignSnapshots++
-		case !record.IsHiddenName(name):
+		case !record.IsHiddenName(name) && !record.IsScheduled(name):
 			e.Snapshots++
 		}
 	}

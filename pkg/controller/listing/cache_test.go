@@ -77,6 +77,8 @@ func TestEventsInvalidateListings(t *testing.T) {
 	for e, want := range map[zfs.Event]scope{
 		history("snapshot", v+"@daily", ""):                          nothing,
 		history("destroy", v+"@hourly", ""):                          nothing,
+		history("snapshot", v+"@.backup.1", ""):                      nothing,
+		history("destroy", v+"@tarn-auto.2030-01-31T09:00:04Z", ""):  nothing,
 		history("set", v+"@hourly", "com.example:a=b"):               nothing,
 		history("hold", v+"@ours", "tag=backup"):                     nothing,
 		history("remove bookmark", v, "name=a"):                      nothing,

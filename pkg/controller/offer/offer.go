@@ -17,9 +17,10 @@ import (
 
 // Config holds the dependencies of an Advisor.
 type Config struct {
-	ZFS pool.Datasets
-	KMS kms.Clients
-	Log logrus.FieldLogger
+	ZFS           pool.Datasets
+	KMS           kms.Clients
+	BackupTargets []string
+	Log           logrus.FieldLogger
 }
 
 // Advisor describes the pools to routers.
@@ -47,6 +48,8 @@ type Limits struct {
 	NoVolumes, NoFilesystems string
 	// FailingKMS lists the unhealthy plugins.
 	FailingKMS []string
+	// BackupTargets is nil if the host has not reported its targets, and empty if it has no target.
+	BackupTargets []string
 }
 
 // Limits returns the current limits of a pool. Its read can hang in the kernel, so call it only
@@ -60,7 +63,7 @@ func (a *Advisor) Limits(ctx context.Context, name string) (Limits, error) {
 	if err != nil {
 		return Limits{}, err
 	}
-	limits := Limits{TrashBytes: a.bin.KeptBytes(p)}
+	limits := Limits{TrashBytes: a.bin.KeptBytes(p), BackupTargets: append([]string{}, a.cfg.BackupTargets...)}
 	switch _, unmountable := p.Mountpoint(""); {
 	case parent.ReadOnly:
 		limits.NoVolumes = "readonly=on"

@@ -68,6 +68,8 @@ type Pool struct {
 	seen []volume.ID
 	// protected contains those volumes of that listing that have a policy.
 	protected []*record.Volume
+	// pinned is the sorted argument of PinSnapshots.
+	pinned []string
 	// listTimeout is the extended timeout for listings. It is zero until a listing times out.
 	listTimeout time.Duration
 	// locked lists the datasets that are published but cannot be used, because their encryption

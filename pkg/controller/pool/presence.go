@@ -133,7 +133,7 @@ func (p *Pool) Locate() ImportState {
 func (p *Pool) forgetPool() {
 	p.mu.Lock()
 	p.err = fault.New(fault.Unavailable, "pool %q has not been opened yet", p.Name)
-	p.seen, p.protected, p.locked = nil, nil, nil
+	p.seen, p.protected, p.pinned, p.locked = nil, nil, nil, nil
 	p.mu.Unlock()
 	p.Index.Reset()
 	p.set.published.Forget(p.Name)

@@ -54,6 +54,11 @@ type Attributes interface {
 type Snapshots interface {
 	Snapshot(ctx context.Context, s zfs.SnapshotSpec) error
 	Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	// SnapshotEach and DestroyEach run at most one command, and return the failures by name.
+	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	// Timeline lists a parent, its children and their snapshots with zfs.TimelineProperties, oldest first.
+	Timeline(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	// SnapshotUses lists all snapshots below the parent dataset, including those that other
 	// tools created. Each entry reports the snapshot's clones and its number of ZFS holds.
 	SnapshotUses(ctx context.Context, parent string) ([]zfs.Dataset, error)

@@ -23,6 +23,9 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 		}
 	}
 	o, err := c.provisioner.loadOrigin(ctx, *c.from, !c.Params.Full)
+	if err == nil && c.request.scheduled != "" {
+		err = c.selectScheduled(ctx, o)
+	}
 	if fault.Kind(err) == fault.NotFound {
 		if v, found, errBefore := c.findExisting(ctx, p); found || errBefore != nil {
 			return v, errBefore

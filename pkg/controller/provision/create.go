@@ -28,6 +28,8 @@ type CreateRequest struct {
 	// Parameters. Create ignores them when it compares a request with an existing volume.
 	Mutable map[string]string
 	Source  volume.Source
+	// scheduled is empty, or names the scheduled snapshot of the source volume that provides the data.
+	scheduled string
 }
 
 // Create creates a volume but does not export it. If an earlier call has already created a

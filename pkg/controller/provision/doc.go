@@ -3,6 +3,7 @@
 //
 //   - [Provisioner] has a method for each CSI call.
 //   - [CreateRequest] and [ExpandRequest] hold the arguments of the two largest calls.
+//   - [ProtectRequest] and [CloneRequest] hold those of `tarn protect` and `tarn clone`.
 //
 // A creation is one call to [Provisioner.Create]. It makes an empty volume (create.go), an
 // encrypted volume (encrypted.go), a linked clone (clone.go) or a full copy (copy.go). It can also

@@ -14,6 +14,17 @@ import (
 // Kubernetes object names.
 const maxOwner = 253
 
+const (
+	paramClaim     = "csi.storage.k8s.io/pvc/name"
+	paramNamespace = "csi.storage.k8s.io/pvc/namespace"
+	paramVolume    = "csi.storage.k8s.io/pv/name"
+)
+
+// OwnerParameters returns the parameters from which OwnerOf reads a claim.
+func OwnerParameters(o volume.Owner) map[string]string {
+	return map[string]string{paramClaim: o.Claim, paramNamespace: o.Namespace, paramVolume: o.Volume}
+}
+
 // OwnerOf extracts the owner from the parameters of a request. external-provisioner adds the
 // owner parameters when it runs with --extra-create-metadata. For an ephemeral volume, the
 // node service adds them.
@@ -22,9 +33,9 @@ func OwnerOf(parameters map[string]string) volume.Owner {
 		return volume.Owner{Pod: TruncateName(parameters[class.ParamPodName]), Namespace: TruncateName(parameters[class.ParamPodNamespace])}
 	}
 	return volume.Owner{
-		Claim:     TruncateName(parameters["csi.storage.k8s.io/pvc/name"]),
-		Namespace: TruncateName(parameters["csi.storage.k8s.io/pvc/namespace"]),
-		Volume:    TruncateName(parameters["csi.storage.k8s.io/pv/name"]),
+		Claim:     TruncateName(parameters[paramClaim]),
+		Namespace: TruncateName(parameters[paramNamespace]),
+		Volume:    TruncateName(parameters[paramVolume]),
 	}
 }
 

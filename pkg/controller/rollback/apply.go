@@ -81,7 +81,7 @@ func (rv *Reverter) Apply(ctx context.Context, req Request) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	return op.Get(ctx, rv.pools.Change(op.Spec{What: "roll back"}, id), func(ctx context.Context) (Plan, error) {
+	return op.Get(ctx, rv.pools.Change(op.Spec{What: "roll back", Shared: []string{pool.ScheduleKey(id.Pool)}}, id), func(ctx context.Context) (Plan, error) {
 		s, err := rv.verify(ctx, id, req)
 		if err != nil {
 			return Plan{}, err

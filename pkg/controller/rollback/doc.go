@@ -8,5 +8,5 @@
 // [record.RollbackMark], from which a publish or a reconcile restores the size after a crash.
 //
 // Planning and applying each lock the volume, but no lock is held between them. Applying also keeps
-// the volume's key loaded.
+// the volume's key loaded, and pauses the pool's schedules.
 package rollback

@@ -44,7 +44,8 @@ func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Des
 	g := trashGraph{nodes: map[string]*tombstoneNode{}, origins: map[string]zfs.Dataset{}, destroyed: map[string]bool{}}
 	hasChild, isTombstone := found.Parents(), map[string]bool{}
 	keeps := func(snapshot zfs.Dataset) bool {
-		return !endsWithClones(snapshot) && (!deleteForeign || !record.IsForeignSnapshot(snapshot) || snapshot.Bytes("userrefs") > 0)
+		mayDestroy := record.IsScheduled(snapshot.Name) || deleteForeign && record.IsForeignSnapshot(snapshot)
+		return !endsWithClones(snapshot) && (!mayDestroy || snapshot.Bytes("userrefs") > 0)
 	}
 	for _, r := range tombstones {
 		name := r.Dataset.Name

@@ -27,7 +27,10 @@ type space struct {
 	total               int64
 }
 
-func (room space) headroom() int64 { return min(room.total/10, maxHeadroom) }
+// Headroom returns the free space below which a pool of the given size evicts its trash.
+func Headroom(totalBytes int64) int64 { return min(totalBytes/10, maxHeadroom) }
+
+func (room space) headroom() int64 { return Headroom(room.total) }
 
 // headroomShortfall returns the bytes to evict so that running workloads have room, given that
 // the trash can free a number of bytes. The headroom is a tenth of the pool. If the trash cannot

@@ -152,6 +152,7 @@ func (b *Bin) discard(ctx context.Context, p *pool.Pool, e trashed) error {
 			return pool.WrapError(err, "remove volume %s from the trash", e.ID)
 		}
 		p.Index.UnmarkTombstone(*e.record)
+		b.destroyer.DropScheduled(ctx, e.record, e.Dataset)
 	case err == nil || errors.Is(err, zfs.ErrNotExist):
 		b.destroyer.DestroyUnusedTombstones(ctx, p, p.Index.RemoveTombstone(e.record.IndexKey()))
 	default:

@@ -93,6 +93,7 @@ func (f *ZFS) properties(n *node) map[string]zfs.Property {
 		"guid":              stat(strconv.FormatUint(n.guid, 10)),
 		"referenced":        bytes(n.data),
 		"logicalreferenced": bytes(n.data),
+		"written":           bytes(n.unique),
 		"compressratio":     stat("1.00"),
 	}
 	for name := range f.userProperties(n) {
@@ -130,7 +131,6 @@ func (f *ZFS) properties(n *node) map[string]zfs.Property {
 	all["available"] = bytes(f.available(n))
 	all["receive_resume_token"] = n.token()
 	all["usedbydataset"] = bytes(n.unique)
-	all["written"] = bytes(n.unique)
 	var bySnapshots int64
 	for _, s := range f.snapshots(n) {
 		bySnapshots += s.unique

@@ -36,6 +36,15 @@ func (z ZFS) Snapshot(ctx context.Context, s zfs.SnapshotSpec) error {
 	return err
 }
 
+// SnapshotEach implements controller.ZFS and saves the contents of the disks.
+func (z ZFS) SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error) {
+	failures, err := z.ZFS.SnapshotEach(ctx, snapshots)
+	if err == nil {
+		z.host.keepImages(slices.DeleteFunc(slices.Clone(snapshots), func(name string) bool { return failures[name] != nil }))
+	}
+	return failures, err
+}
+
 // Clone implements controller.ZFS.
 func (z ZFS) Clone(ctx context.Context, snapshot string, s zfs.Spec) error {
 	err := z.ZFS.Clone(ctx, snapshot, s)

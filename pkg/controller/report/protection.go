@@ -1,0 +1,13 @@
+package report
+
+import "github.com/tarn-csi/tarn/pkg/volume"
+
+// Protection is one row of `tarn protect`. A parameter that is off is empty.
+type Protection struct {
+	Owner     volume.Owner `json:"owner"`
+	Volume    string       `json:"volume"`
+	Snapshots string       `json:"snapshots"`
+	Backup    string       `json:"backup"`
+	Backups   string       `json:"backups"`
+	Warning   string       `json:"warning,omitempty"`
+}

@@ -1,0 +1,108 @@
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// pass is one run over the due volumes of a pool.
+type pass struct {
+	Config
+	pool *pool.Pool
+	now  time.Time
+	// failures has the first error of each dataset.
+	failures map[string]error
+}
+
+// run uses only the names of the due volumes, because their cached policies can be stale.
+func (ps pass) run(ctx context.Context, due []*record.Volume) error {
+	timeline, err := ps.ZFS.Timeline(ctx, ps.pool.Parent)
+	if err != nil {
+		return fmt.Errorf("cannot list the snapshots: %w", err)
+	}
+	all := groupTimeline(timeline)
+	var volumes []*series
+	for _, r := range due {
+		if s := all[r.Dataset.Name]; !s.rule.IsZero() {
+			volumes = append(volumes, &s)
+		}
+	}
+	// A refquota or refreservation of the parent changes its own free space, but not that of a child.
+	child, exists := all[ps.pool.Dataset(record.TombstoneDir)]
+	if !exists {
+		child = all[ps.pool.Parent]
+	}
+	available := child.Bytes("available")
+	ps.take(ctx, ps.admit(volumes, available, trash.Headroom(all[ps.pool.Parent].Bytes("used")+available)))
+	// Only existing snapshots count, so a failure expires nothing. A shorter rule still frees a full pool.
+	ps.expire(ctx, volumes)
+	return nil
+}
+
+// admit returns the volumes whose snapshots are needed and leave the headroom free. Less room would evict the trash.
+func (ps pass) admit(volumes []*series, availableBytes, headroomBytes int64) (admitted []*series) {
+	for _, s := range volumes {
+		switch needed := max(snapshot.NeededBytes(s.Dataset), 0); {
+		case !s.needsSnapshot(ps.now):
+		case availableBytes-needed < headroomBytes:
+			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: free up space, or shorten the schedule", volume.Size(headroomBytes+needed).Rounded())
+		default:
+			admitted, availableBytes = append(admitted, s), availableBytes-needed
+		}
+	}
+	return admitted
+}
+
+func (ps pass) take(ctx context.Context, volumes []*series) {
+	names := make([]string, len(volumes))
+	for i, s := range volumes {
+		names[i] = s.snapshotAt(ps.now)
+	}
+	refusals, err := ps.ZFS.SnapshotEach(ctx, names)
+	for i, s := range volumes {
+		if failure := cmp.Or(err, refusals[names[i]]); failure != nil {
+			ps.fail("take", names[i], failure)
+			continue
+		}
+		s.times = append(s.times, ps.now)
+		ps.Log.WithField("snapshot", names[i]).Debug("took scheduled snapshot")
+	}
+}
+
+func (ps pass) expire(ctx context.Context, volumes []*series) {
+	var names []string
+	for _, s := range volumes {
+		names = append(names, slices.DeleteFunc(s.expired(), ps.pool.IsPinned)...)
+	}
+	refusals, err := ps.ZFS.DestroyEach(ctx, names)
+	for _, name := range names {
+		failure := err
+		if refusals[name] != nil {
+			// A channel program can neither wait for clones and holds, nor unmount a snapshot below .zfs.
+			failure = ps.ZFS.DestroyDeferred(ctx, name)
+		}
+		if errors.Is(failure, zfs.ErrBusy) {
+			ps.Log.WithField("snapshot", name).Warn("keeping an expired snapshot that is in use until the next period")
+		} else if failure != nil {
+			ps.fail("destroy", name, failure)
+		}
+	}
+}
+
+// fail records the failure of a command, unless the volume or snapshot has been deleted since the listing.
+func (ps pass) fail(verb, name string, err error) {
+	if dataset, _, _ := zfs.CutSnapshot(name); !errors.Is(err, zfs.ErrNotExist) && !errors.Is(err, zfs.ErrNoParent) {
+		ps.failures[dataset] = cmp.Or(ps.failures[dataset], fmt.Errorf("cannot %s a snapshot: %w", verb, err))
+	}
+}
