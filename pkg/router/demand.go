@@ -106,6 +106,8 @@ func (d demand) paramsIn(p hosts.Pool, limits offer.Limits) (params class.Params
 			err = fault.New(fault.Invalid, "the host of pool %q has more than one KMS, so the class needs the parameter kms", p.Name)
 		case needsKey && slices.Contains(limits.FailingKMS, cmp.Or(params.KMS, p.KMS[0])):
 			err = fmt.Errorf("the KMS on the host of pool %q is unhealthy", p.Name)
+		case v.Policy.Backup != "" && limits.BackupTargets != nil && !slices.Contains(limits.BackupTargets, v.Policy.Backup):
+			err = fmt.Errorf("the host of pool %q lacks the backup target of this class", p.Name)
 		case params.HasCredentials() && p.KeyErr != nil:
 			err = p.KeyErr
 		default:

@@ -221,4 +221,5 @@ func TestAVolumeGoesToAHostThatCanServeIt(t *testing.T) {
 	r.alwaysChooses(anyPool+" encryption=on", "a")
 	r.alwaysChooses(anyPool+" protocol=iscsi", "c")
 	r.refuses(request("v", anyPool+" encryption=on kms=vault"), codes.ResourceExhausted, "lacks the KMS")
+	r.refuses(request("v", anyPool+" backup=offsite"), codes.ResourceExhausted, "lacks the backup target")
 }
