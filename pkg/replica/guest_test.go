@@ -86,6 +86,11 @@ func (p realPool) Read(dataset string) string {
 
 func (p realPool) Hold(snapshot string) { machine.Sh(p.t, "zfs", "hold", "tool", snapshot) }
 
+func (p realPool) Bookmark(snapshot, name string) {
+	dataset, _, _ := zfs.CutSnapshot(snapshot)
+	machine.Sh(p.t, "zfs", "bookmark", snapshot, dataset+"#"+name)
+}
+
 func (p realPool) Checkpoint() (rewind func()) {
 	machine.Sh(p.t, "zpool", "checkpoint", p.pool.Name)
 	return func() { p.reimport(func() {}, "--rewind-to-checkpoint") }

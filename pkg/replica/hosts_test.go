@@ -39,6 +39,7 @@ type storage interface {
 	Write(dataset, data string)
 	Read(dataset string) string
 	Hold(snapshot string)
+	Bookmark(snapshot, name string)
 	Checkpoint() (rewind func())
 }
 
@@ -80,6 +81,7 @@ type host struct {
 	keyLock sync.RWMutex
 	mu      sync.Mutex
 	sent    []zfs.SendSpec
+	pinned  []string
 }
 
 // newHosts returns a host with an empty pool, and a host without its parent. Each is the other's standby.
@@ -247,6 +249,8 @@ func (h *host) StoreFilesystemID(ctx context.Context, component string) error {
 	}
 	return h.SetAll(ctx, d.Name, []zfs.Setting{record.FilesystemIDSetting(volume.NewUUID(), record.UUIDOf(d))})
 }
+
+func (h *host) PinSnapshots(names []string) { h.pinned = names }
 
 func (h *host) WhileDrained(ctx context.Context, _ func(string), fn func(context.Context) error) error {
 	h.onDrain()

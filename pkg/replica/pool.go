@@ -155,6 +155,9 @@ func (p *Pool) park(ctx context.Context, l *local) error {
 	} else if err != nil {
 		return err
 	}
+	if err := p.copyOf(*l).DropBackups(ctx); err != nil {
+		p.log.WithError(err).Warn("cannot remove the leftovers of backups")
+	}
 	err := move.InUse(p.copyOf(*l).Park(ctx))
 	p.isParked = err == nil
 	return err

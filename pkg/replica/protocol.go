@@ -42,8 +42,9 @@ type state struct {
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Identity holds the settings that must be equal on both hosts.
 	Identity map[string]string `json:"identity,omitempty"`
-	// ListsRounds is false for version 0.3.0.
-	ListsRounds bool `json:"listsRounds,omitempty"`
+	// ListsRounds and KeepsScheduled are false for version 0.3.0.
+	ListsRounds    bool `json:"listsRounds,omitempty"`
+	KeepsScheduled bool `json:"keepsScheduled,omitempty"`
 }
 
 // proposal describes a migration that has not begun.
@@ -133,5 +134,5 @@ func (p *Pool) currentState(ctx context.Context) (state, error) {
 
 func (p *Pool) stateOf(ctx context.Context, l local) (state, error) {
 	guid, err := p.cfg.ZFS.PoolProperty(ctx, p.Parent, "guid")
-	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true}, err
+	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true, true}, err
 }

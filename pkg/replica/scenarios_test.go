@@ -18,6 +18,7 @@ import (
 var scenarios = map[string]func(t *testing.T, a, b *host){
 	"Changes": followsChanges, "Interruptions": resumesStreams, "Rollbacks": followsRollbacks, "WayBack": keepsDivergedData, "Keys": followsKeys,
 	"Rewind": refusesARewoundSender, "Vanished": keepsVanishedVolumes, "Arrived": keepsWhatHasArrived, "SnapshotTool": keepsForeignSnapshots, "Properties": copiesProperties,
+	"Schedules": followsSchedules, "Backups": dropsBackups,
 }
 
 func TestScenarios(t *testing.T) {

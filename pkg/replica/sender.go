@@ -64,7 +64,7 @@ func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) 
 // round returns an error unless the copy has every volume afterwards. The result has a name if the round has
 // reached its end.
 func (k *link) round(ctx context.Context, why purpose, progress *send.Progress) (send.Result, error) {
-	k.purpose = why
+	k.purpose, k.sender.OmitsScheduled = why, !k.remote.KeepsScheduled
 	result, err := k.sender.Round(ctx, k, k.local.parent, manifest.PairPrefix(k.own.ParentGUID, k.remote.ParentGUID), progress)
 	return result, cmp.Or(err, manifest.Summarize(result.Problems))
 }

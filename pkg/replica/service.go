@@ -52,6 +52,8 @@ type Served interface {
 	SetRole(record.Role)
 	// StoreFilesystemID stores the ID in the file handles of a published volume.
 	StoreFilesystemID(ctx context.Context, component string) error
+	// PinSnapshots keeps scheduled snapshots from expiring, until its next call.
+	PinSnapshots(names []string)
 	// WhileDrained calls fn while the nodes hold their I/O and nothing is exported.
 	WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error
 	// Withdraw removes the exports and mounts of a standby.
@@ -109,7 +111,7 @@ func New(cfg Config) *Service {
 			PoolConfig: c, cfg: cfg, log: cfg.Log.WithField("pool", c.Name),
 			sender: send.Sender{
 				ZFS: cfg.ZFS, Parent: c.Parent, StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share,
-				Limiter: limiter, Restarts: new(send.Restarts), HasOneReceiver: len(cfg.Hosts) == 1,
+				PinSnapshots: c.Served.PinSnapshots, Limiter: limiter, Restarts: new(send.Restarts), HasOneReceiver: len(cfg.Hosts) == 1,
 			},
 			sending: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(exclusive),
 			status: report.Replica{Pool: c.Name, Role: report.RoleAbsent}, callers: callers{started: time.Now()},

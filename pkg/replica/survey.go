@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/fit"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -62,7 +63,14 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	if s.Obstacles, err = call(ctx, p, host, inspect, m); err != nil {
 		return s, err
 	}
-	if target, err := call(ctx, p, host, describe, detail{IsFull: true}); err != nil {
+	target, err := call(ctx, p, host, describe, detail{IsFull: true})
+	if !target.State.KeepsScheduled && slices.ContainsFunc(volumes, (*record.Volume).HasHadPolicy) {
+		s.LeftBehind = append(s.LeftBehind, "any scheduled snapshots, which later rounds also remove from this host")
+		if slices.ContainsFunc(volumes, func(r *record.Volume) bool { return r.Policy != class.Policy{} }) {
+			s.Obstacles = append(s.Obstacles, "the target would run no schedules or backups: upgrade Tarn there, or turn them off with `tarn protect`")
+		}
+	}
+	if err != nil {
 		s.Differences = []string{"the features and properties of the target were not compared: " + err.Error()}
 	} else {
 		obstacles, differences := source.Compare(target.Place)
@@ -100,7 +108,7 @@ func (p *Pool) volumeObstacles(volumes manifest.Tree, availableBytes int64) (lis
 func leftBehind(tree manifest.Tree) (list []string) {
 	foreign := 0
 	for _, e := range tree {
-		if !e.IsVolume() && !e.IsContainer() {
+		if !e.IsVolume() && !e.IsContainer() && !manifest.IsScratch(e.Path) {
 			list = append(list, "the dataset "+e.Name+", which is not a volume")
 		}
 		for _, s := range e.Snapshots {

@@ -88,10 +88,10 @@ func (h *host) rekey(name string) {
 	}
 }
 
-// snapshot creates a snapshot of Tarn, unless its name starts with "foreign".
+// snapshot creates a CSI snapshot, unless its name is automatic or starts with "foreign".
 func (h *host) snapshot(name string) {
 	failures, err := h.SnapshotEach(h.t.Context(), []string{h.child(name)})
-	if h.must(errors.Join(err, failures[h.child(name)])); !strings.Contains(name, "@foreign") {
+	if h.must(errors.Join(err, failures[h.child(name)])); !strings.Contains(name, "@foreign") && !record.IsAutomatic(name) {
 		h.set(name, `tarn:name="snapshot"`)
 	}
 }
@@ -156,7 +156,7 @@ func (h *host) describe() string {
 		}
 		line := fmt.Sprintf("%s %s %.40q %v", e.Path, e.Encryption(), h.Read(e.Name), manifest.PropertiesOf(e.Dataset))
 		for _, s := range e.Snapshots {
-			if name := manifest.ShortName(s); record.IsMarked(s) && !record.IsHiddenName(name) {
+			if name := manifest.ShortName(s); record.IsMarked(s) && !record.IsHiddenName(name) || record.IsScheduled(name) {
 				line += fmt.Sprint(" @", name, " ", manifest.GUID(s), manifest.PropertiesOf(s))
 			}
 		}

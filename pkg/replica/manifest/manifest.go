@@ -71,6 +71,8 @@ type Snapshot struct {
 	// IsRequired is true for a snapshot that the orchestrator knows.
 	IsRequired bool `json:"required,omitempty"`
 	IsOrigin   bool `json:"origin,omitempty"`
+	// IsScheduled is true for a scheduled snapshot. A copy that lacks an older one is not sent again for it.
+	IsScheduled bool `json:"scheduled,omitempty"`
 	// IsDeferred is true if ZFS destroys the snapshot with its last clone.
 	IsDeferred bool              `json:"deferred,omitempty"`
 	Properties map[string]string `json:"properties,omitempty"`
@@ -78,6 +80,9 @@ type Snapshot struct {
 
 // IsRound reports whether a round has taken the snapshot.
 func (s Snapshot) IsRound() bool { return strings.HasPrefix(s.Name, record.RoundPrefix) }
+
+// IsKept reports whether a copy receives the snapshot, and keeps it after its round.
+func (s Snapshot) IsKept() bool { return s.IsRequired || s.IsOrigin || s.IsScheduled }
 
 // Index returns the position of a snapshot, or -1.
 func (v Volume) Index(guid string) int {
@@ -89,7 +94,7 @@ func (v Volume) Index(guid string) int {
 func (v Volume) IsCurrentAt(guid string) bool {
 	i := v.Index(guid)
 	return i >= 0 && v.Snapshots[i].IsRound() &&
-		!slices.ContainsFunc(v.Snapshots[i+1:], func(s Snapshot) bool { return s.WrittenBytes > 0 || s.IsRequired || s.IsOrigin })
+		!slices.ContainsFunc(v.Snapshots[i+1:], func(s Snapshot) bool { return s.WrittenBytes > 0 || s.IsKept() })
 }
 
 // Problem is the reason why the copy of a volume is not current.

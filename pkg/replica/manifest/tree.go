@@ -76,6 +76,12 @@ func (e *Entry) IsContainer() bool {
 	return e.Path == record.TombstoneDir || e.Path == record.IncomingDir
 }
 
+// IsScratch reports whether a name below the parent is that of a temporary dataset of a backup or a restore.
+func IsScratch(path string) bool {
+	name, isIncoming := strings.CutPrefix(path, record.IncomingDir+"/")
+	return isIncoming && !strings.Contains(name, "/") && (strings.HasPrefix(name, record.BackupPrefix) || strings.HasPrefix(name, record.RestorePrefix))
+}
+
 // Has reports whether the entry itself has a property.
 func (e *Entry) Has(property string) bool {
 	_, has := e.Own(property)
@@ -129,7 +135,7 @@ func (t Tree) Volumes() Tree {
 func (t Tree) RoundSnapshots(prefix string) (list []zfs.Dataset) {
 	for _, e := range t {
 		for _, s := range e.Snapshots {
-			if record.EndsWithVolume(s) && strings.HasPrefix(ShortName(s), prefix) {
+			if record.IsRoundSnapshot(s.Name) && record.EndsWithVolume(s) && strings.HasPrefix(ShortName(s), prefix) {
 				list = append(list, s)
 			}
 		}

@@ -39,6 +39,7 @@ type ZFS interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	Descendants(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	Tree(ctx context.Context, parent string) ([]zfs.Dataset, error)
+	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
 	Create(ctx context.Context, s zfs.Spec) error
 	SetAll(ctx context.Context, name string, list []zfs.Setting) error
 	Inherit(ctx context.Context, name, property string) error
@@ -48,6 +49,7 @@ type ZFS interface {
 	Destroy(ctx context.Context, name string) error
 	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	DestroyDeferred(ctx context.Context, snapshot string) error
+	DestroyBookmark(ctx context.Context, dataset, name string) error
 	Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader) error) error
 	Receive(ctx context.Context, s zfs.ReceiveSpec, stream io.Reader) error
 	AbortReceive(ctx context.Context, dataset string) error

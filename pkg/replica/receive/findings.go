@@ -82,7 +82,7 @@ func heldBytes(e *manifest.Entry) int64 {
 	var own, others, shared int64
 	count := 0
 	for _, s := range e.Snapshots {
-		if record.EndsWithVolume(s) {
+		if record.IsRoundSnapshot(s.Name) && record.EndsWithVolume(s) {
 			own, shared, count = own+s.Bytes("used"), shared+s.Bytes("written"), count+1
 		} else {
 			others, shared = others+s.Bytes("used"), 0

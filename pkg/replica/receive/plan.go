@@ -150,7 +150,7 @@ func (r *Round) planPartial(v manifest.Volume, old *manifest.Entry, names map[st
 // addAfter plans a stream for each needed snapshot after from. next describes the first of them.
 func (r *Round) addAfter(v manifest.Volume, dataset, from string, next stream, names map[string]string) {
 	for _, s := range v.Snapshots[v.Index(from)+1:] {
-		if s.IsRequired || s.IsOrigin || s.Name == r.Manifest.Round {
+		if s.IsKept() || s.Name == r.Manifest.Round {
 			r.add(v, dataset, manifest.Transfer{From: from, To: s.GUID}, next, names)
 			from, next = s.GUID, stream{keyHolder: dataset}
 		}

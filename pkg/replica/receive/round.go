@@ -72,7 +72,7 @@ func (c Copy) newRound(parent zfs.Dataset, m manifest.Manifest) *Round {
 // Prepare begins a round. The manifest must be valid.
 func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) (*Round, error) {
 	r := c.newRound(parent, m)
-	l, err := c.apply(ctx, c.createContainers, c.finishPartials, c.clearMountpoints, r.findSplitKeys, r.findMixedRecords(parent),
+	l, err := c.apply(ctx, c.createContainers, c.removeScratch, c.finishPartials, c.clearMountpoints, r.findSplitKeys, r.findMixedRecords(parent),
 		r.abortStale, r.shortenPartials, r.markVanished, r.removeUnwanted, r.renameVolumes, r.rewind)
 	if err != nil {
 		return nil, err

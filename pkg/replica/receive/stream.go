@@ -61,7 +61,7 @@ func (r *Round) markArrival(ctx context.Context, v manifest.Volume, s stream, is
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
 	defer cancel()
 	switch i, old := v.Index(s.GUID), r.before.volumes[v.UUID]; {
-	case i >= 0 && v.Snapshots[i].IsRequired:
+	case i >= 0 && (v.Snapshots[i].IsRequired || v.Snapshots[i].IsScheduled):
 		properties := map[string]string{volume.PropReplaces: v.Snapshots[i].Name}
 		maps.Copy(properties, v.Snapshots[i].Properties)
 		_, err := r.setProperties(ctx, zfs.Dataset{Name: s.Snapshot}, properties)

@@ -160,7 +160,7 @@ func (r *Round) rewind(ctx context.Context, l listing) (bool, error) {
 			switch {
 			case canStay(v, e, manifest.GUID(e.Snapshots[base]), s):
 				newest = s
-			case r.HasDiverged && !record.IsRoundSnapshot(s.Name), isPinned(s) && !record.IsForeignSnapshot(s):
+			case r.HasDiverged && !record.IsAutomatic(s.Name), isPinned(s) && !record.IsForeignSnapshot(s):
 				return false, nil
 			case isPinned(s):
 				return false, fmt.Errorf("ZFS cannot receive an encrypted stream after %s, which has a hold or a clone: release that snapshot", s.Name)
@@ -182,5 +182,5 @@ func (c Copy) rollBack(ctx context.Context, e *manifest.Entry, obstacles []zfs.D
 	if err := c.destroySnapshots(ctx, obstacles); err != nil || !hasChangedSince(e, manifest.GUID(newest)) {
 		return err
 	}
-	return c.ZFS.Rollback(ctx, newest.Name)
+	return c.rollBackTo(ctx, e, newest.Name)
 }

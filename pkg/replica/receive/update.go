@@ -182,7 +182,7 @@ func staleSnapshots(v manifest.Volume, e *manifest.Entry) []zfs.Dataset {
 	}
 	return slices.DeleteFunc(slices.Clone(e.Snapshots[:e.Index(base)]), func(d zfs.Dataset) bool {
 		i := v.Index(manifest.GUID(d))
-		return record.IsForeignSnapshot(d) || i >= 0 && (v.Snapshots[i].IsRequired || v.Snapshots[i].IsOrigin)
+		return record.IsForeignSnapshot(d) || i >= 0 && v.Snapshots[i].IsKept()
 	})
 }
 
@@ -220,5 +220,5 @@ func (r *Round) updateSnapshots(ctx context.Context, v manifest.Volume, e *manif
 
 // hasOwnName reports whether the controller finds a snapshot by its name.
 func hasOwnName(s manifest.Snapshot) bool {
-	return s.IsRequired || record.IsHiddenName(s.Name) && !s.IsRound()
+	return s.IsRequired || s.IsScheduled || record.IsHiddenName(s.Name) && !s.IsRound()
 }

@@ -46,6 +46,10 @@ type Sender struct {
 	StoreFilesystemID func(ctx context.Context, component string) error
 	// ShareKey keeps an encryption key from changing until release is called.
 	ShareKey func(ctx context.Context, id string) (release func(), err error)
+	// PinSnapshots keeps the named snapshots from expiring, until its next call.
+	PinSnapshots func(names []string)
+	// OmitsScheduled is true if the receiver would never destroy a scheduled snapshot.
+	OmitsScheduled bool
 	// Limiter limits the bytes per second of all streams. It can be nil.
 	Limiter *rate.Limiter
 	// Restarts limits the full streams of failing volumes.
@@ -91,12 +95,15 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 	if err != nil {
 		return Result{}, errors.Join(err, r.destroy(ctx, r.tree.RoundSnapshots(r.manifest.Round)))
 	}
+	jobs := r.jobs(plan.Transfers)
+	r.pin(jobs, len(plan.Transfers))
+	defer r.pin(jobs, 1) // the next round resumes an interrupted stream
 	// Prune before the streams too, because rounds that keep failing would otherwise fill the pool.
 	kept, err := r.pruneUnplanned(ctx, plan)
 	if err != nil {
 		return Result{}, err
 	}
-	jobs := r.transferAll(ctx, plan.Transfers)
+	r.transferAll(ctx, jobs)
 	outcome, err := to.Commit(ctx, r.manifest.Round)
 	if err != nil {
 		return Result{}, err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,8 +48,9 @@ func (p *Progress) Bytes() (sent, expected int64) {
 
 // job is the transfers of one volume.
 type job struct {
-	volume    manifest.Volume
-	entry     *manifest.Entry
+	volume manifest.Volume
+	entry  *manifest.Entry
+	// transfers omits those that have arrived.
 	transfers []manifest.Transfer
 	// after is the job of the origin, or of the previous volume with the same key. It can be nil.
 	after *job
@@ -83,8 +85,20 @@ func (r *round) jobs(transfers []manifest.Transfer) (jobs []*job) {
 	return jobs
 }
 
-func (r *round) transferAll(ctx context.Context, transfers []manifest.Transfer) []*job {
-	jobs, slots := r.jobs(transfers), make(chan struct{}, parallelStreams)
+// pin keeps both snapshots of the next transfers of each job from expiring. A stream that takes longer than
+// its volume's schedule would otherwise start again in each round.
+func (r *round) pin(jobs []*job, count int) {
+	var names []string
+	for _, j := range jobs {
+		for _, t := range j.transfers[:min(count, len(j.transfers))] {
+			names = append(names, snapshotName(j.entry, t.From), snapshotName(j.entry, t.To))
+		}
+	}
+	r.PinSnapshots(slices.DeleteFunc(names, func(name string) bool { return !record.IsScheduled(name) }))
+}
+
+func (r *round) transferAll(ctx context.Context, jobs []*job) {
+	slots := make(chan struct{}, parallelStreams)
 	for _, j := range jobs {
 		for _, t := range j.transfers {
 			r.progress.expected.Add(estimate(j.volume, t))
@@ -96,15 +110,16 @@ func (r *round) transferAll(ctx context.Context, transfers []manifest.Transfer) 
 			}
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			for i := 0; i < len(j.transfers) && j.err == nil; i++ {
-				j.err = r.transfer(ctx, j, j.transfers[i])
+			for ; len(j.transfers) > 0; j.transfers = j.transfers[1:] {
+				if j.err = r.transfer(ctx, j, j.transfers[0]); j.err != nil {
+					return
+				}
 			}
 		}()
 	}
 	for _, j := range jobs {
 		<-j.done
 	}
-	return jobs
 }
 
 func estimate(v manifest.Volume, t manifest.Transfer) (bytes int64) {

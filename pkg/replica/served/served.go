@@ -94,6 +94,9 @@ func (s Pool) StoreFilesystemID(ctx context.Context, component string) error {
 	})
 }
 
+// PinSnapshots stores nothing, so a restart releases the snapshots.
+func (s Pool) PinSnapshots(names []string) { s.Pool.PinSnapshots(names) }
+
 // WhileDrained drains only this pool.
 func (s Pool) WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error {
 	return s.Controller.Mover().WhileDrained(ctx, move.DrainRequest{Pool: s.Pool.Name, Timeout: nodeTimeout}, s.Directory, progress, fn)

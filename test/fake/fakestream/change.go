@@ -166,7 +166,7 @@ func (p *Pool) Promote(ctx context.Context, clone string) error {
 // Rollback returns a dataset to its newest snapshot.
 func (p *Pool) Rollback(ctx context.Context, snapshot string) error {
 	return p.with(ctx, "rollback", snapshot, func(n *node) error {
-		if n.of.previous() != n {
+		if n.of.previous() != n || slices.ContainsFunc(n.of.bookmarks, func(b *node) bool { return b.txg > n.txg }) {
 			return zfs.ErrNotNewest
 		}
 		n.of.data, n.of.version = n.data, n.version

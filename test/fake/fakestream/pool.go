@@ -32,6 +32,7 @@ type node struct {
 	fault      Fault
 
 	snapshots []*node
+	bookmarks []*node
 	origin    *node
 	isDisk    bool
 	// key is set on an encryption root.

@@ -1,0 +1,62 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// This file removes what backups have left in a copy while it was active. Rounds send none of it.
+
+// DropBackups destroys the temporary datasets, the snapshots and the bookmarks of backups. Rounds
+// work without it, because they remove each leftover that is in their way.
+func (c Copy) DropBackups(ctx context.Context) error {
+	history, err := c.ZFS.History(ctx, c.Parent)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(history, func(d zfs.Dataset) bool {
+		return record.IsBackupSnapshot(d.Name) || manifest.IsScratch(strings.TrimPrefix(d.Name, c.Parent+"/"))
+	}) {
+		_, err = c.apply(ctx, c.removeScratch)
+	}
+	return errors.Join(err, forEach(history, func(d zfs.Dataset) error {
+		if dataset, isOurs := strings.CutSuffix(d.Name, "#"+record.BackupBookmark); isOurs {
+			return c.ZFS.DestroyBookmark(ctx, dataset, record.BackupBookmark)
+		}
+		return nil
+	}))
+}
+
+// removeScratch destroys the temporary datasets of backups and restores, and then the snapshots of backups.
+func (c Copy) removeScratch(ctx context.Context, l listing) (changed bool, err error) {
+	var snapshots []string
+	for _, e := range l.Tree {
+		if manifest.IsScratch(e.Path) {
+			_, err := c.removeOne(ctx, l, e, destroyed, nil)
+			changed = c.noteCleanup(e, err) || changed
+		}
+		for _, s := range e.Snapshots {
+			if record.IsBackupSnapshot(s.Name) {
+				snapshots = append(snapshots, s.Name)
+			}
+		}
+	}
+	// A single snapshot can be in use. The next round finds it again.
+	failures, err := c.ZFS.DestroyEach(ctx, snapshots)
+	return changed || len(failures) < len(snapshots), err
+}
+
+// rollBackTo also passes a bookmark that a backup has created since DropBackups.
+func (c Copy) rollBackTo(ctx context.Context, e *manifest.Entry, snapshot string) error {
+	err := c.ZFS.Rollback(ctx, snapshot)
+	if errors.Is(err, zfs.ErrNotNewest) && c.ZFS.DestroyBookmark(ctx, e.Name, record.BackupBookmark) == nil {
+		return c.ZFS.Rollback(ctx, snapshot)
+	}
+	return err
+}
