@@ -50,6 +50,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn keys verify":       of(printOutcomeTable),
 		"tarn orphans":           of(printOrphans),
 		"tarn pool status":       of(printReplicas),
+		"tarn protect":           of(printProtections),
 		"tarn report":            of(printReportSummary),
 		"tarn rollback":          {value: sampleResult(rollbackDialog.decide)},
 		"tarn snapshots":         of(printSnapshots, now, false),

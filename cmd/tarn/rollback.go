@@ -43,7 +43,7 @@ The command works with or without a running daemon.`,
 	d := rollbackDialog{out: bindOutput(c), ask: askOnTerminal}
 	c.Flags().BoolVar(&d.yes, "yes", false, "skip the confirmation")
 	c.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be lost, and change nothing")
-	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy the newer snapshots and bookmarks of other tools")
+	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy newer scheduled snapshots, and the newer snapshots and bookmarks of other tools")
 	classNames := c.Flags().StringSlice("storage-class", nil, "storage class of the claim that is printed if the rollback is impossible")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := loadConfig(c, flags)
@@ -126,6 +126,9 @@ func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply c
 // restoreClaim returns the objects that restore the snapshot into a new volume, or "" if no claim can.
 func (d rollbackDialog) restoreClaim(p rollback.Proposal) (string, error) {
 	c := d.out.command
+	if s := p.Plan.Snapshot; s.Kind == report.KindScheduled {
+		return "", printParagraph(c.ErrOrStderr(), "To get a new volume instead, run `tarn clone "+s.Volume+" "+s.Name+"`.")
+	}
 	if p.Source == nil || p.Plan.Snapshot.Kind != report.KindTarn {
 		return "", printParagraph(c.ErrOrStderr(), "No claim can restore this snapshot. To get a new volume, copy "+p.Plan.Snapshot.Dataset+
 			" with `zfs send --raw --props` and `zfs receive -u`, and run `tarn adopt --name` on the copy.")

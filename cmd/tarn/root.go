@@ -31,9 +31,9 @@ for administration. Run them as root, with the daemon's configuration.`,
 	}
 	key, keys := keyCommand(), keysCommand()
 	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), key, certCommand())
-	addGroup(root, "Run", serveCommand(), kmsCommand(), backupCommand(), poolCommand(), haCommand(), keys, adoptCommand())
+	addGroup(root, "Run", serveCommand(), kmsCommand(), protectCommand(), backupCommand(), poolCommand(), haCommand(), keys, adoptCommand())
 	addGroup(root, "Inspect", checkCommand(), volumesCommand(), snapshotsCommand(), topCommand(), directoryCommand(), reportCommand(), versionCommand())
-	addGroup(root, "Repair", rollbackCommand(), trashCommand(), orphansCommand(), unpublishCommand())
+	addGroup(root, "Repair", rollbackCommand(), cloneCommand(), trashCommand(), orphansCommand(), unpublishCommand())
 	root.AddCommand(manCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
 	explainUsage(root)

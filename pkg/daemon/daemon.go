@@ -280,6 +280,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		api.HandleKeys(&commands, volumes)
 		api.HandleBackups(&commands, d.backups)
 		api.HandleFind(&commands, volumes)
+		api.HandleSchedules(&commands, volumes)
 		api.HandleTrash(&commands, volumes)
 		api.HandleRollback(&commands, volumes)
 		api.HandleDrains(&commands, volumes, hosted)

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"errors"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+)
+
+func protectCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "protect [VOLUME...]",
+		Short: "Show or set the snapshot and backup schedules of volumes",
+		Long: `Set the parameters snapshots, backup and backups of existing volumes, and print the
+result. Without these flags, the command only prints. A shorter schedule destroys the
+snapshots or backups that it no longer keeps. The daemon must be running.
+
+VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
+		Example: `  tarn protect shop/data --snapshots hourly=24,daily=7
+  tarn protect --namespace shop --backup offsite
+  tarn protect --all`,
+		Args: cobra.ArbitraryArgs,
+	}
+	flags, out := config.Bind(c.Flags()), bindOutput(c)
+	req := provision.ProtectRequest{Parameters: map[string]string{}}
+	c.Flags().StringVarP(&req.Namespace, "namespace", "n", "", "select the claims of this namespace")
+	c.Flags().BoolVar(&req.All, "all", false, "select all volumes of this host")
+	c.Flags().String(class.ParamSnapshots, "", "schedule of the snapshots, such as hourly=24,daily=7, or none")
+	c.Flags().String(class.ParamBackup, "", "name of the backup target, or none")
+	c.Flags().String(class.ParamBackups, "", "schedule of the backups, such as daily=7,monthly=6")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		req.Volumes, req.Namespace = args, input.Word(req.Namespace)
+		if named, inNamespace := len(args) > 0, req.Namespace != ""; named && inNamespace || req.All == (named || inNamespace) {
+			return errors.New("select either volumes or a --namespace, or pass --all")
+		}
+		for _, name := range []string{class.ParamSnapshots, class.ParamBackup, class.ParamBackups} {
+			if f := c.Flags().Lookup(name); f.Changed {
+				req.Parameters[name] = f.Value.String()
+			}
+		}
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		socket, err := api.Socket(cfg)
+		if err != nil {
+			return err
+		}
+		var list []report.Protection
+		_, err = api.Protect.Call(c.Context(), socket, req, func(p report.Protection) {
+			if list = append(list, p); p.Warning != "" {
+				printWarnings(c, nameOfVolume(p.Owner, p.Volume)+": "+p.Warning)
+			}
+		})
+		if len(list) == 0 {
+			return err
+		}
+		return errors.Join(printAs(out, list, printProtections), err)
+	}
+	return c
+}
+
+// printProtections writes the table of `tarn protect`.
+func printProtections(w io.Writer, list []report.Protection) error {
+	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS"}}
+	for _, p := range list {
+		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups})
+	}
+	return printNarrowed(w, rows, narrowing{"VOLUME", 14, false}, narrowing{"CLAIM", 20, true})
+}
