@@ -53,7 +53,7 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		// An unset shell variable must not widen the selection.
 		c.Flags().Visit(func(f *pflag.Flag) {
-			if slices.Contains([]string{"namespace", "target", "at", "before", "as", "to"}, f.Name) && strings.TrimSpace(f.Value.String()) == "" {
+			if slices.Contains([]string{"namespace", "target", "at", "before", "as", "to", "to-pool", "to-kms"}, f.Name) && strings.TrimSpace(f.Value.String()) == "" {
 				err = fmt.Errorf("--%s is empty: give it a value, or omit it", f.Name)
 			}
 		})
@@ -192,6 +192,7 @@ Only this command removes the backups of a deleted volume.`,
 			return s.print(plan, printBackups)
 		}
 		if !*yes {
+			printWarnings(c, plan.Warnings...)
 			if err := errors.Join(printBackups(c.ErrOrStderr(), plan), confirm(c.Context(), len(plan.Backups))); err != nil {
 				return err
 			}

@@ -126,12 +126,18 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 		for _, e := range req.choose(c) {
 			ids = append(ids, r.add(l, e).ID)
 		}
+		// An unreadable receipt can belong to any volume and time.
+		givesUp := req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
+		if givesUp && len(c.Unreadable) > 0 {
+			r.warn(fmt.Sprintf("this also removes %d unreadable receipts and their data, which restic alone may be able to restore", len(c.Unreadable)))
+		}
 		if !req.Apply {
-			return nil
+			_, err := c.Remove(ids, givesUp)
+			return err
 		}
 		defer l.isStale.Store(true)
 		progress(admin.Progress{Total: 1, Text: fmt.Sprintf("removing %d backups", len(ids))})
-		if err := l.Remove(ctx, c, ids, req.Damaged); err != nil {
+		if err := l.Remove(ctx, c, ids, givesUp); err != nil {
 			return err
 		}
 		s.cfg.Log.WithField("target", l.Name).WithField("backups", len(ids)).Info("removed backups on request")

@@ -48,7 +48,10 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if err != nil {
 		return r, err
 	}
-	r.warn(c.Damage())
+	// The restore continues, but may miss a claim or its newest backup.
+	if r.fail(c.CheckComplete()); len(r.Failures) == 0 {
+		r.warn(c.Damage())
+	}
 	claims := catalog.ByClaim(c.Select(req.Selection))
 	if len(claims) > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
 		return r, fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", len(claims))

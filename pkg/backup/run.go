@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -146,19 +147,21 @@ func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progr
 		outcomes, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Wants: wants, Progress: progress})
 		all, err = append(all, outcomes...), errors.Join(err, failure)
 	}
-	var saved []string
 	for _, o := range all {
 		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": l.Name})
 		if o.Err != nil {
 			log.WithError(o.Err).Warn("backup failed")
 			continue
 		}
-		if saved = append(saved, o.Volume.UUID); !o.IsIdle {
+		if l.unexpired[o.Volume.UUID] = true; !o.IsIdle {
 			log.WithField("state", o.Backup.Time.Format(time.RFC3339)).Info("backed up volume")
 		}
 	}
-	if len(saved) > 0 && l.restores.Load() == 0 {
-		l.set(&l.expiryErr, l.Expire(ctx, saved), s.cfg.Log)
+	if len(l.unexpired) > 0 && l.restores.Load() == 0 {
+		failure := l.Expire(ctx, slices.Collect(maps.Keys(l.unexpired)))
+		if l.set(&l.expiryErr, failure, s.cfg.Log); failure == nil {
+			clear(l.unexpired)
+		}
 	}
 	return all, err
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/capture"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -23,6 +22,10 @@ const (
 	firstPause, maxPause = 2 * time.Minute, 30 * time.Minute
 	// A repository is read at least this often, to notice lost backups and the findings of other hosts.
 	maxIdle = 24 * time.Hour
+	// A failed verification or prune waits longer, because each attempt can download much data.
+	upkeepPause = 6 * time.Hour
+	// minHistory is below the shortest period, because a rule may keep only one backup.
+	minHistory = 30 * time.Minute
 )
 
 // Run backs up the volumes that are due, until ctx ends. A slow target does not delay another.
@@ -41,6 +44,8 @@ type schedule struct {
 	lane    *lane
 	lastRun time.Time
 	pause   time.Duration
+	// failedUpkeep is the time at which keepUp last failed.
+	failedUpkeep time.Time
 	// needsPrune is true from a verification until a prune has succeeded.
 	needsPrune bool
 }
@@ -51,7 +56,7 @@ func (s *schedule) step(ctx context.Context) {
 	var pools []*pool.Pool
 	isDue := false
 	for _, p := range s.activePools() {
-		s.capture.Scratch.Sweep(ctx, p)
+		s.capture.Scratch.Sweep(ctx, p, now)
 		isUsed := false
 		for _, v := range p.Protected() {
 			if v.Policy.Backup == l.Name {
@@ -68,14 +73,23 @@ func (s *schedule) step(ctx context.Context) {
 		l.set(&l.upkeepErr, nil, s.cfg.Log)
 		return
 	}
-	hasFailed, idle := s.pause > firstPause, now.Sub(s.lastRun).Abs()
-	if !l.isStale.Swap(false) && (idle < s.pause || !isDue && !hasFailed && idle < maxIdle) {
+	idle := now.Sub(s.lastRun).Abs()
+	hasWork := isDue || l.hasFailed() || idle >= maxIdle
+	if !l.isStale.Swap(false) && (!hasWork || idle < s.pause) {
 		return
 	}
-	err := l.inTurn(ctx, func(admin.Progress) {}, func() error { return s.runDue(ctx, pools) })
-	if s.lastRun, s.pause = s.cfg.Now(), min(2*max(s.pause, firstPause), maxPause); err == nil {
+	err := l.inTurn(ctx, func(admin.Progress) {}, func() error { s.runDue(ctx, pools); return nil })
+	if s.lastRun = s.cfg.Now(); err != nil || l.hasFailed() {
+		s.pause = min(2*max(s.pause, firstPause), maxPause)
+	} else {
 		s.pause = firstPause
 	}
+}
+
+func (l *lane) hasFailed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.backupErr != nil || l.expiryErr != nil || l.upkeepErr != nil
 }
 
 func (s *Service) activePools() (list []*pool.Pool) {
@@ -87,17 +101,21 @@ func (s *Service) activePools() (list []*pool.Pool) {
 	return list
 }
 
-func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) error {
-	l := s.lane
+func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
+	// A new repository gets no upkeep, so that the first backups of other hosts do not meet its lock.
+	l, isNew := s.lane, s.failedUpkeep.IsZero()
 	outcomes, err := s.backUp(ctx, l, pools, func(admin.Progress) {}, func(v *record.Volume, series catalog.Series) bool {
+		isNew = isNew && (len(series) == 0 || s.cfg.Now().Sub(series[0].Time).Abs() < minHistory)
 		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
-	failure := errors.Join(err, summarize(outcomes))
-	l.set(&l.backupErr, failure, s.cfg.Log)
-	if err == nil && l.restores.Load() == 0 {
-		l.set(&l.upkeepErr, s.keepUp(ctx), s.cfg.Log)
+	l.set(&l.backupErr, errors.Join(err, summarize(outcomes)), s.cfg.Log)
+	if err != nil || isNew || l.restores.Load() > 0 || s.cfg.Now().Sub(s.failedUpkeep).Abs() < upkeepPause {
+		return
 	}
-	return failure
+	if err = s.keepUp(ctx); err != nil {
+		s.failedUpkeep = s.cfg.Now()
+	}
+	l.set(&l.upkeepErr, err, s.cfg.Log)
 }
 
 // summarize returns the first failure. An interrupted backup stays due, and is not a failure.
@@ -121,12 +139,13 @@ func (s *schedule) keepUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if subset, isDue := target.DueSubset(c, s.cfg.Now()); isDue {
+	if subset, isDue := l.DueSubset(c, s.cfg.Now()); isDue {
 		if c, err = l.Verify(ctx, subset, s.cfg.Now()); err != nil {
 			return err
 		}
-		s.needsPrune = !l.AppendOnly
-		l.isStale.Store(c.Damage() != "")
+		if s.needsPrune = !l.AppendOnly; c.Damage() != "" {
+			l.isStale.Store(true)
+		}
 	}
 	if !s.needsPrune || c.Damage() != "" || l.restores.Load() > 0 {
 		return nil

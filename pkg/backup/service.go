@@ -69,6 +69,8 @@ type lane struct {
 	*target.Target
 	// turn is held while the repository is being changed.
 	turn chan struct{}
+	// unexpired has the UUIDs of the volumes whose retention is pending. It belongs to the holder of turn.
+	unexpired map[string]bool
 	// restores counts the readers that a prune would disturb, because they take no lock in the repository.
 	restores atomic.Int32
 	// isStale makes the schedule compare the volumes with the repository soon.
@@ -91,12 +93,12 @@ type Scope struct {
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	for _, t := range cfg.Targets {
-		s.lanes = append(s.lanes, &lane{Target: t, turn: make(chan struct{}, 1)})
+		s.lanes = append(s.lanes, &lane{Target: t, turn: make(chan struct{}, 1), unexpired: map[string]bool{}})
 	}
 	if v := cfg.Volumes; v != nil {
 		space := &scratch.Space{ZFS: cfg.ZFS, Pools: v.Pools(), ReleaseDevice: cfg.ReleaseDevice, Log: cfg.Log}
 		s.capture = &capture.Host{Driver: cfg.Driver, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Now: cfg.Now, Log: cfg.Log}
-		s.restore = &restore.Host{ZFS: cfg.ZFS, Pools: v.Pools(), Provisioner: v.Provisioner(), Scratch: space, KMS: cfg.KMS, Now: cfg.Now}
+		s.restore = &restore.Host{ZFS: cfg.ZFS, Pools: v.Pools(), Provisioner: v.Provisioner(), Scratch: space, KMS: cfg.KMS}
 	}
 	return s
 }

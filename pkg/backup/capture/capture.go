@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/scratch"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -145,18 +146,36 @@ func (r *run) choose(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	corrections := map[*record.Volume]time.Time{}
+	corrections, holders := map[*record.Volume]time.Time{}, r.countUUIDs()
 	for _, v := range volumes {
-		series := c.Of(v.UUID)
-		if last := series.Sound().Newest().Time; !last.Equal(v.LastBackup()) {
+		it := &item{Outcome: Outcome{Volume: v, Err: v.Err}, series: c.Of(v.UUID)}
+		if holders[v.UUID] > 1 {
+			it.Err = fault.New(fault.Precondition, "another volume has the UUID of %s: find both with `zfs get tarn:uuid`, and run `tarn adopt` on the copy", v.ID)
+		}
+		if it.Err != nil {
+			it.series = nil // the backups can be those of another volume
+		} else if last := it.series.Sound().Newest().Time; !last.Equal(v.LastBackup()) {
 			corrections[v] = last
 		}
-		if r.Wants(v, series) {
-			r.items = append(r.items, &item{Outcome: Outcome{Volume: v}, series: series})
+		if r.Wants(v, it.series) {
+			r.items = append(r.items, it)
 		}
 	}
 	r.mark(ctx, corrections)
 	return nil
+}
+
+// countUUIDs finds the copies that `zfs send` has made. Their backups would push out those of their originals.
+func (r *run) countUUIDs() map[string]int {
+	counts := map[string]int{}
+	for _, p := range r.Pools.All() {
+		for _, v := range p.Protected() {
+			if p.Err() == nil && v.Err == nil && v.Policy.Backup == r.Target.Name {
+				counts[v.UUID]++
+			}
+		}
+	}
+	return counts
 }
 
 // confirm saves one receipt for all finished volumes.

@@ -73,8 +73,8 @@ func (r *run) describe(it *item, now time.Time) error {
 		}
 	}
 	switch {
-	case v.Err != nil:
-		return v.Err
+	case it.Err != nil:
+		return it.Err
 	case it.state.Name == "":
 		return errGone
 	case last.Generation > it.draft.Generation:

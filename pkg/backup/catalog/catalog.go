@@ -37,7 +37,7 @@ type Entry struct {
 // Series lists the backups of one volume, oldest first.
 type Series []Entry
 
-// New indexes the contents. It omits a backup whose data is gone.
+// New indexes the contents. A backup whose data is gone counts as damaged.
 func New(contents Contents) *Catalog {
 	c := &Catalog{Contents: contents, series: map[string]Series{}}
 	receipts := slices.Sorted(maps.Keys(c.Receipts))
@@ -49,8 +49,8 @@ func New(contents Contents) *Catalog {
 	seen, damaged := map[string]bool{}, setOf(c.Verification.Damaged)
 	for _, id := range receipts {
 		for _, b := range c.Receipts[id].Backups {
-			if c.Data[b.Data] != nil && !seen[b.ID()] { // an interrupted removal leaves a backup in two receipts
-				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{b, damaged[b.Data]})
+			if !seen[b.ID()] { // an interrupted removal leaves a backup in two receipts
+				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{b, damaged[b.Data] || c.Data[b.Data] == nil})
 			}
 		}
 	}
@@ -80,10 +80,27 @@ func (c *Catalog) Damage() string {
 	if len(c.damagedSnapshots()) > 0 {
 		return "backups have lost data: after the next backups, run `tarn backup verify`, and then `tarn backup forget --damaged`"
 	}
-	if ids := slices.Sorted(maps.Keys(c.Unreadable)); len(ids) > 0 {
-		return fmt.Sprintf("cannot read receipt %.8s, so backups may be missing from the list (%v): run `tarn backup verify`", ids[0], c.Unreadable[ids[0]])
+	if err := c.CheckComplete(); err != nil {
+		return err.Error()
+	}
+	for _, s := range c.All() {
+		if c.lacksData(s) {
+			return "the restic snapshot of a backup of " + s.Newest().Label() + " is gone: stop other programs from changing the repository, and run `tarn backup forget --damaged`"
+		}
 	}
 	return ""
+}
+
+// CheckComplete returns an error if a receipt is unreadable.
+func (c *Catalog) CheckComplete() error {
+	if ids := slices.Sorted(maps.Keys(c.Unreadable)); len(ids) > 0 {
+		return fmt.Errorf("cannot read receipt %.8s, so backups may be missing (%v): run `tarn backup verify`", ids[0], c.Unreadable[ids[0]])
+	}
+	return nil
+}
+
+func (c *Catalog) lacksData(s Series) bool {
+	return slices.ContainsFunc(s, func(e Entry) bool { return c.Data[e.Data] == nil })
 }
 
 // damagedSnapshots omits the snapshots of other programs, and those that have been forgotten since.

@@ -29,40 +29,59 @@ func (s Series) Expired() (expired []Entry) {
 	return expired
 }
 
-// Removal lists the changes that remove backups. All receipts must be saved before anything is forgotten.
+// Removal lists the changes that remove backups, in the order of their execution. Each must be complete before
+// the next begins, so that a later removal can finish an interrupted one.
 type Removal struct {
 	// Save replaces the receipts that also name other backups.
 	Save []Receipt
-	// Forget lists restic snapshots.
-	Forget []string
+	// LastData has no later backup. Without its receipt, it would look like the data of a running backup.
+	LastData []string
+	Receipts []string
+	// OlderData follows the receipts, because a receipt without its data would count as damage.
+	OlderData []string
 }
 
 // Remove plans the removal of the backups with the given IDs, and of the data of runs that did not finish.
 // If damaged is true, it also gives up damaged receipts, and damaged data that no receipt names.
 func (c *Catalog) Remove(ids []string, damaged bool) (plan Removal, err error) {
-	givenUp := map[string]bool{}
+	removed, givenUp := setOf(ids), map[string]bool{}
 	if damaged {
 		givenUp = setOf(c.damagedSnapshots())
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.Unreadable)) {
 		if !givenUp[id] {
-			return Removal{}, fault.New(fault.Precondition, "cannot remove backups, because the unreadable receipt %.8s may need their data: run `tarn backup verify`", id)
+			return Removal{}, fault.New(fault.Precondition, "cannot remove backups, because the unreadable receipt %.8s may need their data: "+
+				"run `tarn backup verify`, and then `tarn backup forget --damaged`", id)
 		}
-		plan.Forget = append(plan.Forget, id)
+		plan.Receipts = append(plan.Receipts, id)
 	}
-	removed, isNeeded := setOf(ids), map[string]bool{}
-	for _, s := range c.series {
-		for _, e := range s {
-			isNeeded[e.Data] = isNeeded[e.Data] || !removed[e.ID()]
-		}
-	}
-	c.replaceReceipts(&plan, func(b Backup) bool { return removed[b.ID()] || c.Data[b.Data] == nil })
-	for _, id := range slices.Sorted(maps.Keys(c.Data)) {
-		if needed, isNamed := isNeeded[id]; !needed && (isNamed || givenUp[id] || c.isAbandoned(id)) {
-			plan.Forget = append(plan.Forget, id)
-		}
-	}
+	c.replaceReceipts(&plan, func(b Backup) bool { return removed[b.ID()] })
+	c.releaseData(&plan, removed, givenUp)
 	return plan, nil
+}
+
+// releaseData adds the data that no remaining backup names, unless it may still get a receipt.
+func (c *Catalog) releaseData(plan *Removal, removed, givenUp map[string]bool) {
+	remaining, isNamed, isNeeded := map[string]Series{}, map[string]bool{}, map[string]bool{}
+	for uuid, s := range c.series {
+		for _, e := range s {
+			if isNamed[e.Data] = true; !removed[e.ID()] {
+				remaining[uuid], isNeeded[e.Data] = append(remaining[uuid], e), true
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.Data)) {
+		uuid := tagValue(c.Data[id], uuidTag)
+		serial, err := strconv.ParseInt(tagValue(c.Data[id], serialTag), 10, 64)
+		switch rest := remaining[uuid]; {
+		case isNeeded[id]:
+		case !isNamed[id] && c.lacksData(rest): // `restic copy` and `restic tag` give the data another ID
+		case err == nil && serial < rest.Sound().Newest().Serial:
+			plan.OlderData = append(plan.OlderData, id)
+		case isNamed[id], givenUp[id], len(rest) == 0 && len(c.Of(uuid)) > 0:
+			plan.LastData = append(plan.LastData, id)
+		}
+	}
 }
 
 // replaceReceipts adds the changes after which no receipt names a removed backup, and none is damaged.
@@ -91,11 +110,5 @@ func (c *Catalog) replaceReceipts(plan *Removal, isRemoved func(Backup) bool) {
 			plan.Save = append(plan.Save, rest)
 		}
 	}
-	plan.Forget = append(plan.Forget, stale...)
-}
-
-// isAbandoned reports whether data without a receipt will never get one, because a later run has succeeded.
-func (c *Catalog) isAbandoned(data string) bool {
-	serial, err := strconv.ParseInt(tagValue(c.Data[data], serialTag), 10, 64)
-	return err == nil && serial < c.Of(tagValue(c.Data[data], uuidTag)).Sound().Newest().Serial
+	plan.Receipts = append(plan.Receipts, stale...)
 }

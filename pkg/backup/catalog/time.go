@@ -10,8 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// age needs a unit. It excludes M, which could mean months or minutes.
-var age = regexp.MustCompile(`^\d.*[a-zHDW]$`)
+// age needs a unit. It cannot begin with m, which means months to restic and minutes to Go.
+var age = regexp.MustCompile(`(?i)^[\d.]+\s*(min|[shdw])`)
 
 // ParseTime returns the first and the last second of a date, a time, or an age such as 3d.
 // A value without a zone has that of now. An empty value gives zero times.
@@ -35,5 +35,5 @@ func ParseTime(text string, now time.Time) (first, last time.Time, err error) {
 	if d, ok := input.Duration(duration); ok && d > 0 && age.MatchString(duration) {
 		return now.Add(-d), now.Add(-d), nil
 	}
-	return first, last, fault.New(fault.Invalid, "the time is %q; it must be like 2030-01-31, \"2030-01-31 14:00\", 2030-01-31T14:00:00Z or an age such as 3d", volume.Printable(text))
+	return first, last, fault.New(fault.Invalid, "the time is %q; it must be like 2030-01-31, \"2030-01-31 14:00\", 2030-01-31T14:00:00Z or an age such as 3d or 90min", volume.Printable(text))
 }

@@ -5,12 +5,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
@@ -42,7 +40,6 @@ type Host struct {
 	Scratch     *scratch.Space
 	// KMS lists the configured names.
 	KMS []string
-	Now func() time.Time
 }
 
 // Options lists how the new volume differs from the original.
@@ -79,7 +76,8 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	default:
 		return nil, false, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
 	}
-	b.Policy.Backup = t.Name // this host may have another name for the repository
+	req.Policy = b.Policy
+	req.Policy.Backup = t.Name // this host may have another name for the repository
 	if err := h.addProperties(ctx, p, &req, b, o); err != nil {
 		return nil, false, err
 	}
@@ -144,9 +142,8 @@ func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.F
 		}
 	}
 	mark, err := record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...)}.Setting()
-	policy, policyErr := record.PolicySettings(b.Policy, h.Now())
-	req.Settings = append([]zfs.Setting{mark}, policy...)
-	return errors.Join(err, policyErr)
+	req.Settings = []zfs.Setting{mark}
+	return err
 }
 
 func (h *Host) chooseKMS(wanted, former string) (string, error) {

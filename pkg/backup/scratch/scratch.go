@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/sirupsen/logrus"
 
@@ -33,7 +34,9 @@ type Space struct {
 
 	inUse sync.Map
 	// swept maps a pool to the epoch in which it has no leftovers.
-	swept   sync.Map
+	swept sync.Map
+	// failed maps a pool to the time of its last failed sweep.
+	failed  sync.Map
 	logOnce op.LogOnce
 }
 
@@ -50,8 +53,14 @@ func (s *Space) Reserve(ctx context.Context, p *pool.Pool) (id string, release f
 	}
 }
 
+// sweepPause follows a failure, because a sweep lists all snapshots, and another tool's hold can last for days.
+const sweepPause = time.Minute
+
 // Sweep destroys the leftovers in a pool. It starts no process unless there can be any.
-func (s *Space) Sweep(ctx context.Context, p *pool.Pool) {
+func (s *Space) Sweep(ctx context.Context, p *pool.Pool, now time.Time) {
+	if at, ok := s.failed.Load(p); ok && now.Sub(at.(time.Time)).Abs() < sweepPause {
+		return
+	}
 	epoch := p.ImportState().Epoch
 	if previous, _ := s.swept.Swap(p, epoch); previous == epoch {
 		return
@@ -67,6 +76,7 @@ func (s *Space) Sweep(ctx context.Context, p *pool.Pool) {
 		}
 	}
 	if err = errors.Join(err, s.destroy(ctx, p, names)); err != nil {
+		s.failed.Store(p, now)
 		s.swept.Delete(p)
 	}
 	if s.logOnce.IsNewError(p.Name, err) && ctx.Err() == nil {

@@ -46,9 +46,23 @@ type Target struct {
 
 // Load lists the repository, and reads the receipts that are new to this process.
 func (t *Target) Load(ctx context.Context) (*catalog.Catalog, error) {
-	list, err := t.Repository.Snapshots(ctx, catalog.Tag)
+	c, err := t.list(ctx)
+	if err == nil && c.Damage() != "" && c.Damage() != t.Damage() {
+		c, err = t.list(ctx) // a concurrent change or a failed request can look like damage
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read backup target %s: %w", t.Name, err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.receipts, t.damage = maps.Clone(c.Receipts), c.Damage()
+	return c, nil
+}
+
+func (t *Target) list(ctx context.Context) (*catalog.Catalog, error) {
+	list, err := t.Repository.Snapshots(ctx, catalog.Tag)
+	if err != nil {
+		return nil, err
 	}
 	found := catalog.Contents{Data: map[string][]string{}, Receipts: map[string]catalog.Receipt{}, Unreadable: map[string]error{}}
 	for _, s := range list {
@@ -62,16 +76,12 @@ func (t *Target) Load(ctx context.Context) (*catalog.Catalog, error) {
 		case err == nil:
 			found.Receipts[s.ID] = r
 		case ctx.Err() != nil || errors.Is(err, restic.ErrStalled):
-			return nil, fmt.Errorf("cannot read backup target %s: %w", t.Name, err)
+			return nil, err
 		default:
 			found.Unreadable[s.ID] = err
 		}
 	}
-	c := catalog.New(found)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.receipts, t.damage = maps.Clone(found.Receipts), c.Damage()
-	return c, nil
+	return catalog.New(found), nil
 }
 
 // Damage returns catalog.Catalog.Damage as of the last Load.

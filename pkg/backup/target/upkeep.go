@@ -22,7 +22,7 @@ func (t *Target) CheckDeletable() error {
 // Remove applies catalog.Catalog.Remove. An interruption leaves all other backups intact. Only a prune frees the space.
 func (t *Target) Remove(ctx context.Context, c *catalog.Catalog, ids []string, damaged bool) error {
 	plan, err := c.Remove(ids, damaged)
-	if err != nil || len(plan.Forget) == 0 {
+	if err != nil {
 		return err
 	}
 	for _, r := range plan.Save {
@@ -30,8 +30,10 @@ func (t *Target) Remove(ctx context.Context, c *catalog.Catalog, ids []string, d
 			return err
 		}
 	}
-	if err := t.Repository.Forget(ctx, plan.Forget); err != nil {
-		return fmt.Errorf("cannot remove backups from target %s: %w", t.Name, err)
+	for _, snapshots := range [][]string{plan.LastData, plan.Receipts, plan.OlderData} {
+		if err := t.Repository.Forget(ctx, snapshots); err != nil {
+			return fmt.Errorf("cannot remove backups from target %s: %w", t.Name, err)
+		}
 	}
 	return nil
 }
@@ -106,16 +108,20 @@ func (t *Target) rescue(ctx context.Context, c *catalog.Catalog, damaged []strin
 	return nil
 }
 
-// Each weekly verification reads one of this many parts of the data.
 const (
-	week  = 7 * 24 * time.Hour
+	day  = 24 * time.Hour
+	week = 7 * day
+	// Each weekly verification reads one of this many parts of the data.
 	parts = 12
 )
 
 // DueSubset returns the argument for the weekly Verify, or false if some host has verified the repository this week.
-func DueSubset(c *catalog.Catalog, now time.Time) (string, bool) {
-	isOld := !now.Truncate(week).Equal(c.Verification.Time.Truncate(week))
-	// A new repository waits for a later run, so that the first backups of other hosts do not meet its lock.
-	hasHistory := slices.ContainsFunc(c.All(), func(s catalog.Series) bool { return now.Sub(s[0].Time).Abs() >= time.Hour })
-	return fmt.Sprintf("%d/%d", now.Truncate(week).Unix()/int64(week.Seconds())%parts+1, parts), isOld && hasHistory
+// An unfinished repair is due daily, because it stops the retention.
+func (t *Target) DueSubset(c *catalog.Catalog, now time.Time) (string, bool) {
+	period := week
+	if c.Verification.Unrepaired != "" && !t.AppendOnly {
+		period = day
+	}
+	isOld := !now.Truncate(period).Equal(c.Verification.Time.Truncate(period))
+	return fmt.Sprintf("%d/%d", now.Truncate(week).Unix()/int64(week.Seconds())%parts+1, parts), isOld
 }
