@@ -1,0 +1,255 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restore"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+// wantUsable checks that a restored volume has its size, is safe from formatting, and can be published.
+func (h *host) wantUsable(name string) {
+	h.T.Helper()
+	v := h.volume(name)
+	wantEqual(h.T, "the size", v.SizeBytes, testSize)
+	req := rig.To(volume.Volume{ID: v.ID.String()}, rig.NodeA)
+	if v.DatasetKind() == volume.Disk {
+		content, _ := record.StoredContent(v.Dataset)
+		wantEqual(h.T, "the disk counts as written", content.Written, true)
+		req.Capability = rig.AsBlock(volume.SingleNodeWriter)
+	} else {
+		wantEqual(h.T, "the quota", v.Dataset.Bytes("refquota"), testSize)
+	}
+	h.MustPublish(req)
+}
+
+func TestEmptyHostGetsTheVolumeBack(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, protocol string) {
+		h := newHost(t)
+		rig.Must(t, h.Pool.Put(rig.Parent, "compression", "zstd"))
+		v := h.create("a", protocol, "snapshots", "hourly=2", "backups", "weekly=3", "zfs.sync", "disabled")
+		rig.Must(t, h.Modify(t.Context(), v.ID, map[string]string{"zfs.sync": "standard"}))
+		h.run().ok()
+		old := h.volume("a")
+
+		h = h.replacement()
+		h.restore(RestoreRequest{DryRun: true}).ok()
+		h.WantDatasets()
+		h.wantRestored(h.restore(RestoreRequest{}).warns(""), "a1")
+		h.wantUsable("a")
+		describe := func(v *record.Volume) string {
+			return fmt.Sprint(v.Name, v.Request, v.Policy, v.ClaimedBytes(), record.ReadOwner(v.Dataset))
+		}
+		wantEqual(t, "the volume", describe(h.volume("a")), describe(old))
+		wantEqual(t, "the UUID is new", h.volume("a").UUID != old.UUID, true)
+		wantEqual(t, "the properties", fmt.Sprint(h.OwnProperties("a", catalog.Properties...)), fmt.Sprint(map[string]string{"compression": "zstd", "sync": "standard"}))
+	})
+}
+
+func TestRestoreNeverOverwrites(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.run().ok()
+	h.write("a", "a2")
+	h.restore(RestoreRequest{Scope: named("shop/a")}).fails("never overwrites")
+	h.restore(RestoreRequest{At: h.now}).fails("never overwrites")
+	h.wantRestored(h.restore(RestoreRequest{}).warns("keeps its present data"), "a2")
+
+	h.DeleteAll("a")
+	h.repo.during("restore", func(context.Context) error { h.create("a", nfs); h.write("a", "new"); return nil })
+	h.restore(RestoreRequest{}).fails("exists")
+	h.restore(RestoreRequest{}).fails("never overwrites")
+	h.WantData("a", nfs, "new")
+	h.WantDatasets("a")
+}
+
+func TestRestoreSelectsClaimsAndTimes(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.create("b", nfs)
+	h.create("c", nfs, namespaceKey, "wiki")
+	first := h.run().ok().Backups[0].Time
+	h.write("a", "a2")
+	h.run("a").ok()
+	req := RestoreRequest{Scope: Scope{Selection: catalog.Selection{Namespace: "shop"}}, Options: restore.Options{As: "trial/"}, At: first}
+	a := h.restore(req).warns("")
+	h.wantRestored(a, "a1 b1")
+	wantEqual(t, "the claim", a.Backups[1].Restored.Owner.String(), "trial/b")
+	req.At = h.now
+	h.wantRestored(h.restore(req).warns("shop/b is 1m0s older").warns("already exists").warns("trial/a also has the volume"), "a2 b1")
+
+	before := h.Datasets()
+	for words, req := range map[string]RestoreRequest{
+		"no sound backup":        {At: monday},
+		"no backup of shop/typo": {Scope: named("shop/a", "shop/typo")},
+		"3 claims are selected":  {Options: restore.Options{As: "trial/"}},
+		"2 claims are selected":  {Scope: req.Scope, Options: restore.Options{As: "copy"}},
+		"valid NAMESPACE/CLAIM":  {Scope: named("a"), Options: restore.Options{As: "a/b/c"}},
+		"use one of offsite":     {Scope: Scope{Target: "attic"}},
+	} {
+		h.restore(req).fails(words)
+	}
+	h.answer(h.machine().Restore(t.Context(), beside("a"), silent)).fails("needs the daemon")
+	h.WantDatasets(before...)
+
+	h = h.replacement(func(c *controller.Config) { c.Pools[0].Name = "lake" })
+	h.restore(RestoreRequest{}).fails("--to-pool with one of lake")
+	h.wantRestored(h.restore(RestoreRequest{Options: restore.Options{Pool: "lake"}}), "a2 b1 c1")
+}
+
+func TestRecreatedClaimHidesNoBackup(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs, "backups", "daily=1")
+	old := h.run().ok().Backups[0]
+	h.DeleteAll("a")
+	h.create("empty", nfs, claimKey, "a", "backups", "daily=1")
+	h.step(day)
+	h.step(day)
+	h.wantSaved("a1 empty1")
+	h.restore(RestoreRequest{}).fails(old.UUID)
+	h.forget(h.backups, ForgetRequest{Scope: named("shop/a")}).fails(old.UUID)
+	h.wantRestored(h.restore(RestoreRequest{Scope: named(old.UUID)}).warns("also has the volume tank/empty"), "a1")
+}
+
+func TestRestoredVolumeReplacesItsPredecessors(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	for _, text := range []string{"a1", "a2", "a3"} {
+		h.write("a", text)
+		h.run().ok()
+		h = h.replacement()
+		h.wantRestored(h.restore(RestoreRequest{Scope: named("shop/a")}), text)
+	}
+	h.forget(h.backups, ForgetRequest{Scope: named(h.list().Backups[1].UUID)}).ok()
+	h.wantRestored(h.restore(beside("shop/a")), "a3")
+}
+
+func TestEncryptionEndsOnlyOnRequest(t *testing.T) {
+	// An origin and a result are "plain", "parent" for an inherited key, or the name of a KMS.
+	for _, c := range []struct {
+		origin, host  string
+		options       restore.Options
+		want, failure string
+	}{
+		{origin: "a", failure: "--plaintext"},
+		{origin: "a", host: "parent", failure: "--plaintext"},
+		{origin: "a", options: restore.Options{Plaintext: true}, want: "plain"},
+		{origin: "a", host: "b", want: "b"},
+		{origin: "a", host: "b a", want: "a"},
+		{origin: "a", host: "b c", failure: "--to-kms with one of b, c"},
+		{origin: "a", host: "a c", options: restore.Options{KMS: "c"}, want: "c"},
+		{origin: "a", host: "a", options: restore.Options{KMS: "typo"}, failure: "--to-kms"},
+		{origin: "parent", failure: "--plaintext"},
+		{origin: "parent", host: "parent", want: "parent"},
+		{origin: "parent", host: "b", want: "b"},
+		{origin: "plain", host: "b", want: "plain"},
+		{origin: "plain", host: "b", options: restore.Options{KMS: "b"}, want: "b"},
+	} {
+		t.Run(c.origin+" to "+c.host, func(t *testing.T) {
+			equip := func(h *host, with string) *host {
+				for name := range strings.FieldsSeq(with) {
+					if name == "parent" {
+						rig.Must(t, h.Pool.Encrypt(rig.Parent))
+					} else if name != "plain" {
+						h.AddKMS(name)
+					}
+				}
+				h.restart()
+				return h
+			}
+			old := equip(newHost(t), c.origin)
+			old.create("v", nfs, "encryption", fmt.Sprint(c.origin == "a"))
+			old.run().ok()
+			h := equip(old.replacement(), c.host)
+			a := h.restore(RestoreRequest{Options: c.options}).fails(c.failure)
+			if c.failure != "" {
+				h.WantDatasets()
+				return
+			}
+			h.PowerCycle()
+			h.wantUsable("v")
+			h.wantRestored(a, "v1")
+			v := h.volume("v")
+			wantEqual(t, "the key", map[string]string{"": "plain", rig.Parent: "parent", dataset("v"): v.Params.KMS}[v.Dataset.EncryptionRoot()], c.want)
+			if key := h.Pool.KeyOf(dataset("v")); key != nil && bytes.Equal(key, old.Pool.KeyOf(dataset("v"))) {
+				t.Error("the volume has its former key")
+			}
+		})
+	}
+}
+
+func TestFilesMayExceedTheFormerQuota(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.run().ok()
+	h = h.replacement()
+	h.repo.during("restore", func(context.Context) error { return h.Pool.Write(h.zfs.opened, testSize+1) })
+	h.wantRestored(h.restore(RestoreRequest{}).ok().warns("more than its former size"), "a1")
+}
+
+func TestOnlyAWholeImageIsRestored(t *testing.T) {
+	h := newHost(t)
+	h.create("a", iscsi)
+	h.write("a", "")
+	id := h.run().ok().Backups[0].Data
+	whole := h.repo.snapshots[id]
+	h = h.replacement()
+	h.repo.snapshots[id] = stored{whole.tags, "", whole.size - 1}
+	h.restore(RestoreRequest{}).fails("bytes instead of")
+	h.WantDatasets()
+	h.repo.snapshots[id] = whole
+	h.restore(RestoreRequest{}).ok()
+	wantEqual(t, "a node may format the blank disk", record.IsUnused(h.volume("a").Dataset), true)
+}
+
+func TestSingleFilesGoIntoANewDirectory(t *testing.T) {
+	h := newHost(t, rig.WithKMS(t))
+	h.create("a", nfs)
+	h.create("disk", iscsi)
+	h.create("secret", nfs, "encryption", "on")
+	h.run().ok()
+	t.Chdir(t.TempDir())
+	dir := filepath.Join(t.TempDir(), "new")
+	extract := func(name, to string) answer {
+		return h.answer(h.machine().Restore(t.Context(), RestoreRequest{Scope: named(name), Paths: []string{"data"}, To: to}, silent))
+	}
+	extract("disk", dir).fails("image of a disk")
+	extract("secret", dir).fails("--plaintext")
+	extract("a", "new").fails("absolute")
+	h.repo.during("restore", func(context.Context) error { return errNetwork })
+	extract("a", dir).fails("network")
+	extract("a", dir).ok()
+	extract("a", dir).fails("new directory")
+	content, err := os.ReadFile(filepath.Join(dir, "data"))
+	rig.Must(t, err)
+	info, err := os.Stat(dir)
+	rig.Must(t, err)
+	wantEqual(t, "the file and the directory's mode", fmt.Sprintf("%s %v", content, info.Mode()), "a1 drwx------")
+}
+
+func TestNothingIsRemovedDuringARestore(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs, "backups", "daily=1")
+	h.run().ok()
+	h.write("a", "a2")
+	h.repo.during("restore", func(ctx context.Context) error {
+		h.step(7 * day)
+		h.forget(h.backups, ForgetRequest{Expired: true}).fails("a restore is reading")
+		return h.Reconcile(ctx)
+	})
+	h.wantRestored(h.restore(beside("a")), "a1")
+	h.wantCalls("check", 0)
+	h.wantCalls("prune", 0)
+	h.step(firstPause)
+	wantEqual(t, "the backups", h.saved("a"), "a2")
+}
