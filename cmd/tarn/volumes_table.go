@@ -6,15 +6,17 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // printVolumes writes the table of `tarn volumes`. The conditions follow below it, because their
 // messages are too long for a column.
 func printVolumes(w io.Writer, list []report.Entry) error {
-	err := printVolumeTables(w, volumeRows(list))
+	err := printVolumeTables(w, withBackups(volumeRows(list), list))
 	separator := "\n"
 	for _, e := range list {
 		if err == nil && len(e.Conditions) > 0 {
@@ -34,7 +36,7 @@ func printVolumeTables(w io.Writer, rows [][]string) error {
 	if _, excess := measureColumns(rows); excess <= 0 {
 		return printNarrowed(w, rows, narrowings...) // escapes can still widen a cell
 	}
-	if err := printNarrowed(w, withoutColumns(rows, "SIZE", "DATA", "SNAPSHOTS", "RESERVED"), narrowings...); err != nil {
+	if err := printNarrowed(w, withoutColumns(rows, "SIZE", "DATA", "SNAPSHOTS", "RESERVED", "BACKUP"), narrowings...); err != nil {
 		return err
 	}
 	if _, err := io.WriteString(w, "\n"); err != nil {
@@ -51,7 +53,7 @@ func printWideVolumes(w io.Writer, list []report.Entry) error {
 		rows[i+1] = append(rows[i+1], volume.Size(e.UsedBytes).Rounded(), formatSnapshots(e), e.Dataset, orDash(e.UUID),
 			strings.Join(e.Clients, ","), formatConditions(e))
 	}
-	return printRows(w, rows)
+	return printRows(w, withBackups(rows, list))
 }
 
 // volumeRows returns the columns that both tables have. The column KMS appears only if a volume has
@@ -70,6 +72,33 @@ func volumeRows(list []report.Entry) [][]string {
 		return withoutColumns(rows, "KMS")
 	}
 	return rows
+}
+
+// withBackups adds a last column if a volume has backups.
+func withBackups(rows [][]string, list []report.Entry) [][]string {
+	if slices.ContainsFunc(list, func(e report.Entry) bool { return e.Backup != report.Backup{} }) {
+		rows[0] = append(rows[0], "BACKUP")
+		for i, e := range list {
+			rows[i+1] = append(rows[i+1], formatLastBackup(e.Backup, time.Now()))
+		}
+	}
+	return rows
+}
+
+func formatLastBackup(b report.Backup, now time.Time) string {
+	age := formatSnapshotAge(now.Sub(b.Last))
+	switch {
+	case b.PolicyError != "":
+		return "invalid policy"
+	case b.Target == "":
+		return "-"
+	case b.Last.IsZero():
+		age = "never"
+	}
+	if status.IsBackupOverdue(b, now) {
+		return age + " (overdue)"
+	}
+	return age
 }
 
 func formatKMS(e report.Entry) string {

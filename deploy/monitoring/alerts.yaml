@@ -338,3 +338,31 @@ groups:
         annotations:
           summary: Published volumes have lost their datasets on {{ or $labels.storage_host $labels.instance }}
           description: Restore the datasets, or delete their claims and restart Tarn. The status page names the first.
+      - alert: TarnBackupOverdue
+        expr: tarn_problems{reason="BackupOverdue"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Volumes on {{ or $labels.storage_host $labels.instance }} have no current backup
+          description: Find them with `tarn volumes`, and run `tarn backup run` there to see the cause.
+      - alert: TarnBackupFailed
+        expr: tarn_problems{reason="BackupFailed"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Backups keep failing on {{ or $labels.storage_host $labels.instance }}
+          description: Run `tarn check` there for the cause.
+      - alert: TarnBackupRetentionFailed
+        expr: tarn_problems{reason="BackupRetentionFailed"} > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: Old backups of {{ or $labels.storage_host $labels.instance }} are not removed
+          description: The target keeps growing. Run `tarn check` there for the cause.
+      - alert: TarnBackupDamaged
+        expr: tarn_problems{reason="BackupDamaged"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A backup target of {{ or $labels.storage_host $labels.instance }} is damaged
+          description: Some backups may not restore. Check the target's storage, then run `tarn backup run` and `tarn backup verify`.

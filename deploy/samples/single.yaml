@@ -101,7 +101,7 @@ runDir: /run/tarn
 httpAddress: ""
 
 # The largest number of volumes that have their own metrics of I/O and space.
-# Each volume adds six series. 0 disables these metrics.
+# Each volume adds up to seven series. 0 disables these metrics.
 volumeMetricsLimit: 0
 
 # The OpenTelemetry collector (OTLP over gRPC) for traces of calls and commands,

@@ -38,6 +38,7 @@ func host() Sources {
 		{Entry: report.Entry{ID: "tank/c", KMS: "local", Protocol: volume.ISCSI, SizeBytes: 7, Export: report.ExportNone}},
 		{Entry: report.Entry{ID: "tank/d", Protocol: "what somebody has set", Export: report.ExportUnknown}},
 	}
+	volumes[0].Backup = report.Backup{Target: "offsite", Last: long, IntervalSeconds: 3600}
 	return Sources{
 		KMS: twoPlugins, Totals: func(context.Context) report.Usage { return usageOf(volumes...) }, VolumeMetricsLimit: 3,
 		Children: func() []run.Child {

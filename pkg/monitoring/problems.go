@@ -25,8 +25,8 @@ func (s sink) problems(results status.Results) {
 func (s Sources) State() status.Host {
 	h := status.Host{
 		Stuck: valueOf(s.Stuck), NotReady: valueOf(s.Ready), CSIDriver: valueOf(s.CSIDriver), Certificate: valueOf(s.Certificate), Keys: valueOf(s.Keys),
-		Replication: status.Replication{Replicas: valueOf(s.Replicas), Standby: s.Standby},
-		Reconcile:   partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet),
+		Replication: status.Replication{Replicas: valueOf(s.Replicas), Standby: s.Standby}, Backups: valueOf(s.Backups),
+		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet),
 	}
 	for _, k := range valueOf(s.KMS) {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})

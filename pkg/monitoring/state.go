@@ -87,7 +87,7 @@ func descs() []*prometheus.Desc {
 		problems, ready, healthy, csiDriverDiffers, childrenRunning, childOldest, operationsRunning, operationsOverdue, locksHeld, lockOldest,
 		directoryServed, directorySubscribers, haActive, haCurrentCopies,
 		poolUsable, poolListed, poolUsed, poolAvailable, tombstones, volumes, volumeBytes, snapshots, conditions, exportsWanted, exportsSeen, exportsUnwanted, sessions,
-		trashVolumes, trashBytes, trashEvictions,
+		trashVolumes, trashBytes, trashEvictions, oldestBackup, volumeBackup,
 		volumeReads, volumeWrites, volumeReadBytes, volumeWrittenBytes, volumeUsedBytes, volumeSnapshotBytes, volumesOmitted, volumesCurrent,
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,
@@ -122,6 +122,7 @@ func (s stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	if s.LastReconcile != nil {
 		out.reconcile(s.LastReconcile())
+		out.backups(s.LastReconcile())
 	}
 	if s.LastReconcile != nil && s.VolumeMetricsLimit > 0 {
 		out.volumeUsage(s.Sources)

@@ -50,7 +50,7 @@ var pageHTML string
 var pageCSS string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "count": count, "rate": formatRate,
+	"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "count": count, "rate": formatRate, "overdue": status.IsBackupOverdue,
 	"css": func() template.CSS { return template.CSS(pageCSS) },
 }).Parse(pageHTML))
 

@@ -29,11 +29,15 @@ func (s sink) volumeUsage(from Sources) {
 	list, omitted := limitVolumes(u.Volumes, from.LastReconcile(), from.VolumeMetricsLimit)
 	s.gauge(volumesOmitted, float64(omitted))
 	s.gauge(volumesCurrent, boolValue(u.Err == nil))
+	backups := lastBackups(from.LastReconcile())
 	for _, v := range list {
 		pool, _, _ := strings.Cut(v.ID, "/")
 		labels := []string{pool, v.ID, v.Owner.Namespace, v.Owner.Claim}
 		s.gauge(volumeUsedBytes, float64(v.UsedBytes), labels...)
 		s.gauge(volumeSnapshotBytes, float64(v.SnapshotBytes), labels...)
+		if last, hasTarget := backups[v.ID]; hasTarget {
+			s.gauge(volumeBackup, timestamp(last), labels...)
+		}
 		if t := v.Totals; t != nil {
 			s.counter(volumeReads, t.Reads, labels...)
 			s.counter(volumeWrites, t.Writes, labels...)

@@ -22,6 +22,7 @@ type Host struct {
 	KMS         []KMS
 	Reconcile   *report.Reconcile
 	Replication Replication
+	Backups     []report.BackupTarget
 	Failover    *Failover
 	Node        *Node
 	Fleet       *Fleet
@@ -70,7 +71,7 @@ func (h Host) Examine(now time.Time) Results {
 	for _, k := range h.KMS {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
-	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), h.Node.examine())
+	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
 	operations := count(h.Overdue, "operation")
 	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))
 	for _, f := range h.CSIDriver {

@@ -45,6 +45,14 @@ const (
 	StandbyNotRunning     Reason = "StandbyNotRunning"
 )
 
+// The reasons about backups.
+const (
+	BackupOverdue         Reason = "BackupOverdue"
+	BackupFailed          Reason = "BackupFailed"
+	BackupRetentionFailed Reason = "BackupRetentionFailed"
+	BackupDamaged         Reason = "BackupDamaged"
+)
+
 // The reasons about failover.
 const (
 	FailoverUnknown    Reason = "FailoverUnknown"
@@ -104,6 +112,11 @@ var reasons = map[Reason]struct {
 	StandbyStale:          {Warning, "see `tarn pool status` on both hosts"},
 	StandbyHoldsSpace:     {Warning, "see `tarn pool status` on both hosts"},
 	StandbyNotRunning:     {Warning, "give all hosts the same replication.standby, and see `tarn pool status` on the active host"},
+
+	BackupOverdue:         {Warning, "run `tarn backup run` on its storage host to see the cause"},
+	BackupFailed:          {Warning, "remove the cause, and run `tarn backup run`"},
+	BackupRetentionFailed: {Warning, "see the daemon's log, and set appendOnly if the server refuses deletions"},
+	BackupDamaged:         {Critical, "check the target's storage, then run `tarn backup run` and `tarn backup verify`"},
 
 	FailoverUnknown:    {Warning, "see `tarn ha status`"},
 	NoActiveHost:       {Critical, "see `tarn ha status`"},

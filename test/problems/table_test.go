@@ -37,6 +37,7 @@ type state struct {
 	volume          report.Volume
 	replica         report.Replica
 	standby         status.Standby
+	target          report.BackupTarget
 	failover        status.Failover
 	cluster         status.Cluster
 	node            sweep.Stats
@@ -49,7 +50,7 @@ type state struct {
 func healthy() *state {
 	now := time.Now()
 	return &state{
-		expires: now.Add(91 * day), keys: status.Keys{}, kms: kms.Status{Name: "vault"},
+		expires: now.Add(91 * day), keys: status.Keys{}, kms: kms.Status{Name: "vault"}, target: report.BackupTarget{Name: "offsite"},
 		round:   report.Reconcile{Ended: now, Unwanted: map[string]int{}},
 		pool:    report.Pool{Name: "tank", State: "ONLINE", UsedBytes: 89, AvailableBytes: 11},
 		volume:  report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
@@ -76,7 +77,7 @@ func (s *state) sources() monitoring.Sources {
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires}),
-		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round),
+		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
 		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
@@ -140,6 +141,23 @@ func oldCopy(sender string, isStandbyHost bool) func(*state) {
 	}
 }
 
+// backedUp gives the volume a last backup of some age, and a target that it got a year ago.
+func backedUp(interval, age time.Duration) func(*state) {
+	return func(s *state) {
+		s.volume.Backup = report.Backup{Target: "offsite", Since: time.Now().Add(-365 * day), Last: time.Now().Add(-age), IntervalSeconds: int64(interval.Seconds())}
+	}
+}
+
+func awaitsFirstBackup(since time.Duration) func(*state) {
+	return func(s *state) {
+		s.volume.Backup = report.Backup{Target: "offsite", Since: time.Now().Add(-since), IntervalSeconds: 3600}
+	}
+}
+
+func overdue(change func(*state)) row {
+	return row{"BackupOverdue", warning, "1 volume without a current backup", ofHost, change}
+}
+
 const critical, warning = status.Critical, status.Warning
 
 // The reasons are written out, because users' scripts and alerts depend on their spelling.
@@ -187,6 +205,14 @@ var table = []row{
 	{"StandbyNotRunning", warning, "standby not running", ofHost, func(s *state) { s.standby.LacksHost = true }},
 	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("a", true)},
 	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("b", false)},
+
+	{"", "good", "healthy", ofHost, backedUp(7*day, 8*day-time.Hour)},
+	{"", "good", "healthy", ofHost, awaitsFirstBackup(110 * time.Minute)},
+	overdue(backedUp(7*day, 8*day+time.Minute)), overdue(awaitsFirstBackup(121 * time.Minute)), overdue(backedUp(day, -30*day)),
+	overdue(func(s *state) { s.volume.Backup.PolicyError = "the cause" }),
+	{"BackupFailed", warning, "backup to offsite fails", ofHost, func(s *state) { s.target.Failure = "the cause" }},
+	{"BackupRetentionFailed", warning, "backup target offsite not pruned", ofHost, func(s *state) { s.target.RetentionFailure = "the cause" }},
+	{"BackupDamaged", critical, "backup target offsite damaged", ofHost, func(s *state) { s.target.Damage = "the cause" }},
 
 	{"FailoverUnknown", warning, "failover state unknown", ofPair, func(s *state) { s.failover.Err = errCause }},
 	{"FailoverUnknown", warning, "failover state unknown", ofPair, func(s *state) { s.cluster = status.Cluster{Err: errCause} }},

@@ -64,6 +64,7 @@ func TestOnlyAKnownStateEndsAProblem(t *testing.T) {
 	for want, changes := range map[string][]func(*state){
 		"[PoolNearlyFull Recovered]":     {full, func(*state) {}},
 		"[PoolNearlyFull PoolSuspended]": {full, ofPool("PoolSuspended", volume.Inaccessible)},
+		"[BackupOverdue Recovered]":      {backedUp(day, 3*day), backedUp(day, 0)},
 		"[WitnessLost Recovered]":        {lost, func(*state) {}},
 		"[WitnessLost FailoverUnknown]":  {lost, func(s *state) { s.cluster.Err = errCause }},
 		"[CopyDamaged]":                  {func(s *state) { s.failover.Upkeep.Damage = "the cause" }, func(s *state) { s.failover.Active = "b" }},

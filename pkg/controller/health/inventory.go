@@ -92,7 +92,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, ExportID: r.ExportID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
-	e.Protocol = record.ProtocolOf(r.Dataset)
+	e.Protocol, e.Backup = record.ProtocolOf(r.Dataset), backupOf(r)
 	if record.HasKey(r.Dataset) {
 		k, _ := record.ReadKey(r.Dataset) // the volume's conditions report a damaged record
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID
@@ -116,6 +116,13 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 	e.Clients = append(e.Clients, st.Clients...)
 	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, exists)
 	return e
+}
+
+func backupOf(r *record.Volume) report.Backup {
+	if r.Policy.Backup == "" {
+		return report.Backup{PolicyError: report.ErrorText(r.PolicyErr)}
+	}
+	return report.Backup{Target: r.Policy.Backup, Since: r.BackupSince, Last: r.LastBackup(), IntervalSeconds: int64(r.Policy.BackupRule().Interval().Seconds())}
 }
 
 // ExportState returns the value of report.Entry.Export for a volume. exists reports whether the

@@ -1,5 +1,26 @@
 package report
 
+import "time"
+
+// Backup describes the backups of one volume. It is zero for a volume without a target.
+type Backup struct {
+	Target string `json:"target,omitempty"`
+	// Since is when the volume got its target. Last is zero before its first backup.
+	Since           time.Time `json:"since,omitzero"`
+	Last            time.Time `json:"last,omitzero"`
+	IntervalSeconds int64     `json:"intervalSeconds,omitempty"`
+	// PolicyError is set if the stored policy is damaged. The other fields are then unknown.
+	PolicyError string `json:"policyError,omitempty"`
+}
+
+// LastOrSince returns the time from which the volume has waited for a backup.
+func (b Backup) LastOrSince() time.Time {
+	if b.Last.IsZero() {
+		return b.Since
+	}
+	return b.Last
+}
+
 // BackupTarget is the state of a backup target on this host. An empty text means success.
 type BackupTarget struct {
 	Name string

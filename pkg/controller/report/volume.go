@@ -43,6 +43,7 @@ type Entry struct {
 	Export     string             `json:"export"`
 	Clients    []string           `json:"clients"`
 	Conditions []volume.Condition `json:"conditions"`
+	Backup     Backup             `json:"backup,omitzero"`
 }
 
 // Nodes returns the node names without their addresses.

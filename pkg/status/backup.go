@@ -1,0 +1,53 @@
+package status
+
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+)
+
+// maxBackupGrace limits the time that a backup may take after it has become due.
+const maxBackupGrace = 24 * time.Hour
+
+// IsBackupOverdue reports whether a volume lacks the backup that its policy requires. A time far in
+// the future counts too, because it would hide each later failure.
+func IsBackupOverdue(b report.Backup, now time.Time) bool {
+	interval := time.Duration(b.IntervalSeconds) * time.Second
+	return b.PolicyError != "" || b.Target != "" && now.Sub(b.LastOrSince()).Abs() > interval+min(interval, maxBackupGrace)
+}
+
+func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time.Time) (l Results) {
+	for _, t := range targets {
+		name := "backup target " + t.Name
+		l = append(l,
+			rule(name, when(t.Damage != "", BackupDamaged, name+" damaged", "%s", t.Damage)),
+			rule(name, when(t.Failure != "", BackupFailed, "backup to "+t.Name+" fails", "%s", t.Failure)),
+			rule(name, when(t.RetentionFailure != "", BackupRetentionFailed, name+" not pruned", "%s", t.RetentionFailure)))
+	}
+	if r == nil {
+		return l
+	}
+	for _, p := range r.Pools {
+		for i := range p.Volumes {
+			if e := &p.Volumes[i].Entry; e.Backup != (report.Backup{}) {
+				l = append(l, examineBackup(e, now).unknownIf(isInaccessible(p)))
+			}
+		}
+	}
+	return l
+}
+
+// examineBackup uses no condition of the volume, because that would make its CSI health abnormal.
+func examineBackup(e *report.Entry, now time.Time) Result {
+	const summary = "without a current backup"
+	b := e.Backup
+	isOverdue, since := IsBackupOverdue(b, now), b.LastOrSince().UTC().Format(time.RFC3339)
+	r := rule("volume "+e.ID,
+		when(b.PolicyError != "", BackupOverdue, summary, "volume %s gets no backups or scheduled snapshots: %s", e.ID, b.PolicyError),
+		when(isOverdue && b.Last.IsZero(), BackupOverdue, summary, "volume %s has waited for its first backup to %s since %s", e.ID, b.Target, since),
+		when(isOverdue, BackupOverdue, summary, "the last backup of volume %s to %s is from %s", e.ID, b.Target, since))
+	if r.Volume = e; b.PolicyError != "" {
+		r.Advice = ""
+	}
+	return r
+}
