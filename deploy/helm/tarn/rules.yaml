@@ -7,6 +7,7 @@
 #   unclear   a pattern for ambiguous spellings of a duration; `zero` is a pattern for words that mean 0
 #   both      the items of a list that the word "both" stands for; `meansOn` is another word for a switch's "on"
 #   quoted    refuses a number or boolean from a values file, because YAML may have changed its spelling
+#   secret    keeps the value out of the message
 #   names     the rule for the keys of a map
 #   protocol  the only protocol that takes a parameter; `mutable` allows it in a VolumeAttributesClass
 common:
@@ -78,6 +79,22 @@ common:
       name: *kmsName
       endpoint: {<<: *socket, never: '^(unix:)?(//[^/]|/+@)'}
       timeout: {form: duration, min: 0.1, max: 300, want: a duration from 100ms to 5m}
+- &withoutPassword
+  form: text
+  secret: true
+  never: '(?i)(https?://|^s3:(//)?)[^/\s]*:([^/\s]|/[^/\s])+@|(://|^\w+:)[^/\s]*:[^/]*@|(^|[.,?&])([\w-]*[-_])?(pass|password|secret|token|key|sig)=|--([\w-]*[-_])?(pass|password|secret|token|key|sig)[= ]|sshpass +-p'
+- &backupTarget
+  name: {<<: *kmsName, never: '(?i)^(none|true|yes|on|false|no|off|[tyfn01])$', want: 'a name such as offsite, of at most 30 letters, digits, "-" and "_"'}
+  repository:
+    <<: *withoutPassword
+    match: '((local:)?/|(s3|rest|sftp|b2|azure|gs|swift|rclone):\S)\PC*'
+    want: 'an address such as s3:https://s3.example.com/bucket, without a password: put credentials into the Secret'
+  bandwidthBytes: {form: size, min: 0, max: 1125899906842624, leastNonzero: 65536, want: 'at least 64Ki per second, such as 50Mi, or 0 for no limit'}
+  appendOnly: *bool
+  timeout: {form: duration, min: 0, max: 86400, leastNonzero: 1, want: a duration from 1s to 24h}
+  options:
+    form: list
+    item: {<<: *withoutPassword, match: '[a-z0-9]+\.[a-z0-9-]+=\PC*', want: 'KEY=VALUE such as s3.region=eu-west-1, without a password: put credentials into the Secret'}
 - &ephemeral
   form: map
   keys:
@@ -158,6 +175,14 @@ config: &config
             host: {form: address, optional: true, want: an address such as 192.0.2.11}
             pools: *poolNames
             interval: {form: duration, min: 10, max: 604800, want: a duration from 10s to 7d}
+    backup:
+      form: map
+      secret: true
+      keys:
+        restic: *optionalPath
+        targets:
+          form: list
+          item: {form: map, secret: true, needs: [name, repository, secrets], keys: {<<: *backupTarget, secrets: {<<: *path, secret: true}}}
     hostRoot: *optionalPath
     stateDir: *path
     runDir: *path
@@ -328,6 +353,13 @@ values:
           reclaimPolicy: *policy
           volumeBindingMode: {form: word, words: [Immediate, WaitForFirstConsumer], want: Immediate or WaitForFirstConsumer}
     kms: *kms
+    backup:
+      form: map
+      keys:
+        resticImage: {<<: *image, optional: true}
+        targets:
+          form: list
+          item: {form: map, secret: true, needs: [name, repository, secret], keys: {<<: *backupTarget, secret: {<<: *name, secret: true, want: the name of a Secret}}}
     kmsProvider: {form: map, keys: {enabled: *bool, secret: *name, storageClasses: *storageClasses}}
     snapshotClasses: {form: list, item: {form: map, keys: {name: *name, default: *bool, labels: *selector, annotations: *annotations, deletionPolicy: *policy}}}
     attributesClasses: {form: list, item: {form: map, keys: {name: *name, parameters: {form: parameters, onlyMutable: true, keys: *parameters}}}}

@@ -90,7 +90,7 @@ controller:
   # Blocks a drain of the storage host, whose reboot pauses I/O on every node. Disable it for automatic reboots.
   podDisruptionBudget: {enabled: true}
   priorityClassName: system-cluster-critical
-  # There is no memory limit, because it would also apply to zfs and fsck.
+  # There is no memory limit, because it would also apply to zfs, fsck and restic.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
   sidecarResources:
@@ -221,6 +221,17 @@ kmsProvider:
   - name: tarn-ext4-encrypted
     parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4, encryption: "on", kms: local}
     fallbackParameters: {mode: "0777", zfs.compression: lz4}
+
+# Backups by restic (docs/backups.md), for the classes with the parameter `backup`.
+backup:
+  # The repositories. `secret` names a Secret in the release's namespace, with RESTIC_PASSWORD, the server's credentials and
+  # optionally ca.crt. A target can also have bandwidthBytes, appendOnly, timeout and options (deploy/samples/two-pools.yaml).
+  #   targets:
+  #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: tarn-backup}
+  targets: []
+  # An image with a static /usr/bin/restic and cp, such as docker.io/restic/restic:0.18.1. The controller does not start until
+  # its node has this image. Empty: the storage host's own restic, which must be 0.17.1 or later.
+  resticImage: ""
 
 # Report problems as events on claims and on the pod of the controller or router.
 events: true

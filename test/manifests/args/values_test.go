@@ -119,6 +119,13 @@ var settings = map[string]forms{
 	"router: {pools: [{name: a, hosts: nas, %s}]}": {`labels: {a.b/c: "010"}|zone: " a"|zone: ""|cordoned: "yes"`,
 		`labels: {a b: c}|labels: {a: ""}|labels: a|zone: a/b|cordoned: 2|parent: a/b`},
 	"replication: {%s}": {`port: 9000|bandwidthBytes: 50Mi|standby: {interval: 1h}`, `hosts: nas|port: 0|standby: {interval: 1s}`},
+	"backup: {%s}": {`restic: /a|restic: ""|targets: {name: " Offsite", repository: /r, secrets: /s}`,
+		`restic: a|targets: a|targets: {name: a, repository: /r}|targets: {name: None, repository: /r, secrets: /s}|` +
+			`targets: [{name: a, repository: /r, secrets: /s}, {name: A, repository: /r, secrets: /s}]`},
+	"backup: {targets: {name: a, secrets: /s, repository: %q}}": {`s3:https://a:9000/b|sftp:me@a:/home/me@b`,
+		`https://a|rest:https://me:pw@a|s3:id:a/b@c|sftp:me:pw@a:/b|rclone::s3,secret_access_key=a:b`},
+	"backup: {targets: {name: a, secrets: /s, repository: /r, %s}}": {`bandwidthBytes: 64Ki|bandwidthBytes: 0|appendOnly: "yes"|timeout: 1 hour|options: s3.region=a`,
+		`bandwidthBytes: 50|timeout: 2d|timeout: 5ms|options: a|options: rclone.args=--sftp-pass a|options: sftp.command=sshpass -p a`},
 	"kms: %s": {`{name: " Vault", endpoint: /a}|[{name: a, endpoint: "unix:///a", timeout: 100ms}, {name: b, endpoint: /b, timeout: 5}]`,
 		`a|{name: a}|{endpoint: /a}|{name: a b, endpoint: /a}|{name: a, endpoint: "unix:///@a"}|{name: a, endpoint: /a, timeout: 99ms}|` +
 			`[{name: a, endpoint: /a}, {name: A, endpoint: /b}]`},

@@ -12,6 +12,7 @@
 {{- range get $controller "retiredPools" | default list }}
   {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary "router.pools" "pools" $routed)) }}{{ end }}
 {{- end }}
+{{- include "tarn.backup.check" (list .Values $controller (and .Values.controller.enabled (eq (len $pools) (len $controller.pools)))) }}
 {{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
 {{- range get $controller "kms" | default list }}{{ $kms = append $kms (lower .name) }}{{ end }}
 {{- range $i, $class := .Values.storageClasses }}

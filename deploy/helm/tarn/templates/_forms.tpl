@@ -52,6 +52,7 @@
 {{/* tarn.checkRange takes the dict of tarn.read and a float. */}}
 {{- define "tarn.checkRange" -}}
 {{- $rule := (first .).rule }}
+{{- if and (last .) (hasKey $rule "leastNonzero") (lt (last .) (float64 $rule.leastNonzero)) }}{{ include "tarn.refuse" (first .) }}{{ end }}
 {{- if or (lt (last .) (float64 $rule.min)) (and (hasKey $rule "max") (gt (last .) (float64 $rule.max))) }}{{ include "tarn.refuse" (first .) }}{{ end }}
 {{- end }}
 

@@ -68,6 +68,7 @@ runDir: /run/tarn{{ . }}
 {{- $config := dict "protocols" .Values.protocols "pools" .Values.pools }}
 {{- if not .Values.events }}{{ $_ := set $config "events" false }}{{ end }}
 {{- with get .Values "kms" }}{{ $_ := set $config "kms" . }}{{ end }}
+{{- with include "tarn.backup.config" .Values.backup }}{{ $_ := set $config "backup" (fromYaml .) }}{{ end }}
 {{- with get .Values "retiredPools" }}{{ $_ := set $config "retiredPools" . }}{{ end }}
 {{- with .Values.nodeNetworks }}{{ $_ := set $config "nodeNetworks" . }}{{ end }}
 {{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) .Values.controllerConfig) }}

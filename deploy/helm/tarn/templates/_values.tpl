@@ -11,6 +11,7 @@
   {{- $rules := .Files.Get "rules.yaml" | fromYaml }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
+  {{- include "tarn.backup.complete" . }}
   {{- include "tarn.router.complete" . }}
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
@@ -44,7 +45,7 @@
 {{- end }}
 
 {{- define "tarn.refuse" -}}
-{{- fail (printf "%s is %s; it must be %s" .key (toJson .given) (get .rule "want" | default "lines of the form KEY: VALUE")) }}
+{{- fail (printf "%s is %s; it must be %s" .key (ternary "invalid" (toJson .given) (hasKey .rule "secret")) (get .rule "want" | default "lines of the form KEY: VALUE")) }}
 {{- end }}
 
 {{/* tarn.text prints a scalar. Helm reads numbers as floats, which would print as 1e+06. */}}

@@ -46,6 +46,16 @@ spec:
       hostIPC: true
       # Longer than tarn's shutdown: 30 s for calls, then 30 s for background operations.
       terminationGracePeriodSeconds: 90
+      {{- with .Values.backup.resticImage }}
+      initContainers:
+      - name: restic
+        image: {{ include "tarn.inRegistry" (list $.Values .) | quote }}
+        command: [cp, /usr/bin/restic, /opt/restic/restic]
+        securityContext: {{- include "tarn.unprivileged" $.Values | nindent 10 }}
+        resources: {{- toYaml $.Values.controller.sidecarResources | nindent 10 }}
+        volumeMounts:
+        - {name: restic, mountPath: /opt/restic}
+      {{- end }}
       containers:
       - name: tarn
         {{- include "tarn.imageFields" . | nindent 8 }}
@@ -136,6 +146,12 @@ spec:
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
         - {name: key, mountPath: /etc/tarn/key, readOnly: true}
+        {{- range $i, $target := .Values.backup.targets }}
+        - {name: backup-{{ $i }}, mountPath: /etc/tarn/backup/{{ lower .name }}, readOnly: true}
+        {{- end }}
+        {{- if .Values.backup.resticImage }}
+        - {name: restic, mountPath: /opt/restic, readOnly: true}
+        {{- end }}
       {{- if not .Values.router.enabled }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
       {{- include "tarn.kms.container" . | nindent 6 }}
       volumes:
@@ -153,6 +169,15 @@ spec:
       # The controller creates this Secret at its first start. The mount lets later starts work without the API server.
       - name: key
         secret: {secretName: {{ .Values.chap.masterKeySecret | quote }}, optional: true, defaultMode: 0400}
+      {{- range $i, $target := .Values.backup.targets }}
+      # The controller serves volumes even without this Secret.
+      - name: backup-{{ $i }}
+        secret: {secretName: {{ .secret | quote }}, optional: true, defaultMode: 0400}
+      {{- end }}
+      {{- if .Values.backup.resticImage }}
+      - name: restic
+        emptyDir: {}
+      {{- end }}
 {{- if dig "podDisruptionBudget" "enabled" true .Values.controller }}
 ---
 # Blocks a drain of the storage host, because the reboot that usually follows stops I/O on every node. Delete this
