@@ -66,7 +66,9 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 			return append([]check.Finding{check.Configuration(client.CompareWithDaemon(ctx, cfg))}, client.CheckRouter(ctx, cfg, log)...)
 		}, nil
 	}
-	checker := check.New(cfg, run.New(log))
+	runner := run.New(log)
+	checker := check.New(cfg, runner)
+	checker.AddBackup(check.OpenBackup(cfg.Backup), runner)
 	findings := append(checker.Keys(), check.Configuration(client.CompareWithDaemon(ctx, cfg)))
 	findings = append(findings, checker.Directories(client.QueryDirectories(ctx, cfg, log))...)
 	if cfg.Replicates() {

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,6 +70,8 @@ type Checker struct {
 	host host
 	// locations records which host serves each pool. Directories sets it.
 	locations directory.Locations
+	// added holds the probes of AddBackup.
+	added []probe
 
 	// Tests replace these functions.
 	lookPath   func(tool string) (string, error)
@@ -197,7 +200,7 @@ func (c *Checker) probes() []probe {
 	if _, applies := c.cfg.NodeISCSIOutage(); applies {
 		list = append(list, c.simpleProbe("iscsi outage", c.iscsiOutage))
 	}
-	return append(list, c.portalProbes()...)
+	return slices.Concat(list, c.portalProbes(), c.added)
 }
 
 // storageProbes returns the checks for the controller service.

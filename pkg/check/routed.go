@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/router/link"
@@ -24,9 +25,10 @@ type hostRequest struct {
 }
 
 // Handle lets routers run the checks in the daemon of a storage host.
-func Handle(on *link.Server, cfg config.Config, r Runner) {
+func Handle(on *link.Server, cfg config.Config, backup Backup, r *run.Runner) {
 	runOnHost.Handle(on, func(ctx context.Context, request hostRequest) ([]Finding, error) {
 		c := New(cfg, r)
+		c.AddBackup(backup, r)
 		c.timeout, c.cfg.Directory.Servers = hostProbeTimeout, slices.Concat(cfg.Directory.Servers, request.Servers)
 		c.locations = directory.Locate(nil, []directory.Answer{{Reports: request.Served}})
 		return c.Run(ctx), nil

@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/logtail"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/base/version"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/csi"
@@ -89,12 +90,15 @@ type daemon struct {
 	stop context.CancelFunc
 	// cleanups run in reverse order when Run returns.
 	cleanups []func()
+
+	backupCheck check.Backup
 }
 
 // Run serves CSI requests until ctx is canceled, then waits for running operations.
 func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	logTail := logtail.New(logTailBytes)
 	log.AddHook(logTail)
+	backupCheck := check.OpenBackup(c.Backup)
 	keys, err := readKeys(c)
 	if err != nil {
 		return err
@@ -136,7 +140,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	defer stop()
 	d := &daemon{
 		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
-		cluster: k8s, mayServe: make(chan struct{}),
+		cluster: k8s, mayServe: make(chan struct{}), backupCheck: backupCheck,
 		identity: &csi.Identity{Name: c.DriverName, Version: version.Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()

@@ -42,5 +42,5 @@ func (d *daemon) handleView(on *link.Server) {
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations, state.DirectoryServer = nil, nil, nil, nil, nil // they do not describe the storage
 	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
 	source.Handle(on)
-	check.Handle(on, d.cfg, d.runner)
+	check.Handle(on, d.cfg, d.backupCheck, d.runner)
 }

@@ -123,4 +123,6 @@ type Fitness struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// SectorBytes has the logical sector size of each replicated disk, or 0 if it is unknown.
 	SectorBytes []int `json:"sectorBytes,omitempty"`
+	// BackupTargets names the configured targets.
+	BackupTargets []string `json:"backupTargets,omitempty"`
 }

@@ -29,6 +29,13 @@ func Of(host string, own, other directory.Answer) (f directory.Fitness) {
 				i+1, host, size, other.Fitness.SectorBytes[i], i))
 		}
 	}
+	if other.Fitness != nil {
+		for _, name := range other.Fitness.BackupTargets {
+			if !slices.Contains(f.BackupTargets, name) {
+				f.Warnings = append(slices.Clip(f.Warnings), fmt.Sprintf("%s lacks the backup target %s: copy the setting `backup` and its secrets there, and restart Tarn", host, name))
+			}
+		}
+	}
 	return f
 }
 

@@ -21,7 +21,7 @@ func has(text, part string) bool { return (text == "") == (part == "") && string
 func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
 	cause := errors.New("the cause")
 	for i, c := range []struct {
-		missing, layout           string
+		missing, layout, backup   string
 		typo, kms, tool, cache    error
 		result                    verify.Result
 		isProtected, usesLastGood bool
@@ -36,6 +36,7 @@ func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
 		{cache: cause, warning: CacheAdvice, caches: 2},
 		{cache: cause, isProtected: true},
 		{typo: cause, warning: "last working description"},
+		{backup: "no restic", warning: "a cannot make backups: no restic"},
 		{usesLastGood: true, warning: "last working configuration"},
 		{layout: "meta-disk internal;", warning: "Split the disks"},
 		{result: verify.Repaired, warning: "has repaired"},
@@ -55,6 +56,7 @@ func TestAHostReportsItsObstaclesAndRisks(t *testing.T) {
 			delete(root, c.missing)
 			w := &Watcher{
 				Host: "a", Root: root, UsesLastGood: c.usesLastGood,
+				BackupTargets: []string{"offsite"}, BackupObstacle: func(context.Context) string { return c.backup },
 				Cluster:      func() (*ha.Cluster, error) { return cluster, c.typo },
 				KMS:          func() []kms.Status { return []kms.Status{{Err: c.kms}} },
 				LookPath:     func(string) (string, error) { return "", c.tool },
@@ -98,5 +100,14 @@ func TestHostsAreCompared(t *testing.T) {
 		if f := Of("b", c.standby, active); !has(f.Obstacle, c.obstacle) || !has(strings.Join(f.Warnings, ";"), c.warning) {
 			t.Errorf("got %+v, want %q and %q", f, c.obstacle, c.warning)
 		}
+	}
+}
+
+func TestAMissingBackupTargetIsOnlyAWarning(t *testing.T) {
+	with := func(targets ...string) directory.Answer {
+		return directory.Answer{Fitness: &directory.Fitness{BackupTargets: targets}}
+	}
+	if f := Of("a", with("near"), with("near", "far")); f.Obstacle != "" || len(f.Warnings) != 1 || !has(f.Warnings[0], "a lacks the backup target far") {
+		t.Errorf("got %+v", f)
 	}
 }

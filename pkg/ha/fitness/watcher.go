@@ -42,6 +42,9 @@ type Watcher struct {
 	LastVerified func(ctx context.Context, pool string) (verify.Record, error)
 	// Survey is Surveyor.Read.
 	Survey func(context.Context, *ha.Cluster) *status.Cluster
+	// BackupObstacle is check.Backup.Obstacle. Its result is only a warning, because volumes work without backups.
+	BackupObstacle func(context.Context) string
+	BackupTargets  []string
 
 	surveyed  atomic.Pointer[status.Cluster]
 	mu        sync.Mutex
@@ -49,6 +52,7 @@ type Watcher struct {
 	sectors   []int
 	record    verify.Record
 	recordErr error
+	noBackups string
 }
 
 // Start refreshes the results until ctx ends. A hung disk can block that work, so nothing waits for it.
@@ -64,6 +68,16 @@ func (w *Watcher) Start(ctx context.Context) {
 	go every(diskInterval, w.readDisks)
 	go every(recordInterval, func(c *ha.Cluster) { w.readRecord(ctx, c) })
 	go every(surveyInterval, func(c *ha.Cluster) { w.surveyed.Store(w.Survey(ctx, c)) })
+	if len(w.BackupTargets) > 0 {
+		go every(recordInterval, func(*ha.Cluster) { w.checkBackups(ctx) })
+	}
+}
+
+func (w *Watcher) checkBackups(ctx context.Context) {
+	obstacle := w.BackupObstacle(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.noBackups = obstacle
 }
 
 func (w *Watcher) readDisks(c *ha.Cluster) {
@@ -121,6 +135,7 @@ func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u status.Upkeep) {
 		warn(w.record.Result == verify.Repaired, "the last verification of pool %s has repaired a copy: check the disks, and repeat `tarn ha verify`", c.Pool)
 		warn(w.recordErr != nil, "cannot read the last verification: %v", w.recordErr)
 	}
+	warn(w.noBackups != "", "%s cannot make backups: %s", w.Host, w.noBackups)
 	warn(typo != nil, "%s uses its last working description of the cluster: %v", w.Host, typo)
 	warn(w.UsesLastGood, "%s uses its last working configuration: see `journalctl -u tarn` there, correct the file, and restart tarn.service", w.Host)
 	layout, err := fs.ReadFile(w.Root, drbd.Layout{Pool: c.Pool}.File()[1:])
@@ -134,7 +149,7 @@ func (w *Watcher) Report() *directory.Fitness {
 	if c == nil {
 		return nil
 	}
-	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings()}
+	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings(), BackupTargets: w.BackupTargets}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.SectorBytes = w.sectors
