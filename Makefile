@@ -223,6 +223,10 @@ k8s-move: build ## [12 min] Move a pool between two nodes of a real cluster whil
 k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storage hosts, and let a router and a host fail
 	hack/k8s/run router
 
+.PHONY: k8s-backup
+k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret
+	hack/k8s/run backup
+
 .PHONY: k8s-e2e
 k8s-e2e: build ## [6 h] Run Kubernetes' External Storage suite over NFS and iSCSI (a second run resumes)
 	hack/k8s/run e2e

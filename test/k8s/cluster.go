@@ -9,6 +9,7 @@ import (
 // cluster holds the control plane's processes, files and credentials.
 type cluster struct {
 	programs, built string
+	backupTools     string // directory with restic and rclone
 	dir             string // working directory, removed after a successful run
 	start           time.Time
 	limit           time.Duration     // of the whole run

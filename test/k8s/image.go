@@ -15,6 +15,7 @@ import (
 type image struct {
 	name    string   // image reference in the manifests
 	program string   // path of the binary
+	folder  string   // its directory in the image, such as "usr/bin/", or "" for the root
 	links   []string // additional names for the binary
 	args    []string // default arguments
 	busybox string   // path of a busybox for /bin, if the image needs a shell
@@ -46,7 +47,7 @@ func writeImages(path string, images []image) error {
 		type object = map[string]any
 		config, err := json.Marshal(object{
 			"architecture": "amd64", "os": "linux",
-			"config": object{"Entrypoint": append([]string{"/" + base(one.program)}, one.args...), "Env": []string{"PATH=/:/bin", "GODEBUG=asyncpreemptoff=1"}},
+			"config": object{"Entrypoint": append([]string{"/" + one.folder + base(one.program)}, one.args...), "Env": []string{"PATH=/:/bin", "GODEBUG=asyncpreemptoff=1"}},
 			"rootfs": object{"type": "layers", "diff_ids": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(layer))}},
 		})
 		if err != nil {
@@ -87,7 +88,7 @@ func (i image) layer() ([]byte, error) {
 	if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777}); err != nil {
 		return nil, err
 	}
-	if err := addProgram(w, "", i.program, i.links); err != nil {
+	if err := addProgram(w, i.folder, i.program, i.links); err != nil {
 		return nil, err
 	}
 	if i.busybox != "" {
