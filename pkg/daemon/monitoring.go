@@ -44,6 +44,7 @@ func (o *monitor) addController(ctx context.Context, c config.Config, s *control
 	}
 	o.sources.Totals, o.sources.Rates, o.sources.VolumeMetricsLimit = meter.Totals, meter.Rates, int(c.VolumeMetricsLimit)
 	o.sources.LastReconcile = s.Reconciler().Last
+	o.sources.Schedules = s.Scheduler().Outcomes
 	o.sources.KMS = s.Keys().KMSStatus
 	o.sources.Operations["storage"] = s.Pools().Operations
 	o.loops = append(o.loops, s.Reconciler().Stuck)

@@ -26,7 +26,7 @@ func (s Sources) State() status.Host {
 	h := status.Host{
 		Stuck: valueOf(s.Stuck), NotReady: valueOf(s.Ready), CSIDriver: valueOf(s.CSIDriver), Certificate: valueOf(s.Certificate), Keys: valueOf(s.Keys),
 		Replication: status.Replication{Replicas: valueOf(s.Replicas), Standby: s.Standby}, Backups: valueOf(s.Backups),
-		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet),
+		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet), Schedules: valueOf(s.Schedules),
 	}
 	for _, k := range valueOf(s.KMS) {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})

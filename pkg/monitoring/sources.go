@@ -52,6 +52,8 @@ type Sources struct {
 	Standby  status.Standby
 	// Backups returns the state of each backup target. It is nil without targets.
 	Backups func() []report.BackupTarget
+	// Schedules returns the last outcome of each snapshot schedule, by volume ID.
+	Schedules func() map[string]error
 	// Locations returns the node's view of where the pools are. It is nil without a directory.
 	Locations func() directory.Locations
 	// Fleet returns a router's last view of its hosts. SearchHost runs Search on the host with the given

@@ -23,6 +23,7 @@ type Host struct {
 	Reconcile   *report.Reconcile
 	Replication Replication
 	Backups     []report.BackupTarget
+	Schedules   map[string]error
 	Failover    *Failover
 	Node        *Node
 	Fleet       *Fleet
@@ -71,7 +72,7 @@ func (h Host) Examine(now time.Time) Results {
 	for _, k := range h.KMS {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
-	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
+	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineSchedules(h.Schedules, h.Reconcile), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
 	operations := count(h.Overdue, "operation")
 	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))
 	for _, f := range h.CSIDriver {

@@ -45,8 +45,9 @@ const (
 	StandbyNotRunning     Reason = "StandbyNotRunning"
 )
 
-// The reasons about backups.
+// The reasons about schedules and backups.
 const (
+	ScheduleFailed        Reason = "ScheduleFailed"
 	BackupOverdue         Reason = "BackupOverdue"
 	BackupFailed          Reason = "BackupFailed"
 	BackupRetentionFailed Reason = "BackupRetentionFailed"
@@ -113,6 +114,7 @@ var reasons = map[Reason]struct {
 	StandbyHoldsSpace:     {Warning, "see `tarn pool status` on both hosts"},
 	StandbyNotRunning:     {Warning, "give all hosts the same replication.standby, and see `tarn pool status` on the active host"},
 
+	ScheduleFailed:        {Warning, "remove the cause, or shorten the schedule with `tarn protect`"},
 	BackupOverdue:         {Warning, "run `tarn backup run` on its storage host to see the cause"},
 	BackupFailed:          {Warning, "remove the cause, and run `tarn backup run`"},
 	BackupRetentionFailed: {Warning, "see the daemon's log, and set appendOnly if the server refuses deletions"},

@@ -38,6 +38,7 @@ type state struct {
 	replica         report.Replica
 	standby         status.Standby
 	target          report.BackupTarget
+	schedule        error
 	failover        status.Failover
 	cluster         status.Cluster
 	node            sweep.Stats
@@ -79,6 +80,7 @@ func (s *state) sources() monitoring.Sources {
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires}),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
+		Schedules: always(map[string]error{s.volume.ID: s.schedule}),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
 		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
 	}
@@ -210,6 +212,7 @@ var table = []row{
 	{"", "good", "healthy", ofHost, awaitsFirstBackup(110 * time.Minute)},
 	overdue(backedUp(7*day, 8*day+time.Minute)), overdue(awaitsFirstBackup(121 * time.Minute)), overdue(backedUp(day, -30*day)),
 	overdue(func(s *state) { s.volume.Backup.PolicyError = "the cause" }),
+	{"ScheduleFailed", warning, "1 volume with a failing schedule", ofHost, func(s *state) { s.schedule = errCause }},
 	{"BackupFailed", warning, "backup to offsite fails", ofHost, func(s *state) { s.target.Failure = "the cause" }},
 	{"BackupRetentionFailed", warning, "backup target offsite not pruned", ofHost, func(s *state) { s.target.RetentionFailure = "the cause" }},
 	{"BackupDamaged", critical, "backup target offsite damaged", ofHost, func(s *state) { s.target.Damage = "the cause" }},

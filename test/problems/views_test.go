@@ -65,6 +65,7 @@ func TestOnlyAKnownStateEndsAProblem(t *testing.T) {
 		"[PoolNearlyFull Recovered]":     {full, func(*state) {}},
 		"[PoolNearlyFull PoolSuspended]": {full, ofPool("PoolSuspended", volume.Inaccessible)},
 		"[BackupOverdue Recovered]":      {backedUp(day, 3*day), backedUp(day, 0)},
+		"[ScheduleFailed Recovered]":     {func(s *state) { s.schedule = errCause }, func(*state) {}},
 		"[WitnessLost Recovered]":        {lost, func(*state) {}},
 		"[WitnessLost FailoverUnknown]":  {lost, func(s *state) { s.cluster.Err = errCause }},
 		"[CopyDamaged]":                  {func(s *state) { s.failover.Upkeep.Damage = "the cause" }, func(s *state) { s.failover.Active = "b" }},

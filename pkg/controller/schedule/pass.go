@@ -56,7 +56,7 @@ func (ps pass) admit(volumes []*series, availableBytes, headroomBytes int64) (ad
 		switch needed := max(snapshot.NeededBytes(s.Dataset), 0); {
 		case !s.needsSnapshot(ps.now):
 		case availableBytes-needed < headroomBytes:
-			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: free up space, or shorten the schedule", volume.Size(headroomBytes+needed).Rounded())
+			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: free up space", volume.Size(headroomBytes+needed).Rounded())
 		default:
 			admitted, availableBytes = append(admitted, s), availableBytes-needed
 		}

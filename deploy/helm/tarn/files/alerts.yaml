@@ -338,6 +338,13 @@ groups:
         annotations:
           summary: Published volumes have lost their datasets on {{ or $labels.storage_host $labels.instance }}
           description: Restore the datasets, or delete their claims and restart Tarn. The status page names the first.
+      - alert: TarnScheduleFailed
+        expr: tarn_problems{reason="ScheduleFailed"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled snapshots keep failing on {{ or $labels.storage_host $labels.instance }}
+          description: Run `tarn check` there for the cause, which is usually a nearly full pool.
       - alert: TarnBackupOverdue
         expr: tarn_problems{reason="BackupOverdue"} > 0
         for: 15m
