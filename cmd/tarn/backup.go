@@ -86,9 +86,39 @@ func runBackups[Request any](s *backupSession, call api.BackupCall[Request], req
 	return s.print(r, text)
 }
 
+// backupOutput is the JSON of each command. It has only the stable fields of a restored volume.
+type backupOutput struct {
+	Backups  []backupRow `json:"backups"`
+	Failures []string    `json:"failures,omitempty"`
+	Warnings []string    `json:"warnings,omitempty"`
+}
+
+type backupRow struct {
+	backup.Row
+	Restored *restoredVolume `json:"restored,omitempty"`
+}
+
+type restoredVolume struct {
+	ID            string            `json:"id"`
+	UUID          string            `json:"uuid"`
+	Owner         volume.Owner      `json:"owner"`
+	CapacityBytes int64             `json:"capacityBytes"`
+	Context       map[string]string `json:"context"`
+}
+
+func backupOutputOf(r backup.Result) backupOutput {
+	rows := make([]backupRow, len(r.Backups))
+	for i, b := range r.Backups {
+		rows[i].Row = b
+		if v := b.Restored; v != nil {
+			rows[i].Restored = &restoredVolume{v.ID, v.UUID, v.Owner, v.CapacityBytes, v.Context}
+		}
+	}
+	return backupOutput{rows, r.Failures, r.Warnings}
+}
+
 func (s *backupSession) print(r backup.Result, text func(io.Writer, backup.Result) error) error {
-	r.Backups = append([]backup.Row{}, r.Backups...) // JSON gets a list, never null
-	err := printAs(s.out, r, text)
+	err := printAs(s.out, backupOutputOf(r), func(w io.Writer, _ backupOutput) error { return text(w, r) })
 	printWarnings(s.command, r.Warnings...)
 	for _, failure := range r.Failures {
 		err = errors.Join(err, errors.New(failure))

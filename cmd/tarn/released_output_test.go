@@ -37,7 +37,14 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 	}
 	overview := released.Sample(reflect.TypeOf(printOverview).In(1)).Interface()
 	now := time.Unix(2, 0)
+	backups := sampleOutput{sampleResult(backupOutputOf), of(printBackups).text}
 	return map[string]sampleOutput{
+		"tarn backup forget":     backups,
+		"tarn backup init":       {value: backupOutput{Backups: []backupRow{}, Warnings: []string{"*"}}},
+		"tarn backup list":       backups,
+		"tarn backup restore":    backups,
+		"tarn backup run":        backups,
+		"tarn backup verify":     backups,
 		"tarn check":             of(check.Print),
 		"tarn directory":         {overview, fmt.Sprint(overview)},
 		"tarn ha status":         of(hastatus.Print),
