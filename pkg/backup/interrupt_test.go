@@ -10,12 +10,14 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
+// maxSteps ends the loop if -run skips the last step.
+const maxSteps = 200
+
 // atEachStep lets a command fail at each call of ZFS, and before and after each effect of restic. In a second round,
 // it kills the daemon there. check gets the command's answer on a healthy host.
 func atEachStep(t *testing.T, prepare func(*host), command func(*host) answer, check func(*host, answer)) {
 	for _, mode := range []string{"fail", "kill"} {
-		for step, isLast := 1, false; !isLast && !t.Failed(); step++ {
-			isLast = true
+		for step, isLast := 1, false; !isLast && !t.Failed() && step <= maxSteps; step++ {
 			t.Run(fmt.Sprint(mode, step), func(t *testing.T) {
 				h := newHost(t)
 				prepare(h)
@@ -24,6 +26,7 @@ func atEachStep(t *testing.T, prepare func(*host), command func(*host) answer, c
 					h.Pool.CutAfter(step, rig.ErrKilled)
 				}
 				a := command(h)
+				wantEqual(t, "maxSteps is enough", h.Pool.Calls()-before < maxSteps, true)
 				if isLast = h.Pool.Calls()-before < step; isLast {
 					a.ok()
 				}

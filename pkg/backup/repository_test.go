@@ -75,6 +75,18 @@ func TestDamagedVolumeIsReadAgain(t *testing.T) {
 	})
 }
 
+func TestIdleVolumeDoesNotReuseDamagedData(t *testing.T) {
+	h := withTwoBackups(t, nfs)
+	h.write("a", "a3")
+	h.repo.during("read", func(context.Context) error { h.Pool.FailNth(2, errNetwork); return nil }) // the bookmark stays
+	h.run().ok()
+	h.repo.rotten["a3"] = true
+	h.verify().fails("lost data")
+	h.write("a", "a2") // like a rollback to the bookmark's state
+	wantEqual(t, "unchanged", h.run().ok().Backups[0].Unchanged, true)
+	h.wantSaved("a2 a3! a2")
+}
+
 func TestLastingDamageStopsPruningUntilItIsForgotten(t *testing.T) {
 	h := withTwoBackups(t, nfs)
 	h.repo.rotten["a2"] = true

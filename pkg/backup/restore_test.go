@@ -252,4 +252,10 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 	h.wantCalls("prune", 0)
 	h.step(firstPause)
 	wantEqual(t, "the backups", h.saved("a"), "a2")
+
+	clear(h.repo.calls)
+	h.repo.during("check", func(context.Context) error { h.schedule.lane.restores.Add(1); return nil })
+	h.step(7 * day)
+	h.wantCalls("check", 1)
+	h.wantCalls("prune", 0)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
-// Result is the answer of each command. Commands print it as JSON, so its fields must stay compatible.
+// Result is the answer of each command. Commands print its rows as JSON, so their fields must stay compatible.
 type Result struct {
 	Backups []Row `json:"backups"`
 	// Failures lists the volumes and targets for which the command has failed.

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -329,4 +330,38 @@ func TestCloneHasItsOwnBackups(t *testing.T) {
 	clone := h.restore(RestoreRequest{}).ok().Backups[1]
 	wantEqual(t, "the ID", clone.Restored.ID, clone.Volume)
 	h.WantData(strings.TrimPrefix(clone.Volume, "tank/"), nfs, "a1")
+}
+
+func TestUnknownChangesDoNotCountAsIdle(t *testing.T) {
+	h := newHost(t)
+	h.create("early", nfs, namespaceKey, "blog")
+	h.create("a", nfs)
+	h.create("b", nfs)
+	h.run("b").ok()
+	h.Pool.Observe(func(c fakezfs.Call) {
+		if c.Verb == "destroy" && strings.HasPrefix(c.Name, dataset("early@")) { // the snapshot of shop comes next
+			h.write("b", "b2")
+			h.Pool.FailNth(1, rig.ErrKilled)
+		}
+	})
+	h.run().fails("shop/b")
+	h.wantSaved("early1 b1")
+}
+
+func TestUnreadablePoolFailsARunOfAllVolumes(t *testing.T) {
+	h := newHost(t, rig.SecondPool)
+	h.create("a", nfs)
+	h.run().fails("tank/other")
+	h.run("a").ok()
+	h.wantSaved("a1 a1")
+}
+
+func TestInterruptionWaitsForRestic(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.repo.during("read", func(ctx context.Context) error {
+		rig.WantKind(t, h.pool().InterruptJobs(ctx, volume.ID{}, "a test"), context.Canceled, "tank/a has not stopped")
+		return nil
+	})
+	h.run().fails("interrupted by a test")
 }

@@ -104,6 +104,11 @@ func TestRemovalCanBeInterruptedAndHarmsNoOtherBackup(t *testing.T) {
 		if len(left) != len(want) || len(statesOf(t, random, end, nil)) > 1 || end.Receipts["was verified"].Verification != nil {
 			t.Fatalf("seed %d: the removal is incomplete", seed)
 		}
+		for id := range end.Receipts {
+			if slices.Contains(c.Verification.Damaged, id) {
+				t.Fatalf("seed %d: the damaged receipt %s is left", seed, id)
+			}
+		}
 		for _, e := range removed {
 			if end.Data[e.Data] != nil && !slices.ContainsFunc(left, func(other Entry) bool { return other.Data == e.Data }) {
 				t.Fatalf("seed %d: the data %s is left", seed, e.Data)
@@ -142,5 +147,16 @@ func TestLaterGenerationWins(t *testing.T) {
 	c := New(Contents{Receipts: map[string]Receipt{"r": {Backups: []Backup{{Generation: 1, Serial: 5}, {Serial: 9}}}}})
 	if newest := c.Of("").Newest(); newest.Generation != 1 {
 		t.Errorf("the newest backup is %+v", newest)
+	}
+}
+
+func TestDamagedBackupExpiresAfterItsNeighbors(t *testing.T) {
+	var s Series
+	for i, day := range []int{0, 0, 0, 0, 0, 0, 1, 1, 1, 1} {
+		s = append(s, Entry{Backup{Serial: int64(i), Time: noon.AddDate(0, 0, day)}, i%2 == 1})
+		s[i].Policy.Backups.Daily = 2
+	}
+	if got, want := idsOf(s.Expired()), idsOf(Series{s[0], s[1], s[2], s[6]}); !slices.Equal(got, want) {
+		t.Errorf("of %v, %v expire, want %v", idsOf(s), got, want)
 	}
 }
