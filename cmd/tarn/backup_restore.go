@@ -20,7 +20,7 @@ func backupRestoreCommand() *cobra.Command {
 		Short: "Make new volumes from backups and print their manifests",
 		Long: `Make a new volume from the backup of each selected claim, and print its
 PersistentVolume and claim. A restore never overwrites a volume. Repeat the command
-after an interruption, or to print the manifests again.`,
+after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 		Example: `  tarn backup restore shop/data --at 2d --as data-restored --storage-class tarn-nfs
   tarn backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-iscsi
   tarn backup restore shop/data --path reports/may.pdf --to /var/tmp/restored`,

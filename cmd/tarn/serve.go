@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"os/signal"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -60,6 +61,10 @@ func runDaemon(ctx context.Context, flags *config.Flags, hasFallback bool) error
 	}
 	for _, warning := range cfg.Warnings {
 		log.Warn(warning)
+	}
+	if len(cfg.Backup.Targets) > 0 {
+		// restic probes the process of a lock with SIGHUP. After a reboot, this process may have that ID.
+		signal.Notify(make(chan os.Signal, 1), unix.SIGHUP)
 	}
 	return daemon.Run(ctx, cfg, log)
 }

@@ -92,6 +92,7 @@ func TestCorruptSnapshotHidesNoOther(t *testing.T) {
 	bad, good := f.put(random(10)), f.put(random(10))
 	ok(t, errors.Join(os.Truncate(f.dir+"/snapshots/"+bad, 0), os.RemoveAll(f.config.CacheDir)))
 	equal(t, must(f.Snapshots(ctx, ""))[0].ID, good)
+	equal(t, must(f.Snapshots(ctx, "other")), []Snapshot{{ID: bad, IsCorrupt: true}})
 	fails(t, errors.New(must(f.Check(ctx, "")).Text), "delete snapshots/"+bad[:8])
 	fails(t, f.Prune(ctx), "tarn backup verify")
 }

@@ -121,7 +121,7 @@ func TestFilesComeBack(t *testing.T) {
 		t.Errorf("saved %d bytes, and restored %d into %d blocks", saved, restored, sparse.Blocks)
 	}
 	list := must(f.Snapshots(ctx, "c"))
-	equal(t, list, []Snapshot{{id, list[0].Time, []string{"a=b", "c"}}})
+	equal(t, list, []Snapshot{{ID: id, Time: list[0].Time, Tags: []string{"a=b", "c"}}})
 
 	dir := t.TempDir()
 	ok(t, f.Extract(ctx, id, odd, dir))

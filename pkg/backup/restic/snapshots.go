@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,10 +23,12 @@ type Snapshot struct {
 	ID   string
 	Time time.Time
 	Tags []string
+	// IsCorrupt means that only the ID is known.
+	IsCorrupt bool
 }
 
 // Snapshots returns the snapshots with a tag, oldest first, or all if tag is empty. It takes no lock.
-// It omits only snapshots whose own file is corrupt, which Check reports.
+// Snapshots whose own file is corrupt come last, because they may have had the tag.
 func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
 	list, err := r.list(ctx, tag)
 	if errors.Is(err, errIncomplete) { // another process may have just removed a snapshot
@@ -47,9 +50,12 @@ func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
 		decoded <- cmp.Or(err, rest)
 	}()
 	var omitted string
+	var corrupt []Snapshot
 	c := command{args: []string{"snapshots", "--json"}, isRead: true, data: to, onStderr: func(line string) {
 		if isOmission(line) {
 			omitted = line
+		} else if m := ignoredPattern.FindStringSubmatch(line); m != nil {
+			corrupt = append(corrupt, Snapshot{ID: m[1], IsCorrupt: true})
 		}
 	}}
 	if tag != "" {
@@ -63,8 +69,10 @@ func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
 		return nil, out.explain(errIncomplete, omitted, checkTarget)
 	}
 	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
-	return list, nil
+	return append(list, corrupt...), nil
 }
+
+var ignoredPattern = regexp.MustCompile(`^Ignoring "([0-9a-f]{64})"`)
 
 // isOmission recognizes the warnings with which restic skips sound snapshots and still exits with 0.
 func isOmission(line string) bool {

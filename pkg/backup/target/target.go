@@ -69,7 +69,7 @@ func (t *Target) list(ctx context.Context) (*catalog.Catalog, error) {
 		if slices.Contains(s.Tags, catalog.DataTag) {
 			found.Data[s.ID] = s.Tags
 		}
-		if !slices.Contains(s.Tags, catalog.ReceiptTag) {
+		if !slices.Contains(s.Tags, catalog.ReceiptTag) && !s.IsCorrupt {
 			continue
 		}
 		switch r, err := t.read(ctx, s.ID); {
