@@ -51,6 +51,7 @@ func tools() map[string]func(*reader, []string) error {
 		"umask":       nil,
 		"tail":        flags("-n"),
 		"syncoid":     nil, // a guest test runs these commands
+		"restic":      nil, // test/backup runs these commands
 		"zgenhostid":  nil,
 		"modprobe":    nil,
 		"ssh":         (*reader).ssh,

@@ -63,6 +63,9 @@ func judge(t *testing.T, text string) error {
 	if strings.HasPrefix(text, "replication:") { // an addition to the configuration of two hosts
 		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}"
 	}
+	if strings.HasPrefix(text, "backup:") { // an addition to any configuration
+		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]"
+	}
 	if strings.HasPrefix(text, "# pools.yaml") { // values that the chart passes to the router
 		text += "\nmode: router"
 	}
