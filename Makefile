@@ -108,7 +108,7 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [5 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [6 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(PIECES)
 
 .PHONY: qualify-table
@@ -177,6 +177,13 @@ router: build-tools ## [30 min] Run the CSI suites, a migration, a promotion and
 	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
 	$(if $(filter TwoHosts,$(HOSTS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/faults/machines
+
+.PHONY: backup
+backup: SCENARIOS ?= .*
+backup: build ## [1 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
+	CGO_ENABLED=0 $(GO) test -trimpath -tags guest,long -c -o bin/backup.test ./test/backup
+	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" $(VM_FLAGS) \
+		-- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
 
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move

@@ -39,6 +39,9 @@ var pieces = []piece{
 	whole("router-hosts", 15, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion"),
 	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems"),
 	goTests("bare", 12, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode"),
+	backups("backup", 20, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes"),
+	backups("backup-postgres", 10, "PostgresOnNFS PostgresOnExt4"),
+	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly"),
 	cluster("k8s", 25),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),
@@ -71,6 +74,11 @@ func selected(name string, minutes int, target, test, scenarios string) piece {
 
 func failover(name, scenarios string) piece {
 	return selected(name, 30, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios)
+}
+
+func backups(name string, minutes int, scenarios string) piece {
+	tests := strings.Fields("Test" + strings.ReplaceAll(scenarios, " ", " Test"))
+	return goTests(name, minutes, "backup SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...)
 }
 
 func cluster(target string, minutes int) piece {

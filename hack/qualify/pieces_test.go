@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// leftOut holds the reason for each test or scenario of test/faults/machines that no piece runs.
+// leftOut holds the reason for each test or scenario of test/faults/machines and test/backup that no piece runs.
 var leftOut = map[string]string{
 	"TestPair":                            "make machines runs its short form",
 	"TestVolatileDisks":                   "make machines runs it",
@@ -24,14 +24,17 @@ var leftOut = map[string]string{
 	"TestFailoverWithDRBD/WriteLatency":   "it is a measurement",
 	"TestFailoverWithDRBD/ManyVolumes":    "it is a measurement",
 	"TestMigrate/Throughput":              "it is a measurement",
+	"TestLostHost":                        "make guest runs it",
 }
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
 func machineTests(t *testing.T) map[string][]string {
 	files, err := filepath.Glob("../../test/faults/machines/*_test.go")
 	must(t, err)
+	backupFiles, err := filepath.Glob("../../test/backup/*_test.go")
+	must(t, err)
 	tests := map[string][]string{}
-	for _, path := range files {
+	for _, path := range append(files, backupFiles...) {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 		must(t, err)
 		for _, declaration := range file.Decls {
@@ -91,7 +94,7 @@ func TestPlanFitsTheLimits(t *testing.T) {
 			t.Errorf("%s has no margin for a slow machine: split it", p.name)
 		}
 	}
-	if total > 5*time.Hour {
+	if total > 6*time.Hour {
 		t.Errorf("the pieces take %s", total)
 	}
 }
