@@ -184,6 +184,7 @@ backup: build ## [1 h] Back up and restore with restic and rclone's servers, als
 	CGO_ENABLED=0 $(GO) test -trimpath -tags guest,long -c -o bin/backup.test ./test/backup
 	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" $(VM_FLAGS) \
 		-- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
+	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move

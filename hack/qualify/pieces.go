@@ -41,7 +41,7 @@ var pieces = []piece{
 	goTests("bare", 12, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode"),
 	backups("backup", 20, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes"),
 	backups("backup-postgres", 10, "PostgresOnNFS PostgresOnExt4"),
-	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly"),
+	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts"),
 	cluster("k8s", 25),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),

@@ -25,6 +25,10 @@ var leftOut = map[string]string{
 	"TestFailoverWithDRBD/ManyVolumes":    "it is a measurement",
 	"TestMigrate/Throughput":              "it is a measurement",
 	"TestLostHost":                        "make guest runs it",
+	"TestBoot":                            "it is a part of TestPowerCuts",
+	"TestProcesses":                       "it is a measurement",
+	"TestMemory":                          "it is a measurement",
+	"TestSpeed":                           "it is a measurement",
 }
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
