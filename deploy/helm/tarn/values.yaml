@@ -227,7 +227,7 @@ backup:
   # The repositories. `secret` names a Secret in the release's namespace, with RESTIC_PASSWORD, the server's credentials and
   # optionally ca.crt. A target can also have bandwidthBytes, appendOnly, timeout and options (deploy/samples/two-pools.yaml).
   #   targets:
-  #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: tarn-backup}
+  #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: offsite}
   targets: []
   # An image with a static /usr/bin/restic and cp, such as docker.io/restic/restic:0.18.1. The controller does not start until
   # its node has this image. Empty: the storage host's own restic, which must be 0.17.1 or later.
