@@ -47,9 +47,18 @@ func (v *vol) commandsForOneMiB() int {
 	return writes() - before
 }
 
-func (v *vol) wantOneCommand(when string) {
+// wantLargeRequests checks the limits that Tarn sets, and their effect: an untuned disk needs 64 commands.
+// It allows two, because the counter covers all requests of the device, not only this write.
+func (v *vol) wantLargeRequests(when string) {
 	v.t.Helper()
-	if n := v.commandsForOneMiB(); n != 1 {
+	disk := v.scsiDisk()
+	top, _, _ := strings.Cut(disk, "/slaves/")
+	for _, dir := range []string{top, disk} {
+		if kib, err := strconv.Atoi(sysfsText(v.t, dir, "queue/max_sectors_kb")); err != nil || kib < 1024 {
+			v.t.Errorf("%s: %s limits requests to %d KiB: %v", when, dir, kib, err)
+		}
+	}
+	if n := v.commandsForOneMiB(); n < 1 || n > 2 {
 		v.t.Errorf("%s: a write of 1 MiB took %d commands", when, n)
 	}
 }
@@ -87,9 +96,9 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 	poll.Until(t, "the staged volumes are tuned", func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
 
 	disk.expandEverywhere(d, 128*mib)
-	disk.wantOneCommand("after an expansion")
+	disk.wantLargeRequests("after an expansion")
 	machine.Sh(t, "ss", "--kill", "dport", "=", ":3260")
-	disk.wantOneCommand("after a reconnect")
+	disk.wantLargeRequests("after a reconnect")
 	scsi, err := filepath.EvalSymlinks(disk.scsiDisk() + "/device") // .../sessionN/targetH:C:T/H:C:T:L
 	step(t, err)
 	session, err := filepath.Glob(filepath.Join(scsi, "../../iscsi_session/session*"))
@@ -123,8 +132,8 @@ func TestMultipathMapKeepsItsRequestSize(t *testing.T) {
 	if !strings.Contains(v.scsiDisk(), "/slaves/") {
 		t.Fatal("multipathd did not claim the disk")
 	}
-	v.wantOneCommand("after the stage")
+	v.wantLargeRequests("after the stage")
 	v.expandEverywhere(host.Daemon, 128*mib) // multipathd reloads the map
-	v.wantOneCommand("after an expansion")
+	v.wantLargeRequests("after an expansion")
 	v.down()
 }
