@@ -47,9 +47,8 @@ func (v *vol) commandsForOneMiB() int {
 	return writes() - before
 }
 
-// wantLargeRequests checks the limits that Tarn sets, and their effect: an untuned disk needs 64 commands.
-// It allows two, because the counter covers all requests of the device, not only this write.
-func (v *vol) wantLargeRequests(when string) {
+// wantOneCommand checks the limits that Tarn sets, and their effect: an untuned disk needs 64 commands.
+func (v *vol) wantOneCommand(when string) {
 	v.t.Helper()
 	disk := v.scsiDisk()
 	top, _, _ := strings.Cut(disk, "/slaves/")
@@ -58,7 +57,7 @@ func (v *vol) wantLargeRequests(when string) {
 			v.t.Errorf("%s: %s limits requests to %d KiB: %v", when, dir, kib, err)
 		}
 	}
-	if n := v.commandsForOneMiB(); n < 1 || n > 2 {
+	if n := v.commandsForOneMiB(); n != 1 {
 		v.t.Errorf("%s: a write of 1 MiB took %d commands", when, n)
 	}
 }
@@ -96,9 +95,9 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 	poll.Until(t, "the staged volumes are tuned", func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
 
 	disk.expandEverywhere(d, 128*mib)
-	disk.wantLargeRequests("after an expansion")
+	disk.wantOneCommand("after an expansion")
 	machine.Sh(t, "ss", "--kill", "dport", "=", ":3260")
-	disk.wantLargeRequests("after a reconnect")
+	disk.wantOneCommand("after a reconnect")
 	scsi, err := filepath.EvalSymlinks(disk.scsiDisk() + "/device") // .../sessionN/targetH:C:T/H:C:T:L
 	step(t, err)
 	session, err := filepath.Glob(filepath.Join(scsi, "../../iscsi_session/session*"))
@@ -132,8 +131,8 @@ func TestMultipathMapKeepsItsRequestSize(t *testing.T) {
 	if !strings.Contains(v.scsiDisk(), "/slaves/") {
 		t.Fatal("multipathd did not claim the disk")
 	}
-	v.wantLargeRequests("after the stage")
+	v.wantOneCommand("after the stage")
 	v.expandEverywhere(host.Daemon, 128*mib) // multipathd reloads the map
-	v.wantLargeRequests("after an expansion")
+	v.wantOneCommand("after an expansion")
 	v.down()
 }
