@@ -163,6 +163,31 @@ func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 	}
 }
 
+func TestEveryLayoutMayRebind(t *testing.T) {
+	for name, c := range map[string]struct {
+		objects []render.Object
+		account string
+	}{
+		"chart":         {validChart(t, "events: false"), "tarn-controller"},
+		"chart outside": {validChart(t, outside), "tarn-controller"},
+		"chart router":  {validChart(t, routed(twoHosts)), "tarn-router"},
+		"combined":      {objectsOf(t, "combined"), "tarn-controller"},
+		"appliance":     {objectsOf(t, "appliance"), "tarn-controller"},
+	} {
+		for _, right := range []string{"get namespaces", "get persistentvolumeclaims", "list persistentvolumes", "create events"} {
+			if !slices.Contains(rights(c.objects, c.account), right) {
+				t.Errorf("%s: %s cannot %s", name, c.account, right)
+			}
+		}
+		for _, o := range c.objects {
+			rules := fmt.Sprint(o["rules"])
+			if strings.Count(rules, "namespaces") != strings.Count(rules, "resourceNames:[kube-system] resources:[namespaces] verbs:[get]") {
+				t.Errorf("%s: %s allows more than reading the namespace kube-system", name, o)
+			}
+		}
+	}
+}
+
 func TestNFSNeedsTheKeyServiceOnlyForZones(t *testing.T) {
 	for values, want := range map[string]bool{"": false, "nodeConfig: {zoneFromLabel: true}": true} {
 		objects := validChart(t, routed(tankPool)+"protocols: nfs\n"+values)

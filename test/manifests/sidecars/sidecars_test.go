@@ -194,9 +194,9 @@ var spared = map[string]string{
 }
 
 // The role equals the sidecars' upstream roles, minus spared, plus read access to the
-// driver's CSIDriver.
+// driver's CSIDriver and to the namespace that identifies the cluster.
 func TestTheRoleIsWhatTheSidecarsNeed(t *testing.T) {
-	wanted := map[permission]bool{{"storage.k8s.io", "csidrivers", "get"}: true}
+	wanted := map[permission]bool{{"storage.k8s.io", "csidrivers", "get"}: true, {"", "namespaces", "get"}: true}
 	for name, path := range modules {
 		dir, _ := module(t, path)
 		file := filepath.Join(dir, "deploy/kubernetes/rbac.yaml")

@@ -41,6 +41,11 @@ rules:
 - apiGroups: [storage.k8s.io]
   resources: [volumeattachments/status]
   verbs: [patch]
+# tarn identifies the cluster by the UID of this namespace.
+- apiGroups: [""]
+  resources: [namespaces]
+  resourceNames: [kube-system]
+  verbs: [get]
 # tarn checks its CSIDriver object against its configuration.
 - apiGroups: [storage.k8s.io]
   resources: [csidrivers]

@@ -30,7 +30,7 @@ replacements:
 - source: {kind: CSIDriver, fieldPath: metadata.name}
   targets:
   - select: {kind: ClusterRole, name: tarn-controller}
-    fieldPaths: [rules.*.resourceNames.0]
+    fieldPaths: ["rules.*.resourceNames.[=tarn-csi]"]
   - select: {kind: StatefulSet}
     fieldPaths: ["spec.template.spec.containers.[name=tarn].env.[name=^DRIVER_NAME].value"]
   - select: {kind: DaemonSet}
