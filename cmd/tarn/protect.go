@@ -17,9 +17,9 @@ import (
 func protectCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "protect [VOLUME...]",
-		Short: "Show or set the snapshot and backup schedules of volumes",
-		Long: `Set the parameters snapshots, backup and backups of existing volumes, and print the
-result. Without these flags, the command only prints. A shorter schedule destroys the
+		Short: "Show or set the snapshots, backups and rebind of volumes",
+		Long: `Set the parameters snapshots, backup, backups and rebind of existing volumes, and print
+the result. Without these flags, the command only prints. A shorter schedule destroys the
 snapshots or backups that it no longer keeps. The daemon must be running.
 
 VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
@@ -35,12 +35,13 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 	c.Flags().String(class.ParamSnapshots, "", "schedule of the snapshots, such as hourly=24,daily=7, or none")
 	c.Flags().String(class.ParamBackup, "", "name of the backup target, or none")
 	c.Flags().String(class.ParamBackups, "", "schedule of the backups, such as daily=7,monthly=6")
+	c.Flags().Bool(class.ParamRebind, false, "give the volume to the next claim with its name; --rebind=false turns that off")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req.Volumes, req.Namespace = args, input.Word(req.Namespace)
 		if named, inNamespace := len(args) > 0, req.Namespace != ""; named && inNamespace || req.All == (named || inNamespace) {
 			return errors.New("select either volumes or a --namespace, or pass --all")
 		}
-		for _, name := range []string{class.ParamSnapshots, class.ParamBackup, class.ParamBackups} {
+		for _, name := range []string{class.ParamSnapshots, class.ParamBackup, class.ParamBackups, class.ParamRebind} {
 			if f := c.Flags().Lookup(name); f.Changed {
 				req.Parameters[name] = f.Value.String()
 			}
@@ -69,9 +70,9 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 
 // printProtections writes the table of `tarn protect`.
 func printProtections(w io.Writer, list []report.Protection) error {
-	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS"}}
+	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS", "REBIND"}}
 	for _, p := range list {
-		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups})
+		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups, map[bool]string{true: "yes"}[p.Rebind]})
 	}
 	return printNarrowed(w, rows, narrowing{"VOLUME", 14, false}, narrowing{"CLAIM", 20, true})
 }

@@ -33,7 +33,7 @@ for administration. Run them as root, with the daemon's configuration.`,
 	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), key, certCommand())
 	addGroup(root, "Run", serveCommand(), kmsCommand(), protectCommand(), backupCommand(), poolCommand(), haCommand(), keys, adoptCommand())
 	addGroup(root, "Inspect", checkCommand(), volumesCommand(), snapshotsCommand(), topCommand(), directoryCommand(), reportCommand(), versionCommand())
-	addGroup(root, "Repair", rollbackCommand(), cloneCommand(), trashCommand(), orphansCommand(), unpublishCommand())
+	addGroup(root, "Repair", rollbackCommand(), cloneCommand(), trashCommand(), recoverCommand(), orphansCommand(), unpublishCommand())
 	root.AddCommand(manCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
 	explainUsage(root)

@@ -145,13 +145,7 @@ func (s *Service) findOne(name string) (*lane, error) {
 	return lanes[0], nil
 }
 
-func (s *Service) names() string {
-	var names []string
-	for _, l := range s.lanes {
-		names = append(names, l.Name)
-	}
-	return strings.Join(names, ", ")
-}
+func (s *Service) names() string { return strings.Join(s.Targets(), ", ") }
 
 // inTurn calls work once all other changes to the repository have ended.
 func (l *lane) inTurn(ctx context.Context, progress Progress, work func() error) error {

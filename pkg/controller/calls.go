@@ -28,6 +28,11 @@ func (s *Service) Delete(ctx context.Context, volumeID string) error {
 	return s.reclaimer.Delete(ctx, volumeID)
 }
 
+// DeleteFor calls [reclaim.Reclaimer.DeleteFor].
+func (s *Service) DeleteFor(ctx context.Context, volumeID, cluster string) error {
+	return s.reclaimer.DeleteFor(ctx, volumeID, cluster)
+}
+
 // CreateSnapshot calls [snapshot.Store.Create].
 func (s *Service) CreateSnapshot(ctx context.Context, name, volumeID string, parameters map[string]string) (volume.Snapshot, error) {
 	return s.snapshots.Create(ctx, name, volumeID, parameters)

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
@@ -33,6 +34,9 @@ func (s *Service) Trash() *trash.Bin { return s.bin }
 
 // Provisioner returns the part that creates and changes volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
+
+// Registry returns the part that gives a volume to a later claim.
+func (s *Service) Registry() *transfer.Registry { return s.registry }
 
 // Advisor returns the part that describes the pools to routers.
 func (s *Service) Advisor() *offer.Advisor { return s.advisor }

@@ -24,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/kms"
@@ -97,6 +98,7 @@ type Service struct {
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
 	provisioner *provision.Provisioner
+	registry    *transfer.Registry
 	advisor     *offer.Advisor
 	reverter    *rollback.Reverter
 	scheduler   *schedule.Scheduler
@@ -133,6 +135,7 @@ func New(cfg Config) (*Service, error) {
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
+	s.registry = transfer.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
 	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.bin)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
 	s.scheduler = schedule.New(schedule.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools)

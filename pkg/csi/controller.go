@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -19,6 +20,8 @@ import (
 type Controller struct {
 	csi.UnimplementedControllerServer
 	Volumes *controller.Service
+	// Source adds the backups to a rebind. It can be nil.
+	Source *source.Host
 }
 
 // ControllerGetCapabilities returns the supported controller capabilities.
@@ -50,18 +53,34 @@ func (s *Controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 
 // CreateVolume creates a volume. A retry returns the existing volume.
 func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	if err := required("name", req.GetName()); err != nil {
+	request, err := createRequest(req)
+	if err != nil {
 		return nil, err
+	}
+	var v volume.Volume
+	err = s.besideTrash(ctx, req.GetParameters()[class.ParamPool], func() (err error) {
+		v, err = s.create(ctx, request)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &csi.CreateVolumeResponse{Volume: volumeMessage(v)}, nil
+}
+
+func createRequest(req *csi.CreateVolumeRequest) (provision.CreateRequest, error) {
+	if err := required("name", req.GetName()); err != nil {
+		return provision.CreateRequest{}, err
 	}
 	caps, err := Capabilities(req.GetVolumeCapabilities())
 	if err != nil {
-		return nil, err
+		return provision.CreateRequest{}, err
 	}
 	from, err := contentSource(req.GetVolumeContentSource())
 	if err != nil {
-		return nil, err
+		return provision.CreateRequest{}, err
 	}
-	request := provision.CreateRequest{
+	return provision.CreateRequest{
 		Name: req.GetName(),
 		Size: volume.Range{
 			RequiredBytes: req.GetCapacityRange().GetRequiredBytes(),
@@ -71,16 +90,7 @@ func (s *Controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 		Parameters:   req.GetParameters(),
 		Mutable:      req.GetMutableParameters(),
 		Source:       from,
-	}
-	var v volume.Volume
-	err = s.besideTrash(ctx, req.GetParameters()[class.ParamPool], func() (err error) {
-		v, err = s.Volumes.Create(ctx, request)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &csi.CreateVolumeResponse{Volume: volumeMessage(v)}, nil
+	}, nil
 }
 
 func volumeMessage(v volume.Volume) *csi.Volume {
@@ -92,7 +102,11 @@ func (s *Controller) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequ
 	if err := required("volume_id", req.GetVolumeId()); err != nil {
 		return nil, err
 	}
-	if err := s.Volumes.Delete(ctx, req.GetVolumeId()); err != nil {
+	order, err := OrderOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Volumes.DeleteFor(ctx, req.GetVolumeId(), order.Cluster); err != nil {
 		return nil, err
 	}
 	return &csi.DeleteVolumeResponse{}, nil

@@ -31,6 +31,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
+	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/router"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
@@ -76,6 +78,9 @@ type daemon struct {
 	janitor *placement.Janitor
 	hosts   *hosts.Set
 	poller  *view.Poller
+	// source is nil without pools, and binder outside Kubernetes.
+	source *source.Host
+	binder *rebind.Binder
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -274,12 +279,11 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		d.watchFailover(background, hosted)
 		d.work.Go(func() error { return hosted.run(background) })
 	}
+	d.startRebind(background, replicas)
 	d.completeSources()
 	d.serveRouters(forRouters)
 	d.startEvents(background)
-	var ctrl *csi.Controller
 	if volumes != nil {
-		ctrl = &csi.Controller{Volumes: volumes}
 		var commands admin.Server
 		api.HandleKeys(&commands, volumes)
 		api.HandleBackups(&commands, d.backups)
@@ -310,10 +314,8 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	}
 	server := grpc.NewServer(append(limit.SocketOptions(), d.callOptions()...)...)
 	d.servers = append(d.servers, server)
-	csi.Register(server, d.identity, ctrl, d.node)
-	if d.router != nil {
-		csi.RegisterController(server, d.router, d.router)
-	}
+	csi.Register(server, d.identity, nil, d.node)
+	d.registerController(server)
 	mon.metrics.InitCalls(server.GetServiceInfo())
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": version.Version}).Info("serving")
 

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/router"
 	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
@@ -27,8 +28,9 @@ func (d *daemon) serveRouters(listener net.Listener) {
 		return
 	}
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
-	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes}, nil)
+	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes, Source: d.source}, nil)
 	d.handleView(server)
+	router.HandleSource(server, d.source)
 	d.log.WithField("address", listener.Addr().String()).Info("listening for routers")
 	d.servers = append(d.servers, server.Server)
 	d.work.Go(func() error {

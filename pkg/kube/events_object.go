@@ -68,7 +68,7 @@ func NewEvent(driver string, about Reference, key, reason, message string, now t
 		namespace = defaultNamespace
 	}
 	kind := "Warning"
-	if reason == ReasonRecovered {
+	if reason == ReasonRecovered || reason == ReasonRebound {
 		kind = "Normal"
 	}
 	now = now.UTC().Truncate(time.Second)

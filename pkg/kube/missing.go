@@ -22,12 +22,12 @@ const (
 type storageObject struct {
 	Metadata objectMeta
 	Spec     struct {
-		CSI                         struct{ Driver, VolumeHandle string }
-		Capacity                    struct{ Storage string }
-		Driver                      string
-		ClaimRef, VolumeSnapshotRef Reference
+		CSI                                   struct{ Driver, VolumeHandle string }
+		Capacity                              struct{ Storage string }
+		Driver, PersistentVolumeReclaimPolicy string
+		ClaimRef, VolumeSnapshotRef           Reference
 	}
-	Status struct{ SnapshotHandle string }
+	Status struct{ SnapshotHandle, Phase string }
 }
 
 func listObjects(ctx context.Context, api Getter, path string) (all []storageObject, err error) {

@@ -1,13 +1,16 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path"
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/fit"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -146,4 +149,31 @@ func (p *Pool) askQuietly(ctx context.Context, host netip.AddrPort) answer {
 	defer cancel()
 	d, err := call(ctx, p, host, describe, detail{})
 	return answer{host, d.State, err}
+}
+
+// CheckComplete returns an error if another host may have volumes that the active pool lacks. A pool without a
+// complete round can be the empty replacement of a lost one, so it needs an answer from its standby.
+func (p *Pool) CheckComplete(ctx context.Context) error {
+	own, err := p.currentState(ctx)
+	if err != nil {
+		return err
+	}
+	if own.Role.IsAlone || own.Role.Term > 0 || !own.Role.Synced.IsZero() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if conflicts := p.concerns[ofConflicts]; len(conflicts) > 0 {
+			return fault.New(fault.Unavailable, "pool %s: %s", p.Name, conflicts[0])
+		}
+		return nil
+	}
+	for _, a := range p.askAll(ctx, p.askQuietly) {
+		if conflict, remedy := conflictOf(own, a.state); conflict != "" {
+			return fault.New(fault.Unavailable, "pool %s: %s: %s", p.Name, conflict, fmt.Sprintf(remedy, p.Name))
+		}
+		if mayHaveCopy := a.host == p.Standby || p.IsStandbyHost; mayHaveCopy && (a.err != nil || a.PoolGUID == "") {
+			return fault.New(fault.Unavailable, "pool %s is new, and %s may have an earlier copy (%v): start that host, and run `tarn check` there",
+				p.Name, a.host.Addr(), cmp.Or(a.err, errors.New("its ZFS pool is not imported")))
+		}
+	}
+	return nil
 }

@@ -55,7 +55,7 @@ func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, 
 	}
 	for _, e := range tree {
 		for _, s := range e.Snapshots {
-			if id, ok := p.SnapshotID(s.Name); ok && record.IsMarked(s) {
+			if id, ok := p.SnapshotID(s); ok && record.IsMarked(s) {
 				c.Snapshots = append(c.Snapshots, id.String())
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
@@ -25,7 +26,9 @@ type creation struct {
 	request *csi.CreateVolumeRequest
 	demand
 	// source is the pool of the content source. It is empty if there is no source, or if its ID is malformed.
-	source   string
+	source string
+	// earlier is the volume or backup of a rebind, or nil.
+	earlier  *transfer.Candidate
 	response *csi.CreateVolumeResponse
 }
 
@@ -43,10 +46,15 @@ func (r *Router) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest)
 	if c.demand, err = r.parseDemand(req.GetParameters(), req.GetMutableParameters(), caps, req.GetAccessibilityRequirements().GetRequisite()...); err != nil {
 		return nil, err
 	}
-	c.hasSource = from != nil
-	if c.pool != "" {
+	order, err := driver.OrderOf(ctx)
+	c.hasSource, c.earlier = from != nil, order.Take
+	switch {
+	case err != nil:
+	case c.earlier != nil && c.earlier.Dataset != "":
+		err = c.inEarlierPool(ctx)
+	case c.pool != "":
 		err = c.inNamedPool(ctx)
-	} else {
+	default:
 		err = r.locks.Do(volume.NameComponent(req.GetName()), func() error { return c.inSelectedPool(ctx) })
 	}
 	return c.response, err
@@ -58,6 +66,16 @@ func (c *creation) inNamedPool(ctx context.Context) error {
 		return err
 	}
 	return c.sendUnless(ctx, p, cmp.Or(c.checkSource(p), c.checkSettings(p)), 0)
+}
+
+// inEarlierPool needs no placement, because each retry finds the volume again.
+func (c *creation) inEarlierPool(ctx context.Context) error {
+	p, err := c.router.hosts.Locate(c.earlier.ID().Pool)
+	if err != nil {
+		return err
+	}
+	p.Cordoned = false // the volume is not new
+	return c.sendUnless(ctx, p, c.checkSettings(p), 0)
 }
 
 // sendUnless returns the refusal, if any, or else calls send. It ignores the refusal for a volume that an
@@ -108,6 +126,9 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	}
 	list, refusal := c.choices()
 	bytes := c.request.GetCapacityRange().GetRequiredBytes()
+	if c.earlier != nil {
+		bytes = max(bytes, c.earlier.SizeBytes)
+	}
 	names := rank(list, bytes, c.source, zonesOf(c.request.GetAccessibilityRequirements().GetPreferred()))
 	return placement.Place(ctx, c.router.placements, placement.Request{
 		Name: c.request.GetName(), Candidates: names, Refusal: refusal,

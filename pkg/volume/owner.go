@@ -20,3 +20,8 @@ func (o Owner) String() string {
 	}
 	return o.Volume
 }
+
+// HasClaimOf reports whether both owners are claims with the same namespace and name.
+func (o Owner) HasClaimOf(other Owner) bool {
+	return o.Claim != "" && o.Claim == other.Claim && o.Namespace == other.Namespace
+}

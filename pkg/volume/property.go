@@ -27,10 +27,12 @@ const PropImports = "tarn:imports"
 // PropRole is set on the parent dataset of a pool that has been copied to another host. Its value is JSON.
 const PropRole = "tarn:role"
 
-// These prefixes start the properties of the dataset .incoming of a copied pool. No volume inherits from it.
+// These prefixes start the properties of the dataset .incoming. No volume inherits from it.
 const (
 	// PropDestroyed is followed by the start of a UUID, and lists recently destroyed volumes.
 	PropDestroyed = "tarn:destroyed."
+	// PropEvicted is followed by the UUID of a volume with rebind that the trash has destroyed early.
+	PropEvicted = PropDestroyed + "early."
 	// PropParent is followed by the name of a user property that the parent of a standby gets when it becomes active.
 	PropParent = "tarn:parent."
 )
@@ -69,11 +71,13 @@ const (
 	PropPolicy = "tarn:policy"
 	// PropBackup stores, as JSON, the time and target of the last backup, with the volume's UUID.
 	PropBackup = "tarn:backup"
-	// PropRestored identifies the backup from which a volume was restored.
+	// PropRestored identifies the backup from which a volume was restored, and the volumes that it replaces.
 	PropRestored = "tarn:restored"
-	// PropFilesystemID stores the ID in the NFS file handles of a volume whose pool has been copied.
+	// PropCluster stores, as JSON, the Kubernetes cluster of a volume, and how its claim got it.
+	PropCluster = "tarn:cluster"
+	// PropFilesystemID stores the ID in the NFS file handles of a volume that was rebound, or whose pool has been copied.
 	PropFilesystemID = "tarn:fsid"
-	// PropGeneration identifies the last promotion of the pool with this volume.
+	// PropGeneration identifies the last promotion or rebind of this volume.
 	PropGeneration = "tarn:generation"
 	// PropMountpoint holds a volume's own mountpoint while its pool is a standby.
 	PropMountpoint = "tarn:mountpoint"
@@ -94,4 +98,6 @@ const (
 	PropGroup   = "tarn:group"
 	// PropSnapshot is optional. It names the orchestrator's object for the snapshot, as JSON.
 	PropSnapshot = "tarn:snapshot"
+	// PropVolume is set by a rebind. It keeps the volume's former name in the snapshot's ID.
+	PropVolume = "tarn:volume"
 )

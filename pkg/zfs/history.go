@@ -13,7 +13,7 @@ import (
 // results, because each of them has an entry for volsize.
 var HistoryProperties = []string{
 	"createtxg", "guid", "creation", "used", "referenced", "logicalreferenced", "volsize", "clones", "userrefs",
-	volume.PropName, volume.PropOwner, volume.PropGroup, volume.PropSnapshot,
+	volume.PropName, volume.PropOwner, volume.PropGroup, volume.PropSnapshot, volume.PropVolume,
 }
 
 // History lists a dataset and its descendants with all their snapshots and bookmarks, in the order

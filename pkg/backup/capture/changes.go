@@ -60,7 +60,7 @@ func (r *run) describe(it *item, now time.Time) error {
 	v, last := it.Volume, it.series.Newest()
 	it.draft = catalog.Backup{
 		Time: wholeSeconds(now), Generation: r.Pool.ImportState().Role.Generation, Serial: catalog.NextSerial(last.Serial, now),
-		Driver: r.Driver, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
+		Driver: r.Driver, Cluster: v.Tenure().Cluster, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
 		Owner: record.ReadOwner(v.Dataset), Request: v.Request, Policy: v.Policy, SizeBytes: v.SizeBytes, ClaimedBytes: v.ClaimedBytes(),
 		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
 	}

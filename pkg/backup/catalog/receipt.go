@@ -52,10 +52,11 @@ type Backup struct {
 	Driver string `json:"driver"`
 	Volume string `json:"volume"`
 	UUID   string `json:"uuid"`
-	// Predecessors lists the UUIDs of the volumes from whose backups this volume descends.
+	// Predecessors lists the UUIDs of the volumes that this volume replaces, such as the one from whose backup it was made.
 	Predecessors []string       `json:"predecessors,omitempty"`
 	Name         string         `json:"name"`
 	Owner        volume.Owner   `json:"owner"`
+	Cluster      string         `json:"cluster,omitempty"`
 	Request      record.Request `json:"request"`
 	Policy       class.Policy   `json:"policy"`
 	SizeBytes    int64          `json:"sizeBytes"`

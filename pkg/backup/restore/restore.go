@@ -51,6 +51,8 @@ type Options struct {
 	Plaintext bool   `json:"plaintext,omitempty"`
 	// Resumes accepts a volume that still or again exists, instead of its own backup.
 	Resumes bool `json:"-"`
+	// Cluster is the cluster that asks for a rebind. Other restores keep the cluster of the backup.
+	Cluster string `json:"-"`
 }
 
 // Restore returns the new volume. It is idempotent, so a restore of many volumes can resume: isNew is false if
@@ -141,9 +143,9 @@ func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.F
 			req.Properties[name] = value
 		}
 	}
-	mark, err := record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...)}.Setting()
-	req.Settings = []zfs.Setting{mark}
-	return err
+	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...)}
+	req.Tenure = record.Tenure{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
+	return nil
 }
 
 func (h *Host) chooseKMS(wanted, former string) (string, error) {

@@ -11,6 +11,9 @@ import (
 // MaxKeepDeleted is the longest time for which the trash keeps a volume that can expire.
 const MaxKeepDeleted = 3650 * 24 * time.Hour
 
+// KeepForRebind is the default of keepDeleted for a volume with rebind.
+const KeepForRebind = 7 * 24 * time.Hour
+
 // unclearDuration matches values such as 7 and 1M. The user probably means days and months, but
 // input.Duration would read seconds and minutes.
 var unclearDuration = regexp.MustCompile(`^[\d.]*[1-9][\d.]*$|M$`)

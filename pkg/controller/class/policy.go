@@ -15,20 +15,23 @@ const (
 	ParamSnapshots = "snapshots"
 	ParamBackup    = "backup"
 	ParamBackups   = "backups"
+	ParamRebind    = "rebind"
 )
 
-var policyParameters = []string{ParamBackup, ParamBackups, ParamSnapshots}
+var policyParameters = []string{ParamBackup, ParamBackups, ParamRebind, ParamSnapshots}
 
-// policyOff is the canonical value that clears a part of a Policy.
-const policyOff = "none"
+// PolicyOff is the canonical value that clears a part of a Policy.
+const PolicyOff = "none"
 
-// Policy describes the scheduled snapshots and the backups of a volume. The zero value has neither.
+// Policy describes how the data of a volume is protected. The zero value turns everything off.
 type Policy struct {
 	Snapshots retention.Rule `json:"snapshots,omitzero"`
 	// Backup names a configured target.
 	Backup string `json:"backup,omitempty"`
 	// Backups is zero for the default of BackupRule.
 	Backups retention.Rule `json:"backups,omitzero"`
+	// Rebind gives the volume to the next claim with the same namespace and name.
+	Rebind bool `json:"rebind,omitempty"`
 }
 
 // BackupRule returns Backups or its default.
@@ -38,7 +41,7 @@ func (p Policy) BackupRule() retention.Rule {
 
 func normalizePolicy(word string) string {
 	if on, isBool := input.Bool(word); isBool && !on {
-		return policyOff
+		return PolicyOff
 	}
 	if rule, err := retention.Parse(word); err == nil {
 		return rule.String()
@@ -69,22 +72,27 @@ func (c PolicyChange) Apply(p Policy, of Params) (Policy, error) {
 	}
 	switch name, isSet := c[ParamBackup]; {
 	case !isSet:
-	case name == policyOff:
+	case name == PolicyOff:
 		p.Backup = ""
 	case name == "" || strings.ContainsAny(name, "=:/ "):
 		return Policy{}, InvalidParam(ParamBackup, name, "the name of a backup target, or none; the parameter backups sets the schedule")
 	default:
 		p.Backup = name
 	}
+	if value, isSet := c[ParamRebind]; isSet {
+		if err := parseBool(ParamRebind, value, &p.Rebind); err != nil {
+			return Policy{}, err
+		}
+	}
 	if of.Ephemeral && p != (Policy{}) {
-		return Policy{}, fault.New(fault.Invalid, "an ephemeral volume cannot have scheduled snapshots or backups: use a claim")
+		return Policy{}, fault.New(fault.Invalid, "an ephemeral volume cannot have scheduled snapshots, backups or rebind: use a claim")
 	}
 	return p, nil
 }
 
 func (c PolicyChange) setRule(key string, to *retention.Rule) (err error) {
 	switch value, isSet := c[key]; {
-	case value == policyOff:
+	case value == PolicyOff:
 		*to = retention.Rule{}
 	case isSet:
 		if *to, err = retention.Parse(value); err != nil {
@@ -98,9 +106,9 @@ func (c PolicyChange) setRule(key string, to *retention.Rule) (err error) {
 // would never make. result is the result of Apply.
 func (c PolicyChange) CheckTarget(result Policy, targets []string) error {
 	switch name := c[ParamBackup]; {
-	case name == "" && result.Backup == "" && cmp.Or(c[ParamBackups], policyOff) != policyOff:
+	case name == "" && result.Backup == "" && cmp.Or(c[ParamBackups], PolicyOff) != PolicyOff:
 		return fault.New(fault.Invalid, "parameter backups needs a target: add the parameter backup")
-	case name == "" || name == policyOff || slices.Contains(targets, name):
+	case name == "" || name == PolicyOff || slices.Contains(targets, name):
 		return nil
 	case len(targets) == 0:
 		return InvalidParam(ParamBackup, name, "the name of a backup target: add one under backup.targets in the storage host's configuration")

@@ -21,11 +21,14 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 	c := contents{
 		snapshots: map[volume.SnapshotID]Location{}, names: map[string]volume.SnapshotID{},
 		tombstones: map[string]*record.Volume{}, origins: map[string]string{}, copies: map[volume.ID]bool{},
-		incoming: map[volume.ID]bool{},
+		incoming: map[volume.ID]bool{}, claims: map[string]Claim{},
 	}
 	keys := map[string]string{} // maps a dataset name to its IndexKey
 	note := func(rec *record.Volume) {
 		keys[rec.Dataset.Name] = rec.IndexKey()
+		if claim := claimOf(rec); claim.Owner.Claim != "" {
+			c.claims[rec.Dataset.Name] = claim
+		}
 		if rec.Source.Origin != "" {
 			c.origins[rec.IndexKey()] = rec.Source.Origin
 		}
@@ -62,7 +65,7 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 			hidden = append(hidden, record.HiddenSnapshot{Name: d.Name, Volume: owner})
 			continue
 		}
-		id, ok := p.SnapshotID(d.Name)
+		id, ok := p.SnapshotID(d)
 		if !ok {
 			continue
 		}

@@ -33,6 +33,8 @@ type Index struct {
 	copies trackedMap[volume.ID, bool]
 	// incoming holds the volumes that have an unfinished copy.
 	incoming trackedMap[volume.ID, bool]
+	// claims is keyed by the dataset of a volume or a tombstone.
+	claims trackedMap[string, Claim]
 	// copying holds the cancel functions of running copies.
 	copying map[volume.ID]func()
 	// deferred holds the UUIDs of hidden snapshots marked for deferred destroy.
@@ -60,6 +62,7 @@ type contents struct {
 	origins    map[string]string
 	copies     map[volume.ID]bool
 	incoming   map[volume.ID]bool
+	claims     map[string]Claim
 }
 
 // Begin starts tracking changes. Call it before listing the pool.
@@ -72,6 +75,7 @@ func (x *Index) Begin() {
 	x.origins.begin()
 	x.copies.begin()
 	x.incoming.begin()
+	x.claims.begin()
 }
 
 // Load replaces the contents of the index with a listing, and returns the listing's hidden
@@ -86,6 +90,7 @@ func (x *Index) Load(layout record.Layout, l Listing) []record.HiddenSnapshot {
 	x.origins.replace(c.origins)
 	x.copies.replace(c.copies)
 	x.incoming.replace(c.incoming)
+	x.claims.replace(c.claims)
 	x.loaded = true
 	return hidden
 }
@@ -103,6 +108,7 @@ func (x *Index) Preload(layout record.Layout, l Listing) {
 	x.origins.merge(c.origins)
 	x.copies.merge(c.copies)
 	x.incoming.merge(c.incoming)
+	x.claims.merge(c.claims)
 }
 
 // Reset makes lookups fail until the next load.
@@ -292,6 +298,7 @@ func (x *Index) AddTombstone(from string, r *record.Volume) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.moveSnapshots(from, r.Dataset.Name, r.IndexKey())
+	x.moveClaim(from, r.Dataset.Name, r)
 	x.tombstones.set(r.IndexKey(), r)
 	x.copies.drop(r.ID)
 }
@@ -301,6 +308,7 @@ func (x *Index) RestoreTombstone(r *record.Volume, to string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.moveSnapshots(r.Dataset.Name, to, r.IndexKey())
+	x.moveClaim(r.Dataset.Name, to, r)
 	x.tombstones.drop(r.IndexKey())
 	// A listing that runs during the rename can miss both the old and the new name.
 	x.origins.markChanged(r.IndexKey())
@@ -333,6 +341,7 @@ func (x *Index) RemoveVolume(r *record.Volume) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.copies.drop(r.ID)
+	x.claims.drop(r.Dataset.Name)
 	return x.remove(r.IndexKey())
 }
 
@@ -342,6 +351,9 @@ func (x *Index) RemoveVolume(r *record.Volume) string {
 func (x *Index) RemoveTombstone(key string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if r := x.tombstones.entries[key]; r != nil {
+		x.claims.drop(r.Dataset.Name)
+	}
 	return x.remove(key)
 }
 

@@ -28,6 +28,9 @@ type CreateRequest struct {
 	// Parameters. Create ignores them when it compares a request with an existing volume.
 	Mutable map[string]string
 	Source  volume.Source
+	// Tenure and Restored are stored with a new volume unless they are empty. A retry does not compare them.
+	Tenure   record.Tenure
+	Restored record.Restored
 	// scheduled is empty, or names the scheduled snapshot of the source volume that provides the data.
 	scheduled string
 }
@@ -140,6 +143,9 @@ func (c creation) run(ctx context.Context) (volume.Volume, error) {
 	if err := c.checkParent(ctx, p); err != nil {
 		return volume.Volume{}, err
 	}
+	if err := c.bin.PrepareFor(ctx, p, c.Policy); err != nil {
+		return volume.Volume{}, fault.Pending(err)
+	}
 	create := c.runEmpty
 	if c.from != nil {
 		create = c.runFromSource
@@ -150,6 +156,7 @@ func (c creation) run(ctx context.Context) (volume.Volume, error) {
 	if fault.IsFinal(err) {
 		return volume.Volume{}, c.rollBack(ctx, p, err)
 	}
+	c.indexClaim(p)
 	return v, err
 }
 
@@ -195,7 +202,11 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
-	spec.Properties = slices.Concat(spec.Properties, marks, record.OwnerSettings(c.owner), policy)
+	owner, err := record.ClaimSettings(c.owner, c.request.Tenure, c.request.Restored)
+	if err != nil {
+		return spec, err
+	}
+	spec.Properties = slices.Concat(spec.Properties, marks, owner, policy)
 	for name, value := range c.Properties {
 		spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: value})
 	}

@@ -21,8 +21,8 @@ type FillRequest struct {
 	Capabilities            []string
 	SizeBytes, ClaimedBytes int64
 	Owner                   volume.Owner
-	// Settings are further user properties.
-	Settings []zfs.Setting
+	Tenure                  record.Tenure
+	Restored                record.Restored
 	// Dataset is an unused name below IncomingDir. After an error, the caller must destroy that dataset.
 	Dataset string
 	// Write stores the data in Dataset, which is not mounted. It reports whether a zvol has only zeros.
@@ -43,7 +43,7 @@ func (pr *Provisioner) CreateFilled(ctx context.Context, req FillRequest) error 
 	}
 	c, err := creation{
 		provisioner: pr, cfg: &pr.cfg, pools: pr.pools, keys: pr.keys, attempt: &attempt{}, id: req.ID(), Variant: req.Variant,
-		request: CreateRequest{Name: req.Name, Size: volume.Range{RequiredBytes: req.ClaimedBytes}},
+		request: CreateRequest{Name: req.Name, Size: volume.Range{RequiredBytes: req.ClaimedBytes}, Tenure: req.Tenure, Restored: req.Restored},
 		owner:   req.Owner, caps: req.Capabilities, bytes: req.SizeBytes,
 	}.withKMS()
 	if err != nil {
@@ -75,7 +75,7 @@ func (c creation) beginFill(ctx context.Context, p *pool.Pool, req FillRequest) 
 	}
 	// The files of a full volume may need more than its quota.
 	spec.Properties = slices.DeleteFunc(spec.Properties, func(s zfs.Setting) bool { return s.Name == "refquota" })
-	spec.Name, spec.Properties = req.Dataset, append(spec.Properties, req.Settings...)
+	spec.Name = req.Dataset
 	if err := c.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir)); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (c creation) finishFill(ctx context.Context, p *pool.Pool, dataset string, 
 	if errors.Is(err, zfs.ErrExists) {
 		return fault.New(fault.Exists, "dataset %s exists: choose another name", p.Dataset(c.id.Component))
 	}
-	if err != nil {
+	if c.indexClaim(p); err != nil {
 		return pool.WrapError(err, "complete volume %s", c.id)
 	}
 	_, r, err := c.pools.Load(ctx, c.id, pool.OnlyUsable)

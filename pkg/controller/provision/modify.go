@@ -30,7 +30,7 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		return fault.New(fault.Invalid, "mutable_parameters are missing; the mutable parameters are %s", strings.Join(class.MutableParameters(""), ", "))
 	}
 	return pr.pools.Change(op.Spec{What: "ControllerModifyVolume"}, id).Do(ctx, func(ctx context.Context) error {
-		_, rec, err := pr.pools.Load(ctx, id, pool.AllProperties) // Lookup omits most of the mutable properties
+		p, rec, err := pr.pools.Load(ctx, id, pool.AllProperties) // Lookup omits most of the mutable properties
 		if err != nil {
 			return err
 		}
@@ -39,6 +39,9 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 			return err
 		}
 		policy, settings, err := pr.changePolicy(rec, mutable)
+		if err == nil {
+			err = pr.bin.PrepareFor(ctx, p, policy)
+		}
 		if err != nil {
 			return err
 		}

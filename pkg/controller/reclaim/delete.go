@@ -21,6 +21,12 @@ import (
 //
 // Delete returns fault.Precondition while the volume is published or in use.
 func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
+	return rc.DeleteFor(ctx, volumeID, "")
+}
+
+// DeleteFor is Delete for a call from a known cluster. A volume with rebind then belongs to that cluster, even if
+// it was created before Tarn recorded clusters.
+func (rc *Reclaimer) DeleteFor(ctx context.Context, volumeID, cluster string) error {
 	id, err := rc.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return fault.IgnoreNotFound(err)
@@ -41,11 +47,29 @@ func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
 		if nodes := r.Nodes(); len(nodes) > 0 {
 			return fault.New(fault.Precondition, "volume %s is published to %s: unpublish it first", id, strings.Join(nodes, ", "))
 		}
+		if r, err = rc.recordCluster(ctx, r, cluster); err != nil {
+			return err
+		}
 		if err := rc.remove(ctx, p, r); err != nil {
 			return err
 		}
 		return rc.destroyer.DeleteCopy(ctx, id)
 	})
+}
+
+func (rc *Reclaimer) recordCluster(ctx context.Context, r *record.Volume, cluster string) (*record.Volume, error) {
+	if cluster == "" || !r.Policy.Rebind || r.Tenure().Cluster == cluster {
+		return r, nil
+	}
+	list, err := record.Tenure{Cluster: cluster, Former: cluster}.Settings()
+	if err == nil {
+		err = rc.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
+	}
+	if err != nil {
+		return nil, pool.WrapError(err, "record the cluster of volume %s", r.ID)
+	}
+	_, r, err = rc.pools.LoadForRemoval(ctx, r.ID)
+	return r, err
 }
 
 // remove unexports, unmounts and destroys a volume. Each step is idempotent.

@@ -10,7 +10,7 @@ import (
 )
 
 // ExportIDOf returns the identity under which a volume is exported. It is the volume's UUID, unless the
-// volume has gone through a promotion. Nodes then must not take it for the disk that they have mounted.
+// volume has gone through a promotion or a rebind. Nodes then must not take it for the disk that they have mounted.
 func ExportIDOf(d zfs.Dataset) string {
 	uuid := UUIDOf(d)
 	generation, promoted := d.Own(volume.PropGeneration)
@@ -35,4 +35,18 @@ func FilesystemIDOf(d zfs.Dataset) string {
 // volume's UUID, so that no other volume can use the ID.
 func FilesystemIDSetting(id, uuid string) zfs.Setting {
 	return zfs.Setting{Name: volume.PropFilesystemID, Value: id + "/" + uuid}
+}
+
+// NewIdentity returns the properties that give a volume a target name, a serial, passwords and file handles that
+// no node has used. generation must be new for the volume.
+func NewIdentity(d zfs.Dataset, generation string) (list []zfs.Setting, err error) {
+	// Nodes remember formatted disks by their serial, which changes. No node may resume a mkfs without that memory.
+	if content, stored := StoredContent(d); stored {
+		content.Formatter = ""
+		list, err = content.ChangedSettings(d)
+	}
+	if d.Type() == zfs.Filesystem {
+		list = append(list, FilesystemIDSetting(volume.NewUUID(), UUIDOf(d)))
+	}
+	return append(list, zfs.Setting{Name: volume.PropGeneration, Value: generation}), err
 }

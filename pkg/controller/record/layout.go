@@ -33,14 +33,17 @@ func (l Layout) ReadChild(d zfs.Dataset) (*Volume, bool) {
 	return Read(id, d)
 }
 
-// SnapshotID converts the full ZFS name of a snapshot to its CSI ID. This also works for
-// snapshots of deleted volumes. It returns false if the snapshot has no ID, as is the case
+// SnapshotID returns the CSI ID of a snapshot. This also works for
+// snapshots of deleted and rebound volumes. It returns false if the snapshot has no ID, as is the case
 // for the driver's internal snapshots.
-func (l Layout) SnapshotID(full string) (volume.SnapshotID, bool) {
-	dataset, name, _ := zfs.CutSnapshot(full)
+func (l Layout) SnapshotID(d zfs.Dataset) (volume.SnapshotID, bool) {
+	dataset, name, _ := zfs.CutSnapshot(d.Name)
 	vol, ok := l.VolumeOf(dataset)
 	if !ok || !volume.ValidComponent(name) {
 		return volume.SnapshotID{}, false
+	}
+	if former, _ := d.Own(volume.PropVolume); volume.ValidComponent(former) {
+		vol.Component = former
 	}
 	return volume.SnapshotID{Volume: vol, Component: name}, true
 }

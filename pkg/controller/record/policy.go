@@ -63,6 +63,12 @@ func (r *Volume) HasHadPolicy() bool {
 	return stored
 }
 
+// MayRebind reports whether the volume has rebind, or has a damaged policy that mentions it.
+func (r *Volume) MayRebind() bool {
+	raw, _ := r.Dataset.Own(volume.PropPolicy)
+	return r.Policy.Rebind || r.PolicyErr != nil && strings.Contains(raw, class.ParamRebind)
+}
+
 // backupMark is the value of volume.PropBackup.
 type backupMark struct {
 	UUID   string    `json:"uuid"`

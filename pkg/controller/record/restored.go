@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -10,9 +11,9 @@ import (
 
 // Restored is the value of volume.PropRestored.
 type Restored struct {
-	// Backup is the ID of the backup from which the volume was made.
+	// Backup is the ID of the backup from which the volume was made, or empty.
 	Backup string `json:"backup"`
-	// Predecessors starts with the UUID of that backup's volume, and continues with its predecessors.
+	// Predecessors starts with the UUID of that backup's volume, and continues with the other volumes that this one replaces.
 	Predecessors []string `json:"predecessors"`
 }
 
@@ -23,6 +24,16 @@ const maxPredecessors = 100
 func (r Restored) Setting() (zfs.Setting, error) {
 	r.Predecessors = r.Predecessors[:min(len(r.Predecessors), maxPredecessors)]
 	return jsonSetting(volume.PropRestored, r)
+}
+
+// Replacing returns r with further predecessors.
+func (r Restored) Replacing(uuids ...string) Restored {
+	for _, uuid := range uuids {
+		if volume.ValidUUID(uuid) && !slices.Contains(r.Predecessors, uuid) {
+			r.Predecessors = append(slices.Clip(r.Predecessors), uuid)
+		}
+	}
+	return r
 }
 
 // ReadRestored returns the zero value if the property is missing or invalid.

@@ -52,5 +52,9 @@ func (r *Volume) Retention() (time.Duration, bool) {
 		return d, true
 	}
 	p, err := class.FromCanonical(stored.Parameters)
-	return 0, err == nil && p.Protocol != ""
+	isKnown := err == nil && p.Protocol != ""
+	if isKnown && r.MayRebind() {
+		return class.KeepForRebind, true
+	}
+	return 0, isKnown
 }

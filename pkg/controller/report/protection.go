@@ -9,5 +9,6 @@ type Protection struct {
 	Snapshots string       `json:"snapshots"`
 	Backup    string       `json:"backup"`
 	Backups   string       `json:"backups"`
+	Rebind    bool         `json:"rebind"`
 	Warning   string       `json:"warning,omitempty"`
 }

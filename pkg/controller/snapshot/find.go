@@ -72,17 +72,28 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 		if snap != nil || err != nil {
 			return snap, err
 		}
-		if holdsLock {
+		holder, _ := p.VolumeOf(at.Dataset)
+		if holdsLock && holder == id.Volume {
 			p.Index.DropSnapshot(id)
 			return nil, nil
 		}
-		if s.pools.IsLocked(id.Volume) {
+		if s.pools.IsLocked(holder) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
 		if now, _, err := p.Index.Snapshot(p.Name, id); err != nil || now == at {
 			return nil, err
 		}
 	}
+}
+
+// holderOf returns the present ID of a snapshot's volume, which a rebind changes.
+func (s *Store) holderOf(id volume.SnapshotID) volume.ID {
+	p := s.pools.Find(id.Volume.Pool)
+	if at, isIndexed, err := p.Index.Snapshot(p.Name, id); err == nil && isIndexed {
+		holder, _ := p.VolumeOf(at.Dataset)
+		return holder
+	}
+	return id.Volume
 }
 
 // readUnindexed reads a snapshot without using the index. It derives the dataset name from

@@ -69,7 +69,8 @@ func EntryOf(l record.Layout, of, d zfs.Dataset) report.SnapshotEntry {
 	}
 	e.GUID, _ = d.Value("guid")
 	if e.Kind == report.KindTarn {
-		e.ID = volume.SnapshotID{Volume: id, Component: e.Name}.String()
+		snapshot, _ := l.SnapshotID(d)
+		e.ID = cmp.Or(snapshot, volume.SnapshotID{Volume: id, Component: e.Name}).String()
 		e.VolumeSnapshot, e.Group = record.ReadSnapshotObject(d), record.GroupNameOf(d)
 	}
 	for _, clone := range d.Clones() {

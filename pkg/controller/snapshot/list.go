@@ -85,7 +85,7 @@ func (s *Store) listSnapshots(ctx context.Context, name string) ([]*record.Snaps
 		}
 		var list []*record.Snapshot
 		for _, d := range datasets {
-			id, ok := p.SnapshotID(d.Name)
+			id, ok := p.SnapshotID(d)
 			if !ok {
 				continue
 			}

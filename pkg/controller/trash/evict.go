@@ -66,6 +66,11 @@ func (b *Bin) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64
 
 // destroyEvicted destroys a tombstone whose clones are gone.
 func (b *Bin) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
+	if n.entry != nil {
+		if err := b.noteEviction(ctx, p, n.entry.record); err != nil {
+			return err
+		}
+	}
 	for _, snapshot := range n.snapshots {
 		if endsWithClones(snapshot) {
 			continue

@@ -111,7 +111,7 @@ func (b *Bin) Clean(ctx context.Context, p *pool.Pool, changed bool) {
 	if !HasVolumes(p) {
 		return
 	}
-	b.logTrashError(p, b.pools.Background("clean trash", p.Name, trashKey(p)).Do(ctx, func(ctx context.Context) error {
+	b.logTrashError(p, b.pools.Background("clean trash", p.Name, LockKey(p)).Do(ctx, func(ctx context.Context) error {
 		if !t.needsListing(p) {
 			return b.restoreHeadroom(ctx, p)
 		}
@@ -165,7 +165,7 @@ func (b *Bin) CheckHeadroom(ctx context.Context, p *pool.Pool) error {
 }
 
 func (b *Bin) logTrashError(p *pool.Pool, err error) {
-	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && b.logOnce.IsNewError(trashKey(p), err) {
+	if !errors.Is(err, fault.Busy) && !errors.Is(err, context.Canceled) && b.logOnce.IsNewError(LockKey(p), err) {
 		b.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot free deleted volumes, will retry")
 	}
 }

@@ -27,7 +27,7 @@ func (b *Bin) lockTrashed(what string, e report.TrashEntry) (*pool.Pool, op.Runn
 	if of, _ := p.VolumeOf(e.Dataset); of != id || e.Dataset == p.Dataset(id.Component) {
 		return nil, nil, fault.New(fault.Invalid, "dataset %q is not a deleted volume: use a volume from `tarn trash list`", e.Dataset)
 	}
-	return p, b.pools.Change(op.Spec{What: what, Keys: []string{trashKey(p)}}, id), p.Acquire()
+	return p, b.pools.Change(op.Spec{What: what, Keys: []string{LockKey(p)}}, id), p.Acquire()
 }
 
 // readTrashed returns the current record of e, or nil if e is no longer in the trash.
@@ -87,13 +87,13 @@ func (b *Bin) Restore(ctx context.Context, e report.TrashEntry) (Restored, error
 		if r == nil {
 			return Restored{}, cmp.Or(err, fault.New(fault.NotFound, "volume %s is no longer in the trash: check `tarn volumes`", e.ID))
 		}
-		return b.restore(ctx, p, r)
+		return b.RestoreLocked(ctx, p, r)
 	})
 }
 
-// restore gives the tombstone r its original name. After an interruption, the volume is either
-// still in the trash or usable.
-func (b *Bin) restore(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
+// RestoreLocked gives the tombstone r its original name. After an interruption, the volume is either
+// still in the trash or usable. The caller must hold LockKey and the lock of the volume.
+func (b *Bin) RestoreLocked(ctx context.Context, p *pool.Pool, r *record.Volume) (Restored, error) {
 	v, why := r.Recoverable()
 	if why != "" {
 		return Restored{}, fault.New(fault.Precondition, "cannot restore volume %s: %s", r.ID, why)

@@ -53,6 +53,9 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
 	}
+	if err := b.noteEviction(ctx, p, r); err != nil {
+		return err
+	}
 	if err := b.destroyer.DestroyOrHide(ctx, p, r); err != nil {
 		return err
 	}
@@ -127,13 +130,13 @@ func (b *Bin) trashEntries(tombstones []*record.Volume, found record.Descendants
 	return list
 }
 
-// trashKey returns the name of the lock that must be held to remove a volume from the pool's
+// LockKey returns the name of the lock that must be held to remove a volume from the pool's
 // trash.
-func trashKey(p *pool.Pool) string { return "trash " + p.Name }
+func LockKey(p *pool.Pool) string { return "trash " + p.Name }
 
 // lockTrash returns a Runner that holds the lock of the pool's trash.
 func (b *Bin) lockTrash(p *pool.Pool) op.Runner {
-	return b.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{trashKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
+	return b.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{LockKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
 }
 
 // discard removes a volume from the trash for good. A dataset with dependents remains as an

@@ -43,22 +43,14 @@ func (c Copy) renewVolume(ctx context.Context, e *manifest.Entry, identity strin
 			c.Log.WithError(err).WithField("dataset", e.Name).WithField(name, value).Error("cannot set a size of the interrupted round; set it with zfs")
 		}
 	}
-	properties[volume.PropGeneration] = identity
-	if e.Type() == zfs.Filesystem {
-		properties[volume.PropFilesystemID] = record.FilesystemIDSetting(volume.NewUUID(), e.UUID()).Value
+	renewed, err := record.NewIdentity(e.Dataset, identity)
+	if err != nil {
+		return err
 	}
-	// Nodes remember formatted disks by their serial, which changes. No node may resume a mkfs without that memory.
-	if content, stored := record.StoredContent(e.Dataset); stored {
-		content.Formatter = ""
-		changed, err := content.ChangedSettings(e.Dataset)
-		if err != nil {
-			return err
-		}
-		for _, s := range changed {
-			properties[s.Name] = s.Value
-		}
+	for _, s := range renewed {
+		properties[s.Name] = s.Value
 	}
-	_, err := c.setProperties(ctx, e.Dataset, properties)
+	_, err = c.setProperties(ctx, e.Dataset, properties)
 	return err
 }
 

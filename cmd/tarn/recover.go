@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func recoverCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "recover [VOLUME...]",
+		Short: "Give the volumes of a lost cluster to this one",
+		Long: `List the volumes of other clusters, and ask whether those clusters are lost. Each
+volume then loses its publications, gets a new ID, and goes to the claim with its
+namespace and name. The class of that claim needs the parameter rebind.
+
+The command never touches a volume that a PersistentVolume of this cluster names.
+Run it where the sidecars run. A router covers all its hosts.
+
+VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
+		Example: `  tarn recover --dry-run
+  tarn recover`,
+		Args: cobra.ArbitraryArgs,
+	}
+	flags, out, ask := config.Bind(c.Flags()), bindOutput(c), bindYes(c)
+	dryRun := c.Flags().Bool("dry-run", false, "list the volumes, and change nothing")
+	clusters := c.Flags().StringSlice("cluster", nil, "select the volumes of this cluster: an ID from the list, or "+rebind.UnknownCluster)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		socket := filepath.Join(cfg.HostRoot, api.SummarySocket(cfg))
+		selection := rebind.Selection{Volumes: args, Clusters: input.List(input.Word(strings.Join(*clusters, ",")))}
+		plan, err := api.PlanRecovery.Call(c.Context(), socket, selection, nil)
+		if err != nil {
+			return err
+		}
+		printWarnings(c, plan.Warnings...)
+		if !*dryRun && plan.Refusal == "" && len(plan.Volumes) > 0 {
+			if plan, err = applyRecovery(c, socket, selection, plan, ask); err != nil {
+				return err
+			}
+		}
+		err = printAs(out, plan, printRecovery)
+		for _, text := range append(plan.Failures, plan.Refusal) {
+			if text != "" {
+				err = errors.Join(err, errors.New(text))
+			}
+		}
+		return err
+	}
+	return c
+}
+
+func applyRecovery(c *cobra.Command, socket string, s rebind.Selection, plan rebind.Plan, ask func(question, refusal string) error) (rebind.Plan, error) {
+	var list strings.Builder
+	if err := printRecovery(&list, plan); err != nil {
+		return plan, err
+	}
+	if err := ask(list.String()+"\nAny pod that still uses these volumes loses them. Is their cluster lost? Type yes: ", "nothing was changed"); err != nil {
+		return plan, err
+	}
+	line := progressLine{os.Stderr}
+	defer line.replace("")
+	return api.Recover.Call(c.Context(), socket, plan.Confirm(s), line.show)
+}
+
+// printRecovery writes the table of `tarn recover`.
+func printRecovery(w io.Writer, p rebind.Plan) error {
+	if len(p.Volumes) == 0 {
+		return printParagraph(w, "found no volume of another cluster")
+	}
+	rows := [][]string{{"CLAIM", "VOLUME", "SIZE", "STATE", "NODES", "CLUSTER"}}
+	for _, l := range p.Volumes {
+		state, nodes := string(l.Place), strings.Join(l.Nodes, ",")
+		if l.RecoveredAs != "" {
+			state, nodes = "recovered", ""
+		}
+		rows = append(rows, []string{l.Owner.String(), cmp.Or(l.RecoveredAs, l.Volume), volume.Size(l.SizeBytes).Rounded(), state, nodes, l.Cluster()})
+	}
+	return printNarrowed(w, rows, narrowing{"VOLUME", 14, false}, narrowing{"CLAIM", 20, true})
+}

@@ -1,0 +1,97 @@
+package record
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Place is where the data of a claim lies.
+type Place string
+
+// These values are stored, and routers of other versions read them.
+const (
+	InPool   Place = "pool"
+	InTrash  Place = "trash"
+	InBackup Place = "backup"
+	// Evicted means that only an Eviction is left.
+	Evicted Place = "evicted"
+)
+
+// Tenure is the value of volume.PropCluster.
+type Tenure struct {
+	// Cluster is the UID of the namespace kube-system, or empty if it is unknown.
+	Cluster string `json:"cluster,omitempty"`
+	// Former is the cluster before the last change of the volume's name.
+	Former string `json:"former,omitempty"`
+	// From and Time describe the data that the claim gets. From is empty for a volume that has had one claim.
+	From Place     `json:"from,omitempty"`
+	Time time.Time `json:"time,omitzero"`
+	// IsWaiting is true after a recovery or a restore, until a claim has taken the volume.
+	IsWaiting bool `json:"waiting,omitempty"`
+}
+
+// Settings returns the property that stores t, or nil for the zero value.
+func (t Tenure) Settings() ([]zfs.Setting, error) {
+	if t == (Tenure{}) {
+		return nil, nil
+	}
+	s, err := jsonSetting(volume.PropCluster, t)
+	return []zfs.Setting{s}, err
+}
+
+// Tenure returns the zero value if the property is missing or invalid. A rebind sets the properties before it renames
+// the dataset. The volume belongs to the former cluster until then, because that cluster's ID for it still works.
+func (r *Volume) Tenure() (t Tenure) {
+	if raw, _ := r.Dataset.Own(volume.PropCluster); json.Unmarshal([]byte(raw), &t) != nil {
+		return Tenure{}
+	}
+	var name string
+	if json.Unmarshal([]byte(r.Name), &name) != nil || volume.NameComponent(name) != r.ID.Component {
+		t.Cluster, t.IsWaiting = t.Former, t.From != ""
+	}
+	return t
+}
+
+// ClaimSettings returns the properties by which a later claim finds a volume. It omits the empty ones.
+func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) {
+	list, err := t.Settings()
+	if list = append(OwnerSettings(o), list...); err != nil || len(r.Predecessors) == 0 {
+		return list, err
+	}
+	s, err := r.Setting()
+	return append(list, s), err
+}
+
+// Eviction is the value of volume.PropEvicted. It keeps the next claim from starting on an empty volume.
+type Eviction struct {
+	Volume       string       `json:"volume"`
+	Owner        volume.Owner `json:"owner"`
+	Cluster      string       `json:"cluster,omitempty"`
+	Deleted      time.Time    `json:"deleted"`
+	Predecessors []string     `json:"predecessors,omitempty"`
+}
+
+// EvictionSetting returns the property of IncomingDir for a volume with a trash mark.
+func (r *Volume) EvictionSetting() (zfs.Setting, error) {
+	uuid := r.UUID
+	if !volume.ValidUUID(uuid) {
+		uuid = volume.NewUUID()
+	}
+	return jsonSetting(volume.PropEvicted+uuid, Eviction{r.ID.String(), ReadOwner(r.Dataset), r.Tenure().Cluster, r.Trash.At, ReadRestored(r.Dataset).Predecessors})
+}
+
+// ReadEvictions returns the valid evictions on IncomingDir by UUID.
+func ReadEvictions(incoming zfs.Dataset) map[string]Eviction {
+	all := map[string]Eviction{}
+	for _, name := range incoming.OwnPropertyNames(volume.PropEvicted) {
+		var e Eviction
+		if raw, _ := incoming.Own(name); json.Unmarshal([]byte(raw), &e) == nil {
+			all[strings.TrimPrefix(name, volume.PropEvicted)] = e
+		}
+	}
+	return all
+}

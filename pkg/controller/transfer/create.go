@@ -1,0 +1,112 @@
+package transfer
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// WantsRebind reports whether a request has the parameter rebind.
+func WantsRebind(req provision.CreateRequest) bool {
+	return class.PolicyChangeOf(req.Parameters, req.Mutable)[class.ParamRebind] == "true"
+}
+
+// Create carries out an order that needs no backup.
+func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, order Order) (volume.Volume, error) {
+	req.Tenure.Cluster, req.Restored = order.Cluster, record.Restored{}.Replacing(order.Replaces...)
+	if !WantsRebind(req) || req.Source != (volume.Source{}) {
+		return g.provisioner.Create(ctx, req)
+	}
+	w, err := g.Parse(req)
+	if err != nil {
+		return volume.Volume{}, err
+	}
+	switch c := order.Take; {
+	case !order.IsChecked:
+		return volume.Volume{}, fault.New(fault.Precondition, "parameter rebind needs the Kubernetes API: set --kubeconfig, or upgrade the router")
+	case c == nil || c.IsNamed(req.Name) && c.Tenure.From == "":
+		return g.createEmpty(ctx, w, order)
+	}
+	v, err := g.rebind(ctx, w, order)
+	return v, fault.Pending(err) // the volume may have its new name
+}
+
+func (g *Registry) createEmpty(ctx context.Context, w Wish, order Order) (volume.Volume, error) {
+	p, err := g.open(ctx, w.Pool())
+	if err != nil {
+		return volume.Volume{}, err
+	}
+	return op.Get(ctx, g.pools.Operation(p.Name, lockOf("CreateVolume", p.Name, w.Owner)), func(ctx context.Context) (volume.Volume, error) {
+		found, err := g.find(ctx, p, w.Owner)
+		switch {
+		case err != nil, slices.ContainsFunc(found, func(c Candidate) bool { return c.IsNamed(w.Name) && c.Tenure.From == "" }):
+		case order.Take != nil: // a later claim has the volume of this request
+			err = changedError(w.Owner)
+		default:
+			err = order.CheckCovers(found)
+		}
+		if err != nil {
+			return volume.Volume{}, fault.Pending(err)
+		}
+		return g.provisioner.Create(ctx, w.CreateRequest)
+	})
+}
+
+func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volume, error) {
+	c := *order.Take
+	id := volume.ID{Pool: c.ID().Pool, Component: volume.NameComponent(w.Name)}
+	if !c.IsNamed(w.Name) {
+		err := g.withLocked(ctx, "rebind", c, id, func(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+			if nodes := r.Nodes(); len(nodes) > 0 {
+				return fault.New(fault.Precondition, "the claim's earlier volume %s is still published: if nothing uses it, run `tarn unpublish %[1]s %s`", r.ID, nodes[0])
+			}
+			to, err := w.deedFor(r, order)
+			if err == nil && c.Place == record.InTrash {
+				err = g.leaveTrash(ctx, p, r)
+			}
+			if err != nil {
+				return err
+			}
+			return g.transfer(ctx, p, r, to)
+		})
+		if err != nil {
+			return volume.Volume{}, err
+		}
+	}
+	return g.adjust(ctx, id, w)
+}
+
+func (g *Registry) leaveTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	restored, err := g.bin.RestoreLocked(ctx, p, r)
+	for _, warning := range restored.Warnings {
+		g.pools.Log(r.ID).WithField("cause", warning).Warn("volume from the trash needs attention")
+	}
+	r.Dataset.Name = p.Dataset(r.ID.Component)
+	return err
+}
+
+// adjust gives a rebound volume the request's mutable parameters, and at least its size.
+func (g *Registry) adjust(ctx context.Context, id volume.ID, w Wish) (volume.Volume, error) {
+	v, err := op.Get(ctx, g.pools.Read("CreateVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
+		_, r, err := g.pools.Load(ctx, id, pool.OnlyUsable)
+		if err != nil {
+			return volume.Volume{}, err
+		}
+		return r.Describe(), nil
+	})
+	if err == nil && len(w.Mutable) > 0 {
+		err = g.provisioner.Modify(ctx, v.ID, w.Mutable)
+	}
+	if err == nil && v.CapacityBytes < w.Size.RequiredBytes {
+		v.CapacityBytes, _, err = g.provisioner.Expand(ctx, provision.ExpandRequest{VolumeID: v.ID, Size: w.Size})
+	}
+	v.Source = volume.Source{} // that was the source of an earlier claim
+	return v, err
+}

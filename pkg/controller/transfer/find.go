@@ -1,0 +1,144 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/index"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Find returns the live, deleted and evicted volumes of a claim in one pool. Unless isThorough is set, it starts
+// from the index, and can miss a volume that another process has added since the last reconcile.
+func (g *Registry) Find(ctx context.Context, poolName string, o volume.Owner, isThorough bool) ([]Candidate, error) {
+	p, err := g.open(ctx, poolName)
+	if err != nil {
+		return nil, err
+	}
+	return op.Get(ctx, g.pools.Operation(p.Name, lockOf("find earlier volumes", p.Name, o)), func(ctx context.Context) ([]Candidate, error) {
+		if isThorough {
+			all, err := g.List(ctx, p.Name)
+			if err != nil {
+				return nil, err
+			}
+			for _, c := range all {
+				if c.Owner.HasClaimOf(o) {
+					p.Index.SetClaim(c.Dataset, index.Claim{Owner: c.Owner, Tenure: c.Tenure})
+				}
+			}
+		}
+		return g.find(ctx, p, o)
+	})
+}
+
+func (g *Registry) open(ctx context.Context, name string) (*pool.Pool, error) {
+	p, err := g.pools.Usable(name)
+	if err != nil {
+		return nil, fault.Pending(err)
+	}
+	return p, g.pools.AwaitSnapshots(ctx, name)
+}
+
+// find needs the claim's lock. It also locks the volumes, because a deletion or a restore renames them.
+func (g *Registry) find(ctx context.Context, p *pool.Pool, o volume.Owner) ([]Candidate, error) {
+	before, err := p.Index.DatasetsOf(p.Name, o)
+	if err != nil {
+		return nil, err
+	}
+	spec := op.Spec{What: "read earlier volumes", Background: true, Wait: pool.LockWait}
+	for dataset := range before {
+		id, _ := p.VolumeOf(dataset)
+		spec.Shared = append(spec.Shared, id.String())
+	}
+	return op.Get(ctx, g.pools.Operation(p.Name, spec), func(ctx context.Context) (list []Candidate, err error) {
+		for _, dataset := range slices.Sorted(maps.Keys(before)) {
+			d, err := g.zfs.Lookup(ctx, dataset)
+			if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+				return nil, pool.WrapParentError(p, err, "read %s", dataset)
+			}
+			if _, c := parse(p, d); c.Owner.HasClaimOf(o) {
+				list = append(list, c)
+			}
+		}
+		// An eviction writes its note first, so this order misses no volume.
+		evictions, err := g.bin.ReadEvictions(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		if after, err := p.Index.DatasetsOf(p.Name, o); !maps.EqualFunc(before, after, func(a, b index.Claim) bool { return a.Owner == b.Owner }) || err != nil {
+			return nil, cmp.Or(err, changedError(o))
+		}
+		return withEvictions(list, evictions, o), nil
+	})
+}
+
+func withEvictions(list []Candidate, evictions map[string]record.Eviction, o volume.Owner) []Candidate {
+	for _, uuid := range slices.Sorted(maps.Keys(evictions)) {
+		if e := evictions[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
+			list = append(list, Candidate{
+				Place: record.Evicted, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: record.Tenure{Cluster: e.Cluster},
+				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors},
+			})
+		}
+	}
+	return list
+}
+
+// parse returns zero values unless d is a live volume or in the trash.
+func parse(p *pool.Pool, d zfs.Dataset) (*record.Volume, Candidate) {
+	id, isValid := p.VolumeOf(d.Name)
+	r, isOurs := record.Read(id, d)
+	isLive := d.Name == p.Dataset(id.Component)
+	if !isValid || !isOurs || r.Params.Ephemeral || !isLive && r.Trash == nil {
+		return nil, Candidate{}
+	}
+	c := CandidateOf(r)
+	if !isLive {
+		c.Place, c.Time = record.InTrash, r.Trash.At
+	}
+	return r, c
+}
+
+// List reads the volumes of a pool and of its trash.
+func (g *Registry) List(ctx context.Context, poolName string) ([]Candidate, error) {
+	p, err := g.open(ctx, poolName)
+	if err != nil {
+		return nil, err
+	}
+	return op.Get(ctx, g.pools.Read("list", p.Name), func(ctx context.Context) (list []Candidate, err error) {
+		children, err := g.zfs.ScanChildren(ctx, p.Parent, func(zfs.Dataset) {})
+		if err != nil {
+			return nil, pool.WrapParentError(p, err, "list pool %q", p.Name)
+		}
+		deleted, err := p.ListHidden(ctx, record.TombstoneDir)
+		for _, d := range append(children, deleted...) {
+			if r, c := parse(p, d); r != nil {
+				list = append(list, c)
+			}
+		}
+		return list, err
+	})
+}
+
+// Peek returns the ID, owner and tenure of a claim's live volumes from the index. It starts no process.
+func (g *Registry) Peek(ctx context.Context, poolName string, o volume.Owner) (list []Candidate, err error) {
+	p, err := g.open(ctx, poolName)
+	if err != nil {
+		return nil, err
+	}
+	found, err := p.Index.DatasetsOf(p.Name, o)
+	for dataset, c := range found {
+		if id, _ := p.VolumeOf(dataset); dataset == p.Dataset(id.Component) {
+			list = append(list, Candidate{Place: record.InPool, Volume: id.String(), Owner: c.Owner, Tenure: c.Tenure})
+		}
+	}
+	return list, err
+}

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/rebind"
+)
+
+// These are the calls of `tarn recover`. They use SummarySocket, which a router has too.
+const (
+	PlanRecovery admin.Method[rebind.Selection, admin.None, rebind.Plan] = "cluster/plan-recovery"
+	Recover      admin.Method[rebind.Confirmation, admin.Progress, rebind.Plan]  = "cluster/recover"
+)
+
+var errNoCluster = fault.New(fault.Precondition, "this daemon cannot list the PersistentVolumes: run the command in the pod of the router or the controller, or connect this host to the new cluster")
+
+// HandleRecovery registers the calls of `tarn recover`. binder is nil outside Kubernetes.
+func HandleRecovery(commands *admin.Server, binder *rebind.Binder) {
+	PlanRecovery.Handle(commands, func(ctx context.Context, s rebind.Selection, _ func(admin.None)) (rebind.Plan, error) {
+		if binder == nil {
+			return rebind.Plan{}, errNoCluster
+		}
+		return binder.Plan(ctx, s)
+	})
+	Recover.Handle(commands, func(ctx context.Context, c rebind.Confirmation, progress func(admin.Progress)) (rebind.Plan, error) {
+		if binder == nil {
+			return rebind.Plan{}, errNoCluster
+		}
+		return binder.Recover(ctx, c, progress)
+	})
+}

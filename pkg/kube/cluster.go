@@ -1,0 +1,113 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// The reasons of the events about a new claim.
+const (
+	ReasonRebound       = "Rebound"
+	ReasonEarlierVolume = "EarlierVolume"
+)
+
+// Cluster reads what a rebind must know. It caches nothing.
+type Cluster struct {
+	API    *Client
+	Driver string
+}
+
+// Claim is a PersistentVolumeClaim.
+type Claim struct {
+	Reference
+	Annotations map[string]string
+	// BelongsToPod is true for the claim of a generic ephemeral volume.
+	BelongsToPod bool
+}
+
+// Holder is a PersistentVolume of the driver.
+type Holder struct {
+	Name, VolumeID string
+	// IsRetained is true if its claim is gone, and Kubernetes will not delete it.
+	IsRetained bool
+}
+
+// ID returns the UID of the namespace kube-system, which lasts as long as the cluster.
+func (c Cluster) ID(ctx context.Context) (string, error) {
+	var namespace struct{ Metadata objectMeta }
+	err := c.API.Get(ctx, "/api/v1/namespaces/kube-system", &namespace)
+	if err == nil && namespace.Metadata.UID == "" {
+		err = errors.New("it has no UID")
+	}
+	return namespace.Metadata.UID, readError("the namespace kube-system", err)
+}
+
+// Claim returns the zero value if the claim does not exist or is being deleted.
+func (c Cluster) Claim(ctx context.Context, o volume.Owner) (Claim, error) {
+	if !objectName.MatchString(o.Namespace) || !objectName.MatchString(o.Claim) {
+		return Claim{}, nil
+	}
+	var pvc struct {
+		Metadata struct {
+			UID, DeletionTimestamp string
+			Annotations            map[string]string
+			OwnerReferences        []Reference
+		}
+	}
+	err := c.API.Get(ctx, "/api/v1/namespaces/"+o.Namespace+"/persistentvolumeclaims/"+o.Claim, &pvc)
+	m := pvc.Metadata
+	if err != nil || m.DeletionTimestamp != "" {
+		return Claim{}, readError("claim "+o.String(), ignoreStatus(err, http.StatusNotFound))
+	}
+	// A pod of a StatefulSet can own its claims too, but their names end with the pod's.
+	isPod := func(r Reference) bool { return r.Kind == "Pod" && strings.HasPrefix(o.Claim, r.Name+"-") }
+	return Claim{Reference{"v1", "PersistentVolumeClaim", o.Namespace, o.Claim, m.UID}, m.Annotations, slices.ContainsFunc(m.OwnerReferences, isPod)}, nil
+}
+
+// Holder returns the zero value unless the driver has a PersistentVolume with that name.
+func (c Cluster) Holder(ctx context.Context, name string) (Holder, error) {
+	if !objectName.MatchString(name) {
+		return Holder{}, nil
+	}
+	var pv storageObject
+	if err := c.API.Get(ctx, volumesPath+name, &pv); err != nil || pv.Spec.CSI.Driver != c.Driver {
+		return Holder{}, readError("PersistentVolume "+name, ignoreStatus(err, http.StatusNotFound))
+	}
+	return Holder{name, pv.Spec.CSI.VolumeHandle, pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}, nil
+}
+
+// Holders returns the names of the driver's PersistentVolumes by volume ID.
+func (c Cluster) Holders(ctx context.Context) (map[string][]string, error) {
+	list, err := listObjects(ctx, c.API, strings.TrimSuffix(volumesPath, "/"))
+	names := map[string][]string{}
+	for _, pv := range list {
+		if id := pv.Spec.CSI.VolumeHandle; pv.Spec.CSI.Driver == c.Driver {
+			names[id] = append(names[id], pv.Metadata.Name)
+		}
+	}
+	return names, readError("the PersistentVolumes", err)
+}
+
+// Tell creates an event on a claim, once for each reason.
+func (c Cluster) Tell(ctx context.Context, claim Claim, reason, message string) error {
+	e := NewEvent(c.Driver, claim.Reference, "", reason, message, time.Now())
+	return ignoreStatus(c.API.Create(ctx, "/api/v1/namespaces/"+claim.Namespace+"/events", e, nil), http.StatusConflict)
+}
+
+func readError(what string, err error) error {
+	if StatusCode(err) == http.StatusForbidden {
+		err = fmt.Errorf("%w: apply Tarn's chart or manifests again", err)
+	}
+	if err != nil {
+		return fault.New(fault.Unavailable, "cannot read %s: %w", what, err)
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package rebind
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/kube"
+)
+
+const (
+	// A call without rebind uses a cluster's ID for idLifetime, and waits at most idTimeout for it.
+	idLifetime = time.Minute
+	idTimeout  = 2 * time.Second
+	// holdersLifetime lets the claims that arrive together share one list of all PersistentVolumes.
+	holdersLifetime = 10 * time.Second
+)
+
+// recent caches the last successful result of a function.
+type recent[T any] struct {
+	mu    sync.Mutex
+	value T
+	at    time.Time
+}
+
+func (r *recent[T]) get(lifetime time.Duration, read func(last T) (T, error)) (T, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.at) > lifetime {
+		value, err := read(r.value)
+		if err != nil {
+			return value, err
+		}
+		r.value, r.at = value, time.Now()
+	}
+	return r.value, nil
+}
+
+// PlainOrder returns the order of a call that must also work without the API server.
+func (b *Binder) PlainOrder(ctx context.Context) transfer.Order {
+	id, _ := b.id.get(idLifetime, func(last string) (string, error) { // the function returns no error
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idTimeout)
+		defer cancel()
+		id, err := b.cfg.Cluster.ID(ctx)
+		if err != nil {
+			b.cfg.Log.WithError(err).Debug("cannot identify the cluster")
+		}
+		return cmp.Or(id, last), nil
+	})
+	return transfer.Order{Cluster: id}
+}
+
+// holderOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
+// an administrator has chosen, and each name is read again.
+func (b *Binder) holderOf(ctx context.Context, c transfer.Candidate) (kube.Holder, error) {
+	listed, err := b.holders.get(holdersLifetime, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.Holders(ctx) })
+	if err != nil {
+		return kube.Holder{}, err
+	}
+	for _, name := range slices.Compact(append([]string{c.Owner.Volume, c.ID().Component}, listed[c.Volume]...)) {
+		if h, err := b.cfg.Cluster.Holder(ctx, name); err != nil || h.VolumeID == c.Volume {
+			return h, err
+		}
+	}
+	return kube.Holder{}, nil
+}

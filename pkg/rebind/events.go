@@ -1,0 +1,103 @@
+package rebind
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+const (
+	// maxUnwarned limits the claims that wait for Run. peekTimeout limits its wait for the hosts.
+	maxUnwarned = 10000
+	peekTimeout = 10 * time.Second
+)
+
+// describe says where data comes from, and how old it is.
+func describe(from record.Place, at time.Time) string {
+	when := fmt.Sprintf("%s (%s ago)", at.UTC().Format(time.RFC3339), max(time.Since(at), 0).Round(time.Second))
+	switch from {
+	case record.InPool:
+		return "from the pool, with all writes up to its last use"
+	case record.InTrash:
+		return "from the trash, as of its deletion at " + when
+	case record.InBackup:
+		return "from its backup of " + when
+	}
+	return "evicted after its deletion at " + when
+}
+
+func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, chosen *transfer.Candidate) {
+	if chosen != nil {
+		if t := chosen.TenureFor(s.cluster, s.owner.Volume); t.From != "" {
+			b.tell(ctx, claim, kube.ReasonRebound, "the claim has its earlier data back "+describe(t.From, t.Time))
+		}
+	} else if all := slices.Concat(s.local, s.backups); len(all) > 0 {
+		b.tell(ctx, claim, kube.ReasonEarlierVolume, fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s: remove the annotation %s, or the next claim starts empty too", all[0].UUID, transfer.Annotation))
+	}
+}
+
+func (b *Binder) tell(ctx context.Context, claim kube.Claim, reason, message string) {
+	log := b.cfg.Log.WithFields(logrus.Fields{"owner": claim.Namespace + "/" + claim.Name, "result": message})
+	log.Info("claim has an earlier volume")
+	if !b.cfg.Events {
+		return
+	}
+	if err := b.cfg.Cluster.Tell(ctx, claim, reason, message); err != nil {
+		log.WithError(err).Warn("cannot create an event on the claim")
+	}
+}
+
+func (b *Binder) warnLater(o volume.Owner) {
+	select {
+	case b.created <- o:
+	default:
+		b.cfg.Log.WithField("owner", o.String()).Warn("too many new claims to look for their earlier volumes")
+	}
+}
+
+// Run warns the new claims without rebind that another cluster has left their data. It returns when ctx ends.
+func (b *Binder) Run(ctx context.Context) {
+	for {
+		select {
+		case o := <-b.created:
+			if err := b.warn(ctx, o); err != nil {
+				b.cfg.Log.WithError(err).WithField("owner", o.String()).Debug("cannot look for all earlier volumes")
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
+	a, silence := askAll(ctx, b.cfg.Hosts, source.Query{Search: source.Peek, Owner: o}, peekTimeout)
+	cluster := b.PlainOrder(ctx).Cluster
+	for _, c := range a.Candidates {
+		if c.IsNamed(o.Volume) || c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
+			continue
+		}
+		holder, err := b.holderOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		if holder.Name != "" {
+			continue
+		}
+		claim, err := b.cfg.Cluster.Claim(ctx, o)
+		if isFor(claim, o) && !claim.BelongsToPod {
+			b.tell(ctx, claim, kube.ReasonEarlierVolume, fmt.Sprintf("the claim has a new, empty volume, but %s has the data of an earlier claim with this name: "+
+				"to get it, save any new data, run `tarn recover`, and recreate the claim in a class with the parameter rebind", c.Volume))
+		}
+		return err
+	}
+	return silence
+}

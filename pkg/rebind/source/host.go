@@ -1,0 +1,140 @@
+// Package source is the storage host's part of a rebind. It adds the standbys and the backups to what package
+// transfer knows about the pools.
+package source
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Search selects what a Query reads.
+type Search string
+
+// The kinds of searches. The methods of transfer.Registry explain the first four.
+const (
+	Peek           Search = "peek"
+	Find           Search = "find"
+	FindThoroughly Search = "find-thoroughly"
+	List           Search = "list"
+	Backups        Search = "backups"
+)
+
+// Query asks the host of a pool for candidates. The only allowed change to it and the next two types is a new optional field.
+type Query struct {
+	Search Search       `json:"search"`
+	Pool   string       `json:"pool"`
+	Owner  volume.Owner `json:"owner"`
+	// Target is empty to search all backup targets.
+	Target string `json:"target,omitempty"`
+}
+
+// Answer is a definite result.
+type Answer struct {
+	Candidates []transfer.Candidate `json:"candidates"`
+	// HasTarget is true if the host has searched a backup target.
+	HasTarget bool `json:"hasTarget,omitempty"`
+}
+
+// Recovery holds the arguments of transfer.Registry.Recover.
+type Recovery struct {
+	Candidate transfer.Candidate `json:"candidate"`
+	Cluster   string             `json:"cluster"`
+}
+
+// Config holds the dependencies of a Host.
+type Config struct {
+	Driver  string
+	Volumes *controller.Service
+	Backups *backup.Service
+	// Replicas is nil if replication is off.
+	Replicas *replica.Service
+	// Patience is how long a call waits for a repository or a standby. A search or restore continues afterwards.
+	Patience time.Duration
+}
+
+// DefaultPatience lets a claim show the cause of its wait before csi-provisioner's call times out.
+const DefaultPatience = 20 * time.Second
+
+// Host answers the queries and carries out the orders for the pools of this host.
+type Host struct {
+	cfg      Config
+	registry *transfer.Registry
+	tasks    *tasks
+	// loads lets the claims that arrive together share one reading of a target.
+	loads    singleflight.Group
+	restores *semaphore.Weighted
+}
+
+// New returns a host whose background work ends with ctx.
+func New(ctx context.Context, cfg Config) *Host {
+	return &Host{cfg: cfg, registry: cfg.Volumes.Registry(), tasks: newTasks(ctx, cfg.Patience), restores: semaphore.NewWeighted(maxRestores)}
+}
+
+// Wait returns when the context of New and all background work have ended.
+func (h *Host) Wait() { h.tasks.wait() }
+
+// Pools returns the names of the configured pools.
+func (h *Host) Pools() []string { return h.cfg.Volumes.Pools().Names() }
+
+// Ask returns an error unless the answer is complete.
+func (h *Host) Ask(ctx context.Context, q Query) (a Answer, err error) {
+	switch q.Search {
+	case Peek:
+		a.Candidates, err = h.registry.Peek(ctx, q.Pool, q.Owner)
+	case List:
+		if a.Candidates, err = h.registry.List(ctx, q.Pool); err == nil && len(a.Candidates) == 0 {
+			err = h.checkStandby(ctx, q.Pool)
+		}
+	case Find, FindThoroughly:
+		if a.Candidates, err = h.registry.Find(ctx, q.Pool, q.Owner, q.Search == FindThoroughly); err == nil && q.Search == FindThoroughly {
+			err = h.checkStandby(ctx, q.Pool)
+		}
+	case Backups:
+		return h.findBackups(ctx, q)
+	default:
+		err = fault.New(fault.Unavailable, "the search %q is unknown: upgrade Tarn on the host", q.Search)
+	}
+	return a, err
+}
+
+func (h *Host) checkStandby(ctx context.Context, name string) error {
+	if h.cfg.Replicas == nil {
+		return nil
+	}
+	p, err := h.cfg.Replicas.Pool(name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.cfg.Patience)
+	defer cancel()
+	return p.CheckComplete(ctx)
+}
+
+// Recover calls transfer.Registry.Recover.
+func (h *Host) Recover(ctx context.Context, r Recovery) (string, error) {
+	return h.registry.Recover(ctx, r.Candidate, r.Cluster)
+}
+
+// Create carries out an order. A backup first becomes a volume of its own, so a restore outlives its request.
+func (h *Host) Create(ctx context.Context, req provision.CreateRequest, order transfer.Order) (volume.Volume, error) {
+	if order.Take != nil && order.Take.Place == record.InBackup {
+		restored, err := h.restore(ctx, req, order)
+		if err != nil {
+			return volume.Volume{}, err
+		}
+		order.Take = &restored
+	}
+	return h.registry.Create(ctx, req, order)
+}

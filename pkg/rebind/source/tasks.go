@@ -1,0 +1,94 @@
+package source
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+)
+
+// resultLifetime exceeds the longest pause between two calls of csi-provisioner.
+const resultLifetime = 10 * time.Minute
+
+// tasks runs work that can take longer than a call. A later call with the same key collects the result.
+type tasks struct {
+	background context.Context
+	patience   time.Duration
+	running    sync.WaitGroup
+	mu         sync.Mutex
+	byKey      map[string]*task
+}
+
+// work calls report with the text that a call returns while it runs.
+type work func(ctx context.Context, report func(string)) ([]transfer.Candidate, error)
+
+type task struct {
+	done   chan struct{}
+	result []transfer.Candidate
+	err    error
+	// state and ended are protected by tasks.mu.
+	state string
+	ended time.Time
+}
+
+func newTasks(background context.Context, patience time.Duration) *tasks {
+	return &tasks{background: background, patience: patience, byKey: map[string]*task{}}
+}
+
+// do returns the result of w, or fault.Unavailable with its state.
+func (ts *tasks) do(ctx context.Context, key, state string, w work) ([]transfer.Candidate, error) {
+	t := ts.join(key, state, w)
+	if t == nil {
+		return nil, fault.New(fault.Unavailable, "the storage host's daemon is stopping")
+	}
+	ctx, cancel := context.WithTimeout(ctx, ts.patience)
+	defer cancel()
+	select {
+	case <-t.done:
+	case <-ctx.Done():
+	}
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t.ended.IsZero() {
+		return nil, fault.New(fault.Unavailable, "%s", t.state)
+	}
+	if ts.byKey[key] == t {
+		delete(ts.byKey, key)
+	}
+	return t.result, t.err
+}
+
+// join returns nil if no work may start any more.
+func (ts *tasks) join(key, state string, w work) *task {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	maps.DeleteFunc(ts.byKey, func(_ string, t *task) bool { return !t.ended.IsZero() && time.Since(t.ended) > resultLifetime })
+	if t := ts.byKey[key]; t != nil || ts.background.Err() != nil {
+		return t
+	}
+	t := &task{done: make(chan struct{}), state: state}
+	ts.byKey[key] = t
+	ts.running.Go(func() {
+		defer close(t.done)
+		t.result, t.err = w(ts.background, func(state string) {
+			ts.mu.Lock()
+			defer ts.mu.Unlock()
+			t.state = state
+		})
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		t.ended = time.Now()
+	})
+	return t
+}
+
+func (ts *tasks) wait() {
+	<-ts.background.Done()
+	ts.mu.Lock() // a call of join may be about to start its work
+	clear(ts.byKey)
+	ts.mu.Unlock()
+	ts.running.Wait()
+}

@@ -1,0 +1,41 @@
+package router
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/router/link"
+)
+
+const (
+	askMethod     link.Method[source.Query, source.Answer] = "FindEarlierVolumes"
+	recoverMethod link.Method[source.Recovery, string]     = "RecoverVolume"
+)
+
+// HandleSource lets routers call a storage host's part of a rebind.
+func HandleSource(on *link.Server, h *source.Host) {
+	askMethod.Handle(on, h.Ask)
+	recoverMethod.Handle(on, h.Recover)
+}
+
+// Sources passes the calls of a rebind to the hosts of the pools.
+type Sources struct{ Hosts *hosts.Set }
+
+// Pools returns the names of all listed pools, even of those that no host serves.
+func (s Sources) Pools() (names []string) {
+	for _, p := range s.Hosts.Pools() {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// Ask calls source.Host.Ask.
+func (s Sources) Ask(ctx context.Context, q source.Query) (source.Answer, error) {
+	return askMethod.Call(ctx, route{s.Hosts, q.Pool}, q)
+}
+
+// Recover calls source.Host.Recover.
+func (s Sources) Recover(ctx context.Context, r source.Recovery) (string, error) {
+	return recoverMethod.Call(ctx, route{s.Hosts, r.Candidate.ID().Pool}, r)
+}
