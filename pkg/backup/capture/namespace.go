@@ -30,7 +30,9 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 	if err != nil {
 		snapshots = nil
 	} else {
-		failures, err = op.Get(ctx, r.step(), func(ctx context.Context) (map[string]error, error) { return r.ZFS.SnapshotEach(ctx, snapshots) })
+		failures, err = op.Get(ctx, r.Pools.ChangeHistory("backup", r.Pool.Name), func(ctx context.Context) (map[string]error, error) {
+			return r.ZFS.SnapshotEach(ctx, snapshots)
+		})
 	}
 	defer release(snapshots...)
 	if err == nil {
@@ -79,7 +81,7 @@ func (r *run) saveOlderState(ctx context.Context, it *item) error {
 	dataset := it.Volume.Dataset.Name
 	history, err := op.Get(ctx, r.step(), func(ctx context.Context) ([]zfs.Dataset, error) { return r.ZFS.History(ctx, dataset) })
 	for _, d := range slices.Backward(history) {
-		if !strings.HasPrefix(d.Name, dataset+"@") || record.IsRoundSnapshot(d.Name) || strings.Contains(d.Name, "@"+record.BackupPrefix) {
+		if !strings.HasPrefix(d.Name, dataset+"@") || record.IsRoundSnapshot(d.Name) || record.IsBackupSnapshot(d.Name) {
 			continue
 		}
 		if it.draft.Time = time.Unix(d.Bytes("creation"), 0).UTC(); !it.draft.Time.After(it.series.Sound().Newest().Time) {
@@ -96,7 +98,7 @@ func (r *run) saveOlderState(ctx context.Context, it *item) error {
 // moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID.
 func (r *run) moveBookmark(ctx context.Context, it *item, snapshot string) {
 	v, hasBookmark := it.Volume, it.bookmark.Name != ""
-	err := r.step().Do(ctx, func(ctx context.Context) error {
+	err := r.Pools.ChangeHistory("backup", r.Pool.Name).Do(ctx, func(ctx context.Context) error {
 		if hasBookmark {
 			if err := r.ZFS.DestroyBookmark(ctx, v.Dataset.Name, record.BackupBookmark); err != nil {
 				return err

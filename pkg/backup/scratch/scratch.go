@@ -85,28 +85,24 @@ func (s *Space) Sweep(ctx context.Context, p *pool.Pool, now time.Time) {
 }
 
 // destroy takes the datasets first, because they can be clones of the snapshots.
-func (s *Space) destroy(ctx context.Context, p *pool.Pool, names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	return s.Pools.Read("clean up after a backup", p.Name).Do(ctx, func(ctx context.Context) (err error) {
-		var snapshots []string
-		for _, name := range names {
-			if strings.Contains(name, "@") {
-				snapshots = append(snapshots, name)
-			} else {
-				err = errors.Join(err, s.destroyDataset(ctx, name))
-			}
+func (s *Space) destroy(ctx context.Context, p *pool.Pool, names []string) (err error) {
+	const what = "clean up after a backup"
+	var snapshots []string
+	for _, name := range names {
+		if strings.Contains(name, "@") {
+			snapshots = append(snapshots, name)
+		} else {
+			err = errors.Join(err, s.Pools.Read(what, p.Name).Do(ctx, func(ctx context.Context) error { return s.destroyDataset(ctx, name) }))
 		}
-		// A missing snapshot is an error, because it may have moved into the trash with its volume.
-		return errors.Join(err, s.destroySnapshots(ctx, snapshots))
-	})
+	}
+	if len(snapshots) == 0 {
+		return err
+	}
+	// A missing snapshot is an error, because it may have moved into the trash with its volume.
+	return errors.Join(err, s.Pools.ChangeHistory(what, p.Name).Do(ctx, func(ctx context.Context) error { return s.destroySnapshots(ctx, snapshots) }))
 }
 
 func (s *Space) destroySnapshots(ctx context.Context, names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
 	failures, err := s.ZFS.DestroyEach(ctx, names)
 	for name, failure := range failures {
 		return pool.WrapError(failure, "destroy %s", name)

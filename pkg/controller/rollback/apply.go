@@ -196,7 +196,8 @@ func (rv *Reverter) discard(ctx context.Context, s state) error {
 		}
 	}
 	log.WithFields(logrus.Fields{"writtenBytes": s.plan.WrittenBytes, "newerSnapshots": snapshots, "newerBookmarks": bookmarks}).Info("rolling volume back")
-	if err := rv.cfg.ZFS.DestroySnapshots(ctx, dataset, snapshots); err != nil {
+	// A round or another tool may just have destroyed its snapshots.
+	if err := rv.cfg.ZFS.DestroySnapshots(ctx, dataset, snapshots); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return pool.WrapError(err, "destroy the newer snapshots of volume %s, whose data is unchanged", s.volume.ID)
 	}
 	for _, name := range bookmarks {

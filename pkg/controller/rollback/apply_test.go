@@ -102,6 +102,21 @@ func TestSnapshotDuringTheRollbackSurvives(t *testing.T) {
 	})
 }
 
+func TestNewerSnapshotMayVanishAfterTheLastCheck(t *testing.T) {
+	f := newFixture(rig.New(t), thick(volume.NFS))
+	rig.Must(t, f.Pool.TakeSnapshot(dataset+"@auto"))
+	confirmed, checks := f.plan("s").Request(true), 0
+	f.Pool.Observe(func(c fakezfs.Call) {
+		if c.Verb == "history" {
+			if checks++; checks == 2 {
+				rig.Must(t, f.Pool.Destroy(t.Context(), dataset+"@auto"))
+			}
+		}
+	})
+	rig.Must(t, f.apply(confirmed))
+	f.WantDatasets("v", "v@s")
+}
+
 func TestCallsDuringARollback(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, f fixture) {
 		f.beforeRollback(func() {
