@@ -29,23 +29,31 @@ type backupDialog struct {
 	hasFailed                bool
 }
 
-// runBackupCommand runs a command against a daemon that answers each call with the result.
-func runBackupCommand(t *testing.T, line string, result backup.Result) backupDialog {
+// serveCommands plays a daemon, and returns the flags with which a command finds it.
+func serveCommands(t *testing.T, commands *admin.Server, socketOf func(config.Config) (string, error)) []string {
 	t.Helper()
 	root, err := os.MkdirTemp("", "tarn") // t.TempDir can exceed the length limit of a socket path
 	rig.Must(t, err)
-	defer os.RemoveAll(root)
+	t.Cleanup(func() { os.RemoveAll(root) })
 	args, set := []string{"--pool=tank=tank/csi", "--address=" + rig.Address, "--host-root=" + root}, &pflag.FlagSet{}
 	flags := config.Bind(set)
 	rig.Must(t, set.Parse(args))
 	cfg, err := flags.Load()
 	rig.Must(t, err)
-	socket, err := api.Socket(cfg)
+	socket, err := socketOf(cfg)
 	rig.Must(t, err)
 	rig.Must(t, os.MkdirAll(filepath.Dir(socket), 0o700))
 	l, err := net.Listen("unix", socket)
 	rig.Must(t, err)
+	server := commands.HTTP(t.Context())
+	go server.Serve(l)
+	t.Cleanup(func() { server.Close() })
+	return args
+}
 
+// runBackupCommand runs a command against a daemon that answers each call with the result.
+func runBackupCommand(t *testing.T, line string, result backup.Result) backupDialog {
+	t.Helper()
 	var commands admin.Server
 	var requests output
 	method := admin.Method[json.RawMessage, admin.Progress, backup.Result]("backup/" + strings.Fields(line)[0])
@@ -53,14 +61,12 @@ func runBackupCommand(t *testing.T, line string, result backup.Result) backupDia
 		_, err := fmt.Fprintf(&requests, "%s\n", request)
 		return result, err
 	})
-	server := commands.HTTP(t.Context())
-	go server.Serve(l)
-	defer server.Close()
+	args := serveCommands(t, &commands, api.Socket)
 
 	var stdout, stderr strings.Builder
 	cmd := command(t, append(strings.Fields("backup "+line), args...)...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, "TZ=UTC"), &stdout, &stderr
-	err = cmd.Run()
+	err := cmd.Run()
 	return backupDialog{stdout.String(), stderr.String(), strings.TrimSpace(requests.String()), err != nil}
 }
 

@@ -43,6 +43,9 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 		}
 		socket := filepath.Join(cfg.HostRoot, api.SummarySocket(cfg))
 		selection := rebind.Selection{Volumes: args, Clusters: input.List(input.Word(strings.Join(*clusters, ",")))}
+		if c.Flags().Changed("cluster") && len(selection.Clusters) == 0 {
+			return errors.New("--cluster is empty: name a cluster, or omit the flag to select all")
+		}
 		plan, err := api.PlanRecovery.Call(c.Context(), socket, selection, nil)
 		if err != nil {
 			return err
@@ -53,7 +56,7 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 				return err
 			}
 		}
-		err = printAs(out, plan, printRecovery)
+		err = printAs(out, recoveryOf(plan), printRecovery)
 		for _, text := range append(plan.Failures, plan.Refusal) {
 			if text != "" {
 				err = errors.Join(err, errors.New(text))
@@ -66,7 +69,7 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 
 func applyRecovery(c *cobra.Command, socket string, s rebind.Selection, plan rebind.Plan, ask func(question, refusal string) error) (rebind.Plan, error) {
 	var list strings.Builder
-	if err := printRecovery(&list, plan); err != nil {
+	if err := printRecovery(&list, recoveryOf(plan)); err != nil {
 		return plan, err
 	}
 	if err := ask(list.String()+"\nAny pod that still uses these volumes loses them. Is their cluster lost? Type yes: ", "nothing was changed"); err != nil {
@@ -77,18 +80,45 @@ func applyRecovery(c *cobra.Command, socket string, s rebind.Selection, plan reb
 	return api.Recover.Call(c.Context(), socket, plan.Confirm(s), line.show)
 }
 
+// recovery is the JSON output of `tarn recover`.
+type recovery struct {
+	Volumes  []lostVolume `json:"volumes"`
+	Warnings []string     `json:"warnings,omitempty"`
+	Failures []string     `json:"failures,omitempty"`
+	Refusal  string       `json:"refusal,omitempty"`
+}
+
+type lostVolume struct {
+	Owner       volume.Owner `json:"owner"`
+	Volume      string       `json:"volume"`
+	UUID        string       `json:"uuid"`
+	SizeBytes   int64        `json:"sizeBytes"`
+	Place       string       `json:"place"`
+	Nodes       []string     `json:"nodes,omitempty"`
+	Cluster     string       `json:"cluster"`
+	RecoveredAs string       `json:"recoveredAs,omitempty"`
+}
+
+func recoveryOf(p rebind.Plan) recovery {
+	r := recovery{[]lostVolume{}, p.Warnings, p.Failures, p.Refusal}
+	for _, l := range p.Volumes {
+		r.Volumes = append(r.Volumes, lostVolume{l.Owner, l.Volume, l.UUID, l.SizeBytes, string(l.Place), l.Nodes, l.Cluster(), l.RecoveredAs})
+	}
+	return r
+}
+
 // printRecovery writes the table of `tarn recover`.
-func printRecovery(w io.Writer, p rebind.Plan) error {
-	if len(p.Volumes) == 0 {
+func printRecovery(w io.Writer, r recovery) error {
+	if len(r.Volumes) == 0 {
 		return printParagraph(w, "found no volume of another cluster")
 	}
 	rows := [][]string{{"CLAIM", "VOLUME", "SIZE", "STATE", "NODES", "CLUSTER"}}
-	for _, l := range p.Volumes {
-		state, nodes := string(l.Place), strings.Join(l.Nodes, ",")
-		if l.RecoveredAs != "" {
+	for _, v := range r.Volumes {
+		state, nodes := "in "+v.Place, strings.Join(v.Nodes, ",")
+		if v.RecoveredAs != "" {
 			state, nodes = "recovered", ""
 		}
-		rows = append(rows, []string{l.Owner.String(), cmp.Or(l.RecoveredAs, l.Volume), volume.Size(l.SizeBytes).Rounded(), state, nodes, l.Cluster()})
+		rows = append(rows, []string{v.Owner.String(), cmp.Or(v.RecoveredAs, v.Volume), volume.Size(v.SizeBytes).Rounded(), state, nodes, v.Cluster})
 	}
 	return printNarrowed(w, rows, narrowing{"VOLUME", 14, false}, narrowing{"CLAIM", 20, true})
 }
