@@ -4,8 +4,13 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // These values match objects/backup-values.yaml.
@@ -13,6 +18,8 @@ const (
 	resticImage = "docker.io/restic/restic:0.18.1"
 	s3Listener  = "127.0.0.1:9000"
 )
+
+const backupSecrets = "RESTIC_PASSWORD=correct-horse\nAWS_ACCESS_KEY_ID=key-id\nAWS_SECRET_ACCESS_KEY=access-key\n"
 
 //go:embed objects/backup-values.yaml
 var backupValues []byte
@@ -27,17 +34,21 @@ func (c *cluster) restoresBackups(ctx context.Context) error {
 		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
 		act{"an S3 server and the chart's values", c.startS3},
 		c.sectionOf(manual, "In a cluster", "helm install", "helm install -f backup-values.yaml", "tarn-controller-0 -- /tarn check", "tarn-controller-0 -- /tarn volumes"),
-		act{"the Secret reaches the running controller", c.createBackupSecret},
+		c.sectionOf(backupsPage, "Configure a target"),
+		act{"the Secret reaches the running controller", c.passesCheck},
 		act{"tarn backup init", func(ctx context.Context) (string, error) {
 			_, err := c.inController(ctx, "backup", "init")
 			return "", err
 		}},
 		act{"claims of " + small + " are bound", c.claim},
+		act{"the first backups need no command", c.awaitBackups},
 		act{"pods write a file", c.write},
 		act{"tarn backup run", c.backUp},
 		act{"everything is deleted", c.deleteAll},
+		act{"no object and no dataset is left", c.isEmpty},
 		act{"tarn backup restore", c.restoreBackups},
 		act{"pods find the file as it was", c.readRestored},
+		act{"nothing was forbidden", c.checkPods},
 	)
 }
 
@@ -49,20 +60,30 @@ func (c *cluster) writeResticImage(ctx context.Context) (string, error) {
 }
 
 func (c *cluster) startS3(context.Context) (string, error) {
-	if err := errors.Join(os.MkdirAll(c.path("s3/backups"), 0o755), os.WriteFile(c.userFile("backup-values.yaml"), backupValues, 0o644)); err != nil {
+	err := errors.Join(os.MkdirAll(c.path("s3/backups"), 0o755), os.WriteFile(c.userFile("backup-values.yaml"), backupValues, 0o644),
+		os.WriteFile(c.userFile("offsite.env"), []byte(backupSecrets), 0o600))
+	if err != nil {
 		return "", err
 	}
 	return s3Listener, c.daemon("rclone", filepath.Join(c.backupTools, "rclone"), "serve", "s3", "--addr", s3Listener, "--auth-key", "key-id,access-key", c.path("s3"))
 }
 
-func (c *cluster) createBackupSecret(ctx context.Context) (string, error) {
-	_, err := c.kubectl(ctx, "-n", "tarn", "create", "secret", "generic", "tarn-backup",
-		"--from-literal=RESTIC_PASSWORD=correct-horse", "--from-literal=AWS_ACCESS_KEY_ID=key-id", "--from-literal=AWS_SECRET_ACCESS_KEY=access-key")
-	if err != nil {
-		return "", err
-	}
+func (c *cluster) passesCheck(ctx context.Context) (string, error) {
 	return "", until(ctx, func(ctx context.Context) error {
 		_, err := c.inController(ctx, "check")
+		return err
+	})
+}
+
+// awaitBackups polls slowly, because each listing starts restic on the emulated node.
+func (c *cluster) awaitBackups(ctx context.Context) (string, error) {
+	return "", poll.Poller{}.Every(30*time.Second).Wait(ctx, "the first backups", func() error {
+		list, err := c.inController(ctx, "backup", "list")
+		for _, s := range stories {
+			if err == nil && !strings.Contains(list, "default/"+s.protocol) {
+				err = fmt.Errorf("the claim %s has no backup:\n%s", s.protocol, list)
+			}
+		}
 		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 // The pages whose commands the test runs.
 const (
 	manual         = "docs/install.md"
+	backupsPage    = "docs/backups.md"
 	kmsPage        = "docs/kms.md"
 	encryptionPage = "docs/encryption.md"
 	movePage       = "docs/move-a-pool.md"

@@ -1,6 +1,6 @@
 backup:
-  resticImage: docker.io/restic/restic:0.18.1
+  resticImage: restic/restic:0.18.1
   targets:
   # For a guest, this address is the loopback of the test.
-  - {name: offsite, repository: "s3:http://10.99.0.1:9000/backups", secret: tarn-backup}
+  - {name: offsite, repository: "s3:http://10.99.0.1:9000/backups", secret: offsite}
 commonParameters: {backup: offsite}
