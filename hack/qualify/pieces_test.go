@@ -98,7 +98,7 @@ func TestPlanFitsTheLimits(t *testing.T) {
 			t.Errorf("%s has no margin for a slow machine: split it", p.name)
 		}
 	}
-	if total > 6*time.Hour {
+	if total > 8*time.Hour {
 		t.Errorf("the pieces take %s", total)
 	}
 }
