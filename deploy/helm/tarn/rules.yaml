@@ -215,6 +215,7 @@ parameters: &parameters
     want: 'none, or a schedule such as "hourly=24,daily=7"'
   backup: {form: text, mutable: true, match: '[^=:/\s]+', want: 'the name of a backup target, or none'}
   backups: *schedule
+  rebind: {<<: *bool, mutable: true}
   cloneMode: {form: word, words: [linked, full], want: linked or full}
   encryption: {form: switch, meansOn: aes-256-gcm, match: 'on|off', want: on or off}
   kms: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a KMS}

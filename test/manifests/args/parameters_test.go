@@ -72,6 +72,7 @@ var parameterForms = map[string]forms{
 	"snapshots":          schedules,
 	"backup":             {`None|off`, `""|daily=7`},
 	"backups":            schedules,
+	"rebind":             booleans,
 	"cloneMode":          {`Full`, `copy`},
 	"encryption":         {`on|"True"|off|AES-256-GCM|aes-256-gcm, Encryption: "on"`, `aes|aes-128-gcm`},
 	"kms":                {`Vault, encryption: on`, `"", encryption: on`},
