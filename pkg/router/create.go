@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -75,7 +76,11 @@ func (c *creation) inEarlierPool(ctx context.Context) error {
 		return err
 	}
 	p.Cordoned = false // the volume is not new
-	return c.sendUnless(ctx, p, c.checkSettings(p), 0)
+	refusal := c.checkSettings(p)
+	if refusal != nil {
+		refusal = fmt.Errorf("the claim has the earlier volume %s, but %w: run the pod in that zone, or %s", c.earlier.Volume, refusal, transfer.AskForEmpty)
+	}
+	return c.sendUnless(ctx, p, refusal, 0)
 }
 
 // sendUnless returns the refusal, if any, or else calls send. It ignores the refusal for a volume that an

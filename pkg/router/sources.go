@@ -11,11 +11,14 @@ import (
 const (
 	askMethod     link.Method[source.Query, source.Answer] = "FindEarlierVolumes"
 	recoverMethod link.Method[source.Recovery, string]     = "RecoverVolume"
+	// backupsMethod has its own limit of calls, so that a hung repository delays no claim whose data is in a pool.
+	backupsMethod link.Method[source.Query, source.Answer] = "FindEarlierBackups"
 )
 
 // HandleSource lets routers call a storage host's part of a rebind.
 func HandleSource(on *link.Server, h *source.Host) {
 	askMethod.Handle(on, h.Ask)
+	backupsMethod.Handle(on, h.Ask)
 	recoverMethod.Handle(on, h.Recover)
 }
 
@@ -32,7 +35,11 @@ func (s Sources) Pools() (names []string) {
 
 // Ask calls source.Host.Ask.
 func (s Sources) Ask(ctx context.Context, q source.Query) (source.Answer, error) {
-	return askMethod.Call(ctx, route{s.Hosts, q.Pool}, q)
+	method := askMethod
+	if q.Search == source.Backups {
+		method = backupsMethod
+	}
+	return method.Call(ctx, route{s.Hosts, q.Pool}, q)
 }
 
 // Recover calls source.Host.Recover.

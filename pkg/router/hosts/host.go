@@ -89,7 +89,11 @@ func (h *Host) disconnect(log logrus.FieldLogger) {
 func (c *channel) gateOf(method string) *gate {
 	g, ok := c.gates.Load(method)
 	if !ok {
-		g, _ = c.gates.LoadOrStore(method, newGate(method, c.queue))
+		q := c.queue
+		if link.IsOwn(method) { // such a call needs all hosts, so a faster host must not displace it
+			q = &queue{}
+		}
+		g, _ = c.gates.LoadOrStore(method, newGate(method, q))
 	}
 	return g.(*gate)
 }

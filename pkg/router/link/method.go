@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
@@ -16,6 +17,9 @@ const hostService = "tarn.router.v1.Host"
 // Method is the name of a call, without a slash. A router and a host can be different versions of Tarn,
 // so the only allowed change to its types is a new optional field.
 type Method[Request, Result any] string
+
+// IsOwn reports whether a full gRPC name belongs to a Method.
+func IsOwn(name string) bool { return strings.HasPrefix(name, "/"+hostService+"/") }
 
 // Handle registers the handler of the method.
 func (m Method[Request, Result]) Handle(s *Server, handler func(context.Context, Request) (Result, error)) {
