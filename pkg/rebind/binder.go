@@ -50,14 +50,16 @@ type Config struct {
 // Binder decides which volume a claim gets.
 type Binder struct {
 	cfg     Config
-	id      recent[string]
-	holders recent[map[string][]string]
+	id      *recent[string]
+	holders *recent[map[string][]string]
 	// created has the new claims without rebind, for Run.
 	created chan volume.Owner
 }
 
 // New returns a Binder.
-func New(cfg Config) *Binder { return &Binder{cfg: cfg, created: make(chan volume.Owner, maxUnwarned)} }
+func New(cfg Config) *Binder {
+	return &Binder{cfg, newRecent[string](idLifetime), newRecent[map[string][]string](holdersLifetime), make(chan volume.Owner, maxUnwarned)}
+}
 
 // Send passes a request to its host. mutable replaces the request's mutable parameters.
 type Send func(order transfer.Order, mutable map[string]string) error
@@ -103,7 +105,7 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 	if err != nil {
 		return err
 	}
-	if err := send(transfer.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Take: chosen}, req.Mutable); err != nil {
+	if err := send(transfer.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Turn: s.nextTurn(), Take: chosen}, req.Mutable); err != nil {
 		return err
 	}
 	if isFor(claim, o) && !hasSource {

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -21,15 +22,23 @@ const (
 
 // recent caches the last successful result of a function.
 type recent[T any] struct {
-	mu    sync.Mutex
+	lifetime time.Duration
+	// lock is held during a request, so a caller must be able to stop waiting.
+	lock  *semaphore.Weighted
 	value T
 	at    time.Time
 }
 
-func (r *recent[T]) get(lifetime time.Duration, read func(last T) (T, error)) (T, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if time.Since(r.at) > lifetime {
+func newRecent[T any](lifetime time.Duration) *recent[T] {
+	return &recent[T]{lifetime: lifetime, lock: semaphore.NewWeighted(1)}
+}
+
+func (r *recent[T]) get(ctx context.Context, read func(last T) (T, error)) (none T, _ error) {
+	if err := r.lock.Acquire(ctx, 1); err != nil {
+		return none, err
+	}
+	defer r.lock.Release(1)
+	if time.Since(r.at) > r.lifetime {
 		value, err := read(r.value)
 		if err != nil {
 			return value, err
@@ -41,7 +50,7 @@ func (r *recent[T]) get(lifetime time.Duration, read func(last T) (T, error)) (T
 
 // PlainOrder returns the order of a call that must also work without the API server.
 func (b *Binder) PlainOrder(ctx context.Context) transfer.Order {
-	id, _ := b.id.get(idLifetime, func(last string) (string, error) { // the function returns no error
+	id, _ := b.id.get(ctx, func(last string) (string, error) { // an error means that ctx has ended
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idTimeout)
 		defer cancel()
 		id, err := b.cfg.Cluster.ID(ctx)
@@ -56,7 +65,7 @@ func (b *Binder) PlainOrder(ctx context.Context) transfer.Order {
 // holderOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
 // an administrator has chosen, and each name is read again.
 func (b *Binder) holderOf(ctx context.Context, c transfer.Candidate) (kube.Holder, error) {
-	listed, err := b.holders.get(holdersLifetime, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.Holders(ctx) })
+	listed, err := b.holders.get(ctx, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.Holders(ctx) })
 	if err != nil {
 		return kube.Holder{}, err
 	}

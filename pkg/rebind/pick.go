@@ -17,12 +17,16 @@ func (s *search) pick(list []transfer.Candidate) (*transfer.Candidate, error) {
 	if s.wanted != "" {
 		list = named(list, s.wanted)
 	}
-	// A cluster that has a volume for the claim has no use for those of another cluster.
-	if slices.ContainsFunc(list, func(c transfer.Candidate) bool { return c.Tenure.Cluster == s.cluster }) {
-		list = only(list, func(c transfer.Candidate) bool { return c.Tenure.Cluster == s.cluster || c.Tenure.Cluster == "" })
+	// A cluster that has a volume for the claim has no use for those of another cluster. A volume that is only
+	// recovered does not count, because the recovery may not have reached the claim's last volume yet.
+	isLocal := func(c transfer.Candidate) bool { return c.Tenure.Cluster == s.cluster || c.Tenure.Cluster == "" }
+	if slices.ContainsFunc(list, func(c transfer.Candidate) bool { return c.Tenure.Cluster == s.cluster && !c.Tenure.IsWaiting }) {
+		list = only(list, isLocal)
 	}
 	last := only(list, func(c transfer.Candidate) bool {
-		return !slices.ContainsFunc(list, func(other transfer.Candidate) bool { return replaces(other, c) })
+		return !slices.ContainsFunc(list, func(other transfer.Candidate) bool {
+			return replaces(other, c) && (isLocal(other) || c.Tenure.Cluster != s.cluster)
+		})
 	})
 	switch {
 	case len(list) == 0:
@@ -53,7 +57,8 @@ func named(list []transfer.Candidate, name string) []transfer.Candidate {
 // replaces reports whether old is out of date because of next. A volume that is live, or was used after its
 // successor, never is.
 func replaces(next, old transfer.Candidate) bool {
-	switch isSuccessor := slices.Contains(next.Restored.Predecessors, old.UUID); {
+	isLater := next.Tenure.Turn == 0 || next.Tenure.Turn > old.Tenure.Turn
+	switch isSuccessor := isLater && slices.Contains(next.Restored.Predecessors, old.UUID); {
 	case old.Place == record.InPool:
 		return false
 	case next.Place == record.InPool:

@@ -101,8 +101,8 @@ func (s Selection) refusal(list []Lost) string {
 
 // Confirmation names the volumes that an administrator has seen.
 type Confirmation struct {
-	Selection Selection `json:"selection"`
-	IDs map[string]bool `json:"ids"`
+	Selection Selection       `json:"selection"`
+	IDs       map[string]bool `json:"ids"`
 }
 
 // Confirm returns the confirmation of a plan that was made for s.

@@ -107,6 +107,14 @@ func (s *search) seenUUIDs() []string {
 	return seen.Predecessors
 }
 
+func (s *search) nextTurn() int {
+	last := 0
+	for _, c := range s.local {
+		last = max(last, c.Tenure.Turn)
+	}
+	return last + 1
+}
+
 // choose follows a successful call of askPools. It returns nil only if the claim definitely has no earlier data.
 func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
 	if c, err := s.pick(s.local); err != nil || isAtHand(c) {

@@ -61,7 +61,7 @@ func (rc *Reclaimer) recordCluster(ctx context.Context, r *record.Volume, cluste
 	if cluster == "" || !r.Policy.Rebind || r.Tenure().Cluster == cluster {
 		return r, nil
 	}
-	list, err := record.Tenure{Cluster: cluster, Former: cluster}.Settings()
+	list, err := record.Tenure{Cluster: cluster, Former: cluster, Turn: r.Tenure().Turn}.Settings()
 	if err == nil {
 		err = rc.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
 	}

@@ -32,6 +32,8 @@ type Tenure struct {
 	Time time.Time `json:"time,omitzero"`
 	// IsWaiting is true after a recovery or a restore, until a claim has taken the volume.
 	IsWaiting bool `json:"waiting,omitempty"`
+	// Turn exceeds the turns of all volumes that the last claim has found. It is zero without a search.
+	Turn int `json:"turn,omitempty"`
 }
 
 // Settings returns the property that stores t, or nil for the zero value.
@@ -70,7 +72,7 @@ func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) 
 type Eviction struct {
 	Volume       string       `json:"volume"`
 	Owner        volume.Owner `json:"owner"`
-	Cluster      string       `json:"cluster,omitempty"`
+	Tenure       Tenure       `json:"tenure"`
 	Deleted      time.Time    `json:"deleted"`
 	Predecessors []string     `json:"predecessors,omitempty"`
 }
@@ -81,7 +83,7 @@ func (r *Volume) EvictionSetting() (zfs.Setting, error) {
 	if !volume.ValidUUID(uuid) {
 		uuid = volume.NewUUID()
 	}
-	return jsonSetting(volume.PropEvicted+uuid, Eviction{r.ID.String(), ReadOwner(r.Dataset), r.Tenure().Cluster, r.Trash.At, ReadRestored(r.Dataset).Predecessors})
+	return jsonSetting(volume.PropEvicted+uuid, Eviction{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors})
 }
 
 // ReadEvictions returns the valid evictions on IncomingDir by UUID.

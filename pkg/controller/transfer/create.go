@@ -20,7 +20,7 @@ func WantsRebind(req provision.CreateRequest) bool {
 
 // Create carries out an order that needs no backup.
 func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, order Order) (volume.Volume, error) {
-	req.Tenure.Cluster, req.Restored = order.Cluster, record.Restored{}.Replacing(order.Replaces...)
+	req.Tenure, req.Restored = record.Tenure{Cluster: order.Cluster, Turn: order.Turn}, record.Restored{}.Replacing(order.Replaces...)
 	if !WantsRebind(req) || req.Source != (volume.Source{}) {
 		return g.provisioner.Create(ctx, req)
 	}

@@ -84,7 +84,7 @@ func withEvictions(list []Candidate, evictions map[string]record.Eviction, o vol
 	for _, uuid := range slices.Sorted(maps.Keys(evictions)) {
 		if e := evictions[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
 			list = append(list, Candidate{
-				Place: record.Evicted, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: record.Tenure{Cluster: e.Cluster},
+				Place: record.Evicted, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: e.Tenure,
 				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors},
 			})
 		}

@@ -41,6 +41,8 @@ type Order struct {
 	// IsChecked is true if the caller has looked for earlier volumes. Replaces lists their UUIDs.
 	IsChecked bool     `json:"checked,omitempty"`
 	Replaces  []string `json:"replaces,omitempty"`
+	// Turn becomes the turn in the volume's tenure.
+	Turn int `json:"turn,omitempty"`
 	// Take is nil for a new volume.
 	Take *Candidate `json:"take,omitempty"`
 }
@@ -100,7 +102,7 @@ func (c Candidate) IsRestoredFrom(uuid string) bool {
 
 // TenureFor returns the tenure that the volume has once the request with this name has got it.
 func (c Candidate) TenureFor(cluster, name string) record.Tenure {
-	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, From: c.Place, Time: c.Time}
+	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, From: c.Place, Time: c.Time, Turn: c.Tenure.Turn}
 	if c.IsNamed(name) || c.Place == record.InPool && c.Tenure.IsWaiting {
 		t.From, t.Time = c.Tenure.From, c.Tenure.Time
 	}

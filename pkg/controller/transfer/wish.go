@@ -84,6 +84,7 @@ func (w Wish) deedFor(r *record.Volume, order Order) (to deed, err error) {
 	if to.params, err = w.Fit(r.ID.String(), r.Request, r.SizeBytes); err != nil {
 		return to, err
 	}
+	to.tenure.Turn = order.Turn
 	to.caps = class.CanonicalCaps(to.params, w.Capabilities)
 	to.policy, err = class.PolicyChangeOf(w.Parameters, w.Mutable).Apply(r.Policy, to.params)
 	return to, err
