@@ -52,12 +52,12 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 			errs = append(errs, err)
 			continue
 		}
-		if slices.Contains(alive, addr) {
+		if slices.Contains(alive, addr) && !hasLapsed(client) {
 			errs = append(errs, fmt.Errorf("NFS client %s still has %q open: stop the process that uses it on that client", addr, file))
 			continue
 		}
 		// Expiring drops the client's state on all volumes. That is safe, because no volume is
-		// published to this client.
+		// published to this client, or its lease has ended.
 		if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
 			errs = append(errs, fmt.Errorf("cannot expire NFS client %s, which still uses the file %q: %w", addr, file, err))
 		}
@@ -104,6 +104,13 @@ func writeProc(path, value string) error {
 	}
 	_, err = f.WriteString(value)
 	return errors.Join(err, f.Close())
+}
+
+// hasLapsed reports whether a client is known to have no lease. Since Linux 5.19, the server keeps the state of such a
+// client, even if a rebuilt node now has its address (client_info_show in fs/nfsd/nfs4state.c).
+func hasLapsed(client string) bool {
+	info, err := os.ReadFile(filepath.Join(client, "info"))
+	return err == nil && strings.Contains(string(info), "\nstatus: courtesy\n")
 }
 
 func clientAddress(info string) (netip.Addr, error) {

@@ -114,6 +114,15 @@ func TestHoldsFile(t *testing.T) {
 	}
 }
 
+func TestLostClientIsExpiredAlthoughItsAddressIsInUse(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	ctl := h.client("1", "127.0.0.1:754", dir)
+	h.write(filepath.Join(filepath.Dir(ctl), "info"), strings.Replace(info, "confirmed", "courtesy", 1))
+	if err := h.dropClientState(dir, []netip.Addr{netip.MustParseAddr("127.0.0.1")}); err != nil || h.read(ctl) != "expire\n" {
+		t.Errorf("got %v and the command %q", err, h.read(ctl))
+	}
+}
+
 func TestClientAddress(t *testing.T) {
 	h := newHost(t)
 	path := filepath.Join(h.proc, "info")
