@@ -16,6 +16,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
+// Targets is implemented by backup.Service, which documents the methods.
+type Targets interface {
+	Targets() []string
+	Catalog(ctx context.Context, target string) (*catalog.Catalog, error)
+	RestoreBackup(ctx context.Context, target string, b catalog.Backup, o restore.Options, progress func(doneBytes int64)) (*record.Volume, error)
+}
+
 // maxRestores limits the memory and bandwidth that the claims of a rebuilt cluster take.
 const maxRestores = 2
 
@@ -26,7 +33,7 @@ func (h *Host) findBackups(ctx context.Context, q Query) (Answer, error) {
 	}
 	// The key includes the name of the request, so a later claim never gets an old result.
 	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Target, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
-	list, err := h.tasks.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) (list []transfer.Candidate, _ error) {
+	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) (list []transfer.Candidate, _ error) {
 		for _, target := range targets {
 			c, err := h.load(ctx, target)
 			if err != nil {
@@ -62,11 +69,11 @@ func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order t
 		return transfer.Candidate{}, err
 	}
 	key, state := fmt.Sprintf("restore %s %s", order.Cluster, w.Owner), "the restore of the claim's backup is about to begin"
-	made, err := h.tasks.do(ctx, key, state, func(ctx context.Context, report func(string)) ([]transfer.Candidate, error) {
-		if err := h.restores.Acquire(ctx, 1); err != nil {
+	made, err := h.restores.do(ctx, key, state, func(ctx context.Context, report func(string)) ([]transfer.Candidate, error) {
+		if err := h.slots.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}
-		defer h.restores.Release(1)
+		defer h.slots.Release(1)
 		return h.runRestore(ctx, w, order, report)
 	})
 	switch {
@@ -74,7 +81,7 @@ func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order t
 		return transfer.Candidate{}, err
 	case err != nil:
 		return transfer.Candidate{}, fault.Pending(err)
-	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool():
+	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool() || made[0].Tenure.Cluster != order.Cluster:
 		return transfer.Candidate{}, fault.New(fault.Aborted, "an earlier restore for claim %s has just ended: retry", w.Owner)
 	}
 	return made[0], nil

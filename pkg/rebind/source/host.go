@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -57,7 +56,7 @@ type Recovery struct {
 type Config struct {
 	Driver  string
 	Volumes *controller.Service
-	Backups *backup.Service
+	Backups Targets
 	// Replicas is nil if replication is off.
 	Replicas *replica.Service
 	// Patience is how long a call waits for a repository or a standby. A search or restore continues afterwards.
@@ -69,21 +68,28 @@ const DefaultPatience = 20 * time.Second
 
 // Host answers the queries and carries out the orders for the pools of this host.
 type Host struct {
-	cfg      Config
-	registry *transfer.Registry
-	tasks    *tasks
+	cfg                Config
+	registry           *transfer.Registry
+	searches, restores *tasks
 	// loads lets the claims that arrive together share one reading of a target.
-	loads    singleflight.Group
-	restores *semaphore.Weighted
+	loads singleflight.Group
+	slots *semaphore.Weighted
 }
 
 // New returns a host whose background work ends with ctx.
 func New(ctx context.Context, cfg Config) *Host {
-	return &Host{cfg: cfg, registry: cfg.Volumes.Registry(), tasks: newTasks(ctx, cfg.Patience), restores: semaphore.NewWeighted(maxRestores)}
+	return &Host{
+		cfg: cfg, registry: cfg.Volumes.Registry(), slots: semaphore.NewWeighted(maxRestores),
+		searches: &tasks{background: ctx, patience: cfg.Patience, byKey: map[string]*task{}, keepsLate: true},
+		restores: &tasks{background: ctx, patience: cfg.Patience, byKey: map[string]*task{}},
+	}
 }
 
 // Wait returns when the context of New and all background work have ended.
-func (h *Host) Wait() { h.tasks.wait() }
+func (h *Host) Wait() {
+	h.searches.wait()
+	h.restores.wait()
+}
 
 // Pools returns the names of the configured pools.
 func (h *Host) Pools() []string { return h.cfg.Volumes.Pools().Names() }

@@ -10,16 +10,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 )
 
-// resultLifetime exceeds the longest pause between two calls of csi-provisioner.
-const resultLifetime = 10 * time.Minute
+// resultLifetime covers several calls of csi-provisioner, which pauses for up to five minutes.
+const resultLifetime = 30 * time.Minute
 
 // tasks runs work that can take longer than a call. A later call with the same key collects the result.
 type tasks struct {
 	background context.Context
 	patience   time.Duration
-	running    sync.WaitGroup
-	mu         sync.Mutex
-	byKey      map[string]*task
+	// keepsLate also gives later calls a result that a call has missed. A claim needs the answers of all
+	// pools in one call, and slow pools could otherwise take turns without end.
+	keepsLate bool
+	running   sync.WaitGroup
+	mu        sync.Mutex
+	byKey     map[string]*task
 }
 
 // work calls report with the text that a call returns while it runs.
@@ -29,13 +32,10 @@ type task struct {
 	done   chan struct{}
 	result []transfer.Candidate
 	err    error
-	// state and ended are protected by tasks.mu.
-	state string
-	ended time.Time
-}
-
-func newTasks(background context.Context, patience time.Duration) *tasks {
-	return &tasks{background: background, patience: patience, byKey: map[string]*task{}}
+	// The other fields are protected by tasks.mu.
+	state  string
+	ended  time.Time
+	isLate bool
 }
 
 // do returns the result of w, or fault.Unavailable with its state.
@@ -53,9 +53,10 @@ func (ts *tasks) do(ctx context.Context, key, state string, w work) ([]transfer.
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if t.ended.IsZero() {
+		t.isLate = true
 		return nil, fault.New(fault.Unavailable, "%s", t.state)
 	}
-	if ts.byKey[key] == t {
+	if isKept := ts.keepsLate && t.isLate && t.err == nil; !isKept && ts.byKey[key] == t {
 		delete(ts.byKey, key)
 	}
 	return t.result, t.err
