@@ -79,10 +79,15 @@ func (a *adoption) tidyReplica(ctx context.Context, r *record.Volume) {
 	snapshots, unlisted := a.ad.cfg.ZFS.Snapshots(ctx, a.p.Parent)
 	err = errors.Join(err, unlisted)
 	for _, d := range snapshots {
-		if of, name, _ := zfs.CutSnapshot(d.Name); of == r.Dataset.Name && record.IsHiddenName(name) {
+		_, hasFormerID := d.Own(volume.PropVolume)
+		switch of, name, _ := zfs.CutSnapshot(d.Name); {
+		case of != r.Dataset.Name:
+		case record.IsHiddenName(name):
 			if failed := a.ad.cfg.ZFS.DestroyDeferred(ctx, d.Name); !errors.Is(failed, zfs.ErrNotExist) {
 				err = errors.Join(err, failed)
 			}
+		case hasFormerID && a.name != a.former.Name: // that ID belongs to the snapshot of the original
+			err = errors.Join(err, a.ad.cfg.ZFS.Inherit(ctx, d.Name, volume.PropVolume))
 		}
 	}
 	if err != nil {

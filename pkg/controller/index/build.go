@@ -73,7 +73,8 @@ func (l Listing) classify(p record.Layout) (contents, []record.HiddenSnapshot) {
 			at := LocationOf(n)
 			at.UUID = keys[dataset]
 			if other, twice := c.snapshots[id]; twice {
-				if dataset == p.Dataset(id.Volume.Component) {
+				// A tombstone comes before its restored volume, and a rebound volume before a copy with another name.
+				if rival, _ := p.VolumeOf(other.Dataset); dataset == p.Dataset(rival.Component) || rival != owner && d.IsReceived(volume.PropVolume) {
 					at = other
 				}
 				at.Replicated = true

@@ -59,7 +59,7 @@ func (kr *Keyring) Relock(ctx context.Context, r *record.Volume) (bool, error) {
 // only logged, because an error would keep the volume attached to its node. The next reconcile
 // tries again.
 func (kr *Keyring) RelockOrLog(ctx context.Context, r *record.Volume) {
-	if !r.Params.Relock || kr.pools.Publications().Has(r.UUID) {
+	if !r.Params.Relock || kr.pools.Publications().Has(r.ExportID) {
 		// The check uses the cache, because r.Publications can be outdated after a long copy.
 		return
 	}

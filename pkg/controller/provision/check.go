@@ -28,16 +28,20 @@ func (c creation) withProtocol(protocol string) creation {
 // mount the volume. It accepts the request if the volume already exists. Earlier versions
 // did not check the options, and repeating a successful request must not fail.
 func (c creation) checkMountOptions(ctx context.Context) error {
-	var refusal error
-	for _, capability := range c.request.Capabilities {
+	return c.unlessExisting(ctx, c.request.CheckMountOptions(c.Params))
+}
+
+// CheckMountOptions refuses the options of the request and of p that no node would accept.
+func (r CreateRequest) CheckMountOptions(p class.Params) (refusal error) {
+	for _, capability := range r.Capabilities {
 		if err := input.CheckMountOptions(input.MountOptions(capability.MountFlags...)); err != nil {
 			refusal = fmt.Errorf("mount flags (mountOptions of a StorageClass): %w", err)
 		}
 	}
-	if err := input.CheckMountOptions(input.MountOptions(c.Params.MountOptions)); err != nil {
-		refusal = fmt.Errorf("parameter mountOptions is %q: %w", volume.Printable(c.Params.MountOptions), err)
+	if err := input.CheckMountOptions(input.MountOptions(p.MountOptions)); err != nil {
+		refusal = fmt.Errorf("parameter mountOptions is %q: %w", volume.Printable(p.MountOptions), err)
 	}
-	return c.unlessExisting(ctx, refusal)
+	return refusal
 }
 
 // unlessExisting returns refusal, which can be nil, unless the volume exists.

@@ -28,6 +28,12 @@ func (pr *Provisioner) changePolicy(r *record.Volume, mutable map[string]string)
 	return policy, settings, err
 }
 
+// PolicyAfter returns the policy that a change gives a volume. It refuses a target that this host lacks.
+func (pr *Provisioner) PolicyAfter(r *record.Volume, change class.PolicyChange) (class.Policy, error) {
+	policy, _, err := pr.changePolicy(r, change)
+	return policy, err
+}
+
 // checkTarget rejects a new volume whose backups this host cannot make.
 func (c creation) checkTarget(ctx context.Context) error {
 	return c.unlessExisting(ctx, class.PolicyChangeOf(c.request.Parameters, c.request.Mutable).CheckTarget(c.Policy, c.cfg.BackupTargets))

@@ -54,11 +54,12 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 
 // Revoke ends all publications of a valid volume, and removes any leftover export. The caller must have locked the volume.
 func (pb *Publisher) Revoke(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if err := pb.unpublish(ctx, p, r, r.Nodes()); err != nil {
-		return err
+	nodes := r.Nodes()
+	err := pb.unpublish(ctx, p, r, nodes)
+	if err == nil && len(nodes) > 0 { // a relock lists the whole pool
+		pb.keys.RelockOrLog(ctx, r)
 	}
-	pb.keys.RelockOrLog(ctx, r)
-	return nil
+	return err
 }
 
 // unpublishDamaged unpublishes a volume whose properties are invalid. An empty node name

@@ -158,7 +158,7 @@ func findTarget(id volume.ID, entries []report.SnapshotEntry, name string) (int,
 		if o := e.VolumeSnapshot; o.Name != "" {
 			names = append(names, o.Name, o.Namespace+"/"+o.Name)
 		}
-		isNamed := slices.Contains(names, name) || e.Kind == report.KindTarn && e.Name == volume.NameComponent(name)
+		isNamed := slices.Contains(names, name) || e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
 		if isNamed && (e.Kind == report.KindTarn || e.Kind == report.KindScheduled || e.Kind == report.KindForeign) {
 			at, matches = i, append(matches, "@"+e.Name)
 		}

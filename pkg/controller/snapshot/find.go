@@ -73,7 +73,7 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 			return snap, err
 		}
 		holder, _ := p.VolumeOf(at.Dataset)
-		if holdsLock && holder == id.Volume {
+		if holdsLock && (holder == id.Volume || s.pools.DatasetExists(ctx, at.Dataset)) {
 			p.Index.DropSnapshot(id)
 			return nil, nil
 		}
@@ -86,8 +86,8 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 	}
 }
 
-// holderOf returns the present ID of a snapshot's volume, which a rebind changes.
-func (s *Store) holderOf(id volume.SnapshotID) volume.ID {
+// HolderOf returns the present ID of a snapshot's volume, which a rebind changes.
+func (s *Store) HolderOf(id volume.SnapshotID) volume.ID {
 	p := s.pools.Find(id.Volume.Pool)
 	if at, isIndexed, err := p.Index.Snapshot(p.Name, id); err == nil && isIndexed {
 		holder, _ := p.VolumeOf(at.Dataset)

@@ -75,7 +75,11 @@ func (s *Store) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 // lockGroup returns a Runner that locks the given volumes and the group's name. The lock on the
 // name applies across all pools, because group names must be unique across pools.
 func (s *Store) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
-	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, volumes...)
+	var locked []volume.ID
+	for _, v := range volumes {
+		locked = append(locked, v, s.HolderOf(record.GroupSnapshotID(id, v.Component)))
+	}
+	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, locked...)
 }
 
 // group is the stored state of a group snapshot.

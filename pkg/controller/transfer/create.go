@@ -67,7 +67,7 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 			if nodes := r.Nodes(); len(nodes) > 0 {
 				return fault.New(fault.Precondition, "the claim's earlier volume %s is still published: if nothing uses it, run `tarn unpublish %[1]s %s`", r.ID, nodes[0])
 			}
-			to, err := w.deedFor(r, order)
+			to, err := g.deedFor(w, r, order)
 			if err == nil && c.Place == record.InTrash {
 				err = g.leaveTrash(ctx, p, r)
 			}

@@ -50,7 +50,7 @@ func (w Wish) Fit(id string, stored record.Request, bytes int64) (class.Params, 
 	}
 	had.MountOptions, had.KeepDeleted = wants.MountOptions, wants.KeepDeleted
 	had.Squash, had.AnonUID, had.AnonGID = wants.Squash, wants.AnonUID, wants.AnonGID
-	return had, nil
+	return had, w.CheckMountOptions(had)
 }
 
 // Annotation of a claim selects an earlier volume, or has the value Empty. AskForEmpty is the remedy in messages.
@@ -79,13 +79,13 @@ func (w Wish) misfit(had, wants class.Params, caps []string, bytes int64) string
 	return ""
 }
 
-func (w Wish) deedFor(r *record.Volume, order Order) (to deed, err error) {
+func (g *Registry) deedFor(w Wish, r *record.Volume, order Order) (to deed, err error) {
 	to = deed{name: w.Name, owner: w.Owner, tenure: order.Take.TenureFor(order.Cluster, w.Name), replaces: order.Replaces}
 	if to.params, err = w.Fit(r.ID.String(), r.Request, r.SizeBytes); err != nil {
 		return to, err
 	}
 	to.tenure.Turn = order.Turn
 	to.caps = class.CanonicalCaps(to.params, w.Capabilities)
-	to.policy, err = class.PolicyChangeOf(w.Parameters, w.Mutable).Apply(r.Policy, to.params)
+	to.policy, err = g.provisioner.PolicyAfter(r, class.PolicyChangeOf(w.Parameters, w.Mutable))
 	return to, err
 }

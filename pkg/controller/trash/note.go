@@ -26,7 +26,7 @@ func (b *Bin) PrepareFor(ctx context.Context, p *pool.Pool, policy class.Policy)
 
 // ReadEvictions returns the evicted volumes with rebind by UUID.
 func (b *Bin) ReadEvictions(ctx context.Context, p *pool.Pool) (map[string]record.Eviction, error) {
-	d, err := b.cfg.ZFS.Get(ctx, p.Dataset(record.IncomingDir))
+	d, err := b.cfg.ZFS.Lookup(ctx, p.Dataset(record.IncomingDir))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil, nil
 	}
