@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
@@ -83,7 +85,8 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		if leftLock := out != nil && out.wasKilled && !c.isRead && c.args[0] != "unlock"; !leftLock {
 			err = cmp.Or(err, os.RemoveAll(scratch.Name()))
 		}
-		err = cmp.Or(err, scratch.Close())
+		// Another child shares the lock between its fork and its exec, so closing is not enough.
+		err = cmp.Or(err, unix.Flock(int(scratch.Fd()), unix.LOCK_UN), scratch.Close())
 	}()
 	env, secrets, err := r.environment(c, v, scratch.Name())
 	if err != nil {
@@ -96,8 +99,8 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		if c.mount == nil {
 			return r.supervise(ctx, cmd, out)
 		}
-		cmd.Dir = r.config.WorkDir
-		return withMount(c.mount, filepath.Join(cmd.Dir, filesName), func() error { return r.supervise(ctx, cmd, out) })
+		cmd.Dir, out.mountPoint = r.config.WorkDir, filepath.Join(r.config.WorkDir, filesName)
+		return withMount(c.mount, out.mountPoint, func() error { return r.supervise(ctx, cmd, out) })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
@@ -58,6 +59,8 @@ func (o *output) failure(err error) error {
 		return o.unreadable(cause)
 	case verb == "init" && (strings.Contains(cause, "config file already exists") || strings.Contains(cause, "already initialized")):
 		return ErrExists
+	case strings.Contains(cause, "flag --read-data-subset"):
+		return fault.New(fault.Invalid, "--subset is invalid: pass a share or a size, such as 10%%, 1/12 or 5G")
 	case code < 0 || cause == "":
 		return fmt.Errorf("restic %s ended early (%v): check the host's memory and kernel log", verb, errors.Unwrap(err))
 	}
@@ -85,6 +88,9 @@ func (o *output) explain(err error, cause, advice string) error {
 // clean makes restic's text fit for an error. Longer secrets go first, because one can contain another.
 func (o *output) clean(text string) string {
 	var pairs []string
+	if o.mountPoint != "" {
+		pairs = []string{o.mountPoint + "/", "/", o.mountPoint, "/"}
+	}
 	for _, secret := range slices.SortedFunc(slices.Values(o.secrets), func(a, b string) int { return len(b) - len(a) }) {
 		if secret = strings.TrimSpace(secret); secret != "" {
 			pairs = append(pairs, secret, "[masked]", url.QueryEscape(secret), "[masked]")

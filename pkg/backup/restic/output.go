@@ -48,6 +48,8 @@ type output struct {
 	secrets   []string
 	watchdog  watchdog
 	wasKilled bool
+	// mountPoint exists only in restic's namespace, so errors omit it.
+	mountPoint string
 
 	// These fields come from stdout.
 	status, summary status

@@ -5,6 +5,7 @@ package restic
 import (
 	"context"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -72,8 +73,8 @@ func (f *fixture) serve(protocol string, flags ...string) *server {
 			proxy.ServeHTTP(w, r)
 			return
 		}
-		io.Copy(io.Discard, r.Body)
 		s.hits.Add(1)
+		io.Copy(io.Discard, r.Body)
 		if status == hang {
 			<-r.Context().Done()
 			return
@@ -112,6 +113,7 @@ func (s *server) stuck(t *testing.T, pattern string, call func(context.Context) 
 		cancel()
 		poll.Until(t, "the call returns", func() bool { return len(done) > 0 })
 		is(t, <-done, context.Canceled)
+		s.CloseClientConnections() // an unread request must not count for the next call
 		s.heal()
 	}
 }
@@ -217,11 +219,14 @@ func TestFailingTargets(t *testing.T) {
 
 func TestAbsentServer(t *testing.T) {
 	f := newFixture(t)
-	s := httptest.NewServer(nil)
-	s.Close()
+	// A bound socket refuses connections, and keeps the servers of other tests off its port.
+	socket := must(syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0))
+	defer syscall.Close(socket)
+	ok(t, syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	port := must(syscall.Getsockname(socket)).(*syscall.SockaddrInet4).Port
 	f.config.Timeout = shortTimeout
 	for password, want := range map[string]string{"url-secret": "connection refused", "url-secret%zz": "address", "url-secret/x": "address"} {
-		f.config.Repository = "rest:http://user:" + password + "@" + s.Listener.Addr().String()
+		f.config.Repository = fmt.Sprintf("rest:http://user:%s@127.0.0.1:%d", password, port)
 		err := errOf(f.Check(t.Context(), ""))
 		fails(t, err, want)
 		equal(t, strings.Contains(err.Error(), "url-secret"), false)
@@ -267,5 +272,5 @@ func TestFullFilesystems(t *testing.T) {
 			return bind(source)(dir)
 		}, "", nil, nil)), "free some space")
 	}
-	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), "", nil, nil)), tiny, nil), "free some space")
+	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), "", nil, nil)), tiny, nil), " /a: no space left on device): free some space")
 }

@@ -161,6 +161,9 @@ func TestImage(t *testing.T) {
 	ok(t, f.Forget(ctx, []string{id}))
 	ok(t, f.Prune(ctx))
 	equal(t, must(f.Check(ctx, "1/2")), Damage{})
+	for _, subset := range []string{"half", "3/2", "1/999", "200%", "0G"} {
+		fails(t, errOf(f.Check(ctx, subset)), "--subset is invalid")
+	}
 }
 
 func (f *fixture) holds(id string, want []byte) {
