@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -81,12 +82,16 @@ func TestInterruptedForget(t *testing.T) {
 		h.run().ok()
 	}, forget, func(h *host, a answer) {
 		wantEqual(h.T, "the other backups", h.saved("b"), "b1 b1")
+		h.wantSavedLike("(a1 )?(a2 )?b1 b1")
+		h.list().warns("")
 		if h.saved("a") != "" {
 			a.fails("killed")
 			forget(h).ok()
 		}
 		h.wantSaved("b1 b1")
 		h.wantTidy()
+		h.run("b").ok() // its retention removes the remaining receipts
+		wantEqual(h.T, "receipts", len(h.repo.tagged(catalog.ReceiptTag)), 3)
 	})
 }
 

@@ -37,6 +37,9 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 		c, err := l.load(ctx, progress)
 		if r.fail(err); err == nil {
 			r.warn(c.Damage())
+			if n := len(c.Abandoned(s.cfg.Now())); n > 0 {
+				r.warn(fmt.Sprintf("target %s has %d restic snapshots of volumes without a complete backup: remove them with `tarn backup forget --damaged`", l.Name, n))
+			}
 			r.addAll(l, c.Select(scope.Selection))
 		}
 	}
@@ -126,27 +129,40 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 		for _, e := range req.choose(c) {
 			ids = append(ids, r.add(l, e).ID)
 		}
-		// An unreadable receipt can belong to any volume and time.
-		givesUp := req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
-		if givesUp && len(c.Unreadable) > 0 {
-			r.warn(fmt.Sprintf("this also removes %d unreadable receipts and their data, which restic alone may be able to restore", len(c.Unreadable)))
+		var abandoned []string
+		if req.givesUp() {
+			abandoned = c.Abandoned(s.cfg.Now())
+			r.warnOfRemoval(len(c.Unreadable), "unreadable receipts and their data")
+			r.warnOfRemoval(len(abandoned), "restic snapshots without a receipt")
 		}
 		if !req.Apply {
-			_, err := c.Remove(ids, givesUp)
+			_, err := c.Remove(ids, req.givesUp())
 			return err
 		}
 		defer l.isStale.Store(true)
 		progress(admin.Progress{Total: 1, Text: fmt.Sprintf("removing %d backups", len(ids))})
-		if err := l.Remove(ctx, c, ids, givesUp); err != nil {
+		if err := l.Remove(ctx, c, ids, req.givesUp()); err != nil {
 			return err
 		}
 		s.cfg.Log.WithField("target", l.Name).WithField("backups", len(ids)).Info("removed backups on request")
+		r.fail(l.Repository.Forget(ctx, abandoned))
 		r.fail(l.prune(ctx))
 		_, err = l.Load(ctx)
 		r.fail(err)
 		return nil
 	})
 	return r, err
+}
+
+// givesUp reports whether the request includes what no readable receipt describes. That can have any volume and time.
+func (req ForgetRequest) givesUp() bool {
+	return req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
+}
+
+func (r *Result) warnOfRemoval(count int, what string) {
+	if count > 0 {
+		r.warn(fmt.Sprintf("this also removes %d %s, which restic alone may be able to restore", count, what))
+	}
 }
 
 func (l *lane) checkForget(c *catalog.Catalog, req ForgetRequest) error {

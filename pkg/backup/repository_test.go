@@ -47,7 +47,7 @@ func TestOnlyInitCreatesARepository(t *testing.T) {
 func TestCommandsDoNotGuessATarget(t *testing.T) {
 	h := withTwoBackups(t, nfs)
 	h.forget(New(Config{}), ForgetRequest{}).fails("no backup target")
-	s := New(Config{Targets: []*target.Target{{Name: "x", Repository: h.repo}, {Name: "y", Repository: h.repo}}, Log: storage.Quiet()})
+	s := New(Config{Targets: []*target.Target{{Name: "x", Repository: h.repo}, {Name: "y", Repository: h.repo}}, Now: h.backups.cfg.Now, Log: storage.Quiet()})
 	h.forget(s, ForgetRequest{}).fails("--target with one of x, y")
 	h.repo.during("list", func(context.Context) error { return errNetwork })
 	wantEqual(t, "backups of the other target", len(h.answer(s.List(t.Context(), Scope{}, silent)).fails("target x").Backups), 2)
@@ -119,6 +119,34 @@ func TestFailedCheckIsNotAVerification(t *testing.T) {
 	h.verify().fails("network")
 	h.wantCalls("receipt", 2)
 	h.wantCalls("repair", 0)
+}
+
+func TestSimultaneousVerificationHidesNoFinding(t *testing.T) {
+	h := withTwoBackups(t, nfs)
+	h.repo.during("receipt", func(ctx context.Context) error {
+		h.repo.rotten["a2"], h.now = true, h.now.Add(-time.Second)
+		h.answer(h.machine().Verify(ctx, VerifyRequest{}, silent)).fails("lost data")
+		return nil
+	})
+	h.verify().fails("lost data")
+	h.run().ok()
+	h.wantSaved("a1 a2! a2")
+	h.verify().ok()
+}
+
+func TestDataWithoutAnyReceiptIsRemovedOnlyOnRequest(t *testing.T) {
+	h := withTwoBackups(t, nfs)
+	h.create("b", nfs)
+	h.repo.during("receipt", func(context.Context) error { return errNetwork })
+	h.run("b").fails("network")
+	h.DeleteAll("b")
+	h.forget(h.machine(), ForgetRequest{Damaged: true}).ok().warns("") // the run might still be active
+	h.step(8 * day)
+	h.forget(h.backups, ForgetRequest{Scope: named("a"), Damaged: true}).ok().warns("")
+	h.list().warns("1 restic snapshots of volumes without a complete backup")
+	h.forget(h.backups, ForgetRequest{Damaged: true}).ok().warns("1 restic snapshots without a receipt")
+	h.wantSaved("a2 a2")
+	h.wantTidy()
 }
 
 func TestUnreadableReceiptIsNeverIgnored(t *testing.T) {

@@ -56,7 +56,6 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if len(claims) > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
 		return r, fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", len(claims))
 	}
-	req.Resumes = len(req.Names) == 0 && req.At.IsZero()
 	chosen := r.choose(claims, req.At)
 	for i, b := range chosen {
 		report := func(bytes int64) {
@@ -64,6 +63,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 			progress(admin.Progress{Done: i, Total: len(chosen), Text: text})
 		}
 		report(0)
+		req.Resumes = req.resumes(b, c.Of(b.UUID))
 		if made, err := s.restoreOne(ctx, l, b, req, &r, report); err != nil {
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
 		} else {
@@ -72,6 +72,12 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	}
 	s.warnOfTakenClaims(ctx, &r)
 	return r, nil
+}
+
+// resumes reports whether the volume of b will do instead of b. A user who names a claim wants older data back,
+// unless b is just the first state of a volume that the same command has restored.
+func (req RestoreRequest) resumes(b catalog.Backup, series catalog.Series) bool {
+	return req.At.IsZero() && (len(req.Names) == 0 || len(b.Predecessors) > 0 && b.Data == series[0].Data)
 }
 
 // choose returns a backup for each claim, and reports the doubts about them.

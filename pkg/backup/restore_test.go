@@ -73,6 +73,16 @@ func TestRestoreNeverOverwrites(t *testing.T) {
 	h.WantDatasets("a")
 }
 
+func TestRestoreCanBeRepeatedAfterTheFirstBackupOfItsVolume(t *testing.T) {
+	h, req := withTwoBackups(t, nfs).replacement(), RestoreRequest{Scope: named("shop/a")}
+	h.restore(req).ok()
+	h.run().ok()
+	h.wantRestored(h.restore(req).ok().warns("keeps its present data"), "a2")
+	h.write("a", "a3")
+	h.run().ok()
+	h.restore(req).fails("never overwrites")
+}
+
 func TestRestoreSelectsClaimsAndTimes(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
@@ -95,6 +105,7 @@ func TestRestoreSelectsClaimsAndTimes(t *testing.T) {
 		"3 claims are selected":  {Options: restore.Options{As: "trial/"}},
 		"2 claims are selected":  {Scope: req.Scope, Options: restore.Options{As: "copy"}},
 		"valid NAMESPACE/CLAIM":  {Scope: named("a"), Options: restore.Options{As: "a/b/c"}},
+		`--as is "a.b/c"`:        {Scope: named("a"), Options: restore.Options{As: "a.b/c"}},
 		"use one of offsite":     {Scope: Scope{Target: "attic"}},
 	} {
 		h.restore(req).fails(words)

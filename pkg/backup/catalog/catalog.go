@@ -23,9 +23,11 @@ type Contents struct {
 // Catalog is an index of the Contents. It never changes.
 type Catalog struct {
 	Contents
-	// Verification is the latest one, or the zero value.
+	// Verification combines those that no other replaces. Its field Replaces has the value for the next one.
 	Verification Verification
 	series       map[string]Series
+	// removing has the IDs in each Receipt.Removing, and replaced those in each Verification.Replaces.
+	removing, replaced map[string]bool
 }
 
 // Entry is a backup with its condition.
@@ -37,19 +39,24 @@ type Entry struct {
 // Series lists the backups of one volume, oldest first.
 type Series []Entry
 
-// New indexes the contents. A backup whose data is gone counts as damaged.
+// New indexes the contents. A backup whose data is gone counts as damaged, unless it is being removed.
 func New(contents Contents) *Catalog {
-	c := &Catalog{Contents: contents, series: map[string]Series{}}
+	c := &Catalog{Contents: contents, series: map[string]Series{}, removing: map[string]bool{}, replaced: map[string]bool{}}
 	receipts := slices.Sorted(maps.Keys(c.Receipts))
+	for _, r := range c.Receipts {
+		if maps.Copy(c.removing, setOf(r.Removing)); r.Verification != nil {
+			maps.Copy(c.replaced, setOf(r.Verification.Replaces))
+		}
+	}
 	for _, id := range receipts {
-		if v := c.Receipts[id].Verification; v != nil && v.Serial > c.Verification.Serial {
-			c.Verification = *v
+		if v := c.Receipts[id].Verification; v != nil {
+			c.addVerification(id, *v)
 		}
 	}
 	seen, damaged := map[string]bool{}, setOf(c.Verification.Damaged)
 	for _, id := range receipts {
 		for _, b := range c.Receipts[id].Backups {
-			if !seen[b.ID()] { // an interrupted removal leaves a backup in two receipts
+			if !seen[b.ID()] && !c.isHalfRemoved(b) { // an interrupted removal leaves a backup in two receipts
 				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{b, damaged[b.Data] || c.Data[b.Data] == nil})
 			}
 		}
@@ -61,6 +68,19 @@ func New(contents Contents) *Catalog {
 	}
 	return c
 }
+
+func (c *Catalog) addVerification(id string, v Verification) {
+	all := &c.Verification
+	if all.Replaces = append(all.Replaces, id); c.replaced[id] {
+		return
+	}
+	if v.Serial > all.Serial {
+		all.Serial, all.Time = v.Serial, v.Time
+	}
+	all.Unrepaired, all.Damaged = cmp.Or(all.Unrepaired, v.Unrepaired), append(all.Damaged, v.Damaged...)
+}
+
+func (c *Catalog) isHalfRemoved(b Backup) bool { return c.removing[b.Data] && c.Data[b.Data] == nil }
 
 // Of returns the backups of the volume with a UUID.
 func (c *Catalog) Of(uuid string) Series { return c.series[uuid] }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -28,11 +29,13 @@ const (
 	format    = 1
 )
 
-// Receipt is a small restic snapshot that confirms complete backups, or records a verification.
+// Receipt is a small restic snapshot that confirms complete backups, or records a verification or a removal.
 type Receipt struct {
 	Format       int           `json:"format"`
 	Backups      []Backup      `json:"backups,omitempty"`
 	Verification *Verification `json:"verification,omitempty"`
+	// Removing lists data that is removed before its receipts, so that its absence does not count as damage.
+	Removing []string `json:"removing,omitempty"`
 }
 
 // Backup is the state of one volume at one time. It has all that a restore needs.
@@ -80,6 +83,8 @@ type Verification struct {
 	Unrepaired string `json:"unrepaired,omitempty"`
 	// Damaged lists the restic snapshots that lack data.
 	Damaged []string `json:"damaged,omitempty"`
+	// Replaces lists the receipts of the verifications that came before this one. A simultaneous one stays valid.
+	Replaces []string `json:"replaces,omitempty"`
 }
 
 // Encode returns the content of the file ReceiptName.
@@ -125,6 +130,15 @@ func (b Backup) Tags() []string {
 		tags = append(tags, "claim="+b.Owner.String())
 	}
 	return tags
+}
+
+// originOf returns the volume and the serial in the tags of data. A missing serial counts as the latest.
+func originOf(tags []string) (uuid string, serial int64) {
+	serial, err := strconv.ParseInt(tagValue(tags, serialTag), 10, 64)
+	if err != nil {
+		serial = math.MaxInt64
+	}
+	return tagValue(tags, uuidTag), serial
 }
 
 func tagValue(tags []string, prefix string) string {

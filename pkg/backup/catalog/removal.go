@@ -3,7 +3,6 @@ package catalog
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -35,10 +34,13 @@ type Removal struct {
 	// Save replaces the receipts that also name other backups.
 	Save []Receipt
 	// LastData has no later backup. Without its receipt, it would look like the data of a running backup.
+	// A receipt with the field Removing must announce it first, and goes last.
 	LastData []string
 	Receipts []string
 	// OlderData follows the receipts, because a receipt without its data would count as damage.
 	OlderData []string
+	// Announcements has the receipts with which interrupted removals have announced their LastData.
+	Announcements []string
 }
 
 // Remove plans the removal of the backups with the given IDs, and of the data of runs that did not finish.
@@ -55,9 +57,21 @@ func (c *Catalog) Remove(ids []string, damaged bool) (plan Removal, err error) {
 		}
 		plan.Receipts = append(plan.Receipts, id)
 	}
-	c.replaceReceipts(&plan, func(b Backup) bool { return removed[b.ID()] })
+	c.replaceReceipts(&plan, func(b Backup) bool { return removed[b.ID()] || c.isHalfRemoved(b) })
 	c.releaseData(&plan, removed, givenUp)
 	return plan, nil
+}
+
+// maxRun is the age at which the data of a run can no longer expect its receipt.
+const maxRun = 7 * 24 * time.Hour
+
+// Abandoned returns the old data of volumes that have no backup. Retention keeps it, because it is the last copy
+// if another program has removed the receipts.
+func (c *Catalog) Abandoned(now time.Time) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Data)), func(id string) bool {
+		uuid, serial := originOf(c.Data[id])
+		return len(c.Unreadable) > 0 || len(c.Of(uuid)) > 0 || serial > now.Add(-maxRun).UnixMilli()
+	})
 }
 
 // releaseData adds the data that no remaining backup names, unless it may still get a receipt.
@@ -71,14 +85,13 @@ func (c *Catalog) releaseData(plan *Removal, removed, givenUp map[string]bool) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.Data)) {
-		uuid := tagValue(c.Data[id], uuidTag)
-		serial, err := strconv.ParseInt(tagValue(c.Data[id], serialTag), 10, 64)
+		uuid, serial := originOf(c.Data[id])
 		switch rest := remaining[uuid]; {
 		case isNeeded[id]:
 		case !isNamed[id] && c.lacksData(rest): // `restic copy` and `restic tag` give the data another ID
-		case err == nil && serial < rest.Sound().Newest().Serial:
+		case serial < rest.Sound().Newest().Serial:
 			plan.OlderData = append(plan.OlderData, id)
-		case isNamed[id], givenUp[id], len(rest) == 0 && len(c.Of(uuid)) > 0:
+		case isNamed[id], givenUp[id], c.removing[id], len(rest) == 0 && len(c.Of(uuid)) > 0:
 			plan.LastData = append(plan.LastData, id)
 		}
 	}
@@ -90,8 +103,11 @@ func (c *Catalog) replaceReceipts(plan *Removal, isRemoved func(Backup) bool) {
 	isSafe := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(c.Receipts)) {
 		r := c.Receipts[id]
-		if slices.ContainsFunc(r.Backups, isRemoved) || slices.Contains(c.Verification.Damaged, id) ||
-			r.Verification != nil && r.Verification.Serial < c.Verification.Serial {
+		if len(r.Removing) > 0 && len(r.Backups) == 0 {
+			plan.Announcements = append(plan.Announcements, id)
+			continue
+		}
+		if slices.ContainsFunc(r.Backups, isRemoved) || slices.Contains(c.Verification.Damaged, id) || c.replaced[id] {
 			stale = append(stale, id)
 			continue
 		}

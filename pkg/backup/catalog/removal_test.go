@@ -16,7 +16,7 @@ import (
 // Each volume also has the data of a running backup, with its UUID as the ID. order lists the backups as they were made.
 func randomContents(random *rand.Rand) (c Contents, order map[string][]string) {
 	c = Contents{Data: map[string][]string{"untagged": {DataTag, uuidTag + "a"}}, Receipts: map[string]Receipt{}}
-	order, last, v := map[string][]string{}, map[string]Backup{}, &Verification{Serial: 2}
+	order, last, v := map[string][]string{}, map[string]Backup{}, &Verification{Serial: 2, Replaces: []string{"was verified"}}
 	newID := func() string {
 		id := fmt.Sprint(random.Uint64())
 		if random.IntN(8) == 0 {
@@ -68,7 +68,11 @@ func statesOf(t *testing.T, random *rand.Rand, c *Catalog, ids []string) []*Cata
 	for _, r := range plan.Save {
 		change(func(c Contents) { c.Receipts[fmt.Sprint(random.Uint64())] = r })
 	}
-	for _, batch := range [][]string{plan.LastData, plan.Receipts, plan.OlderData} {
+	if id := fmt.Sprint(random.Uint64()); len(plan.LastData) > 0 {
+		change(func(c Contents) { c.Receipts[id] = Receipt{Removing: plan.LastData} })
+		plan.Announcements = append(plan.Announcements, id)
+	}
+	for _, batch := range [][]string{plan.LastData, plan.Receipts, slices.Concat(plan.OlderData, plan.Announcements)} {
 		for _, i := range random.Perm(len(batch)) {
 			change(func(c Contents) { delete(c.Data, batch[i]); delete(c.Receipts, batch[i]) })
 		}
@@ -95,8 +99,8 @@ func TestRemovalCanBeInterruptedAndHarmsNoOtherBackup(t *testing.T) {
 		states, want := statesOf(t, random, c, ids), others(c)
 		states = append(states, statesOf(t, random, states[random.IntN(len(states))], ids)...)
 		for i, s := range states {
-			if !reflect.DeepEqual(others(s), want) || s.Verification.Serial != 2 {
-				t.Fatalf("seed %d: change %d harms another backup or the verification", seed, i)
+			if !reflect.DeepEqual(others(s), want) || s.Verification.Serial != 2 || slices.ContainsFunc(s.All(), s.lacksData) {
+				t.Fatalf("seed %d: change %d harms another backup or the verification, or looks like damage", seed, i)
 			}
 		}
 		end := states[len(states)-1]

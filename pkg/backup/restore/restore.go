@@ -115,7 +115,7 @@ func identity(b catalog.Backup, as string) (string, volume.Owner, error) {
 	if namespace, claim, ok := strings.Cut(as, "/"); ok {
 		o.Namespace, o.Claim = namespace, cmp.Or(claim, b.Owner.Claim)
 	}
-	if !volume.ValidSubdomain(o.Namespace) || !volume.ValidSubdomain(o.Claim) {
+	if !volume.ValidSubdomain(o.Namespace) || strings.Contains(o.Namespace, ".") || !volume.ValidSubdomain(o.Claim) {
 		return "", o, fault.New(fault.Invalid, "--as is %q; it must be a valid NAMESPACE/CLAIM", volume.Printable(as))
 	}
 	sum := sha256.Sum256([]byte(b.ID() + " " + o.String()))

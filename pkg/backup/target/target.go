@@ -107,18 +107,22 @@ func (t *Target) read(ctx context.Context, id string) (catalog.Receipt, error) {
 
 // Save adds a receipt.
 func (t *Target) Save(ctx context.Context, r catalog.Receipt) error {
+	_, err := t.save(ctx, r)
+	return err
+}
+
+func (t *Target) save(ctx context.Context, r catalog.Receipt) (id string, err error) {
 	content, err := r.Encode()
-	if err != nil {
-		return err
+	if err == nil {
+		id, err = t.Repository.SaveBytes(ctx, catalog.ReceiptName, content, []string{catalog.Tag, catalog.ReceiptTag})
 	}
-	id, err := t.Repository.SaveBytes(ctx, catalog.ReceiptName, content, []string{catalog.Tag, catalog.ReceiptTag})
 	if err == nil {
 		_, err = t.remember(id, content)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot save a receipt in backup target %s: %w", t.Name, err)
+		return "", fmt.Errorf("cannot save a receipt in backup target %s: %w", t.Name, err)
 	}
-	return nil
+	return id, nil
 }
 
 func (t *Target) remember(id string, content []byte) (catalog.Receipt, error) {

@@ -30,7 +30,14 @@ func (t *Target) Remove(ctx context.Context, c *catalog.Catalog, ids []string, d
 			return err
 		}
 	}
-	for _, snapshots := range [][]string{plan.LastData, plan.Receipts, plan.OlderData} {
+	if len(plan.LastData) > 0 {
+		id, err := t.save(ctx, catalog.Receipt{Removing: plan.LastData})
+		if err != nil {
+			return err
+		}
+		plan.Announcements = append(plan.Announcements, id)
+	}
+	for _, snapshots := range [][]string{plan.LastData, plan.Receipts, slices.Concat(plan.OlderData, plan.Announcements)} {
 		if err := t.Repository.Forget(ctx, snapshots); err != nil {
 			return fmt.Errorf("cannot remove backups from target %s: %w", t.Name, err)
 		}
@@ -75,8 +82,12 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time) (*cat
 		return nil, fmt.Errorf("cannot verify backup target %s: %w", t.Name, err)
 	}
 	save := func(unrepaired string, damaged []string) error {
-		v = catalog.Verification{Serial: catalog.NextSerial(v.Serial, now), Time: now.UTC(), Unrepaired: unrepaired, Damaged: damaged}
-		return t.Save(ctx, catalog.Receipt{Verification: &v})
+		v = catalog.Verification{Serial: catalog.NextSerial(v.Serial, now), Time: now.UTC(), Unrepaired: unrepaired, Damaged: damaged, Replaces: v.Replaces}
+		id, err := t.save(ctx, catalog.Receipt{Verification: &v})
+		if err == nil {
+			v.Replaces = append(slices.Clip(v.Replaces), id)
+		}
+		return err
 	}
 	var damaged []string
 	if damage.Text != "" {
