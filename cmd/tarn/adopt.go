@@ -9,9 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
-	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
 func adoptCommand() *cobra.Command {
@@ -30,7 +28,6 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
   tarn adopt tank/restored/pvc-1 --pv-yaml --storage-class tarn-nfs`,
 		Args: cobra.ExactArgs(1),
 	}
-	flags := config.Bind(c.Flags())
 	var req adopt.Request
 	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi for a zvol (required, except for the replica of a volume)")
 	c.Flags().StringVar(&req.Name, "name", "", "name of the volume (default: the last part of the dataset's name)")
@@ -39,17 +36,13 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 	c.Flags().BoolVar(&req.Block, "block", false, "adopt the zvol as a raw block volume, whatever it contains")
 	c.Flags().Int64Var(&req.SizeBytes, "size", 0, "quota of a filesystem, in bytes or as in 10Gi (default: its refquota, or else the size it can currently grow to)")
 	asPV := c.Flags().Bool("pv-yaml", false, "print the volume's PersistentVolume as YAML instead")
-	classNames := c.Flags().StringSlice("storage-class", nil, "with --pv-yaml: storage class of the volume's claim")
+	load := bindConfigAndClasses(c, "with --pv-yaml: storage class of the volume's claim")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, err := loadConfig(c, flags)
+		cfg, classes, err := load()
 		if err != nil {
 			return err
 		}
 		req.Protocol, req.FSType, req.Pool = input.Word(req.Protocol), input.Word(req.FSType), input.Word(req.Pool)
-		classes, err := kube.ParseClasses(*classNames)
-		if err != nil {
-			return err
-		}
 		if len(classes) > 0 && !*asPV {
 			return errors.New("--storage-class requires --pv-yaml")
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
 func backupRestoreCommand() *cobra.Command {
@@ -29,7 +28,7 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 	f := c.Flags()
 	all := f.Bool("all", false, "restore every claim that has a backup")
 	at := f.String("at", "", "use the last backup up to a time or age, such as 2030-01-31 or 3d")
-	classNames := f.StringSlice("storage-class", nil, "storage class of the claims, as NAME or KIND=NAME")
+	parseClasses := bindClasses(c, "storage class of the claims, as NAME or KIND=NAME")
 	f.StringVar(&req.As, "as", "", "another claim for the volume, as CLAIM, NAMESPACE/CLAIM or NAMESPACE/")
 	f.StringVar(&req.Pool, "to-pool", "", "another pool for the volumes")
 	f.StringVar(&req.KMS, "to-kms", "", "encrypt the volumes with this KMS")
@@ -46,7 +45,7 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 		case (req.To == "") != (len(req.Paths) == 0), req.To != "" && req.As+req.Pool+req.KMS != "":
 			return errors.New("single files need both --path and --to, without --as, --to-pool or --to-kms")
 		}
-		classes, err := kube.ParseClasses(*classNames)
+		classes, err := parseClasses()
 		if err != nil {
 			return err
 		}
@@ -62,13 +61,7 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 			for _, b := range r.Backups {
 				volumes = append(volumes, *b.Restored)
 			}
-			objects, warnings := kube.PersistentVolumes(s.service.Config.DriverName, volumes, classes)
-			if len(classes) == 0 && len(volumes) > 0 {
-				warnings = append(warnings, "the claims have no storage class, so they cannot grow: pass --storage-class")
-			}
-			err := printBackups(c.ErrOrStderr(), r)
-			printWarnings(c, warnings...)
-			return errors.Join(err, kube.WriteManifests(w, objects), kube.WriteBoundClaims(w, objects))
+			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.service.Config.DriverName, classes, volumes...))
 		})
 	})
 }

@@ -186,6 +186,20 @@ func (p *process) signal(s os.Signal) {
 	}
 }
 
+// restic sends SIGHUP to the process ID in a lock. Linux delivers it before SIGTERM, which has a higher number.
+func TestADaemonWithBackupsIgnoresSIGHUP(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/tarn.yaml", []byte("backup: {targets: [{name: a, repository: "+dir+"/r, secrets: "+dir+"/env}]}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, "--config="+dir+"/tarn.yaml")
+	p.signal(syscall.SIGHUP)
+	p.signal(syscall.SIGTERM)
+	if err := p.ended(); err != nil {
+		t.Errorf("the daemon ended with %v", err)
+	}
+}
+
 func TestTheFirstSignalDrains(t *testing.T) {
 	for _, s := range []os.Signal{syscall.SIGTERM, os.Interrupt} {
 		t.Run(s.String(), func(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -39,21 +38,17 @@ The command works with or without a running daemon.`,
   tarn rollback shop/data before-upgrade --destroy-newer`,
 		Args: cobra.ExactArgs(2),
 	}
-	flags := config.Bind(c.Flags())
 	d := rollbackDialog{out: bindOutput(c), ask: askOnTerminal}
 	c.Flags().BoolVar(&d.yes, "yes", false, "skip the confirmation")
 	c.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be lost, and change nothing")
 	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy newer scheduled snapshots, and the newer snapshots and bookmarks of other tools")
-	classNames := c.Flags().StringSlice("storage-class", nil, "storage class of the claim that is printed if the rollback is impossible")
+	load := bindConfigAndClasses(c, "storage class of the claim that is printed if the rollback is impossible")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, err := loadConfig(c, flags)
+		cfg, classes, err := load()
 		if err != nil {
 			return err
 		}
-		if d.classes, err = kube.ParseClasses(*classNames); err != nil {
-			return err
-		}
-		d.driver = cfg.DriverName
+		d.driver, d.classes = cfg.DriverName, classes
 		target := rollback.Target{VolumeID: strings.TrimSpace(args[0]), Snapshot: strings.TrimSpace(args[1])}
 		return client.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply client.ApplyRollback) error {
 			return d.run(c.Context(), p, apply)

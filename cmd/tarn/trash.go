@@ -66,14 +66,9 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		Example: `  tarn trash restore shop/data --storage-class tarn-nfs`,
 		Args:    cobra.ExactArgs(1),
 	}
-	flags := config.Bind(c.Flags())
-	classNames := c.Flags().StringSlice("storage-class", nil, "storage class of the volume's claim")
+	load := bindConfigAndClasses(c, "storage class of the volume's claim")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, err := loadConfig(c, flags)
-		if err != nil {
-			return err
-		}
-		classes, err := kube.ParseClasses(*classNames)
+		cfg, classes, err := load()
 		if err != nil {
 			return err
 		}

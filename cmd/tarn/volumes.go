@@ -30,7 +30,6 @@ are reported on stderr and set the exit status to 1.`,
   tarn volumes --pv-yaml --storage-class nfs=tarn-nfs --config /etc/tarn/tarn.yaml`,
 		Args: cobra.NoArgs,
 	}
-	flags := config.Bind(c.Flags())
 	out := bindOutput(c, formatWide)
 	var selection volumeSelection
 	c.Flags().StringVar(&selection.Node, "node", "", "list only the volumes that are published to this node")
@@ -38,7 +37,7 @@ are reported on stderr and set the exit status to 1.`,
 	c.Flags().BoolVar(&selection.Problems, "problems", false, "list only the volumes that have a health problem, or whose export is missing, incomplete, left over or in an unknown state")
 	c.Flags().StringVar(&selection.Sort, "sort", "volume", "sort by volume, owner, protocol or node, or by size, used, data, reserved, snapshot-space or snapshots (largest first)")
 	asPV := c.Flags().Bool("pv-yaml", false, "print PersistentVolume objects as YAML")
-	classNames := c.Flags().StringSlice("storage-class", nil, "with --pv-yaml: storage class of volumes that have a claim, as NAME or KIND=NAME, such as nfs=NAME or iscsi/xfs=NAME; repeatable")
+	load := bindConfigAndClasses(c, "with --pv-yaml: storage class of volumes that have a claim, as NAME or KIND=NAME, such as nfs=NAME or iscsi/xfs=NAME; repeatable")
 	for _, name := range []string{"json", "output", "node", "namespace", "problems", "sort"} {
 		c.MarkFlagsMutuallyExclusive(name, "pv-yaml")
 	}
@@ -48,11 +47,7 @@ are reported on stderr and set the exit status to 1.`,
 		if err != nil {
 			return err
 		}
-		cfg, err := loadConfig(c, flags)
-		if err != nil {
-			return err
-		}
-		classes, err := kube.ParseClasses(*classNames)
+		cfg, classes, err := load()
 		if err != nil {
 			return err
 		}
