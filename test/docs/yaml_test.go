@@ -56,6 +56,9 @@ func judge(t *testing.T, text string) error {
 	if strings.Contains(text, "kind:") {
 		return object(text)
 	}
+	if strings.HasPrefix(text, "# backup-values.yaml") { // test/manifests renders the chart with it
+		return nil
+	}
 	if strings.Contains(text, "witness:") {
 		_, err := ha.Parse(text)
 		return err
