@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
@@ -34,17 +37,27 @@ func (v *vol) scsiDisk() string {
 	return dir
 }
 
-// commandsForOneMiB writes to a raw block volume, and returns the number of SCSI commands.
-func (v *vol) commandsForOneMiB() int {
-	stat := filepath.Join(v.scsiDisk(), "stat")
-	writes := func() int {
-		n, err := strconv.Atoi(strings.Fields(sysfsText(v.t, stat))[4]) // see Documentation/block/stat.rst
-		step(v.t, err)
-		return n
-	}
-	before := writes()
+// writesOfOneMiB writes to a raw block volume, and returns the block range of each SCSI command without its retries.
+// The disk's file stat is unsuitable: it also counts each attempt of a multipath map that finds the path busy
+// (blk_insert_cloned_request in block/blk-mq.c).
+func (v *vol) writesOfOneMiB() (ranges []string) {
+	device, err := filepath.EvalSymlinks(v.scsiDisk() + "/device")
+	step(v.t, err)
+	address, tracing := strings.Split(filepath.Base(device), ":"), v.t.TempDir() // H:C:T:L
+	step(v.t, unix.Mount("tracefs", tracing, "tracefs", 0, ""))
+	defer func() { step(v.t, unix.Unmount(tracing, unix.MNT_DETACH)) }()
+	set := func(file, text string) { step(v.t, os.WriteFile(filepath.Join(tracing, file), []byte(text), 0)) }
+	set("trace", "")
+	set("set_event", "scsi:scsi_dispatch_cmd_start")
+	defer set("set_event", "")
 	machine.Sh(v.t, "dd", "if=/dev/zero", "of="+v.target(), "bs=1M", "count=1", "oflag=direct", "conv=notrunc")
-	return writes() - before
+	writes := regexp.MustCompile(`host_no=` + address[0] + ` .* lun=` + address[3] + ` .*\(WRITE_\d+ (lba=\d+ txlen=\d+)`)
+	for _, m := range writes.FindAllStringSubmatch(sysfsText(v.t, tracing, "trace"), -1) {
+		if !slices.Contains(ranges, m[1]) {
+			ranges = append(ranges, m[1])
+		}
+	}
+	return ranges
 }
 
 // wantOneCommand checks the limits that Tarn sets, and their effect: an untuned disk needs 64 commands.
@@ -57,8 +70,8 @@ func (v *vol) wantOneCommand(when string) {
 			v.t.Errorf("%s: %s limits requests to %d KiB: %v", when, dir, kib, err)
 		}
 	}
-	if n := v.commandsForOneMiB(); n != 1 {
-		v.t.Errorf("%s: a write of 1 MiB took %d commands", when, n)
+	if writes := v.writesOfOneMiB(); len(writes) != 1 {
+		v.t.Errorf("%s: a write of 1 MiB took the commands %q", when, writes)
 	}
 }
 
@@ -88,11 +101,11 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 	if isRaised() {
 		t.Error("the readahead was raised although tuning is off")
 	}
-	t.Logf("without tuning, a write of 1 MiB takes %d commands", disk.commandsForOneMiB())
+	t.Logf("without tuning, a write of 1 MiB takes %d commands", len(disk.writesOfOneMiB()))
 
 	d.Args = append(d.Args, "--tune-volumes=true")
 	killAndRestart(t, d)
-	poll.Until(t, "the staged volumes are tuned", func() bool { return isRaised() && disk.commandsForOneMiB() == 1 })
+	poll.Until(t, "the staged volumes are tuned", func() bool { return isRaised() && len(disk.writesOfOneMiB()) == 1 })
 
 	disk.expandEverywhere(d, 128*mib)
 	disk.wantOneCommand("after an expansion")
