@@ -79,7 +79,7 @@ func (z *fakeZFS) Effective(ctx context.Context, datasets, properties []string) 
 		err = zfs.ErrNotExist
 	}
 	for name := range states {
-		if err == nil && name != storage.Parent && !strings.ContainsAny(name, "@#") {
+		if err == nil && name != storage.Parent && !strings.ContainsAny(name, "@#.") {
 			states[name], err = z.effective(ctx, name, properties, states[name+"#"+record.BackupBookmark].Name != "")
 		}
 	}

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -40,9 +39,13 @@ func atEachOverlap(t *testing.T, create func(h *host, protocol string), call fun
 		synctest.Test(t, func(t *testing.T) {
 			m := rig.NewMovableHost(t, withTargets)
 			h := hostOn(m.Env, newRepository(), monday)
+			for _, v := range []string{"share", "disk"} {
+				rig.Must(t, h.Unpublish(t.Context(), "tank/"+v, ""))
+				h.DeleteAll(v)
+			}
 			for _, direction := range []int{1, -1} {
 				for offset, haveMet := 0, true; haveMet && !t.Failed(); offset += direction {
-					if !slices.Contains(h.Datasets(), "a") {
+					if len(h.Datasets()) == 0 {
 						create(h, protocol)
 					}
 					clear(h.repo.snapshots)
@@ -50,7 +53,7 @@ func atEachOverlap(t *testing.T, create func(h *host, protocol string), call fun
 					haveMet = h.overlap(offset, func() { call(h, m) })
 					rig.Must(t, h.Reconcile(t.Context()))
 					h.step(day)
-					h.WantDatasets(append(left, "disk", "share")...)
+					h.WantDatasets(left...)
 					h.wantSavedLike("(a[12] ?)?" + text)
 				}
 			}
