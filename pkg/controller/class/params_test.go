@@ -50,6 +50,7 @@ func TestParameters(t *testing.T) {
 		{"iscsi", "zfs.checksum", "sha512", "checksum", "sha512"},
 		{"nfs", "snapshots", "Daily: 7", "tarn:policy", `{"snapshots":"daily=7"}`},
 		{"nfs", "backup", "none", "tarn:policy", ""},
+		{"nfs", "rebind", "Yes", "tarn:policy", `{"rebind":true}`},
 		{"nfs", "backups", "off", "tarn:policy", ""},
 		{"nfs", "csi.storage.k8s.io/pvc/name", "x", "", ""},
 		{"nfs", "csiProvisionerSecretName", "x", "", ""},

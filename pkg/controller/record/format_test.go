@@ -344,7 +344,7 @@ func TestFormat1Snapshots(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			id, _ := layout.SnapshotID(c.dataset)
+			id, _ := layout.SnapshotID(zfs.Dataset{Name: c.dataset})
 			n, marked := record.ReadSnapshot(id, c.stored.on(c.dataset))
 			if !marked {
 				t.Fatal("the snapshot counts as foreign")
