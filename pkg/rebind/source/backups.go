@@ -99,6 +99,9 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 	if err = cmp.Or(err, order.CheckCovers(found)); err != nil {
 		return nil, err
 	}
+	if err := h.checkRoom(ctx, w, b); err != nil {
+		return nil, err
+	}
 	options := restore.Options{As: w.Owner.String(), Pool: w.Pool(), KMS: w.Parameters["kms"], Cluster: order.Cluster}
 	b.Policy.Rebind, b.Predecessors = true, record.Restored{Predecessors: []string{b.UUID}}.Replacing(slices.Concat(order.Replaces, b.Predecessors)...).Predecessors[1:]
 	v, err := h.cfg.Backups.RestoreBackup(ctx, order.Take.Target, b, options, func(bytes int64) {
@@ -108,6 +111,16 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 		return nil, fmt.Errorf("cannot restore the claim's backup from backup target %s: %w", order.Take.Target, err)
 	}
 	return []transfer.Candidate{transfer.CandidateOf(v)}, nil
+}
+
+// checkRoom keeps the retries of a restore from filling the pool again and again.
+func (h *Host) checkRoom(ctx context.Context, w transfer.Wish, b catalog.Backup) error {
+	free, _, _, err := h.cfg.Volumes.Capacity(ctx, w.Parameters, w.Capabilities)
+	if err != nil || b.DataBytes <= free {
+		return err
+	}
+	return fault.New(fault.Exhausted, "the claim's backup has %s, but pool %s has only %s left: free up space, or run `tarn backup restore %s` if compression makes it fit",
+		volume.Size(b.DataBytes).Rounded(), w.Pool(), volume.Size(free).Rounded(), b.UUID)
 }
 
 // backupOf returns fault.Exhausted if only another host can read the backup.
