@@ -1,0 +1,269 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/claims"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+const fromBackup = "from its backup"
+
+func claim(name, protocol string, pairs ...string) provision.CreateRequest {
+	r := rig.Sized(claims.Request(name, protocol, append([]string{"backup", "offsite"}, pairs...)...), testSize, 0)
+	if protocol == iscsi {
+		r.Capabilities = []volume.Capability{rig.AsBlock(volume.SingleNodeWriter)}
+	}
+	return r
+}
+
+func (h *host) cluster(name string) *claims.Cluster {
+	c := &claims.Cluster{T: h.T, Name: name}
+	c.Connect(h.Env, h.backups, time.Minute)
+	return c
+}
+
+// backUpClaim returns a cluster whose volume pvc-1 has a backup with the text "orders".
+func (h *host) backUpClaim(protocol string, pairs ...string) *claims.Cluster {
+	c := h.cluster("first")
+	c.Bind(claim("pvc-1", protocol, pairs...), "")
+	h.write("pvc-1", "orders")
+	h.run().ok()
+	return c
+}
+
+// rebuilt returns a new host and cluster, which have only the result of backUpClaim.
+func rebuilt(t *testing.T) (*host, *claims.Cluster) {
+	h := newHost(t)
+	h.backUpClaim(nfs)
+	h = h.replacement()
+	return h, h.cluster("second")
+}
+
+// wantOnly checks the name and the text of the host's only volume.
+func (h *host) wantOnly(name, text string) {
+	h.T.Helper()
+	h.WantDatasets(name)
+	wantEqual(h.T, "the text of "+name, h.zfs.read(dataset(name)), text)
+}
+
+func TestClaimGetsItsNewestBackupAfterEachLoss(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, protocol string) {
+		h, text := newHost(t, rig.WithKMS(t)), "orders"
+		h.backUpClaim(protocol, "encryption", "on")
+		for i, name := range []string{"pvc-2", "pvc-3"} {
+			h = h.replacement(rig.WithKMS(t))
+			c, r := h.cluster("cluster of "+name), rig.Sized(claim(name, protocol), int64(2-i)*testSize, 0)
+			for range 2 {
+				wantEqual(t, "the size", c.Bind(r, fromBackup).CapacityBytes, 2*testSize)
+			}
+			h.wantOnly(name, text)
+			h.WantKeyLoaded(name, true)
+			clear(h.zfs.restored)
+			text = name
+			h.write(name, text)
+			h.step(day)
+		}
+	})
+}
+
+func TestBackupsContinueAfterARebind(t *testing.T) {
+	h := newHost(t)
+	c := h.backUpClaim(nfs)
+	h.write("pvc-1", "newer")
+	h.DeleteAll("pvc-1")
+	h.repo.fail("list", restic.ErrStalled)
+	c.Bind(claim("pvc-2", nfs), "from the trash")
+	clear(h.repo.hooks)
+	h.step(day)
+	wantEqual(t, "the series", h.saved(h.volume("pvc-2").UUID), "orders newer")
+	h.wantTidy()
+}
+
+func TestRebindInterruptsABackup(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, protocol string) {
+		h := newHost(t)
+		c, result := h.backUpClaim(protocol), make(chan error, 1)
+		h.write("pvc-1", "newer")
+		h.repo.during("read", func(ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			go func() {
+				defer cancel()
+				_, err := c.Try(claim("pvc-2", protocol))
+				result <- err
+			}()
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		h.run().fails("interrupted by a rebind")
+		rig.Must(t, <-result)
+		h.restart()
+		h.step(day)
+		h.wantSaved("orders newer")
+		h.wantTidy()
+	})
+}
+
+func (h *host) evict(name string) {
+	h.T.Helper()
+	claims.ExceedQuota(h.Env, name)
+	h.DeleteAll(name)
+	h.WantDatasets()
+	rig.Must(h.T, h.Pool.Put(rig.Parent, "quota", "none"))
+}
+
+func TestEvictedVolumeComesOnlyFromItsOwnBackup(t *testing.T) {
+	h := newHost(t)
+	c := h.backUpClaim(nfs)
+	h.evict("pvc-1")
+	c.Bind(claim("pvc-2", nfs), fromBackup+" of "+h.now.Format(time.RFC3339))
+	h.wantOnly("pvc-2", "orders")
+	h.evict("pvc-2")
+	c.WantPending(claim("pvc-3", nfs), "destroyed early")
+	c.Annotation = h.list().ok().Backups[0].UUID
+	c.Bind(claim("pvc-3", nfs), fromBackup)
+	h.wantOnly("pvc-3", "orders")
+}
+
+func TestSilentRepositoryGivesNoEmptyVolume(t *testing.T) {
+	h, c := rebuilt(t)
+	withoutTarget := claim("pvc-2", nfs)
+	delete(withoutTarget.Parameters, "backup")
+	for _, cause := range []error{restic.ErrNoRepository, restic.ErrWrongPassword, restic.ErrStalled, fault.New(fault.NotFound, "the Secret is missing")} {
+		for _, verb := range []string{"list", "dump", "restore"} {
+			h.connect() // the service caches receipts
+			h.repo.fail(verb, cause)
+			h.cluster("second").WantPending(claim("pvc-2", nfs), cause.Error())
+			h.cluster("second").WantPending(withoutTarget, cause.Error())
+			h.WantDatasets()
+			clear(h.repo.hooks)
+		}
+	}
+	c.WantPending(claim("pvc-2", nfs, "backup", "removed"), "no host has the backup target")
+	c.Bind(withoutTarget, fromBackup)
+	h.wantOnly("pvc-2", "orders")
+}
+
+func TestClaimSkipsDamagedBackups(t *testing.T) {
+	h := newHost(t)
+	h.backUpClaim(nfs)
+	sound := h.now.Format(time.RFC3339)
+	h.write("pvc-1", "newer")
+	h.step(day)
+	h.repo.rotten["newer"] = true
+	h.verify()
+	h = h.replacement()
+	h.cluster("second").Bind(claim("pvc-2", nfs), fromBackup+" of "+sound)
+	h.wantOnly("pvc-2", "orders")
+	h = h.replacement()
+	h.repo.rotten["orders"] = true
+	h.verify()
+	h.cluster("third").WantPending(claim("pvc-3", nfs), "are damaged")
+	h.WantDatasets()
+}
+
+func TestBackupThatDoesNotFitIsNotRestored(t *testing.T) {
+	h, c := rebuilt(t)
+	c.WantPending(claim("pvc-2", iscsi), "uses nfs instead of iscsi")
+	c.Bind(claim("pvc-3", nfs, namespaceKey, "other"), "")
+	claims.ExceedQuota(h.Env, "pvc-3")
+	_, err := c.Try(claim("pvc-2", nfs))
+	rig.WantKind(t, err, fault.Exhausted, "free up space")
+	h.wantCalls("restore", 0)
+	h.wantOnly("pvc-3", "")
+}
+
+func TestClaimTakesAVolumeThatACommandHasRestored(t *testing.T) {
+	h := newHost(t)
+	c := h.backUpClaim(nfs)
+	h.evict("pvc-1")
+	h.restore(RestoreRequest{Scope: named(h.list().ok().Backups[0].UUID)}).ok()
+	c.Bind(claim("pvc-2", nfs), fromBackup)
+	h.wantOnly("pvc-2", "orders")
+	h.wantCalls("restore", 1)
+}
+
+func TestEmptyVolumeLeavesTheEarlierBackups(t *testing.T) {
+	h, c := rebuilt(t)
+	earlier := h.list().ok().Backups[0].UUID
+	c.Annotation = transfer.Empty
+	c.Bind(claim("pvc-2", nfs, "backups", "daily=1"), "an empty volume")
+	h.step(day)
+	h.step(day)
+	h = h.replacement()
+	c = h.cluster("third")
+	c.Annotation = earlier
+	c.Bind(claim("pvc-3", nfs), fromBackup)
+	h.wantOnly("pvc-3", "orders")
+}
+
+// stall blocks the next command with a verb until resume is called. began reports whether it has started.
+func (r *repository) stall(verb string) (began func() bool, resume func()) {
+	var hasBegun atomic.Bool
+	gate := make(chan struct{})
+	r.during(verb, func(ctx context.Context) error {
+		hasBegun.Store(true)
+		select {
+		case <-gate:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
+	return hasBegun.Load, func() { close(gate) }
+}
+
+func TestSearchAndRestoreOutliveTheirCalls(t *testing.T) {
+	for _, restarts := range []int{0, 1} {
+		h, c := rebuilt(t)
+		r, stop := claim("pvc-2", nfs), c.Connect(h.Env, h.backups, time.Millisecond)
+		_, answer := h.repo.stall("list")
+		isRestoring, finish := h.repo.stall("restore")
+		c.WantPending(r, "has not answered yet")
+		answer()
+		poll.Until(t, "the restore", func() bool {
+			c.WantPending(r)
+			return isRestoring()
+		})
+		c.WantPending(r, "restore")
+		if restarts > 0 {
+			stop()
+			c.WantPending(r, "is stopping")
+			h.restart()
+			stop = c.Connect(h.Env, h.backups, time.Minute)
+		}
+		finish()
+		poll.Retry(t, "the volume", func() error {
+			_, err := c.Try(r)
+			return err
+		})
+		stop()
+		wantText(t, "the event", c.Event, fromBackup)
+		h.wantOnly("pvc-2", "orders")
+		h.wantCalls("restore", 1+restarts)
+	}
+}
+
+func TestInterruptedRebindFromABackup(t *testing.T) {
+	atEachStep(t, func(h *host) {
+		h.backUpClaim(nfs)
+		h.evict("pvc-1")
+	}, func(h *host) answer {
+		_, err := h.cluster("first").Try(claim("pvc-2", nfs))
+		wantEqual(h.T, fmt.Sprint(err, " is final"), fault.IsFinal(err), false)
+		return h.answer(Result{}, err)
+	}, func(h *host, _ answer) {
+		h.cluster("first").Bind(claim("pvc-2", nfs), fromBackup)
+		h.step(day)
+		h.wantOnly("pvc-2", "orders")
+	})
+}
