@@ -82,7 +82,7 @@ func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 	a, silence := askAll(ctx, b.cfg.Hosts, source.Query{Search: source.Peek, Owner: o}, peekTimeout)
 	cluster := b.PlainOrder(ctx).Cluster
 	for _, c := range a.Candidates {
-		if c.IsNamed(o.Volume) || c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
+		if c.IsNamed(o.Volume) || cluster == "" || c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
 			continue
 		}
 		holder, err := b.holderOf(ctx, c)

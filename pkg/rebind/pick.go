@@ -40,7 +40,7 @@ func (s *search) pick(list []transfer.Candidate) (*transfer.Candidate, error) {
 	for _, c := range last {
 		names = append(names, fmt.Sprintf("%s (%s, %s)", c.UUID, c.Volume, describe(c.Place, c.Time)))
 	}
-	return nil, fault.New(fault.Unavailable, "the claim has %d earlier volumes: annotate it with %s=UUID, using one of %s", len(last), transfer.Annotation, strings.Join(names, " and "))
+	return nil, fault.New(fault.Unavailable, "the claim has %d earlier volumes: annotate it with %s=UUID, using one of %s, or %s", len(last), transfer.Annotation, strings.Join(names, " and "), transfer.AskForEmpty)
 }
 
 // named returns the volumes that an annotation selects. A restore changes the UUID.

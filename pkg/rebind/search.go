@@ -146,6 +146,8 @@ func (s *search) chooseBackup(evicted *transfer.Candidate) (*transfer.Candidate,
 	switch c, err := s.pick(backups); {
 	case c != nil || err != nil:
 		return c, err
+	case evicted != nil && s.wanted != "":
+		return nil, waitError(*evicted, "was destroyed early because its pool was full, and has no backup: remove the annotation that selects it")
 	case evicted != nil:
 		return nil, waitError(*evicted, "was destroyed early because its pool was full, and has no backup: restore the data in another way")
 	case s.wanted != "":
