@@ -213,7 +213,7 @@ func (f *ZFS) ScanChildren(ctx context.Context, parent string, found func(zfs.Da
 // appendOwn appends n with the properties set directly on it, if it has any.
 func (f *ZFS) appendOwn(list []zfs.Dataset, n *node) []zfs.Dataset {
 	own := map[string]zfs.Property{}
-	for name, property := range f.properties(n) {
+	for name, property := range f.cheapProperties(n) {
 		if property.Source == "local" || property.Source == "received" {
 			own[name] = property
 		}

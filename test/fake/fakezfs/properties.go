@@ -84,6 +84,22 @@ func (n *node) number(name string) int64 {
 
 // properties returns the result of `zfs get all`.
 func (f *ZFS) properties(n *node) map[string]zfs.Property {
+	all := f.cheapProperties(n)
+	if n.snapshot {
+		return all
+	}
+	var bySnapshots int64
+	for _, s := range f.snapshots(n) {
+		bySnapshots += s.unique
+	}
+	for name, bytes := range map[string]int64{"used": f.used(n), "available": f.available(n), "usedbysnapshots": bySnapshots} {
+		all[name] = zfs.Property{Value: strconv.FormatInt(bytes, 10), Source: "-"}
+	}
+	return all
+}
+
+// cheapProperties omits those statistics of a dataset that need a scan of the pool.
+func (f *ZFS) cheapProperties(n *node) map[string]zfs.Property {
 	stat := func(v string) zfs.Property { return zfs.Property{Value: v, Source: "-"} }
 	bytes := func(v int64) zfs.Property { return stat(strconv.FormatInt(v, 10)) }
 	all := map[string]zfs.Property{
@@ -127,15 +143,8 @@ func (f *ZFS) properties(n *node) map[string]zfs.Property {
 		}
 		return all
 	}
-	all["used"] = bytes(f.used(n))
-	all["available"] = bytes(f.available(n))
 	all["receive_resume_token"] = n.token()
 	all["usedbydataset"] = bytes(n.unique)
-	var bySnapshots int64
-	for _, s := range f.snapshots(n) {
-		bySnapshots += s.unique
-	}
-	all["usedbysnapshots"] = bytes(bySnapshots)
 	all["usedbyrefreservation"] = bytes(max(0, n.number("refreservation")-n.unique))
 	if n.origin != nil {
 		all["origin"] = stat(n.origin.name)
