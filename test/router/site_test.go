@@ -16,10 +16,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/daemon"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/router"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
 	"github.com/tarn-csi/tarn/test/inprocess"
@@ -59,7 +63,9 @@ func (s *site) addWith(change func(*inprocess.Parts), name string, pools ...stri
 			must(s.t, p.ZFS.(storage.ZFS).Make("tank/"+pool))
 		}
 	})}
-	driver.Register(h.Calls.Server, &driver.Identity{}, &driver.Controller{Volumes: h.driver.Volumes}, nil)
+	earlier := source.New(s.t.Context(), source.Config{Driver: inprocess.DriverName, Volumes: h.driver.Volumes, Backups: backup.New(backup.Config{})})
+	driver.Register(h.Calls.Server, &driver.Identity{}, &driver.Controller{Volumes: h.driver.Volumes, Source: earlier}, nil)
+	router.HandleSource(h.Calls, earlier)
 	h.Start(directory.Online)
 	return h
 }
@@ -75,6 +81,8 @@ type client struct {
 	t    *testing.T
 	conn *grpc.ClientConn
 	stop func()
+	// commands is the socket for `tarn recover`.
+	commands string
 }
 
 // startRouter starts a router with the current settings, and waits until it is ready.
@@ -89,7 +97,7 @@ func (s *site) startRouterIn(dir string) client {
 	go func() { ended <- daemon.Run(ctx, c, quiet.Logger()) }()
 	conn, err := grpc.NewClient(c.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
-	r := client{csi.NewControllerClient(conn), t, conn, sync.OnceFunc(func() { conn.Close(); cancel(); must(t, <-ended) })}
+	r := client{csi.NewControllerClient(conn), t, conn, sync.OnceFunc(func() { conn.Close(); cancel(); must(t, <-ended) }), api.SummarySocket(c)}
 	t.Cleanup(r.stop)
 	poll.Until(t, "the router is ready", func() bool {
 		conn.ResetConnectBackoff()

@@ -77,3 +77,13 @@ func TestWaitingCallsGiveWayToHostsThatAnswer(t *testing.T) {
 		answers(other, 1, 0)
 	})
 }
+
+func TestACallForAllHostsGivesWayToNone(t *testing.T) {
+	var q queue
+	a, b := channel{queue: &q}, channel{queue: &q}
+	for method, want := range map[string]bool{"/csi.v1.Controller/CreateVolume": true, "/tarn.router.v1.Host/FindEarlierVolumes": false} {
+		if isShared := a.gateOf(method).queue == b.gateOf(method).queue; isShared != want {
+			t.Errorf("the hosts share the queue of %s: %t", method, isShared)
+		}
+	}
+}

@@ -26,6 +26,9 @@ const (
 type Object struct {
 	Metadata Metadata       `json:"metadata"`
 	Spec     map[string]any `json:"spec"`
+	// An event has these fields.
+	Type    string `json:"type,omitempty"`
+	Message string `json:"message,omitempty"`
 }
 
 // Metadata is the metadata of an Object.
@@ -39,7 +42,7 @@ type Metadata struct {
 }
 
 // Cluster is a handler that stores objects, with the API server's versions and preconditions. A patch changes
-// only annotations, and a list needs a selector of one label. The zero value is ready for concurrent use.
+// only annotations, and a list can select one label. The zero value is ready for concurrent use.
 type Cluster struct {
 	mu      sync.Mutex
 	objects map[string]Object // by path
@@ -48,9 +51,24 @@ type Cluster struct {
 
 // Put stores an object in a collection.
 func (c *Cluster) Put(collection, name string, spec map[string]any) {
+	c.PutObject(collection, Object{Metadata: Metadata{Name: name}, Spec: spec})
+}
+
+// PutObject is like Put, and returns the object's UID.
+func (c *Cluster) PutObject(collection string, o Object) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.store(collection+"/"+name, Object{Metadata{Name: name}, spec})
+	return c.store(collection+"/"+o.Metadata.Name, o).Metadata.UID
+}
+
+// Objects returns the objects of a collection.
+func (c *Cluster) Objects(collection string) (list []Object) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, path := range c.pathsIn(collection) {
+		list = append(list, c.objects[path])
+	}
+	return list
 }
 
 // Count returns the number of objects in a collection.
@@ -102,7 +120,7 @@ func (c *Cluster) answer(r *http.Request, body requestBody) (code int, result an
 	o, exists := c.objects[path]
 	differs := func(wanted, actual string) bool { return wanted != "" && wanted != actual }
 	switch {
-	case r.URL.Query().Has("labelSelector"):
+	case r.URL.Query().Has("labelSelector"), path == Volumes:
 		return http.StatusOK, c.list(r)
 	case r.Method == http.MethodPost && !exists:
 		return http.StatusCreated, c.store(path, body.Object)
