@@ -80,9 +80,12 @@ func (b *Binder) Run(ctx context.Context) {
 
 func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 	a, silence := askAll(ctx, b.cfg.Hosts, source.Query{Search: source.Peek, Owner: o}, peekTimeout)
-	cluster := b.PlainOrder(ctx).Cluster
-	for _, c := range a.Candidates {
-		if c.IsNamed(o.Volume) || cluster == "" || c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
+	for _, c := range only(a.Candidates, func(c transfer.Candidate) bool { return !c.IsNamed(o.Volume) }) {
+		cluster, err := b.cfg.Cluster.ID(ctx)
+		if err != nil {
+			return err
+		}
+		if c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
 			continue
 		}
 		holder, err := b.holderOf(ctx, c)

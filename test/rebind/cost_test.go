@@ -9,7 +9,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -24,14 +23,17 @@ func (h *host) crowd(count int) {
 	uuid, _ := model.Own(volume.PropUUID)
 	for i := range count {
 		change := strings.NewReplacer("model", fmt.Sprint("v", i), uuid, volume.NewUUID())
-		spec := zfs.Spec{Name: change.Replace(model.Name), VolumeBytes: rig.GiB, Thin: true}
+		dataset := change.Replace(model.Name)
+		h.Replicate("model", dataset)
 		for _, name := range model.OwnPropertyNames("tarn:") {
 			value, _ := model.Own(name)
-			spec.Properties = append(spec.Properties, zfs.Setting{Name: name, Value: change.Replace(value)})
+			rig.Must(h.T, h.Pool.Put(dataset, name, change.Replace(value)))
 		}
-		rig.Must(h.T, h.Pool.Create(h.T.Context(), spec))
 	}
 	h.restart()
+	if n := len(h.Reconciler().Last().Pools[0].Volumes); n < count {
+		h.T.Fatalf("the pool has only %d volumes", n)
+	}
 }
 
 func TestARebindCostsTheSameInAnyPool(t *testing.T) {

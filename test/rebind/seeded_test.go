@@ -141,7 +141,7 @@ func (w *world) meddle(m *team) {
 	c.pv.Name = fmt.Sprint("static-", c.number)
 	w.note("%s replaces the PersistentVolume %s", c.pv.Name, c.name())
 	time.Sleep(11 * time.Second)
-	if d := w.volumes[c.uuid]; len(w.volumes) == 1 {
+	if d := w.volumes[c.uuid]; len(w.volumes) == 1 && len(w.askedFor) == 0 {
 		w.note("%s arrives after the last reconcile", d.Volume)
 		h := w.hosts.of(d.Volume)
 		rig.Must(w.t, h.Pool.Rename(w.t.Context(), d.Dataset, "tank/away"))

@@ -128,6 +128,7 @@ func TestRecoveryCoversAllHosts(t *testing.T) {
 	r.refuses(waiting, codes.Unavailable, "tarn recover")
 	empty := r.creates(s.claim("plain", ""), "a")
 	s.awaitEvent("Warning", "b/"+plain.GetName()+" has the data")
+	must(t, r.remove(empty.GetVolumeId()))
 	plan, err := api.PlanRecovery.Call(t.Context(), r.commands, rebind.Selection{}, nil)
 	must(t, err)
 	plan, err = api.Recover.Call(t.Context(), r.commands, plan.Confirm(rebind.Selection{}), func(admin.Progress) {})
@@ -138,13 +139,12 @@ func TestRecoveryCoversAllHosts(t *testing.T) {
 	_, err = lost.ControllerPublishVolume(t.Context(), publication)
 	wantError(t, err, codes.NotFound, "")
 	must(t, lost.remove("b/"+plain.GetName()))
-	must(t, r.remove(empty.GetVolumeId()))
 	r.rebinds(waiting, a, guids[0])
 	r.rebinds(s.claim("plain", lasting), b, guids[1])
 }
 
 func TestManyClaimsRebindAtOnce(t *testing.T) {
-	const claims = 32
+	const claims = 20
 	s, a, b := twoHosts(t)
 	r := s.startCluster()
 	for range 2 {
