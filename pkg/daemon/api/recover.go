@@ -10,8 +10,8 @@ import (
 
 // These are the calls of `tarn recover`. They use SummarySocket, which a router has too.
 const (
-	PlanRecovery admin.Method[rebind.Selection, admin.None, rebind.Plan] = "cluster/plan-recovery"
-	Recover      admin.Method[rebind.Confirmation, admin.Progress, rebind.Plan]  = "cluster/recover"
+	PlanRecovery admin.Method[rebind.Selection, admin.None, rebind.Plan]        = "cluster/plan-recovery"
+	Recover      admin.Method[rebind.Confirmation, admin.Progress, rebind.Plan] = "cluster/recover"
 )
 
 var errNoCluster = fault.New(fault.Precondition, "this daemon cannot list the PersistentVolumes: run the command in the pod of the router or the controller, or connect this host to the new cluster")
