@@ -235,6 +235,10 @@ k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storag
 k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret
 	hack/k8s/run backup
 
+.PHONY: k8s-rebind
+k8s-rebind: build ## [20 min] Lose a namespace, etcd and the pool of a real cluster, and get the data back with the same manifests
+	hack/k8s/run rebind
+
 .PHONY: k8s-e2e
 k8s-e2e: build ## [6 h] Run Kubernetes' External Storage suite over NFS and iSCSI (a second run resumes)
 	hack/k8s/run e2e

@@ -43,6 +43,7 @@ var pieces = []piece{
 	backups("backup-postgres", 10, "PostgresOnNFS PostgresOnExt4"),
 	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts"),
 	cluster("k8s", 25),
+	cluster("k8s-rebind", 20),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),
 	cluster("k8s-backup", 12),

@@ -22,21 +22,7 @@ func (c *cluster) startServer(ctx context.Context) (string, error) {
 	if err := c.writeTokens(); err != nil {
 		return "", err
 	}
-	const peer = "http://127.0.0.1:2380"
-	if err := c.daemon("etcd", c.program("etcd"), "--name=it", "--data-dir="+c.path("etcd"), "--unsafe-no-fsync",
-		"--listen-client-urls="+etcdURL, "--advertise-client-urls="+etcdURL,
-		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=it="+peer); err != nil {
-		return "", err
-	}
-	if err := c.daemon("apiserver", c.program("kube-apiserver"), "--etcd-servers="+etcdURL,
-		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port=443",
-		"--cert-dir="+c.path("apiserver"), // self-signed; also valid for the Service address
-		"--service-cluster-ip-range="+services, "--endpoint-reconciler-type=none",
-		"--authorization-mode=Node,RBAC", "--token-auth-file="+c.path("tokens.csv"),
-		"--service-account-issuer=https://kubernetes.default.svc",
-		"--service-account-key-file="+c.path("accounts.key"), "--service-account-signing-key-file="+c.path("accounts.key"),
-		"--encryption-provider-config="+c.path("encryption.yaml"),
-		"--allow-privileged=true", "--profiling=false", "--kubelet-preferred-address-types=InternalIP", "--enable-admission-plugins=NodeRestriction"); err != nil {
+	if err := c.serveAPI("", etcdURL, "http://127.0.0.1:2380", "443"); err != nil {
 		return "", err
 	}
 	err := until(ctx, func(ctx context.Context) error {
@@ -52,6 +38,24 @@ func (c *cluster) startServer(ctx context.Context) (string, error) {
 	version, err := c.kubectl(ctx, "version")
 	_, version, _ = strings.Cut(strings.TrimSpace(version), "Server Version: ")
 	return version, err
+}
+
+// serveAPI starts the processes of etcd and the API server. Their names and etcd's directory begin with prefix.
+func (c *cluster) serveAPI(prefix, etcd, peer, port string) error {
+	if err := c.daemon(prefix+"etcd", c.program("etcd"), "--name=it", "--data-dir="+c.path(prefix+"etcd"), "--unsafe-no-fsync",
+		"--listen-client-urls="+etcd, "--advertise-client-urls="+etcd,
+		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=it="+peer); err != nil {
+		return err
+	}
+	return c.daemon(prefix+"apiserver", c.program("kube-apiserver"), "--etcd-servers="+etcd,
+		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+port,
+		"--cert-dir="+c.path("apiserver"), // self-signed; also valid for the Service address
+		"--service-cluster-ip-range="+services, "--endpoint-reconciler-type=none",
+		"--authorization-mode=Node,RBAC", "--token-auth-file="+c.path("tokens.csv"),
+		"--service-account-issuer=https://kubernetes.default.svc",
+		"--service-account-key-file="+c.path("accounts.key"), "--service-account-signing-key-file="+c.path("accounts.key"),
+		"--encryption-provider-config="+c.path("encryption.yaml"),
+		"--allow-privileged=true", "--profiling=false", "--kubelet-preferred-address-types=InternalIP", "--enable-admission-plugins=NodeRestriction")
 }
 
 // controllers lists the controller-manager loops that the test needs.

@@ -31,7 +31,7 @@ func (c *cluster) daemon(name, program string, args ...string) error {
 
 // supervise is like daemon for a prepared process.
 func (c *cluster) supervise(name string, cmd *exec.Cmd) error {
-	log, err := os.Create(filepath.Join(c.logs(), name+".log"))
+	log, err := os.OpenFile(filepath.Join(c.logs(), name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
@@ -63,6 +63,26 @@ func (c *cluster) stop() {
 		d.stop()
 	}
 	c.daemons = nil
+}
+
+// end stops the named daemons and waits for their exit, so that they can start again.
+func (c *cluster) end(ctx context.Context, names ...string) error {
+	for i, d := range slices.Backward(c.daemons) {
+		if !slices.Contains(names, d.name) {
+			continue
+		}
+		d.stop()
+		if err := syscall.Kill(-d.cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return fmt.Errorf("cannot kill %s: %w", d.name, err)
+		}
+		select {
+		case <-d.gone:
+			c.daemons = slices.Delete(c.daemons, i, i+1)
+		case <-ctx.Done():
+			return fmt.Errorf("cannot stop %s: %w", d.name, ctx.Err())
+		}
+	}
+	return nil
 }
 
 func (d daemon) stop() {

@@ -103,6 +103,19 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 	}}
 }
 
+// shellStep returns a step that calls the function of a file with that title. Its last line of output is the result.
+func (c *cluster) shellStep(file, title string) act {
+	return act{title, func(ctx context.Context) (string, error) {
+		dir, err := filepath.Abs("test/k8s")
+		if err != nil {
+			return "", err
+		}
+		out, err := c.asUser(ctx, fmt.Sprintf(". %q/steps.sh\n. %[1]q/%s\n%s", dir, file, strings.ReplaceAll(title, " ", "-")), "")
+		out = strings.TrimSpace(out)
+		return out[strings.LastIndex(out, "\n")+1:], err
+	}}
+}
+
 // asUser runs commands in the shell of an administrator, whose ssh reaches the guests.
 func (c *cluster) asUser(ctx context.Context, script, input string) (string, error) {
 	root, err := os.Getwd()

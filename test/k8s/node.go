@@ -67,7 +67,7 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 		id = "2"
 	}
 	// For `kubectl exec`, the API server reaches the kubelet through a port that QEMU forwards.
-	if _, err := c.output(ctx, "ip", "route", "add", "local", address, "dev", "lo", "src", "127.0.0.1"); err != nil {
+	if _, err := c.output(ctx, "ip", "route", "replace", "local", address, "dev", "lo", "src", "127.0.0.1"); err != nil {
 		return "", err
 	}
 	args := []string{"--net", c.dir + ":" + id, "--forward", address + ":10250", "--memory", "3072",

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 )
 
 // outsideHost has systemd and no kubelet. It takes the name and the address of the second node.
@@ -78,18 +76,7 @@ func (c *cluster) upgradesOutsideHost(ctx context.Context) error {
 	)
 }
 
-// routerStep returns a step that calls the function of router.sh with that title. Its last line of output is the result.
-func (c *cluster) routerStep(title string) act {
-	return act{title, func(ctx context.Context) (string, error) {
-		steps, err := filepath.Abs("test/k8s/router.sh")
-		if err != nil {
-			return "", err
-		}
-		out, err := c.asUser(ctx, fmt.Sprintf(". %q\n%s", steps, strings.ReplaceAll(title, " ", "-")), "")
-		out = strings.TrimSpace(out)
-		return out[strings.LastIndex(out, "\n")+1:], err
-	}}
-}
+func (c *cluster) routerStep(title string) act { return c.shellStep("router.sh", title) }
 
 func (c *cluster) createOutsideHost(ctx context.Context) (string, error) {
 	root, err := c.guest(outsideHost).Cached(ctx, "systemd-root")

@@ -1,21 +1,9 @@
 # The steps of router.go that an administrator could type. They run in the shell of asUser, whose ssh reaches the guests.
 # storage-1 is the only node, and has the pool tank. storage-2 is outside the cluster, and has the pool vault.
 # shellcheck shell=bash
-shopt -s inherit_errexit
 places=({nfs,iscsi}-{tank,vault})
 routers=(-n tarn --selector app.kubernetes.io/component=router)
 
-# eventually repeats a command until it succeeds.
-eventually() {
-  local end=$((SECONDS + 600))
-  until "$@"; do ((SECONDS < end)); sleep 3; done
-}
-# not inverts a status. Unlike !, it triggers set -e.
-not() { ! "$@"; }
-# prints PATTERN COMMAND... succeeds if the command does, and its output matches.
-prints() { local out && out=$("${@:2}") && [[ $out =~ $1 ]]; }
-await() { kubectl wait --timeout=10m --for="$1" "${@:2}" >&2; }
-apply() { kubectl apply --validate=false -f - >&2; }
 in-router() { command kubectl -n tarn exec deployment/tarn-router -- /tarn "$@"; }
 router-pods() { kubectl get pods "${routers[@]}" -o jsonpath='{.items[*].metadata.name}'; }
 old-routers-are-gone() { eventually prints '^[^ ]+ [^ ]+$' router-pods; }

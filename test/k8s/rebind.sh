@@ -1,0 +1,184 @@
+# The steps of rebind.go that an administrator could type. They run in the shell of asUser, whose ssh reaches the guest.
+# The file CLAIM.want in the working directory holds every line that a write to the claim has acknowledged.
+# shellcheck shell=bash
+objects=$(dirname -- "${BASH_SOURCE[0]}")/objects
+declare -A workloads=(["data-db-0"]=statefulset/db ["uploads"]=deployment/web)
+claims=("${!workloads[@]}")
+append=(oflag=append 'conv=notrunc,fsync' status=none)
+
+in-controller() { command kubectl -n tarn exec tarn-controller-0 -c tarn -- /tarn "$@"; }
+in-pod-of() { command kubectl -n shop exec -i "${workloads[$1]}" -- "${@:2}"; }
+in-old-cluster() { kubectl --kubeconfig ../old-admin.kubeconfig "$@"; }
+volume-of() { kubectl -n shop get pvc "$1" -o jsonpath='{.spec.volumeName}'; }
+datasets() { ssh storage-1 zfs list -H -o name,guid -d 1 tank/csi | sed -n '\,^tank/csi/[^.],p'; }
+pods-run() { await 'jsonpath={.status.readyReplicas}=1' -n shop "${workloads[@]}"; }
+# events CLAIM TYPE REASON prints messages.
+events() { kubectl get events -A --field-selector "involvedObject.name=$1,type=$2,reason=$3" -o jsonpath='{range .items[*]}{.message}{"\n"}{end}'; }
+# binds NAME CLASS [ANNOTATION] creates a claim in the default namespace, and prints the GUID of its dataset.
+binds() {
+  printf '%s\n' --- "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: $1, annotations: {${3:-}}},
+    spec: {storageClassName: $2, accessModes: [ReadWriteOnce], resources: {requests: {storage: 32Mi}}}}" | apply
+  await 'jsonpath={.status.phase}=Bound' "pvc/$1"
+  ssh storage-1 zfs get -H -o value guid "tank/csi/$(kubectl get pvc "$1" -o jsonpath='{.spec.volumeName}')"
+}
+
+# has-data reads without the node's cache.
+has-data() { for claim in "${claims[@]}"; do in-pod-of "$claim" /dd if=/data/file iflag=direct bs=1M count=1 status=none | diff "$claim.want" -; done; }
+is-back() {
+  pods-run
+  has-data
+  for claim in "${claims[@]}"; do eventually prints "$1" events "$claim" Normal Rebound; done
+  events uploads Normal Rebound
+}
+# waits CLAIM PATTERN expects the cause in an event, while both claims and both pods are pending.
+waits() {
+  eventually prints "$2" events "$1" Warning ProvisioningFailed
+  prints '^Pending Pending Pending Pending$' kubectl -n shop get pvc,pods -o jsonpath='{.items[*].status.phase}'
+  events "$1" Warning ProvisioningFailed | grep -E "$2"
+}
+
+import-the-image() { ssh storage-1 ctr -n k8s.io images import - <tarn-1.0.0.oci.tar >&2; }
+
+install-the-chart() {
+  kubectl create namespace tarn >&2
+  kubectl -n tarn create secret generic offsite --from-env-file=offsite.env >&2
+  helm install tarn ./tarn-*.tgz --namespace tarn -f backup-values.yaml -f "$objects/rebind-values.yaml" >&2
+}
+
+create-the-keys-and-the-repository() {
+  mkdir -p ~/tarn-keys
+  tarn kms rotate --key-file ~/tarn-keys/kms.keys >&2
+  kubectl -n tarn create secret generic tarn-kms-keys --from-file ~/tarn-keys/kms.keys >&2
+  await create -n tarn secret/tarn-master-key
+  kubectl -n tarn get secret tarn-master-key -o go-template='{{index .data "master.key" | base64decode}}' >~/tarn-keys/master.key
+  await condition=Ready -n tarn pod/tarn-controller-0
+  in-controller backup init >&2
+}
+
+apply-the-manifests() { apply <"$objects/shop.yaml"; }
+delete-the-namespace() { kubectl delete namespace shop --timeout=10m >&2; }
+
+the-pods-write() {
+  pods-run
+  for claim in "${claims[@]}"; do
+    echo "$claim $EPOCHREALTIME" | tee -a "$claim.want" | in-pod-of "$claim" /dd of=/data/file "${append[@]}"
+  done
+  has-data
+}
+
+the-data-is-back-from-the-trash() { is-back 'from the trash'; }
+the-data-is-back-from-the-pool() { is-back 'from the pool'; }
+the-data-is-back-from-the-backups() { is-back 'from its backup'; }
+
+retain-the-volumes() {
+  for claim in "${claims[@]}"; do
+    volume-of "$claim" >"$claim.volume"
+    kubectl patch pv "$(<"$claim.volume")" -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}' >&2
+  done
+}
+
+the-events-name-the-released-volumes() { for claim in "${claims[@]}"; do waits "$claim" "kubectl delete pv $(<"$claim.volume")"; done; }
+delete-these-volumes() { for claim in "${claims[@]}"; do kubectl delete pv "$(<"$claim.volume")" --timeout=10m >&2; done; }
+
+the-annotation-gives-an-empty-volume() {
+  first=$(binds scratch files)
+  kubectl delete pvc scratch >&2
+  second=$(binds scratch files 'tarn-csi.github.io/rebind: empty')
+  [ "$first" != "$second" ]
+  prints '^$' events scratch Normal Rebound
+}
+
+a-claim-without-rebind-is-bound() {
+  binds notes plain >>notes.guids
+  prints '^$' uniq -d notes.guids
+}
+
+that-claim-has-a-warning() {
+  eventually prints . events notes Warning EarlierVolume
+  events notes Warning EarlierVolume
+}
+
+# Like `kubeadm reset`, this step removes the containers and the kubelet's directory.
+reset-the-node-but-keep-its-mounts() {
+  for claim in "${claims[@]}"; do
+    volume-of "$claim" >"$claim.volume"
+    ssh storage-1 bash -es "$claim" "$(<"$claim.volume")" <<'SCRIPT'
+mkdir -p "/run/old/$1"
+mount --bind --make-private /var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/"$2"/mount "/run/old/$1"
+SCRIPT
+  done
+  ssh storage-1 cat /run/kubelet.pid >kubelet.pid
+  ssh storage-1 mkfifo /run/kubelet.start
+  ssh storage-1 kill -s KILL "$(<kubelet.pid)"
+  ssh storage-1 bash -e -o pipefail <<'SCRIPT'
+ctr -n k8s.io tasks list | awk '$3 == "RUNNING" { print $2 }' | xargs kill -s KILL
+SCRIPT
+  eventually prints '^$' ssh storage-1 ctr -n k8s.io tasks list -q
+  ssh storage-1 bash -e -o pipefail <<'SCRIPT'
+awk '$2 ~ "^/var/lib/kubelet/" { print $2 }' /proc/mounts | sort -ru | xargs umount
+rm -r --one-file-system /var/lib/kubelet
+SCRIPT
+}
+
+the-node-joins-again() {
+  ssh storage-1 dd of=/run/kubelet.start status=none <../storage-1.kubeconfig
+  await create node/storage-1
+  await condition=Ready node/storage-1
+}
+
+the-claims-wait-for-tarn-recover() { for claim in "${claims[@]}"; do waits "$claim" 'tarn recover'; done; }
+
+a-dry-run-changes-nothing() {
+  datasets >datasets.before
+  in-controller recover --dry-run >plan
+  for claim in "${claims[@]}"; do grep "shop/$claim" plan; done
+  datasets | diff datasets.before -
+}
+
+the-old-mounts-still-write() {
+  for claim in "${claims[@]}"; do
+    echo "before the recovery" | tee -a "$claim.want" | ssh storage-1 dd "of=/run/old/$claim/file" "${append[@]}"
+    ssh storage-1 sync -f "/run/old/$claim"
+  done
+  ssh storage-1 find /sys/kernel/config/target/iscsi -maxdepth 1 -name 'iqn.*' >old.target
+  prints '^1$' wc -l <old.target
+}
+
+run-tarn-recover() { in-controller recover --yes; }
+
+refused-write() { not ssh storage-1 dd "of=/run/old/$1/file" "${append[@]}" <<<"after the recovery" 2>&1; }
+
+the-old-mounts-cannot-write() {
+  prints 'Stale file handle' refused-write uploads
+  prints 'Input/output error|Read-only file system' refused-write data-db-0
+  # A timeout alone could fail that write, so a later login must be impossible too.
+  ssh storage-1 test ! -e "$(<old.target)"
+  has-data
+}
+
+# The old cluster has no controller-manager, so this step releases the volumes in its place.
+they-detach-and-delete-without-harm() {
+  datasets >datasets.before
+  prints '^true true$' in-old-cluster get volumeattachments -o jsonpath='{.items[*].status.attached}'
+  in-old-cluster delete volumeattachments --all --timeout=10m >&2
+  in-old-cluster get pv -o name >old.volumes
+  mapfile -t volumes <old.volumes
+  in-old-cluster patch "${volumes[@]}" --subresource=status -p '{"status": {"phase": "Released"}}' >&2
+  # csi-provisioner deletes the object after DeleteVolume has succeeded.
+  in-old-cluster wait --timeout=10m --for='jsonpath={.metadata.deletionTimestamp}' "${volumes[@]}" >&2
+  datasets | diff datasets.before -
+  has-data
+  echo "${#volumes[@]} PersistentVolumes"
+}
+
+back-up-the-volumes() { in-controller backup run "${claims[@]/#/shop/}"; }
+
+the-claims-wait-for-the-repository() {
+  for claim in "${claims[@]}"; do waits "$claim" 'backup target'; done
+  prints '^$' datasets
+}
+
+the-claims-still-wait() {
+  for claim in "${claims[@]}"; do waits "$claim" 'backup target offsite.*repository does not exist'; done
+  prints '^$' datasets
+}
