@@ -50,7 +50,7 @@ func (o *output) failure(err error) error {
 	verb, cause := o.args[0], cmp.Or(o.firstFile, o.fatal, o.lastLine)
 	switch code := run.ExitCode(err); {
 	case code == exitNoRepository:
-		return fmt.Errorf("%w: check the target's address, or run `tarn backup init`", ErrNoRepository)
+		return fmt.Errorf("%w: check the target's address, and run `tarn backup init` only if the target never had backups", ErrNoRepository)
 	case code == exitWrongPassword:
 		return fmt.Errorf("%w: correct RESTIC_PASSWORD in the target's secrets", ErrWrongPassword)
 	case code == exitLocked:
