@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/test/harness"
 )
 
@@ -59,61 +60,61 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-func seconds(f func()) float64 {
-	began := time.Now()
-	f()
-	return time.Since(began).Seconds()
-}
+// laps has the seconds of each round, by step and program.
+type laps map[string][]float64
 
-// race returns the seconds for the backup and the restore of new data, by Tarn and by restic alone.
-func (h *host) race(name, kind string, size int) (tarn, alone [2]float64) {
-	volumeBytes := int64(size + mib)
-	if kind == "nfs" {
-		volumeBytes = 1 << 30
-	}
-	c, bare := h.create(name, kind, volumeBytes), &host{T: h.T, pool: h.pool, target: newStore(h.T)}
-	from, to := c.path(), h.create(name+"-copy", kind, volumeBytes, "backup=none", "backups=none").path()
-	commands := [2]string{"restic backup --no-cache --stdin <" + from, "restic dump --no-cache latest /stdin >" + to}
-	if kind == "nfs" {
-		commands = [2]string{"restic backup --no-cache " + from, "restic restore --no-cache latest --sparse --target " + to}
-		for i := range size / changeBytes {
-			check(h, os.WriteFile(fmt.Sprint(from, "/", i), random(changeBytes), 0o644))
+// race replaces the volume's data, and times its backup and restore by Tarn and by restic alone.
+func (c *claim) race(volumeBytes int64, dataBytes int, times laps) {
+	bare := &host{T: c.T, pool: c.pool, target: newStore(c.T)}
+	spare := c.create("spare", c.kind, volumeBytes, "backup=none", "backups=none")
+	from, to := c.path(), spare.path()
+	save, restore := "restic backup --no-cache --stdin <"+from, "restic dump --no-cache latest /stdin >"+to
+	if c.kind == "nfs" {
+		save, restore = "restic backup --no-cache "+from, "restic restore --no-cache latest --sparse --target "+to
+		for i, data := range slices.Collect(slices.Chunk(random(dataBytes), changeBytes)) {
+			check(c, os.WriteFile(fmt.Sprint(from, "/", i), data, 0o644))
 		}
 	} else {
-		check(h, writeAt(from, 0, random(size)))
+		check(c, writeAt(from, 0, random(dataBytes)))
 	}
-	flush := func() { h.sh("zpool", "sync", h.pool.Name) }
-	flush()
-	for i, command := range commands {
-		alone[i] = seconds(func() { bare.follow(command); flush() })
+	measure := func(name string, step func()) {
+		c.sh("zpool", "sync", c.pool.Name)
+		began := time.Now()
+		step()
+		c.sh("zpool", "sync", c.pool.Name)
+		times[name] = append(times[name], time.Since(began).Seconds())
 	}
-	tarn[0] = seconds(func() {
-		if h.backup("run shop/"+name, 1)[0].Unchanged {
-			h.Fatal("the schedule has read the volume first")
-		}
-		flush()
-	})
-	h.backup("run shop/"+name, 1) // waits for the schedule
-	var trial *claim
-	tarn[1] = seconds(func() { trial = c.from(h.backup("restore --as trial/ shop/"+name, 1)[0]); flush() })
-	trial.remove()
-	c.remove()
-	return tarn, alone
+	var saved, restored backup.Row
+	measure("backup alone", func() { bare.follow(save) })
+	measure("backup", func() { saved = c.backup("run shop/"+c.name, 1)[0] })
+	measure("restore alone", func() { bare.follow(restore) })
+	measure("restore", func() { restored = c.backup("restore --as trial/ shop/"+c.name, 1)[0] })
+	if saved.Unchanged {
+		c.Fatal("the volume was not read")
+	}
+	c.from(restored).remove()
+	spare.remove()
 }
 
 // The repositories are local, because a server would add the same time to both sides.
+// Other work can only add time, so the fastest round of each step counts.
 func TestSpeed(t *testing.T) {
-	const size, limit = 32 * mib, 1.15
+	const size, rounds, limit = 32 * mib, 3, 1.15
 	h := newHost(t, newStore(t))
-	h.race("warm-up", "nfs", 0)
-	for _, kind := range []string{"nfs", "block"} {
-		tarnEmpty, aloneEmpty := h.race(kind+"-empty", kind, 0)
-		tarn, alone := h.race(kind, kind, size)
-		for i, step := range []string{"backup", "restore"} {
-			ratio := (tarn[i] - tarnEmpty[i]) / (alone[i] - aloneEmpty[i])
-			t.Logf("%s %s: Tarn %.2f - %.2f s, restic %.2f - %.2f s, ratio %.2f", kind, step, tarn[i], tarnEmpty[i], alone[i], aloneEmpty[i], ratio)
-			if ratio > limit {
-				t.Errorf("the ratio exceeds %.2f", limit)
+	for kind, room := range map[string]int64{"nfs": 1 << 30, "block": mib} {
+		small, large := h.create(kind+"-empty", kind, room), h.create(kind, kind, room+size)
+		h.rows("run") // leaves nothing to the schedule
+		empty, full := laps{}, laps{}
+		for range rounds {
+			small.race(room, 8, empty) // an unchanged volume would not be read
+			large.race(room+size, size, full)
+		}
+		net := func(step string) float64 { return slices.Min(full[step]) - slices.Min(empty[step]) }
+		for _, step := range []string{"backup", "restore"} {
+			tarn, alone := net(step), net(step+" alone")
+			t.Logf("%s %s: Tarn %.2f - %.2f s, restic %.2f - %.2f s, ratio %.2f", kind, step, full[step], empty[step], full[step+" alone"], empty[step+" alone"], tarn/alone)
+			if tarn <= 0 || tarn > limit*alone {
+				t.Errorf("want a ratio between 0 and %.2f", limit)
 			}
 		}
 	}
