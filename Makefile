@@ -186,6 +186,10 @@ backup: build ## [1 h] Back up and restore with restic and rclone's servers, als
 		-- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
 	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
+.PHONY: backup-hosts
+backup-hosts: build-tools bin/tarn-0.3.0 ## [15 min] Back up with a router, a standby, the systemd unit and a downgrade (HOSTS=TwoHosts or Systemd selects)
+	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/faults/machines
+
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/bare

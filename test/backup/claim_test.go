@@ -147,6 +147,14 @@ func (c *claim) path() string {
 	return machine.Device(c, c.dataset())
 }
 
+// file returns a path at which the storage host can write to the volume.
+func (c *claim) file() string {
+	if c.kind == "nfs" {
+		return c.path() + "/file"
+	}
+	return c.path()
+}
+
 func random(size int) (data []byte) {
 	for data = make([]byte, 0, size+8); len(data) < size; {
 		data = binary.LittleEndian.AppendUint64(data, rand.Uint64())
@@ -168,11 +176,7 @@ const changeBytes = 200_000
 // change writes new data on the storage host, and returns the volume's content.
 func (c *claim) change() string {
 	c.Helper()
-	file := c.path()
-	if c.kind == "nfs" {
-		file += "/file"
-	}
-	check(c, writeAt(file, 5000, random(changeBytes)))
+	check(c, writeAt(c.file(), 5000, random(changeBytes)))
 	return c.content(c.path())
 }
 

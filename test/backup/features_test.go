@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/machine"
 )
 
 // beginRead changes a volume, and holds its backup.
@@ -67,13 +68,16 @@ func TestTrash(t *testing.T) {
 	h.backup("restore --all", 2)
 }
 
+func (c *claim) source() *csi.VolumeContentSource {
+	return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: c.id}}}
+}
+
 func TestClones(t *testing.T) {
 	h := newGatedHost(t, "")
 	claims, _ := h.pair()
 	for _, c := range claims {
 		run, content := h.beginRead(c)
-		source := &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: c.id}}}
-		clone := h.createFrom(source, c.name+"-clone", c.kind, map[string]int64{"nfs": 8 * mib, "block": 2 * mib}[c.kind])
+		clone := h.createFrom(c.source(), c.name+"-clone", c.kind, map[string]int64{"nfs": 8 * mib, "block": 2 * mib}[c.kind])
 		check(t, run.finish())
 		c.remove()
 		own := clone.change()
@@ -100,11 +104,16 @@ func TestRollback(t *testing.T) {
 	h.wantClean()
 }
 
-func TestDrain(t *testing.T) {
+func newMovableHost(t *testing.T) *gatedHost {
 	h := newGatedHost(t, "")
 	check(t, certs.Create(filepath.Join(h.daemon.Dir, "state", "certs"), nil))
 	h.daemon.Args = append(h.daemon.Args, "--directory-address", harness.Address, "--directory-server", harness.Address)
 	h.restart()
+	return h
+}
+
+func TestDrain(t *testing.T) {
+	h := newMovableHost(t)
 	claims, _ := h.pair()
 	for _, c := range claims {
 		content := c.change()
@@ -120,6 +129,42 @@ func TestDrain(t *testing.T) {
 			_, err := h.try("backup run shop/" + c.name)
 			return err
 		})
+		c.wantBackup(content)
+	}
+}
+
+// takeOver gives the pool to a host with another name, which has only the keys and the configuration in common.
+func (h *host) takeOver(name string) {
+	h.daemon.Kill()
+	h.sh("hostname", name)
+	state := h.daemon.Dir + "/state"
+	h.daemon.Dir = filepath.Join(h.pool.Dir, name)
+	check(h, os.MkdirAll(h.daemon.Dir+"/state", 0o700))
+	h.sh("cp", "-a", state+"/certs", state+"/master.key", h.daemon.Dir+"/state")
+	h.sh("zpool", "import", "-o", "cachefile=none", "-d", h.pool.Dir, h.pool.Name)
+	h.restart()
+}
+
+// The pool moves during a backup, once by a drain and once by a crash. The crash leaves the lock of another host.
+func TestTakeover(t *testing.T) {
+	h := newMovableHost(t)
+	defer h.sh("hostname", h.sh("hostname"))
+	claims, _ := h.pair(schedule)
+	for i, c := range claims {
+		c.makeDue()
+		run, content := h.beginRead(c)
+		if i == 0 {
+			h.tarn("pool drain p")
+			h.sh("zpool", "export", h.pool.Name)
+		} else {
+			h.daemon.Kill()
+			machine.Unmounting(h, "zpool", "export", h.pool.Name)
+		}
+		h.wantError(run.wait(), []string{"drain", "daemon"}[i])
+		h.takeOver("host-" + c.name)
+		c.awaitScheduled(2)
+		h.wantClean()
+		h.backup("run", 2)
 		c.wantBackup(content)
 	}
 }

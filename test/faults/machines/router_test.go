@@ -112,15 +112,20 @@ func (c *cluster) joinRouter() {
 	c.settle(c.first)
 }
 
-// startRouter starts a router without privileges for tank and further pools, and the node's daemon as the chart configures it.
-func (c *cluster) startRouter(pools ...string) {
-	c.node.sh("mkdir /run/router; cp -r /mnt/setup/certs/router /run/router/certs; chown -R 65532 /run/router; install bin/tarn /var/tmp/tarn; echo >/run/router.yaml " + quote(fmt.Sprintf(`mode: router
+// serveRouter starts a router without privileges for tank and further pools.
+func serveRouter(g *guest, pools ...string) {
+	g.sh("mkdir /run/router; cp -r /mnt/setup/certs/router /run/router/certs; chown -R 65532 /run/router; install bin/tarn /var/tmp/tarn; echo >/run/router.yaml " + quote(fmt.Sprintf(`mode: router
 endpoint: %s
 stateDir: /run/router
 runDir: /run/router
 directory: {certDir: /run/router/certs}
 router: {pools: [{name: tank, hosts: %s}, %s]}`, routerEndpoint, hostsOfTank, strings.Join(pools, ", "))))
-	c.node.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml --http-address 9815")...)
+	g.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml --http-address 9815")...)
+}
+
+// startRouter starts a router on the node, and the node's daemon as the chart configures it.
+func (c *cluster) startRouter(pools ...string) {
+	serveRouter(c.node, pools...)
 	c.node.sh("echo >/run/node.yaml " + quote("directory: {certDir: /mnt/setup/certs/node, pools: {tank: "+hostsOfTank+"}}"))
 	c.first.router, c.second.router = c.node, c.node
 	c.startNode(c.nodeFlags())
