@@ -98,7 +98,7 @@ func (c sharedTarget) router() {
 	c.onEach("tarn backup run", c.first, c.second)
 	c.first.wantSaved("other", c.second.name)
 	c.second.wantSaved("data", c.first.name)
-	c.eventually(c.second, inRouter+"volumes --json | tee /dev/stderr | grep -c lastBackup | grep -x 2")
+	c.eventually(c.second, inRouter+"volumes --json | tee /dev/stderr | grep -c '\"last\"' | grep -x 2")
 	c.second.sh("tarn backup restore shop/data --as copy --to-pool second; grep -x " + c.first.name + " /vault/second/*/text")
 	c.eventually(c.second, inRouter+"volumes | grep shop/copy")
 }
@@ -114,13 +114,13 @@ func (c sharedTarget) onlyTheActiveCopy() {
 
 // laterGenerationWins separates the hosts. Both serve the pool, and both reach the target.
 func (c sharedTarget) laterGenerationWins() {
-	c.first.sh(cutReplication)
+	c.onEach(cutReplication, c.first, c.second)
 	c.first.sh("echo diverged >/tank/csi/data/text; tarn backup run")
 	c.second.sh("tarn pool promote tank --yes; tarn backup run shop/data")
 	c.refuses(c.first, "echo late >/tank/csi/data/text; tarn backup run", "promoted copy")
 	c.first.wantSaved("data", "copied")
 	c.eventually(c.second, hasScheduled("vault/csi/data", 2))
-	c.first.sh("nft delete table inet cut")
+	c.onEach("nft delete table inet cut", c.first, c.second)
 	c.eventually(c.second, "tarn pool sync tank")
 	c.refuses(c.first, "tarn backup run shop/data", "backs up nothing")
 }

@@ -70,7 +70,8 @@ func (c unitHost) downgrade() {
 		g.call("csi.v1.Controller/ControllerPublishVolume", `{"volume_id":"tank/`+name+`","node_id":"`+c.nodeID+`","volume_capability":`+capability+`}`)
 		g.call("csi.v1.Controller/ControllerUnpublishVolume", `{"volume_id":"tank/`+name+`"}`)
 	}
-	c.t.Log(g.try("tarn rollback --yes tank/data good"))
+	c.refuses(g, "tarn rollback --yes tank/data good", "tarn-backup", "--destroy-newer")
+	g.sh("tarn rollback --yes --destroy-newer tank/data good; grep first /tank/csi/data/text")
 	c.remove("db")
 	g.sh("echo third >/tank/csi/data/text; zpool sync; zfs list -t snapshot | grep 'tombstones/db.*@tarn-auto'; " + hasScheduled("tank/csi/data", 1))
 
