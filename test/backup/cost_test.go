@@ -27,7 +27,7 @@ func TestProcesses(t *testing.T) {
 		children, err := harness.WatchChildren(h.daemon.PID())
 		check(t, err)
 		var runs []int
-		for range 3 { // the daemon's own work can overlap with a run
+		for range 5 { // the daemon's own work can overlap with a run
 			h.backup("run", volumes)
 			direct, others, err := children.Take(t.Context())
 			check(t, err)
