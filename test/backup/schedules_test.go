@@ -57,6 +57,7 @@ func TestScheduleOfTrashAndClones(t *testing.T) {
 		c.makeDue()
 	}
 	deleted.remove()
+	h.daemon.Args = append(h.daemon.Args, "--reconcile-interval", "10s")
 	h.restart()
 	origin.awaitScheduled(2)
 	patiently.Until(t, "the expiry", func() bool { return !slices.Contains(short.scheduled(), short.dataset()+longAgo) })
@@ -64,7 +65,6 @@ func TestScheduleOfTrashAndClones(t *testing.T) {
 	plain.wantScheduled(0)
 	deleted.wantScheduled(1)
 	h.tarn("trash restore shop/deleted")
-	h.tarn("volumes") // lists the pool, like the next reconcile
 	deleted.awaitScheduled(2)
 }
 
