@@ -111,7 +111,7 @@ func TestEviction(t *testing.T) {
 	h := newGatedHost(t, "")
 	h.create("reserved", "nfs", 100*mib, withoutBackups("thin=false")...) // makes the headroom exceed 10 MiB
 	for _, kind := range []string{"nfs", "block"} {
-		c, other := h.create(kind, kind, 8*mib, schedule, "keepDeleted=1d", "compression=off"), h.create(kind+"-other", kind, 2*mib)
+		c, other := h.create(kind, kind, 8*mib, schedule, "keepDeleted=1d", "zfs.compression=off"), h.create(kind+"-other", kind, 2*mib)
 		check(t, writeAt(c.file(), 0, slices.Repeat([]byte{1}, 6*mib)))
 		saved := c.change()
 		h.rows("run")
@@ -130,7 +130,7 @@ func TestEviction(t *testing.T) {
 		c.wantBackup(saved)
 
 		// This volume is being read itself, and a claim needs its space.
-		c = h.create(kind+"-read", kind, 32*mib, "keepDeleted=1d", "compression=off")
+		c = h.create(kind+"-read", kind, 32*mib, "keepDeleted=1d", "zfs.compression=off")
 		h.rows("run")
 		check(t, writeAt(c.file(), 0, slices.Repeat([]byte{1}, 16*mib)))
 		run, _ = h.beginRead(c)
