@@ -82,6 +82,7 @@ func (c sharedTarget) setUp() {
 	c.eventually(c.first, "busybox wget -qO /dev/null http://"+targetAddress+"/config")
 	c.serve(c.second, 0)
 	c.serve(c.first, 0)
+	c.eventually(c.first, "tarn pool sync tank")
 	serveRouter(c.second, "{name: second, hosts: ["+secondAddress+"]}")
 	c.eventually(c.second, inRouter+"volumes")
 }
