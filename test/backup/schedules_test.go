@@ -128,6 +128,7 @@ func TestEviction(t *testing.T) {
 		h.wantError(run.finish(), "shop/"+kind+": .*deleted")
 		other.wantBackup(content)
 		c.wantBackup(saved)
+		h.tarn("trash empty --yes") // the restored copy would be evicted first
 
 		// This volume is being read itself, and a claim needs its space.
 		c = h.create(kind+"-read", kind, 32*mib, "keepDeleted=1d", "zfs.compression=off")
