@@ -27,9 +27,10 @@ func (g *guest) shareBackupTools() {
 // createProtected creates the volume of the claim shop/NAME. Only its first snapshot and backup are due.
 func (g *guest) createProtected(pool, name, protocol string) {
 	g.t.Helper()
-	g.call("csi.v1.Controller/CreateVolume", fmt.Sprintf(`{"name":%q,"capacity_range":{"required_bytes":16777216},"volume_capabilities":[%s],"parameters":{
+	sizeBytes := map[string]int{"nfs": 4 << 30, "iscsi": 16 << 20}[protocol] // writes are slow near a quota
+	g.call("csi.v1.Controller/CreateVolume", fmt.Sprintf(`{"name":%q,"capacity_range":{"required_bytes":%d},"volume_capabilities":[%s],"parameters":{
 "pool":%q,"protocol":%q,"snapshots":"yearly=5","backup":"offsite","backups":"last=100,yearly=1",
-"csi.storage.k8s.io/pvc/namespace":"shop","csi.storage.k8s.io/pvc/name":%[1]q}}`, name, capability, pool, protocol))
+"csi.storage.k8s.io/pvc/namespace":"shop","csi.storage.k8s.io/pvc/name":%[1]q}}`, name, sizeBytes, capability, pool, protocol))
 }
 
 // wantSaved compares the file "text" in the last backup of a claim.
@@ -130,7 +131,7 @@ func (c sharedTarget) migrationEndsARead() {
 	stopDaemon(c.second, "TERM")
 	c.serve(c.second, 64<<10) // the upload would take three minutes
 	waitReady(c.t, c.second, "")
-	c.second.sh("zfs mount -a; echo migrated >/tank/csi/data/text; head -c 12M /dev/urandom >/tank/csi/data/large")
+	c.second.sh("zfs mount -a; echo migrated >/tank/csi/data/text; dd if=/dev/urandom of=/tank/csi/data/large bs=1M count=12")
 	c.second.start("bash", "-c", "tarn backup run shop/data &>/run/backup")
 	c.eventually(c.second, "pgrep -f '[r]estic backup.*tarn-data'")
 	c.second.sh("tarn pool migrate tank --to " + storageAddress)
