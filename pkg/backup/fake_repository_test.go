@@ -198,6 +198,10 @@ func (r *repository) Forget(ctx context.Context, ids []string) error {
 	})
 }
 
+func (r *repository) Unlock(ctx context.Context) error {
+	return r.command(ctx, "unlock", func() error { return nil })
+}
+
 func (r *repository) Prune(ctx context.Context) error {
 	return r.command(ctx, "prune", func() error { return nil })
 }

@@ -157,6 +157,12 @@ func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progr
 			log.WithField("state", o.Backup.Time.Format(time.RFC3339)).Info("backed up volume")
 		}
 	}
+	// An interrupted restic can leave its lock, which other hosts must respect. After a drain, no later run removes it.
+	if slices.ContainsFunc(all, func(o capture.Outcome) bool { return errors.Is(o.Err, fault.Aborted) }) {
+		if err := l.Repository.Unlock(ctx); err != nil {
+			s.cfg.Log.WithError(err).WithField("target", l.Name).Warn("cannot remove the lock of an interrupted backup")
+		}
+	}
 	if len(l.unexpired) > 0 && l.restores.Load() == 0 {
 		failure := l.Expire(ctx, slices.Collect(maps.Keys(l.unexpired)))
 		if l.set(&l.expiryErr, failure, s.cfg.Log); failure == nil {

@@ -208,8 +208,8 @@ func TestRollbackInterruptsARead(t *testing.T) {
 
 func TestDrainInterruptsAReadAndARestore(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, protocol string) {
-		m := rig.NewMovableHost(t, withTargets)
-		h := hostOn(m.Env, newRepository(), monday)
+		m, repository := rig.NewMovableHost(t, withTargets), newRepository()
+		h := hostOn(m.Env, repository, monday)
 		h.create("a", protocol)
 		drainDuring := func(verb string, command func() answer) {
 			wait := h.interrupt(verb, func() error { return m.DrainPool(false) })
@@ -223,6 +223,9 @@ func TestDrainInterruptsAReadAndARestore(t *testing.T) {
 			h.wantTidy()
 		}
 		drainDuring("read", func() answer { return h.run() })
+		if repository.calls["unlock"] != 1 {
+			t.Error("restic's lock would block the next host")
+		}
 		drainDuring("restore", func() answer { return h.restore(beside("a")) })
 		h.WantDatasets("a", "disk", "share")
 	})

@@ -45,7 +45,7 @@ func (r *Repository) locked(ctx context.Context, c command) (*output, error) {
 	}
 	if len(orphans) > 0 {
 		// After other errors, the command can still succeed, and the next one retries the removal.
-		if err := r.unlock(ctx); errors.Is(err, ErrStalled) {
+		if err := r.Unlock(ctx); errors.Is(err, ErrStalled) {
 			return nil, err
 		} else if err != nil {
 			orphans = orphans[1:]
@@ -60,13 +60,14 @@ func (r *Repository) locked(ctx context.Context, c command) (*output, error) {
 	if !errors.Is(err, ErrLocked) {
 		return out, err
 	}
-	if err := r.unlock(ctx); err != nil {
+	if err := r.Unlock(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
 	}
 	return r.attempt(ctx, c)
 }
 
-func (r *Repository) unlock(ctx context.Context) error {
+// Unlock removes only stale locks.
+func (r *Repository) Unlock(ctx context.Context) error {
 	_, err := r.attempt(ctx, command{args: []string{"unlock"}})
 	return err
 }

@@ -27,6 +27,7 @@ type Repository interface {
 	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
 	Extract(ctx context.Context, id string, paths []string, dir string) error
 	Forget(ctx context.Context, ids []string) error
+	Unlock(ctx context.Context) error
 	Prune(ctx context.Context) error
 	Check(ctx context.Context, subset string) (restic.Damage, error)
 	Repair(ctx context.Context, d restic.Damage) ([]string, error)
