@@ -108,7 +108,7 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [6 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [7 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(PIECES)
 
 .PHONY: qualify-table
