@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -152,6 +153,13 @@ func TestSilentRepositoryGivesNoEmptyVolume(t *testing.T) {
 	c.WantPending(claim("pvc-2", nfs, "backup", "removed"), "no host has the backup target")
 	c.Bind(withoutTarget, fromBackup)
 	h.wantOnly("pvc-2", "orders")
+}
+
+func TestDataWithoutAReceiptGivesNoEmptyVolume(t *testing.T) {
+	h, c := rebuilt(t)
+	rig.Must(t, h.repo.Forget(t.Context(), h.repo.tagged(catalog.ReceiptTag)))
+	c.WantPending(claim("pvc-2", nfs), "without a receipt")
+	c.Bind(claim("pvc-3", nfs, namespaceKey, "other"), "")
 }
 
 func TestClaimSkipsDamagedBackups(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 func (d *daemon) startRebind(background context.Context, replicas *replica.Service) {
 	var hosts rebind.Hosts = router.Sources{Hosts: d.hosts}
 	if d.volumes != nil {
-		d.source = source.New(background, source.Config{Driver: d.cfg.DriverName, Volumes: d.volumes, Backups: d.backups, Replicas: replicas, Patience: source.DefaultPatience})
+		d.source = source.New(background, source.Config{Volumes: d.volumes, Backups: d.backups, Replicas: replicas, Patience: source.DefaultPatience})
 		d.work.Go(func() error { d.source.Wait(); return nil })
 		hosts = d.source
 	}

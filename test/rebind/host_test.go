@@ -45,7 +45,7 @@ func (h *host) restart() {
 }
 
 func (h *host) connect() {
-	h.source = source.New(h.T.Context(), source.Config{Driver: rig.Driver, Volumes: h.Service, Backups: backup.New(backup.Config{})})
+	h.source = source.New(h.T.Context(), source.Config{Volumes: h.Service, Backups: backup.New(backup.Config{})})
 }
 
 // call runs work on the host, unless the request is lost.

@@ -63,7 +63,7 @@ func (s *site) addWith(change func(*inprocess.Parts), name string, pools ...stri
 			must(s.t, p.ZFS.(storage.ZFS).Make("tank/"+pool))
 		}
 	})}
-	earlier := source.New(s.t.Context(), source.Config{Driver: inprocess.DriverName, Volumes: h.driver.Volumes, Backups: backup.New(backup.Config{})})
+	earlier := source.New(s.t.Context(), source.Config{Volumes: h.driver.Volumes, Backups: backup.New(backup.Config{})})
 	driver.Register(h.Calls.Server, &driver.Identity{}, &driver.Controller{Volumes: h.driver.Volumes, Source: earlier}, nil)
 	router.HandleSource(h.Calls, earlier)
 	h.Start(directory.Online)

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Contents holds Tarn's snapshots in one repository, by their IDs.
@@ -90,6 +92,16 @@ func (c *Catalog) All() []Series {
 	return slices.SortedFunc(maps.Values(c.series), func(a, b Series) int {
 		return cmp.Or(cmp.Compare(a.Newest().Label(), b.Newest().Label()), a[0].Time.Compare(b[0].Time), cmp.Compare(a[0].UUID, b[0].UUID))
 	})
+}
+
+// HasUnconfirmed reports whether a claim has data of a volume that no receipt names.
+func (c *Catalog) HasUnconfirmed(o volume.Owner) bool {
+	for _, tags := range c.Data {
+		if tagValue(tags, claimTag) == o.String() && len(c.Of(tagValue(tags, uuidTag))) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Damage describes what is known to be wrong with the repository, or returns "".

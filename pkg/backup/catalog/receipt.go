@@ -25,6 +25,7 @@ const (
 	ReceiptName = "receipt.json"
 
 	uuidTag   = "uuid="
+	claimTag  = "claim="
 	serialTag = "serial="
 	format    = 1
 )
@@ -128,7 +129,7 @@ func (b Backup) Kind() volume.Kind { return volume.KindOf(b.Request.Parameters["
 func (b Backup) Tags() []string {
 	tags := []string{Tag, DataTag, uuidTag + b.UUID, serialTag + strconv.FormatInt(b.Serial, 10), "volume=" + b.Volume}
 	if volume.ValidSubdomain(b.Owner.Namespace) && volume.ValidSubdomain(b.Owner.Claim) { // restic splits a tag at commas
-		tags = append(tags, "claim="+b.Owner.String())
+		tags = append(tags, claimTag+b.Owner.String())
 	}
 	return tags
 }

@@ -33,21 +33,33 @@ func (h *Host) findBackups(ctx context.Context, q Query) (Answer, error) {
 	}
 	// The key includes the name of the request, so a later claim never gets an old result.
 	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Target, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
-	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) (list []transfer.Candidate, _ error) {
-		for _, target := range targets {
-			c, err := h.load(ctx, target)
-			if err != nil {
-				return nil, err
-			}
-			for _, s := range c.All() {
-				if b := s.Newest(); b.Owner.HasClaimOf(q.Owner) && b.Driver == h.cfg.Driver {
-					list = append(list, candidateOf(s, target))
-				}
-			}
-		}
-		return list, nil
+	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) ([]transfer.Candidate, error) {
+		return h.searchTargets(ctx, targets, q.Owner)
 	})
 	return Answer{list, true}, err
+}
+
+// searchTargets ignores the driver's name, because a rebuilt cluster may have another.
+func (h *Host) searchTargets(ctx context.Context, targets []string, o volume.Owner) (list []transfer.Candidate, _ error) {
+	var doubt error
+	for _, target := range targets {
+		c, err := h.load(ctx, target)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range c.All() {
+			if s.Newest().Owner.HasClaimOf(o) {
+				list = append(list, candidateOf(s, target))
+			}
+		}
+		if c.HasUnconfirmed(o) {
+			doubt = fault.New(fault.Unavailable, "backup target %s has data of the claim without a receipt, which may be incomplete: restore it with restic alone", target)
+		}
+	}
+	if len(list) == 0 {
+		return nil, doubt
+	}
+	return list, nil
 }
 
 func (h *Host) load(ctx context.Context, target string) (*catalog.Catalog, error) {

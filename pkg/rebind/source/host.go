@@ -54,7 +54,6 @@ type Recovery struct {
 
 // Config holds the dependencies of a Host.
 type Config struct {
-	Driver  string
 	Volumes *controller.Service
 	Backups Targets
 	// Replicas is nil if replication is off.

@@ -51,7 +51,7 @@ type Cluster struct {
 // Connect replaces the Host. The result ends its background work, as the end of the test does.
 func (c *Cluster) Connect(e *rig.Env, targets source.Targets, patience time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(c.T.Context())
-	h := source.New(ctx, source.Config{Driver: rig.Driver, Volumes: e.Service, Backups: targets, Patience: patience})
+	h := source.New(ctx, source.Config{Volumes: e.Service, Backups: targets, Patience: patience})
 	c.Host = h
 	c.T.Cleanup(h.Wait)
 	return func() {
