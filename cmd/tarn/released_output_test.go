@@ -58,6 +58,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn orphans":           of(printOrphans),
 		"tarn pool status":       of(printReplicas),
 		"tarn protect":           of(printProtections),
+		"tarn machines list":     of(printMachines),
 		"tarn recover":           of(printRecovery),
 		"tarn report":            of(printReportSummary),
 		"tarn rollback":          {value: sampleResult(rollbackDialog.decide)},

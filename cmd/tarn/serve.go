@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/signal"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -33,18 +33,29 @@ default, --mode all, runs both in one process.`,
 		file := c.Flags().Lookup("config").Value.String()
 		hasFallback := c.Flags().Changed("config") && lastgood.Files{}.HasChanged(file)
 		err := runDaemon(c.Context(), flags, hasFallback)
+		if errors.Is(err, daemon.ErrSettingsChanged) {
+			if c.PrintErrln("tarn: restarting:", err); c.Context().Err() != nil {
+				return nil
+			}
+			return restart(os.Args)
+		}
 		if err == nil || c.Context().Err() != nil || !hasFallback {
 			return err
 		}
 		// A highly available host without its daemon could neither give up the pool nor take it over.
 		c.PrintErrln("tarn: starting with the last working configuration:", err)
-		program, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		return unix.Exec(program, slices.Concat(os.Args, []string{"--config=" + lastgood.ConfigFile}), os.Environ())
+		return restart(append(os.Args, "--config="+lastgood.ConfigFile))
 	}
 	return c
+}
+
+// restart replaces this process.
+func restart(args []string) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return unix.Exec(program, args, os.Environ())
 }
 
 func runDaemon(ctx context.Context, flags *config.Flags, hasFallback bool) error {

@@ -23,6 +23,8 @@ type KeyService struct {
 	ConfigMap string `yaml:"configMap"`
 	// NodeAccount is the service account of the node pods.
 	NodeAccount string `yaml:"nodeAccount"`
+	// HostAccount is the service account of the controller pods.
+	HostAccount string `yaml:"hostAccount"`
 	// Dir is the path at which a node pod mounts the ConfigMap and the pod's service account
 	// token. If Dir is empty, the node does not fetch a key.
 	Dir string `yaml:"dir"`
@@ -34,7 +36,11 @@ func (c *Config) FetchedKeyFile() string { return filepath.Join(c.StateDir, "fet
 func (c *Config) bindCluster(set *pflag.FlagSet) {
 	set.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig that \"tarn join\" wrote on a storage host outside the cluster")
 	set.StringVar(&c.MasterKeySecret, "master-key-secret", "", "with --mode controller: name of the Kubernetes Secret that holds the master key if --master-key-file does not exist; a missing Secret is created")
+	set.StringVar(&c.HostName, "host-name", "", "name of this storage host or router, if the configuration lists hosts (default: the host name)")
+	set.StringVar(&c.CASecret, "ca-secret", "", "with --mode router: name of the Kubernetes Secret that holds the CA; a missing Secret is created")
+	set.StringVar(&c.KMSKeyFile, "kms-key-file", c.KMSKeyFile, "key file of \"tarn kms serve\", for saved keys and joining hosts")
 	k := &c.KeyService
+	set.StringVar(&k.HostAccount, "key-service-host-account", k.HostAccount, "service account of the pods that may fetch their storage host's certificate")
 	set.Int64Var(&k.Port, "key-service-port", 0, "port of the key service, through which the controller gives nodes their iSCSI (CHAP) keys (default: disabled)")
 	set.StringSliceVar(&k.Addresses, "key-service-address", nil, "IP address at which nodes reach the key service, such as that of the router's Service; repeatable (default: the addresses of the pools)")
 	set.StringVar(&k.ConfigMap, "key-service-config-map", k.ConfigMap, "ConfigMap in which the controller publishes the addresses and certificate that nodes need to fetch their iSCSI keys")
@@ -64,6 +70,10 @@ func (c *Config) completeCluster() error {
 		{"masterKeySecret", &c.MasterKeySecret, true, volume.ValidSubdomain, name},
 		{"keyService.configMap", &k.ConfigMap, false, volume.ValidSubdomain, name},
 		{"keyService.nodeAccount", &k.NodeAccount, false, volume.ValidSubdomain, name},
+		{"keyService.hostAccount", &k.HostAccount, false, volume.ValidSubdomain, name},
+		{"caSecret", &c.CASecret, true, volume.ValidSubdomain, name},
+		{"kmsKeyFile", &c.KMSKeyFile, false, filepath.IsAbs, path},
+		{"sharedSettings", &c.SharedSettings, true, filepath.IsAbs, path},
 		{"keyService.dir", &k.Dir, true, filepath.IsAbs, path},
 	} {
 		*s.value = strings.TrimSpace(*s.value)

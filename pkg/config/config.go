@@ -71,6 +71,20 @@ type Config struct {
 	Ephemeral          Ephemeral `yaml:"ephemeral"`
 	ControllerEndpoint string    `yaml:"controllerEndpoint"`
 
+	// Hosts lists all storage hosts and their pools. It replaces the other lists of pools and hosts, and
+	// gives each machine its own certificate.
+	Hosts Hosts `yaml:"hosts"`
+	// HostName is the name of this storage host or router. The default is that of the machine.
+	HostName string `yaml:"hostName"`
+	// SharedSettings is a file that `tarn join` adds, and that Tarn keeps current. This file overrides it.
+	SharedSettings string `yaml:"sharedSettings"`
+	// SharedCertificates keeps any certificates in Directory.CertDir in use although Hosts is set.
+	SharedCertificates bool `yaml:"sharedCertificates"`
+	// CASecret is the Kubernetes Secret in which routers keep the CA. Without it, the CA is in StateDir.
+	CASecret string `yaml:"caSecret"`
+	// KMSKeyFile holds the keys of Tarn's KMS provider. They are saved with the other keys, and given to joining hosts.
+	KMSKeyFile string `yaml:"kmsKeyFile"`
+
 	Pools []Pool `yaml:"pools"`
 	// RetiredPools names former pools. Their volumes count as deleted, whereas a call for any other
 	// unknown pool fails.
@@ -172,21 +186,23 @@ func Default() Config {
 
 		ControllerEndpoint: "unix:///run/tarn/csi.sock",
 
-		Events:            true,
-		Protocols:         volume.Protocols(),
-		Ephemeral:         Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
-		KeyService:        KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node"},
-		Directory:         defaultDirectory(),
-		Replication:       Replication{Port: DefaultReplicationPort, Standby: Standby{Interval: 5 * time.Minute}},
-		StateDir:          "/var/lib/tarn",
-		RunDir:            "/run/tarn",
-		OperationTimeout:  2 * time.Minute,
-		ReconcileInterval: time.Minute,
-		ISCSIOutage:       2 * time.Minute,
-		TrimInterval:      24 * time.Hour,
-		TuneVolumes:       true,
-		LogLevel:          "info",
-		LogFormat:         "text",
+		SharedCertificates: true,
+		KMSKeyFile:         "/etc/tarn/kms.keys",
+		Events:             true,
+		Protocols:          volume.Protocols(),
+		Ephemeral:          Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
+		KeyService:         KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node", HostAccount: "tarn-controller"},
+		Directory:          defaultDirectory(),
+		Replication:        Replication{Port: DefaultReplicationPort, Standby: Standby{Interval: 5 * time.Minute}},
+		StateDir:           "/var/lib/tarn",
+		RunDir:             "/run/tarn",
+		OperationTimeout:   2 * time.Minute,
+		ReconcileInterval:  time.Minute,
+		ISCSIOutage:        2 * time.Minute,
+		TrimInterval:       24 * time.Hour,
+		TuneVolumes:        true,
+		LogLevel:           "info",
+		LogFormat:          "text",
 	}
 }
 
@@ -284,6 +300,9 @@ func (c *Config) Complete() error {
 		return err
 	}
 	if err := c.checkZoneFromLabel(); err != nil {
+		return err
+	}
+	if err := c.deriveFromHosts(); err != nil {
 		return err
 	}
 	if err := c.completePools(); err != nil {

@@ -39,6 +39,8 @@ type Directory struct {
 	ISCSIOutage time.Duration `yaml:"iscsiOutage"`
 	// AllHosts lists the configured addresses of the movable pools, including those of other hosts.
 	AllHosts []string `yaml:"-"`
+	// FollowsAll makes a node follow even a pool with one host, so that no pod restarts when it gets a second.
+	FollowsAll bool `yaml:"-"`
 }
 
 // defaultDirectory returns the default settings. Port 860 is assigned to iSCSI. It is below
@@ -112,14 +114,7 @@ func (c *Config) completeDirectory() error {
 		return err
 	}
 	if d.CertDir == "" {
-		role := certs.HostDir
-		switch c.Mode {
-		case Node:
-			role = certs.NodeDir
-		case Router:
-			role = certs.RouterDir
-		}
-		d.CertDir = filepath.Join(c.StateDir, "certs", role)
+		d.CertDir = filepath.Join(c.StateDir, "certs", c.Role())
 	}
 	switch {
 	case !filepath.IsAbs(d.CertDir):
@@ -164,4 +159,15 @@ func checkOutage(setting string, d time.Duration) error {
 		return invalidSetting(setting, d.String(), "whole seconds, from 1s to 24h")
 	}
 	return nil
+}
+
+// Role returns the role in this process's certificate.
+func (c Config) Role() string {
+	switch c.Mode {
+	case Node:
+		return certs.Node
+	case Router:
+		return certs.Router
+	}
+	return certs.Host
 }

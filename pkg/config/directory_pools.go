@@ -8,10 +8,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// MovablePools returns the entries of Pools that have several hosts.
+// MovablePools returns the entries of Pools that have several hosts, or all with FollowsAll.
 func (d Directory) MovablePools() map[string][]string {
 	movable := maps.Clone(d.Pools)
-	maps.DeleteFunc(movable, func(_ string, hosts []string) bool { return len(hosts) < 2 })
+	maps.DeleteFunc(movable, func(_ string, hosts []string) bool { return len(hosts) < 2 && !d.FollowsAll })
 	return movable
 }
 

@@ -18,7 +18,7 @@ func (c *Config) normalize() {
 	for _, word := range []*string{&c.Mode, &c.LogLevel, &c.LogFormat} {
 		*word = input.Word(*word)
 	}
-	for _, name := range []*string{&c.DriverName, &c.NodeName, &c.IQNPrefix, &c.Instance, &c.Ephemeral.Pool, &c.HTTPAddress, &c.OTLPEndpoint} {
+	for _, name := range []*string{&c.DriverName, &c.NodeName, &c.HostName, &c.IQNPrefix, &c.Instance, &c.Ephemeral.Pool, &c.HTTPAddress, &c.OTLPEndpoint} {
 		*name = strings.TrimSpace(*name)
 	}
 	for _, p := range c.paths() {
@@ -31,6 +31,7 @@ func (c *Config) normalize() {
 	if port, ok := strings.CutPrefix(input.Word(c.HTTPAddress), "localhost:"); ok {
 		c.HTTPAddress = "127.0.0.1:" + port
 	}
+	c.Hosts.normalize()
 	c.Directory.normalize()
 	c.Replication.normalize()
 	c.Routing.normalize()

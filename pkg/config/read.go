@@ -43,6 +43,13 @@ func (c *Config) Read(path string) error {
 
 // Parse is like Read, but takes the file's text. The path appears only in messages.
 func (c *Config) Parse(path, text string) error {
+	if err := c.includeShared(text); err != nil {
+		return err
+	}
+	return c.parse(path, text)
+}
+
+func (c *Config) parse(path, text string) error {
 	var r reader
 	if err := r.document(text, c); err != nil {
 		return fault.New(fault.Invalid, "%s: %w", path, err)
@@ -52,6 +59,7 @@ func (c *Config) Parse(path, text string) error {
 	}
 	has := func(key string) bool { return slices.Contains(r.keys, "replication.standby."+key) }
 	c.Origin.LacksStandbyHost = (has("interval") || has("pools")) && !has("host")
+	c.Origin.ListsHosts = slices.Contains(r.keys, "hosts.name")
 	c.normalize()
 	return nil
 }

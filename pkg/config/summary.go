@@ -20,6 +20,8 @@ type Origin struct {
 	Explicit, Flags []string
 	// LacksStandbyHost is true if the file has replication.standby without the key host. An empty host is deliberate.
 	LacksStandbyHost bool
+	// ListsHosts is true if Config.Hosts is from the file itself, and not from its shared settings.
+	ListsHosts bool
 }
 
 // Summary identifies the settings of a process without their values. A daemon sends it to

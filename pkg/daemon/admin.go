@@ -50,6 +50,7 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
 	d.handleState(&commands)
 	d.handleProblems(&commands)
+	api.HandleMachines(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)
 }

@@ -65,6 +65,7 @@ type daemon struct {
 	logTail  *logtail.Tail
 	keys     keys
 	tlsFiles *certs.Source
+	member   membership
 	mon      *monitor
 	tracer   *trace.Tracer
 	runner   *run.Runner
@@ -108,7 +109,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	if err != nil {
 		return err
 	}
-	tlsFiles, err := assemble.Certs(c, log)
+	tlsFiles, id, err := assemble.Identity(c, log)
 	if err != nil {
 		return err
 	}
@@ -119,6 +120,12 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		return err
 	}
 	k8s, targets := openCluster(c, log), assemble.OpenBackupTargets(c)
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	member, err := openMembership(c, id, k8s, func() { end(ErrSettingsChanged) }, log)
+	if err != nil {
+		return err
+	}
 	if err := hostroot.Enter(c.HostRoot); err != nil {
 		return err
 	}
@@ -145,7 +152,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	defer stop()
 	d := &daemon{
 		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
-		cluster: k8s, mayServe: make(chan struct{}), backupCheck: backupCheck,
+		cluster: k8s, mayServe: make(chan struct{}), backupCheck: backupCheck, member: member,
 		identity: &csi.Identity{Name: c.DriverName, Version: version.Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
@@ -170,7 +177,10 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 			return err
 		}
 	}
-	return d.serve(ctx, background, httpListener)
+	if err = d.serve(ctx, background, httpListener); context.Cause(ctx) == ErrSettingsChanged {
+		return errors.Join(ErrSettingsChanged, err)
+	}
+	return err
 }
 
 func (d *daemon) atExit(cleanup func()) { d.cleanups = append(d.cleanups, cleanup) }
@@ -191,6 +201,9 @@ func (d *daemon) startController(background context.Context) error {
 	d.atExit(func() { _ = volumes.Close() }) // the process is exiting
 	if err := k8s.keepKeys(d.cfg, d.keys.master, volumes, d.log); err != nil {
 		return err
+	}
+	if s := d.member.settings; s != nil {
+		volumes.Publisher().Exclude(s.Identity.IsRemoved)
 	}
 	d.volumes = volumes
 	d.identity.Ready = volumes.Ready
@@ -273,6 +286,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	d.startMembership(background, hosted)
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer

@@ -32,13 +32,16 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		return nil
 	}
 	k.keeper = k.newKeeper(c, master, volumes.Publisher())
+	if own, isListed := c.Hosts.Find(c.HostName); isListed && own.ID() != c.KeyFounder() {
+		k.keeper.Founder = c.KeyFounder()
+	}
 	return nil
 }
 
 func (k *cluster) newKeeper(c config.Config, master chap.Key, pools keyservice.Pools) *keyservice.Keeper {
 	keeper := &keyservice.Keeper{
 		API: k.client, Pools: pools, Master: master, Secret: c.MasterKeySecret,
-		ConfigMap: c.KeyService.ConfigMap, NodeAccount: c.KeyService.NodeAccount, Log: k.log,
+		ConfigMap: c.KeyService.ConfigMap, NodeAccount: c.KeyService.NodeAccount, HostAccount: c.KeyService.HostAccount, Log: k.log,
 	}
 	if port := c.KeyService.Port; port != 0 {
 		// Listen on all addresses, because a pool's address can appear after the start.

@@ -30,6 +30,9 @@ func (d *daemon) serveRouters(listener net.Listener) {
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes, Source: d.source}, nil)
 	d.handleView(server)
+	if d.member.settings != nil {
+		d.memberHost().Handle(server)
+	}
 	router.HandleSource(server, d.source)
 	d.log.WithField("address", listener.Addr().String()).Info("listening for routers")
 	d.servers = append(d.servers, server.Server)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -32,8 +31,11 @@ func (d *daemon) keepRouterKeys(background context.Context) error {
 		d.log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys and zones: mount the pod's service account, or set --kubeconfig")
 		return nil
 	}
-	pools := routedKeys{d.hosts, d.tlsFiles}
+	pools := routedKeys{d.hosts, d.tlsFiles.DeriveSecret}
 	k.keeper = k.newKeeper(c, d.keys.master, pools)
+	if holder := d.member.holder; holder != nil {
+		k.keeper.Authority, pools.derive = holder.Pods(), holder.Pods().DeriveSecret
+	}
 	k.keeper.Router = pools
 	d.work.Go(func() error { k.keeper.Run(background); return nil })
 	return nil
@@ -42,7 +44,7 @@ func (d *daemon) keepRouterKeys(background context.Context) error {
 // routedKeys implements keyservice.Pools and keyservice.Router.
 type routedKeys struct {
 	*hosts.Set
-	tlsFiles *certs.Source
+	derive func(purpose string) ([]byte, error)
 }
 
 func (r routedKeys) EarlierKeyUser(context.Context) (string, error) {
@@ -51,7 +53,7 @@ func (r routedKeys) EarlierKeyUser(context.Context) (string, error) {
 
 func (r routedKeys) CheckKey() error { return checkRoutedKey(r.Pools()) }
 
-func (r routedKeys) SharedSecret() (chap.Key, error) { return r.tlsFiles.DeriveSecret("key service") }
+func (r routedKeys) SharedSecret() (chap.Key, error) { return r.derive("key service") }
 
 // checkRoutedKey lets the first pool with a master key decide, because later pools have joined that key.
 func checkRoutedKey(pools []hosts.Pool) error {

@@ -26,6 +26,9 @@ import (
 // File is the path of the cluster's description. It is the same on all machines.
 const File = "/etc/tarn/ha.yaml"
 
+// KeyFile holds corosync's key, from which DRBD's secret derives too.
+const KeyFile = "/etc/corosync/authkey"
+
 // The values of Cluster.Watchdog that are not a device.
 const (
 	// Softdog is the kernel's software watchdog.

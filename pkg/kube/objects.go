@@ -21,9 +21,23 @@ func (c *Client) NodeLabels(ctx context.Context, name string) (map[string]string
 
 // ReadSecret returns the data of a Secret in the account's namespace.
 func (c *Client) ReadSecret(ctx context.Context, name string) (map[string][]byte, error) {
-	var secret struct{ Data map[string][]byte }
-	err := c.Get(ctx, c.collection("secrets")+"/"+name, &secret)
-	return secret.Data, err
+	data, _, err := c.ReadSecretVersion(ctx, name)
+	return data, err
+}
+
+// ReadSecretVersion is like ReadSecret, and also returns the version for UpdateSecret.
+func (c *Client) ReadSecretVersion(ctx context.Context, name string) (data map[string][]byte, version string, err error) {
+	var secret struct {
+		Metadata struct{ ResourceVersion string }
+		Data     map[string][]byte
+	}
+	err = c.Get(ctx, c.collection("secrets")+"/"+name, &secret)
+	return secret.Data, secret.Metadata.ResourceVersion, err
+}
+
+// UpdateSecret sets entries of a Secret. It fails with the status 409 if the Secret has another version.
+func (c *Client) UpdateSecret(ctx context.Context, name, version string, data map[string][]byte) error {
+	return c.Patch(ctx, c.collection("secrets")+"/"+name, map[string]any{"metadata": map[string]string{"resourceVersion": version}, "data": data}, nil)
 }
 
 // CreateSecret creates a Secret in the account's namespace. The Secret has no owner and no

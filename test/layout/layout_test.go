@@ -27,6 +27,11 @@ var layers = [][]string{
 	{"pkg/daemon/api", "pkg/daemon/assemble"},
 	{"pkg/command/bugreport", "pkg/check", "pkg/command/hastatus"},
 
+	// The membership of machines.
+	{"pkg/command/join", "pkg/machines/authority"},
+	{"pkg/machines/member"},
+	{"pkg/machines", "pkg/machines/store", "pkg/machines/token"},
+
 	// The router.
 	{"pkg/router/view"},
 	{"pkg/router"},
@@ -34,7 +39,7 @@ var layers = [][]string{
 	{"pkg/router/link"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/command/join", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
+	{"pkg/csi", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
 	{"pkg/ha/fitness", "pkg/ha/lastgood"},
 	{"pkg/ha/verify", "pkg/rebind"},
 	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},

@@ -1,5 +1,5 @@
-// Package certs provides mutual TLS from certificate files that can change at any time. It
-// also creates a small certificate authority (CA) for users who have none.
+// Package certs provides mutual TLS from a machine's own certificate, and from shared certificate files
+// that can change at any time. It also creates a certificate authority (CA), and both kinds of certificates.
 package certs
 
 import (
@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -37,8 +38,11 @@ const RouterName = "tarn-router"
 const maxFileBytes = 1 << 20
 
 // Source supplies TLS configurations from the files in one directory. It reads the files for
-// each handshake. While the files are invalid, it uses the last valid ones.
+// each handshake. While the files are invalid, it uses the last valid ones. The zero value has no
+// such shared certificate, and works after SetOwn.
 type Source struct {
+	own atomic.Pointer[identity]
+
 	// dir stays open, so that the files of a container remain readable after a chroot.
 	dir *os.File
 	// root is the process's root directory at the time of Open.
@@ -55,6 +59,8 @@ type identity struct {
 	files [3]string
 	cert  tls.Certificate
 	roots *x509.CertPool
+	// admit is nil for a shared certificate.
+	admit func(Subject) error
 	// expiringFile and expires are the results of Expiry.
 	expiringFile string
 	expires      time.Time
@@ -79,6 +85,9 @@ func Open(dir string, log logrus.FieldLogger) (*Source, error) {
 
 // Close closes the directory.
 func (s *Source) Close() error {
+	if !s.HasShared() {
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.dir.Close()
@@ -89,10 +98,10 @@ func (s *Source) Close() error {
 func (s *Source) Server() *tls.Config {
 	return &tls.Config{
 		MinVersion:     tls.VersionTLS13,
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &s.current().cert, nil },
+		GetCertificate: func(c *tls.ClientHelloInfo) (*tls.Certificate, error) { return s.present(c.ServerName == machineMark) },
 		ClientAuth:     tls.RequireAnyClientCert,
 		VerifyConnection: func(c tls.ConnectionState) error {
-			if err := s.current().verify(c.PeerCertificates, x509.ExtKeyUsageClientAuth); err != nil {
+			if err := s.verify(c.PeerCertificates, x509.ExtKeyUsageClientAuth); err != nil {
 				return fmt.Errorf("cannot trust the client's certificate: %w", err)
 			}
 			return nil
@@ -121,13 +130,21 @@ func (s *Source) Client(server string) *tls.Config {
 	if host, _, err := net.SplitHostPort(server); err == nil {
 		server = host
 	}
+	var asksFor string
+	if s.own.Load() != nil || !s.HasShared() {
+		asksFor = machineMark
+	}
+	var serverHasOwn atomic.Bool // TLS 1.3 verifies the server before the client sends its certificate
 	return &tls.Config{
+		ServerName:           asksFor,
 		MinVersion:           tls.VersionTLS13,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &s.current().cert, nil },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return s.present(serverHasOwn.Load()) },
 		// VerifyConnection replaces the built-in verification, which cannot reload the CA.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(c tls.ConnectionState) error {
-			if err := s.current().verifyServer(c.PeerCertificates, server); err != nil {
+			_, isOwn := SubjectOf(c.PeerCertificates[0])
+			serverHasOwn.Store(isOwn)
+			if err := s.verifyServer(c.PeerCertificates, server); err != nil {
 				return fmt.Errorf("cannot trust the server's certificate: %w", err)
 			}
 			return nil
@@ -173,14 +190,14 @@ func checkServerUsage(leaf *x509.Certificate) error {
 	return nil
 }
 
-func (id *identity) verifyServer(chain []*x509.Certificate, host string) error {
+func (s *Source) verifyServer(chain []*x509.Certificate, host string) error {
 	if err := checkServerUsage(chain[0]); err != nil {
 		return err
 	}
-	if err := id.verify(chain, x509.ExtKeyUsageServerAuth); err != nil {
+	if err := s.verify(chain, x509.ExtKeyUsageServerAuth); err != nil {
 		return err
 	}
-	if err := chain[0].VerifyHostname(host); err != nil && !slices.Contains(chain[0].DNSNames, ServerName) {
+	if err := chain[0].VerifyHostname(host); err != nil && !slices.Contains(chain[0].DNSNames, ServerName) && !s.isSelf(chain[0]) {
 		return fmt.Errorf("%w: add the server's address or the name %s to the certificate", err, ServerName)
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -38,11 +36,9 @@ const (
 
 const (
 	year        = 365 * 24 * time.Hour
-	caLife      = 30 * year
+	caLife      = 100 * year
 	leafLife    = 10 * year
 	renewBefore = year
-	// clockSkew makes a new certificate valid on a machine whose clock is behind.
-	clockSkew = 24 * time.Hour
 )
 
 // Create makes a CA and the certificates for storage hosts, nodes and routers in dir. The host
@@ -64,13 +60,13 @@ func Create(dir string, addresses []string) error {
 	if err != nil {
 		return err
 	}
-	if err := ensureLeaf(filepath.Join(dir, HostDir), ca, names, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth); err != nil {
+	if err := ensureLeaf(filepath.Join(dir, HostDir), ca, names); err != nil {
 		return err
 	}
-	if err := ensureLeaf(filepath.Join(dir, NodeDir), ca, nil, x509.ExtKeyUsageClientAuth); err != nil {
+	if err := ensureLeaf(filepath.Join(dir, NodeDir), ca, nil); err != nil {
 		return err
 	}
-	return ensureLeaf(filepath.Join(dir, RouterDir), ca, []string{RouterName}, x509.ExtKeyUsageClientAuth)
+	return ensureLeaf(filepath.Join(dir, RouterDir), ca, []string{RouterName})
 }
 
 func ensureAuthority(dir string) (*tls.Certificate, error) {
@@ -93,21 +89,20 @@ func createAuthority(dir string) error {
 			return fmt.Errorf("%s already has a certificate: run the command on the machine that has %s, or choose an empty directory", filepath.Join(dir, role), AuthorityFile)
 		}
 	}
-	cert, key, err := issue(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "Tarn CA"}, KeyUsage: x509.KeyUsageCertSign, IsCA: true, MaxPathLenZero: true,
-	}, caLife, nil)
+	ca, err := NewAuthority()
 	if err != nil {
 		return err
 	}
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Create(filepath.Join(dir, AuthorityFile), slices.Concat(cert, key), 0o600)
+	return atomicfile.Create(filepath.Join(dir, AuthorityFile), ca.text, 0o600)
 }
 
-func ensureLeaf(dir string, ca *tls.Certificate, names []string, usages ...x509.ExtKeyUsage) error {
+func ensureLeaf(dir string, ca *tls.Certificate, names []string) error {
 	certPath, keyPath := filepath.Join(dir, CertFile), filepath.Join(dir, KeyFile)
-	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: "tarn-" + filepath.Base(dir)}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages}
+	leaf := leafTemplate(filepath.Base(dir))
+	leaf.Subject.CommonName = "tarn-" + filepath.Base(dir)
 	keep := false
 	switch old, err := readIssued(certPath, ca); {
 	case err == nil:
@@ -178,18 +173,26 @@ func issue(template *x509.Certificate, life time.Duration, ca *tls.Certificate) 
 	if err != nil {
 		return nil, nil, err
 	}
-	template.NotBefore, template.NotAfter = time.Now().Add(-clockSkew), time.Now().Add(life)
-	template.BasicConstraintsValid = true
 	if ca == nil {
 		ca = &tls.Certificate{Leaf: template, PrivateKey: private}
 	}
-	if cert, err = x509.CreateCertificate(rand.Reader, template, ca.Leaf, private.Public(), ca.PrivateKey); err != nil {
+	if cert, err = certify(template, private.Public(), life, ca); err != nil {
 		return nil, nil, err
 	}
 	if key, err = x509.MarshalPKCS8PrivateKey(private); err != nil {
 		return nil, nil, err
 	}
-	return encodeCertificate(cert), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), nil
+	return encodeCertificate(cert), encodeKey(key), nil
+}
+
+// certify signs a certificate. It is valid from 1970, so that it works on a machine that has lost the time.
+func certify(template *x509.Certificate, public any, life time.Duration, ca *tls.Certificate) ([]byte, error) {
+	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = time.Unix(0, 0), time.Now().Add(life), true
+	return x509.CreateCertificate(rand.Reader, template, ca.Leaf, public, ca.PrivateKey)
+}
+
+func encodeKey(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
 func encodeCertificate(der []byte) []byte {

@@ -9,6 +9,12 @@ import (
 
 // Expiry returns the time from which other machines refuse the certificate, and the file that causes this.
 func (s *Source) Expiry() (file string, at time.Time) {
+	if own := s.own.Load(); own != nil && (!s.HasShared() || own.expires.Before(s.current().expires)) {
+		return own.expiringFile, own.expires
+	}
+	if !s.HasShared() {
+		return "", at
+	}
 	id := s.current()
 	return filepath.Join(s.dir.Name(), id.expiringFile), id.expires
 }

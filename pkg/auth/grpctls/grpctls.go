@@ -11,6 +11,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
@@ -78,4 +79,14 @@ func (c *lingeringConn) Close() error {
 		_, err = io.Copy(io.Discard, c.Conn)
 	}
 	return errors.Join(err, c.Conn.Close())
+}
+
+// Caller returns the machine that makes a call. The result is empty for a shared certificate, and without TLS.
+func Caller(ctx context.Context) (s certs.Subject) {
+	if p, ok := peer.FromContext(ctx); ok {
+		if secure, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(secure.State.PeerCertificates) > 0 {
+			s, _ = certs.SubjectOf(secure.State.PeerCertificates[0])
+		}
+	}
+	return s
 }

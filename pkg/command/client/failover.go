@@ -1,18 +1,19 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
@@ -82,9 +83,9 @@ func QueryPair(ctx context.Context, cluster *ha.Cluster) ([]directory.Answer, er
 	if err != nil {
 		return nil, err
 	}
-	files, err := certs.Open(cfg.Directory.CertDir, quiet.Logger())
-	if err != nil {
-		return nil, err
+	files, err := assemble.Certs(cfg, quiet.Logger())
+	if err != nil || files == nil {
+		return nil, cmp.Or(err, errors.New("the directory is off: run `tarn ha setup`"))
 	}
 	defer files.Close() //nolint:errcheck // nothing was written
 	return fitness.Pair{Directory: cfg.Directory, Certs: files}.Query(ctx, cluster)

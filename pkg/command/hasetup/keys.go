@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	clusterKeyFile = "/etc/corosync/authkey"
+	clusterKeyFile = ha.KeyFile
 	// newClusterFile exists on the first host from the creation of that key until its setup has ended.
 	// It shows that the other host cannot have a copy of the pool.
 	newClusterFile = "/etc/tarn/ha.new"
@@ -62,8 +62,9 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		_, err := chap.CreateKey(s.path(s.cfg.MasterKeyFile))
 		return err
 	})
-	dir := filepath.Dir(s.cfg.Directory.CertDir)
-	add(filepath.Join(s.cfg.Directory.CertDir, certs.CertFile), "Create the directory's certificates in "+dir+".", func() error { return certs.Create(s.path(dir), nil) })
+	if dir := filepath.Dir(s.cfg.Directory.CertDir); len(s.cfg.Hosts) == 0 {
+		add(filepath.Join(s.cfg.Directory.CertDir, certs.CertFile), "Create the directory's certificates in "+dir+".", func() error { return certs.Create(s.path(dir), nil) })
+	}
 	mac := hmac.New(sha256.New, []byte(clusterKey))
 	mac.Write([]byte("drbd"))
 	s.Secret = hex.EncodeToString(mac.Sum(nil)[:24]) // DRBD takes up to 63 characters
@@ -82,6 +83,9 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 
 // copyCommand returns the shell command that sends the shared files to a host.
 func (s *setup) copyCommand(to ha.Host) string {
+	if len(s.cfg.Hosts) > 0 {
+		return fmt.Sprintf("tarn machines invite %s | ssh %[1]s tarn join", to.Name)
+	}
 	var files []string
 	// Either host must be able to renew the certificates after the loss of the other, so both get the CA's key.
 	certDir := s.cfg.Directory.CertDir

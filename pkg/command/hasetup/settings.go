@@ -29,7 +29,7 @@ func (s *setup) settingSteps() ([]step, error) {
 		return nil, err
 	}
 	var steps []step
-	if len(written.Pools) == 0 {
+	if len(written.Pools)+len(written.Hosts) == 0 {
 		added := wanted
 		if written.Mode == "" {
 			added = "mode: " + config.Controller + "\n" + wanted

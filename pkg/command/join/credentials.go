@@ -1,6 +1,6 @@
-// Package join connects a storage host outside a Kubernetes cluster to that cluster. It
-// stores the controller's credentials, and installs and starts the CSI sidecars. For a cluster
-// with a router, it stores a certificate and the master key instead.
+// Package join connects a machine outside a Kubernetes cluster. With a token, it gets its own certificate,
+// the shared keys and its settings. The earlier forms store a shared certificate for a router, or the
+// credentials for CSI sidecars on the host.
 package join
 
 import (

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -34,11 +35,16 @@ func parseSettings(path, text string) (settings, error) {
 		return s, err
 	case !s.HasPools() || len(s.Pools) == 0:
 		return s, fmt.Errorf("%s serves no pool: run `tarn init --mode controller` first", path)
-	case s.Kubeconfig != "" || s.MasterKeySecret != "" || s.KeyService.Port != 0:
-		return s, fmt.Errorf("a host behind a router does not use the API server: remove kubeconfig, masterKeySecret and keyService from %s", path)
 	}
-	err := s.CompleteOnHost()
+	err := cmp.Or(checkNoCluster(&s.Config, path), s.CompleteOnHost())
 	return s, err
+}
+
+func checkNoCluster(c *config.Config, path string) error {
+	if c.Kubeconfig != "" || c.MasterKeySecret != "" || c.KeyService.Port != 0 {
+		return fmt.Errorf("a host behind a router does not use the API server: remove kubeconfig, masterKeySecret and keyService from %s", path)
+	}
+	return nil
 }
 
 // withListeners appends the missing ports of the directory and for routers. Existing lines never change.

@@ -31,7 +31,7 @@ func readSettings(path string) (*settings, error) {
 	}
 	s := &settings{path: path, existing: text}
 	err = s.add("")
-	s.configured = len(s.current.Pools) > 0 || s.current.Mode == config.Node
+	s.configured = len(s.current.Pools)+len(s.current.Hosts) > 0 || s.current.Mode == config.Node
 	return s, err
 }
 
@@ -106,7 +106,7 @@ func (s *settings) apply(o Options) error {
 		samePool := o.Pool == "" || o.Pool == zfs.PoolOf(p.Parent) || p.Parent == parent && (p.Name == name || !strings.Contains(o.Pool, "="))
 		return samePool && agrees(addresses, p.Addresses)
 	}
-	if !s.configured || slices.ContainsFunc(c.Pools, matches) || c.Mode == config.Node && agrees(addresses, c.PortalHints) {
+	if !s.configured || o.Pool == "" && len(addresses) == 0 || slices.ContainsFunc(c.Pools, matches) || c.Mode == config.Node && agrees(addresses, c.PortalHints) {
 		return nil
 	}
 	return s.conflict("--pool or --address")

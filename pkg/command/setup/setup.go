@@ -43,6 +43,8 @@ type Options struct {
 	// FixGroups and RaiseThreads answer the questions whether to disable manage-gids, and whether
 	// to give the NFS server more threads. If one is nil, the command may ask.
 	FixGroups, RaiseThreads *bool
+	// NewPools lists pools whose parent must be created although they could also arrive by replication.
+	NewPools []string
 	// Terminal is true if the answers come from a terminal.
 	Terminal bool
 }
@@ -129,6 +131,9 @@ func (s *setup) run(ctx context.Context) error {
 
 // nextStep returns what the administrator does after the setup.
 func nextStep(cfg config.Config) string {
+	if len(cfg.Hosts) > 0 && cfg.HasPools() {
+		return "save the keys with `tarn keys save`, where `tarn machines` runs."
+	}
 	switch cfg.Mode {
 	case config.Controller:
 		return "install the chart with controller.enabled=false, then connect this host with `tarn join`. If the cluster has a router, run only `tarn join --router`."
@@ -173,7 +178,7 @@ func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	steps = slices.Concat(nfs, steps, key)
+	steps = slices.Concat(nfs, steps, s.newParents(cfg), key)
 	if file.added != "" {
 		lines := strings.ReplaceAll("\n"+strings.TrimSpace(file.added), "\n", "\n     ")
 		steps = append(steps, step{"Add to " + s.file + ":" + lines, func(context.Context) error {
@@ -186,6 +191,15 @@ func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
 		return s.report(slices.DeleteFunc(slices.Clone(s.check(ctx, cfg)), func(f check.Finding) bool { return f.Status == check.OK }))
 	}}
 	return append(append(steps, unit...), verify), err
+}
+
+func (s *setup) newParents(cfg config.Config) (steps []step) {
+	for _, p := range cfg.Pools {
+		if cfg.Replicates() && slices.Contains(s.NewPools, p.Name) {
+			steps = append(steps, s.command("zfs", "create", "-p", p.Parent))
+		}
+	}
+	return steps
 }
 
 // report prints findings and returns an error if a check has failed.

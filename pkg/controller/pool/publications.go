@@ -29,6 +29,7 @@ type publishedVolume struct {
 	uuid       string
 	filesystem bool
 	addresses  []netip.Addr
+	nodes      []volume.NodeID
 }
 
 // BeginListing must be called before the pools are listed. The listing can miss a volume that is
@@ -110,6 +111,21 @@ func (p *Publications) FilesystemClients() []netip.Addr {
 	return list
 }
 
+// To returns the publications of the nodes whose names match.
+func (p *Publications) To(matches func(node string) bool) map[volume.ID][]volume.NodeID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	found := map[volume.ID][]volume.NodeID{}
+	for _, u := range p.byUUID {
+		for _, node := range u.nodes {
+			if matches(node.Name) {
+				found[u.volume] = append(found[u.volume], node)
+			}
+		}
+	}
+	return found
+}
+
 // Holder returns the ID of the published volume that has the given UUID.
 func (p *Publications) Holder(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
@@ -142,7 +158,7 @@ func (p *Publications) Update(r *record.Volume) {
 	u := publishedVolume{volume: r.ID, uuid: r.UUID, filesystem: r.Params.Kind() == volume.Filesystem}
 	for _, pub := range r.Publications {
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
-			u.addresses = append(u.addresses, node.Addresses...)
+			u.addresses, u.nodes = append(u.addresses, node.Addresses...), append(u.nodes, node)
 		}
 	}
 	p.set(r.ExportID, u)

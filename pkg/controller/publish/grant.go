@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -33,10 +34,10 @@ func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.V
 }
 
 // grants returns an export.Grant for each node to which the volume is published. If a node's
-// CHAP credentials are missing, the node is omitted and gets no access.
+// CHAP credentials are missing, or it was removed, the node is omitted and gets no access.
 func (pb *Publisher) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, error) {
 	var list []export.Grant
-	for _, name := range r.Nodes() {
+	for _, name := range slices.DeleteFunc(r.Nodes(), pb.isRemoved) {
 		g, err := GrantOf(r, name)
 		if err != nil {
 			return nil, err

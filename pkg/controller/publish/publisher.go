@@ -34,10 +34,11 @@ type Publisher struct {
 	pools *pool.Set
 	keys  *keyring.Keyring
 
-	managed managedKey
+	managed   managedKey
+	isRemoved func(node string) bool
 }
 
 // New returns a Publisher.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Publisher {
-	return &Publisher{cfg: cfg, pools: pools, keys: keys}
+	return &Publisher{cfg: cfg, pools: pools, keys: keys, isRemoved: func(string) bool { return false }}
 }

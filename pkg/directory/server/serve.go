@@ -70,7 +70,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 	}
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: wire.StatusService,
-		Methods:     []grpc.MethodDesc{{MethodName: wire.StatusMethod, Handler: s.statusHandler()}},
+		Methods:     []grpc.MethodDesc{{MethodName: wire.StatusMethod, Handler: s.statusHandler()}, {MethodName: wire.RosterMethod, Handler: s.rosterHandler()}},
 	}, nil)
 
 	defer server.Stop()
@@ -153,6 +153,16 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 		}
 		data, err := json.Marshal(answer)
 		return wrapperspb.Bytes(data), err
+	}
+}
+
+func (s *Server) rosterHandler() grpc.MethodHandler {
+	return func(_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+		if s.Roster == nil {
+			return nil, status.Error(codes.FailedPrecondition, "the host has not joined")
+		}
+		data, err := json.Marshal(s.Roster())
+		return wrapperspb.Bytes(data), errors.Join(err, decode(&emptypb.Empty{}))
 	}
 }
 

@@ -29,6 +29,8 @@ import (
 type Server struct {
 	// Fitness completes the answer of the status method. It is optional, and must be set before Serve.
 	Fitness func() *directory.Fitness
+	// Roster is likewise optional, and answers wire.RosterMethod.
+	Roster func() any
 
 	warnings warnings
 	// epoch is a random prefix of every cache version, so no version repeats after a restart.

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
@@ -114,7 +116,11 @@ func (s *session) admit(req request, url string) (first bool, err error) {
 	if size := proto.Size(req.GetNode()); size > maxNodeBytes {
 		return false, invalid("the node has %d bytes and the limit is %d: send less metadata", size, maxNodeBytes)
 	}
-	s.info.Node = cmp.Or(s.info.Node, shorten(req.GetNode().GetId()))
+	name := cmp.Or(s.info.Node, shorten(req.GetNode().GetId()))
+	if caller := grpctls.Caller(s.Context()); caller.Role == certs.Node && caller.Name != name {
+		return false, invalid("the certificate belongs to node %s, but the node ID is %q: correct nodeName", caller.Name, name)
+	}
+	s.info.Node = name
 	switch t := s.topics[url]; {
 	case s.info.Node == "":
 		return false, invalid("the first request has no node ID: set node.id")

@@ -26,8 +26,10 @@ const (
 	// StatusService has the unary method StatusMethod. The method takes an Empty
 	// and returns a BytesValue that holds a directory.Answer as JSON.
 	StatusService = "tarn.directory.v1.Directory"
-	// StatusMethod is the only method of StatusService.
+	// StatusMethod returns the reports and the subscribers.
 	StatusMethod = "Status"
+	// RosterMethod has the same types, and returns the signed records about machines.
+	RosterMethod = "Roster"
 
 	// Wildcard is the name that subscribes to all resources of a type.
 	Wildcard = "*"

@@ -72,13 +72,13 @@ func request(ctx context.Context, node, address, path, token string, trusted *x5
 		return g, fmt.Errorf("cannot reach the controller at %s: %w: start the controller and open this port to the nodes", address, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // the body is only read
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusGone:
 		return g, errNoMaster
 	case http.StatusNotFound:
-		return g, fmt.Errorf("the controller at %s does not serve %s: upgrade it", address, path)
+		return g, fmt.Errorf("the controller at %s does not serve %s: upgrade it", address, req.URL.Path)
 	default:
 		return g, fmt.Errorf("the controller returned %s: %s", resp.Status, strings.TrimSpace(string(body)))
 	}

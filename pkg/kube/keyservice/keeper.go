@@ -19,8 +19,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
-// secretField is the entry of the Secret that holds the master key.
-const secretField = "master.key"
+// SecretEntry is the entry of the Secret that holds the master key.
+const SecretEntry = "master.key"
 
 // backoff paces all loops of this package.
 var backoff = retry.Backoff{First: 200 * time.Millisecond, Max: 15 * time.Second}
@@ -38,6 +38,11 @@ type Keeper struct {
 	Pools Pools
 	// Router is nil on a storage host.
 	Router Router
+	// Authority is nil unless pods get certificates. Only those of HostAccount get that of a storage host.
+	Authority   Authority
+	HostAccount string
+	// Founder is the name of another host, if only that host may create the master key.
+	Founder string
 	// Master is the key from the key file. If Master is nil, Run reads or creates the Kubernetes
 	// Secret named by Secret, and passes its key to Pools.
 	Master chap.Key
@@ -136,9 +141,9 @@ func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
 	if err != nil {
 		return nil, apiError("read the Secret "+k.Secret, err)
 	}
-	key, err := chap.ParseKey(string(data[secretField]))
+	key, err := chap.ParseKey(string(data[SecretEntry]))
 	if err != nil {
-		return nil, fmt.Errorf("the Secret %s has no valid entry %s: restore the Secret from your backup", k.Secret, secretField)
+		return nil, fmt.Errorf("the Secret %s has no valid entry %s: restore the Secret from your backup", k.Secret, SecretEntry)
 	}
 	return key, nil
 }
@@ -147,6 +152,9 @@ func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
 // although the Secret exists, if the response is lost or another controller was faster. The
 // next attempt of Run then reads that Secret.
 func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
+	if k.Founder != "" {
+		return nil, fmt.Errorf("the Secret %s is missing, and its key comes from the first host: start or join %s, or restore the saved keys", k.Secret, k.Founder)
+	}
 	pool, err := k.Pools.EarlierKeyUser(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the master key until every pool is readable: %w", err)
@@ -158,7 +166,7 @@ func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
 	if _, err := rand.Read(key); err != nil {
 		return nil, err
 	}
-	if err := k.API.CreateSecret(ctx, k.Secret, map[string][]byte{secretField: []byte(key.Hex() + "\n")}); err != nil {
+	if err := k.API.CreateSecret(ctx, k.Secret, map[string][]byte{SecretEntry: []byte(key.Hex() + "\n")}); err != nil {
 		return nil, apiError("create the Secret "+k.Secret, err)
 	}
 	k.Log.WithField("secret", k.Secret).Info("created the CHAP master key: back it up")

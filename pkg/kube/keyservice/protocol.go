@@ -3,7 +3,7 @@
 // The controller's [Keeper] reads or creates the master key's Secret and serves node keys over
 // TLS. It publishes its addresses and certificate in a ConfigMap. A node's [Fetcher] presents
 // its pod's token, receives the key of that pod's node, and caches the key on the host.
-// A [ZoneFetcher] gets the node's zone in the same way.
+// A [ZoneFetcher] gets the node's zone in the same way, and an [Enroller] the pod's certificate.
 package keyservice
 
 import (
@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -22,30 +23,34 @@ import (
 
 const (
 	// audience is the audience of a node pod's token. Other services reject such a token.
-	audience   = "tarn-key-service"
-	serverName = "tarn-key-service"
-	keyPath    = "/v1/node-key"
-	zonePath   = "/v1/node-zone"
+	audience        = "tarn-key-service"
+	serverName      = "tarn-key-service"
+	keyPath         = "/v1/node-key"
+	zonePath        = "/v1/node-zone"
+	certificatePath = "/v1/certificate"
 
-	// These files are in a node pod's projected volume. The first two are keys of the ConfigMap.
+	// These files are in a node pod's projected volume. The first three are keys of the ConfigMap.
 	certificateFile = "ca.crt"
 	addressesFile   = "addresses"
+	stampFile       = "stamp"
 	tokenFile       = "token"
 
 	// requestTimeout is long enough for the controller to make two requests to the API server.
 	requestTimeout = 30 * time.Second
-	// maxMessageBytes limits the headers of a request and the body of a response.
-	maxMessageBytes = 16 << 10
+	// maxMessageBytes limits the headers of a request, and maxResponseBytes the body of a response.
+	maxMessageBytes  = 16 << 10
+	maxResponseBytes = 1 << 20
 )
 
 // errNoMaster is sent as the status 410. It lasts until the service's certificate changes.
 var errNoMaster = errors.New("the router has no master key: read the router's events or log")
 
-// grant is the response of the service. It has a key or a zone, depending on the path.
+// grant is the response of the service. It has a key, a zone or an identity, depending on the path.
 type grant struct {
-	Node string `json:"node"`
-	Key  string `json:"key,omitempty"`
-	Zone string `json:"zone,omitempty"`
+	Node     string          `json:"node"`
+	Key      string          `json:"key,omitempty"`
+	Zone     string          `json:"zone,omitempty"`
+	Identity json.RawMessage `json:"identity,omitempty"`
 }
 
 // certificate returns the service's self-signed certificate and its PEM form. The result

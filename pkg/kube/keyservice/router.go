@@ -26,6 +26,6 @@ func (k *Keeper) checkUnneeded(ctx context.Context) error {
 	case k.Secret == "":
 		return fmt.Errorf("the router has no master key, but pool %q uses one: set masterKeySecret or masterKeyFile to a copy of that key", pool)
 	default:
-		return fmt.Errorf("the Secret %s is missing: copy the master key from the host of pool %q, and run `kubectl create secret generic %[1]s --from-file=%[3]s` in Tarn's namespace", k.Secret, pool, secretField)
+		return fmt.Errorf("the Secret %s is missing: copy the master key from the host of pool %q, and run `kubectl create secret generic %[1]s --from-file=%[3]s` in Tarn's namespace", k.Secret, pool, SecretEntry)
 	}
 }

@@ -83,7 +83,7 @@ func TestRoutersWaitForTheSecret(t *testing.T) {
 		t.Errorf("a key without a Secret: %v", err)
 	}
 	master := make(chap.Key, chap.KeySize)
-	must(t, a.API.CreateSecret(t.Context(), a.Secret, map[string][]byte{secretField: []byte(master.Hex())}))
+	must(t, a.API.CreateSecret(t.Context(), a.Secret, map[string][]byte{SecretEntry: []byte(master.Hex())}))
 	w.project(t, a)
 	w.project(t, b)
 	must(t, a.keys.refresh(t.Context()))

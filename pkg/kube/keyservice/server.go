@@ -68,6 +68,9 @@ func (k *Keeper) serve(ctx context.Context, identity chap.Key) error {
 	}
 	mux.HandleFunc("GET "+keyPath, handle)
 	mux.HandleFunc("GET "+zonePath, handle)
+	if k.Authority != nil {
+		mux.HandleFunc("GET "+certificatePath, handle)
+	}
 	server := &http.Server{
 		Handler: mux, ReadTimeout: limit.HandshakeTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: maxMessageBytes, ConnState: limit.TrackHTTP,
 		ErrorLog: log.New(io.Discard, "", 0), // a node logs its own failed handshakes
@@ -88,13 +91,21 @@ func (k *Keeper) serve(ctx context.Context, identity chap.Key) error {
 		if err := present(identity); err != nil {
 			return errors.Join(err, server.Close(), <-served)
 		}
-		err := k.API.FillConfigMap(ctx, k.ConfigMap, map[string]string{certificateFile: published, addressesFile: strings.Join(addresses, " ")})
-		k.report(ctx, status.KeyServiceUnavailable, apiError("update the ConfigMap "+k.ConfigMap, err))
+		k.report(ctx, status.KeyServiceUnavailable, k.announce(ctx, map[string]string{certificateFile: published, addressesFile: strings.Join(addresses, " ")}))
 	}
 	return errors.Join(server.Close(), <-served)
 }
 
-// answer sends the caller the key or the zone of its node. The node is determined only from the token.
+func (k *Keeper) announce(ctx context.Context, entries map[string]string) (err error) {
+	if k.Authority != nil {
+		if entries[stampFile], err = k.Authority.Stamp(ctx); err != nil {
+			return err
+		}
+	}
+	return apiError("update the ConfigMap "+k.ConfigMap, k.API.FillConfigMap(ctx, k.ConfigMap, entries))
+}
+
+// answer sends the caller the key, the zone or the certificate of its node. The node is determined only from the token.
 func (k *Keeper) answer(w http.ResponseWriter, r *http.Request) {
 	token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !ok {
@@ -102,15 +113,24 @@ func (k *Keeper) answer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var g grant
-	object, err := k.API.NodeOfToken(r.Context(), token, audience, k.NodeAccount)
+	role, account := k.roleOf(r)
+	object, err := k.API.NodeOfToken(r.Context(), token, audience, account)
 	if err = apiError("identify the node", err); err == nil {
 		g.Node, err = volume.NodeName(object)
 	}
+	if err == nil && k.Authority != nil {
+		err = k.Authority.Admit(r.Context(), g.Node)
+	}
 	subject := "CHAP key"
-	if err == nil && r.URL.Path == zonePath {
+	switch {
+	case err != nil:
+	case r.URL.Path == zonePath:
 		subject = "zone"
 		g.Zone, err = k.zoneOf(r.Context(), object)
-	} else if err == nil {
+	case r.URL.Path == certificatePath:
+		subject = "certificate"
+		g.Identity, err = k.certificateOf(r, role, g.Node)
+	default:
 		g.Key, err = k.keyOf(g.Node)
 	}
 	if err != nil {

@@ -1,0 +1,116 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
+	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/machines/member"
+	"github.com/tarn-csi/tarn/pkg/machines/store"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// ErrSettingsChanged is the result of Run if the caller must start the daemon again, with the new configuration.
+var ErrSettingsChanged = errors.New("the shared settings have changed")
+
+// membership is this machine's part in a list of hosts. Without the list, only keys can be set.
+type membership struct {
+	name     string
+	settings *member.Settings
+	// keys is set on a storage host.
+	keys func() (machines.HostKeys, error)
+	// enroller is set in the pods of nodes and controllers, and holder on the other hosts and routers.
+	enroller *keyservice.Enroller
+	holder   *authority.Service
+}
+
+// openMembership must be called before hostroot.Enter. id can be nil.
+func openMembership(c config.Config, id *member.Identity, k8s *cluster, restart func(), log logrus.FieldLogger) (m membership, err error) {
+	if c.HasPools() {
+		m.keys = member.OpenKeys(c)
+	}
+	if id == nil {
+		return m, nil
+	}
+	if m.name = c.HostName; c.Mode == config.Node {
+		m.name = c.NodeName
+	}
+	if m.name, err = volume.NodeName(m.name); err != nil {
+		return m, err
+	}
+	m.settings = &member.Settings{Identity: id, Running: c, Restart: restart}
+	mayCreate := c.Origin.ListsHosts && (c.Mode == config.Router || c.HasPools() && c.Hosts[0].ID() == m.name)
+	switch {
+	case c.KeyService.Dir != "":
+		m.enroller, err = newEnroller(c, m.name, id, log)
+	case id.CA() == nil && !mayCreate:
+		err = fault.New(fault.Precondition, "%s has not joined: remove any hosts from its configuration, and run `tarn join` with a token from `tarn machines invite`", m.name)
+	case c.Mode != config.Node:
+		m.holder, err = newHolder(c, authority.Config{Role: c.Role(), Name: m.name, Identity: id, MayCreate: mayCreate, Log: log}, k8s)
+	}
+	return m, err
+}
+
+func newEnroller(c config.Config, name string, id *member.Identity, log logrus.FieldLogger) (*keyservice.Enroller, error) {
+	dir, err := os.OpenRoot(c.KeyService.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("cannot open --key-service-dir: %w", err)
+	}
+	return &keyservice.Enroller{Dir: dir.FS(), Role: c.Role(), Node: name, Log: log, Enroll: func(fetch func([]byte) ([]byte, error)) error {
+		return id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
+			text, err := fetch(publicKey)
+			if err == nil {
+				err = json.Unmarshal(text, &g)
+			}
+			return g, err
+		})
+	}}, nil
+}
+
+func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (_ *authority.Service, err error) {
+	cfg.CA, cfg.MasterKey = store.File(machines.AuthorityFile(c)), store.File(c.MasterKeyFile)
+	if c.CASecret != "" {
+		if k8s == nil || c.MasterKeySecret == "" {
+			return nil, fault.New(fault.Precondition, "caSecret needs masterKeySecret and the Kubernetes API: mount the pod's service account, or set --kubeconfig")
+		}
+		cfg.CA = store.Secret{API: k8s.client, Name: c.CASecret, Entry: filepath.Base(machines.AuthorityFile(c))}
+		cfg.MasterKey = store.Secret{API: k8s.client, Name: c.MasterKeySecret, Entry: keyservice.SecretEntry}
+	}
+	if c.Origin.ListsHosts {
+		cfg.Settings, err = c.SharedText()
+	}
+	return authority.New(cfg), err
+}
+
+// startMembership starts the loops that keep this machine and the others current.
+func (d *daemon) startMembership(background context.Context, hosted *hostDirectory) {
+	m := d.member
+	if m.enroller != nil {
+		d.work.Go(func() error { m.enroller.Run(background); return nil })
+	}
+	if m.holder != nil {
+		d.work.Go(func() error { m.holder.Run(background); return nil })
+	}
+	switch {
+	case m.settings == nil:
+	case hosted != nil:
+		hosted.server.Roster = func() any { return m.settings.Identity.Roster() }
+		d.work.Go(func() error { d.memberHost().Run(background); return nil })
+	case d.cfg.SharedSettings != "":
+		d.work.Go(func() error { m.settings.Poll(background, d.log); return nil })
+	}
+}
+
+func (d *daemon) memberHost() member.Host {
+	return member.Host{Settings: d.member.settings, Publisher: d.volumes.Publisher(), Keys: d.member.keys, Log: d.log}
+}

@@ -1,0 +1,127 @@
+package authority
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/router/link"
+)
+
+// enforceTimeout lets a host end many publications.
+const enforceTimeout = 3 * time.Minute
+
+// visit is the result of a delivery to one host.
+type visit struct {
+	host config.Host
+	machines.Receipt
+	err error
+}
+
+func (v visit) problem() error {
+	switch {
+	case v.err != nil:
+		return fmt.Errorf("cannot update %s: %w", v.host.Name, v.err)
+	case v.Refusal != "":
+		return fmt.Errorf("%s keeps its previous settings: %s", v.host.Name, v.Refusal)
+	}
+	return nil
+}
+
+// deliver sends the roster to all hosts that are not removed, and stores any newer records that they have.
+func (a *Service) deliver(ctx context.Context, s *state, enforce bool) ([]visit, error) {
+	timeout := callTimeout
+	if enforce {
+		timeout = enforceTimeout
+	}
+	hosts, delivery := s.hosts(), machines.Delivery{Roster: s.forHosts(), Enforce: enforce}
+	visits := make([]visit, len(hosts))
+	var all sync.WaitGroup
+	for i, h := range hosts {
+		all.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			receipt, err := call(ctx, a, s, h, machines.Deliver, delivery)
+			visits[i] = visit{h, receipt, err}
+		})
+	}
+	all.Wait()
+	learn := func(r machines.Roster, ca *certs.Authority) (changed bool) {
+		for _, v := range visits {
+			changed = r.Merge(ca.Certificate(), v.Roster) || changed
+		}
+		return changed
+	}
+	if !learn(delivery.Roster, s.CA) {
+		return visits, nil
+	}
+	_, err := a.ledger.change(ctx, func(s *state) error { learn(s.Roster, s.CA); return nil })
+	return visits, err
+}
+
+// hosts returns the listed hosts that are not removed.
+func (s *state) hosts() config.Hosts {
+	return slices.DeleteFunc(slices.Clone(s.shared.Hosts), func(h config.Host) bool { return s.Roster.IsRemoved(h.ID()) })
+}
+
+// call verifies the host by its name. It accepts an old address and an expired certificate, which a delivery corrects.
+func call[Request, Result any](ctx context.Context, a *Service, s *state, h config.Host, method link.Method[Request, Result], request Request) (result Result, err error) {
+	conn, err := a.dial(s, h.Link(), func(leaf *x509.Certificate) error {
+		subject, _ := certs.SubjectOf(leaf)
+		if subject.Role != certs.Host || subject.Name != h.ID() || leaf.CheckSignatureFrom(s.CA.Certificate()) != nil {
+			return fmt.Errorf("the machine has no certificate for %s from this CA: invite it again", h.Name)
+		}
+		return s.Roster.Admit(subject)
+	})
+	if err != nil {
+		return result, err
+	}
+	switch result, err = method.Call(ctx, conn, request); {
+	case err == nil || s.hasJoined(h):
+	case h.InCluster:
+		err = errors.New("its controller has not fetched a certificate: read the log of that pod")
+	default:
+		err = fmt.Errorf("it has not joined: run `tarn machines invite %s`, or `tarn keys restore` if the CA was lost", h.Name)
+	}
+	return result, errors.Join(err, conn.Close())
+}
+
+func (a *Service) dial(s *state, address string, verify func(*x509.Certificate) error) (*grpc.ClientConn, error) {
+	client, err := s.CA.HolderClient(a.cfg.Name, s.Roster.Subject(certs.Holder, a.cfg.Name).Epoch, verify)
+	if err != nil {
+		return nil, err
+	}
+	return link.Dial(address, client)
+}
+
+// readKeys returns the keys of the hosts that answer, by their IDs, and an error for the others.
+func (a *Service) readKeys(ctx context.Context, s *state, hosts config.Hosts) (map[string]machines.HostKeys, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	found, errs := map[string]machines.HostKeys{}, make([]error, len(hosts))
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for i, h := range hosts {
+		all.Go(func() {
+			keys, err := call(ctx, a, s, h, machines.ReadKeys, machines.None{})
+			if err != nil {
+				errs[i] = fmt.Errorf("cannot read the keys of %s: %w", h.Name, err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			found[h.ID()] = keys
+		})
+	}
+	all.Wait()
+	return found, errors.Join(errs...)
+}

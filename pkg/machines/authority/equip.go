@@ -1,0 +1,71 @@
+package authority
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/machines"
+)
+
+// equipHost adds what only a storage host gets.
+func (a *Service) equipHost(ctx context.Context, s *state, name string, application machines.Application, w *machines.Welcome) (err error) {
+	all := s.shared.Hosts
+	h, _ := all.Find(name) // the machine has refused a proposal without its entry
+	a.addPeerKeys(ctx, s, h, w)
+	pair := all.Pair(h)
+	if pair != nil && pair[0].ID() != name && w.PairKey == nil && !application.HasPairKey {
+		return fmt.Errorf("the pair's key comes from %s: run `tarn join` and `tarn ha setup` there first", pair[0].Name)
+	}
+	if _, isPartner := pair.Find(a.cfg.Name); isPartner && a.cfg.Role == certs.Host {
+		if w.Authority, err = s.export(); err != nil {
+			return err
+		}
+	}
+	for _, p := range h.Pools {
+		if hosts := all.Of(p.Name); hosts[0].ID() == name && p.StandbyEvery == 0 && !slices.ContainsFunc(hosts[1:], s.hasJoined) {
+			w.NewPools = append(w.NewPools, p.Name)
+		}
+	}
+	if w.CHAPKey == nil {
+		w.CHAPKey, err = a.createMaster(ctx, application.MasterKey)
+	}
+	return err
+}
+
+// addPeerKeys adds the keys of the hosts that share a pool with h, and of the first host, because classes name their KMS.
+func (a *Service) addPeerKeys(ctx context.Context, s *state, h config.Host, w *machines.Welcome) {
+	all := s.shared.Hosts
+	peers := slices.DeleteFunc(append(all.Around(h), all[0]), func(p config.Host) bool { return p.ID() == h.ID() || !s.hasJoined(p) })
+	found, err := a.readKeys(ctx, s, peers)
+	if err != nil {
+		w.Warnings = append(w.Warnings, err.Error()+"; if you encrypt volumes, repeat the join later")
+	}
+	for _, p := range peers {
+		keys := found[p.ID()]
+		if w.KMSKeys = machines.AppendKeys(w.KMSKeys, keys.KMSKeys); w.KMS == nil {
+			w.KMS = keys.KMS
+		}
+		if _, isPartner := all.Pair(h).Find(p.Name); isPartner {
+			w.PairKey = keys.PairKey
+		}
+	}
+}
+
+// createMaster stores the first host's key, or else a new one. It never replaces a key.
+func (a *Service) createMaster(ctx context.Context, key chap.Key) (chap.Key, error) {
+	if len(key) != chap.KeySize {
+		key = make(chap.Key, chap.KeySize)
+		if _, err := rand.Read(key); err != nil {
+			return nil, err
+		}
+	}
+	if err := a.cfg.MasterKey.Save(ctx, []byte(key.Hex()+"\n"), ""); err != nil {
+		return nil, fmt.Errorf("cannot create %s: %w: repeat the command", a.cfg.MasterKey, err)
+	}
+	return key, nil
+}

@@ -1,0 +1,125 @@
+package authority
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/token"
+)
+
+const joinTimeout = 2 * time.Minute
+
+// knock completes or refuses the join of a machine that waits at an address. Usually none does.
+func (a *Service) knock(ctx context.Context, address string) {
+	if _, isBusy := a.knocking.LoadOrStore(address, true); isBusy {
+		return
+	}
+	defer a.knocking.Delete(address)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	// gRPC can reconnect between two calls, so every handshake must prove the same token.
+	var tokenID atomic.Value
+	conn, err := a.dial(a.ledger.last.Load(), address, func(leaf *x509.Certificate) error {
+		if id := token.IDOf(leaf); id == "" || !tokenID.CompareAndSwap(nil, id) && tokenID.Load() != id {
+			return errors.New("the machine does not have the token")
+		}
+		return nil
+	})
+	if err == nil {
+		defer conn.Close() //nolint:errcheck // all calls have ended
+		_, err = machines.Greet.Call(ctx, conn, machines.None{})
+	}
+	log := a.cfg.Log.WithField("address", address)
+	if err != nil {
+		log.WithError(err).Debug("no machine waits to join")
+		return
+	}
+	if err := a.admit(ctx, conn, tokenID.Load().(string), address); err != nil {
+		_, sendErr := machines.Refuse.Call(ctx, conn, err.Error())
+		log.WithError(err).WithField("notified", sendErr == nil).Warn("a join has failed")
+		return
+	}
+	log.Info("a machine has joined")
+}
+
+func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, address string) error {
+	s, err := a.ledger.read(ctx)
+	if err != nil {
+		return err
+	}
+	i, err := s.redeem(tokenID, address, nil)
+	if err != nil {
+		return err
+	}
+	key, err := a.chapKey(ctx, s, i)
+	if err != nil {
+		return err
+	}
+	proposal := machines.Proposal{Role: i.Role, Name: i.Name, Time: time.Now(), Settings: s.Roster.Settings()}
+	if key != nil {
+		proposal.KeyFingerprint = key.Fingerprint()
+	}
+	application, err := machines.Propose.Call(ctx, conn, proposal)
+	if _, usedErr := s.redeem(tokenID, address, application.PublicKey); err != nil || usedErr != nil {
+		return cmp.Or(err, usedErr)
+	}
+	w := machines.Welcome{CHAPKey: key}
+	if i.Role == certs.Host {
+		if err := a.equipHost(ctx, s, i.Name, application, &w); err != nil {
+			return err
+		}
+	}
+	_, err = a.ledger.change(ctx, func(s *state) (err error) {
+		if i, err = s.redeem(tokenID, address, application.PublicKey); err == nil {
+			w.Grant, err = s.use(tokenID, i, application.PublicKey, w.Authority != nil)
+		}
+		return err
+	})
+	if err == nil {
+		_, err = machines.Admit.Call(ctx, conn, w)
+	}
+	return err
+}
+
+// use binds a token to a key, and revokes the certificates of any earlier machine with that name.
+func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool) (machines.Grant, error) {
+	earlier := s.Roster.Machine(i.Role, i.Name)
+	if earlier != nil && i.UsedBy == nil {
+		if err := s.put(machines.Record{Removal: &machines.Removal{Name: i.Name, IsLifted: true}}); err != nil {
+			return machines.Grant{}, err
+		}
+	}
+	i.UsedBy = publicKey
+	s.Invitations[tokenID] = i
+	return s.enter(machines.Machine{Subject: s.Roster.Subject(i.Role, i.Name), WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA}, publicKey)
+}
+
+// chapKey returns the key for a machine, or nil if no master key exists and the machine may join without it.
+func (a *Service) chapKey(ctx context.Context, s *state, i invitation) (chap.Key, error) {
+	text, version, err := a.cfg.MasterKey.Load(ctx)
+	if err == nil && version == "" {
+		// The first host can have volumes already, so its key must become that of all.
+		if founder := s.shared.KeyFounder(); founder != "" && (founder != i.Name || i.Role != certs.Host) {
+			err = fmt.Errorf("the master key comes from the first host: start or join %s first", founder)
+		}
+		return nil, err
+	}
+	master, parseErr := chap.ParseKey(string(text))
+	if err := cmp.Or(err, parseErr); err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w", a.cfg.MasterKey, err)
+	}
+	if i.Role == certs.Node {
+		return chap.NodeKey(master, i.Name), nil
+	}
+	return master, nil
+}

@@ -1,0 +1,75 @@
+package authority
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/machines"
+)
+
+// maxNodePods keeps the state within a Secret's 1 MiB. Further nodes work, but displace the oldest from the list.
+const maxNodePods = 1500
+
+// Pods is the part of a Service for the key service. It implements keyservice.Authority.
+type Pods struct{ ledger *ledger }
+
+// Pods returns the service's part for the key service.
+func (a *Service) Pods() Pods { return Pods{&a.ledger} }
+
+// Issue returns a machines.Grant as JSON, for a pod whose node the caller has verified.
+func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte) ([]byte, error) {
+	var g machines.Grant
+	_, err := p.ledger.change(ctx, func(s *state) (err error) {
+		if h, _ := s.shared.Hosts.Find(node); role == certs.Host && !h.InCluster {
+			return fmt.Errorf("%s is not a storage host in the cluster: add it to hosts, with inCluster", node)
+		}
+		subject := s.Roster.Subject(role, node)
+		if g, err = s.issue(subject, publicKey); err != nil {
+			return err
+		}
+		if known := s.Roster.Machine(role, node); known != nil && known.Subject == subject {
+			return nil
+		}
+		if pods := s.Roster.Select(machines.Record.IsNodePod); len(pods) >= maxNodePods {
+			delete(s.Roster, slices.MinFunc(slices.Collect(maps.Keys(pods)), func(a, b string) int { return cmp.Compare(pods[a].Serial, pods[b].Serial) }))
+		}
+		return s.put(machines.Record{Machine: &machines.Machine{Subject: subject}})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(g)
+}
+
+// Admit returns an error if a node is removed.
+func (p Pods) Admit(ctx context.Context, node string) error {
+	s, err := p.ledger.read(ctx)
+	if err != nil {
+		return err
+	}
+	return s.Roster.Admit(s.Roster.Subject(certs.Node, node))
+}
+
+// Stamp returns a text that changes whenever the pods must fetch a new grant.
+func (p Pods) Stamp(ctx context.Context) (string, error) {
+	s, err := p.ledger.read(ctx)
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal([]any{s.CA.Certificate().Raw, s.Roster.Settings(), s.Roster.Select(func(r machines.Record) bool { return r.Removal != nil })})
+	return fmt.Sprintf("%x", sha256.Sum256(text)), err
+}
+
+// DeriveSecret returns a secret that all holders have.
+func (p Pods) DeriveSecret(purpose string) ([]byte, error) {
+	if s := p.ledger.last.Load(); s != nil {
+		return s.CA.DeriveSecret(purpose)
+	}
+	return nil, fmt.Errorf("%s has not been read yet", p.ledger.store)
+}

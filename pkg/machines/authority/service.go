@@ -1,0 +1,143 @@
+// Package authority runs on a machine that holds the CA. It issues and renews certificates, invites and
+// removes machines, and delivers the roster to the hosts.
+package authority
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/member"
+	"github.com/tarn-csi/tarn/pkg/machines/store"
+)
+
+const (
+	// roundInterval is the time between two deliveries, and knockInterval that between two calls of an invited machine.
+	roundInterval = 15 * time.Second
+	knockInterval = time.Second
+	callTimeout   = 20 * time.Second
+)
+
+// Config holds the settings and dependencies of a Service.
+type Config struct {
+	// Role and Name identify this machine.
+	Role, Name string
+	Identity   *member.Identity
+	// Settings is this machine's config.Config.SharedText, or "" if it follows the settings of another holder.
+	Settings string
+	// MayCreate lets the service create a CA if none is stored. Otherwise it is idle until one is.
+	MayCreate     bool
+	CA, MasterKey store.Store
+	Log           logrus.FieldLogger
+}
+
+// Service is a holder of the CA. It is safe for concurrent use.
+type Service struct {
+	cfg    Config
+	ledger ledger
+	// isAnnounced is true once the roster has had cfg.Settings. Holders that repeated theirs would overwrite each other.
+	isAnnounced atomic.Bool
+	problem     atomic.Pointer[error]
+	// knocking holds the addresses with a running call of knock.
+	knocking sync.Map
+}
+
+// New returns a service. It reads nothing yet.
+func New(cfg Config) *Service { return &Service{cfg: cfg, ledger: ledger{store: cfg.CA}} }
+
+// Run keeps the hosts current and completes joins until ctx ends.
+func (a *Service) Run(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(func() {
+		op.Every(ctx, knockInterval, func() bool {
+			for _, address := range a.awaited(invitation.isOpen) {
+				all.Go(func() { a.knock(ctx, address) })
+			}
+			return true
+		})
+	})
+	var once op.LogOnce
+	for range (retry.Backoff{First: 200 * time.Millisecond, Max: roundInterval}).Attempts(ctx) {
+		silent, err := a.round(ctx)
+		if a.problem.Store(&err); once.IsNewError("round", err) && ctx.Err() == nil {
+			a.cfg.Log.WithError(err).Warn("cannot update all machines")
+		}
+		// These machines can be repeating a join, or waiting with a token that must be refused.
+		for _, address := range append(silent, a.awaited(func(i invitation) bool { return i.Role != certs.Host })...) {
+			all.Go(func() { a.knock(ctx, address) })
+		}
+	}
+}
+
+// Problem returns the reason why the last round left a machine out of date, or nil.
+func (a *Service) Problem() error {
+	if err := a.problem.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// round delivers the roster, and returns the addresses of the hosts outside the cluster that did not take it.
+func (a *Service) round(ctx context.Context) (silent []string, err error) {
+	s, err := a.maintain(ctx)
+	if errors.Is(err, ErrNotHolder) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	visits, err := a.deliver(ctx, s, false)
+	for _, v := range visits {
+		if err = errors.Join(err, v.problem()); v.err != nil && !v.host.InCluster {
+			silent = append(silent, v.host.Link())
+		}
+	}
+	return silent, err
+}
+
+// maintain creates the CA if necessary, renews certificates, and keeps this machine's own identity current.
+func (a *Service) maintain(ctx context.Context) (*state, error) {
+	id := a.cfg.Identity
+	s, err := a.ledger.update(ctx, func(s *state) error {
+		if s.CA == nil {
+			if !a.cfg.MayCreate || id.CA() != nil {
+				return ErrNotHolder
+			}
+			if err := s.replaceCA(); err != nil {
+				return err
+			}
+		}
+		s.Roster.Merge(s.CA.Certificate(), id.Roster())
+		maps.DeleteFunc(s.Invitations, func(_ string, i invitation) bool { return time.Since(i.Expires) > time.Hour })
+		if a.cfg.Settings != "" && !a.isAnnounced.Load() {
+			return s.put(machines.Record{Settings: a.cfg.Settings})
+		}
+		return s.renew()
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.isAnnounced.Store(true)
+	own := s.Roster.Machine(a.cfg.Role, a.cfg.Name)
+	if own != nil && own.HoldsCA && bytes.Equal(id.CA(), s.CA.Certificate().Raw) && id.Subject() == s.Roster.Subject(a.cfg.Role, a.cfg.Name) {
+		return s, id.Merge(s.forHosts())
+	}
+	err = id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
+		s, err = a.ledger.change(ctx, func(s *state) (err error) {
+			g, err = s.enter(machines.Machine{Subject: s.Roster.Subject(a.cfg.Role, a.cfg.Name), HoldsCA: true}, publicKey)
+			return err
+		})
+		return g, err
+	})
+	return s, err
+}
