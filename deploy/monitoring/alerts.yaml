@@ -178,6 +178,20 @@ groups:
         annotations:
           summary: '{{ $value }} iSCSI sessions of node {{ $labels.instance }} are down'
           description: I/O on the affected volumes hangs until the storage host is reachable. Check the network and `iscsiadm -m session -P 1`.
+      - alert: TarnPodsNotIsolated
+        expr: tarn_problems{reason=~"IsolationFailed|IsolationBypassed"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Pods may be able to reach all NFS volumes of node {{ $labels.instance }} ({{ $labels.reason }})
+          description: Run `tarn check` on that node for the cause and the remedy.
+      - alert: TarnIsolationHasExceptions
+        expr: count(tarn_problems{reason="IsolationHasExceptions"} > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: isolation.allow opens all NFS volumes of {{ $value }} nodes to some addresses
+          description: Remove the exceptions, or silence this alert if only trusted pods can have these addresses.
       - alert: TarnPoolClaimedTwice
         expr: max by (pool) (tarn_node_pool_location{status="conflict"} or tarn_router_pool_location{status="conflict"}) > 0
         labels: {severity: critical}

@@ -27,3 +27,10 @@ instance: appliance-1
 # A file with the output of `tarn key worker-1.example` on the storage host. iSCSI
 # volumes of pools with `chap: derived` require it.
 nodeKeyFile: /etc/tarn/node.key
+
+# Without isolation, any pod can read and write all NFS volumes of its node.
+isolation:
+  # Keep this node's pods and containers from NFS and iSCSI of the storage hosts.
+  enabled: true
+  # Source addresses or networks that may still connect, to all NFS volumes.
+  allow: []

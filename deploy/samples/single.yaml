@@ -135,6 +135,11 @@ trimInterval: 24h
 # defaults are slow. Values that you have set yourself stay.
 tuneVolumes: true
 
+# Without isolation, any pod can read and write all NFS volumes of its node.
+isolation:
+  # Keep this node's pods and containers from NFS and iSCSI of the storage hosts.
+  enabled: false
+
 # The directory lets mounted volumes follow a pool to another storage host.
 directory:
   # Where this storage host serves its directory: a port such as 9806, or

@@ -196,6 +196,7 @@ func (c *Checker) probes() []probe {
 	}
 	if c.cfg.HasNode() {
 		list = append(list, c.nodeProbes()...)
+		list = append(list, probe{status.IsolationSubject, c.isolation})
 	}
 	if _, applies := c.cfg.NodeISCSIOutage(); applies {
 		list = append(list, c.simpleProbe("iscsi outage", c.iscsiOutage))

@@ -155,6 +155,8 @@ type Config struct {
 	TrimInterval time.Duration `yaml:"trimInterval"`
 	// TuneVolumes lets a node raise the request size and the readahead of its volumes.
 	TuneVolumes bool `yaml:"tuneVolumes"`
+	// Isolation is a setting of the node service.
+	Isolation Isolation `yaml:"isolation"`
 
 	LogLevel  string `yaml:"logLevel"`
 	LogFormat string `yaml:"logFormat"`
@@ -288,6 +290,9 @@ func (c *Config) Complete() error {
 		return fmt.Errorf("iqnPrefix, instance: %w", err)
 	}
 	if _, err := c.Networks(); err != nil {
+		return err
+	}
+	if err := c.checkIsolation(); err != nil {
 		return err
 	}
 	if c.MaxVolumesPerNode < 0 {

@@ -40,6 +40,7 @@ func (c *Config) normalize() {
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)
 	c.KeyService.Addresses = normalizeList(c.KeyService.Addresses, normalizeAddress)
 	c.NodeNetworks = normalizeList(c.NodeNetworks, input.Word)
+	c.Isolation.Allow = normalizeList(c.Isolation.Allow, normalizeAddress)
 	c.RetiredPools = normalizeList(c.RetiredPools, input.Word)
 	for key, value := range c.Topology {
 		// Trim the key, unless the trimmed key is already in the map. checkTopology later rejects

@@ -246,6 +246,9 @@ func (d *daemon) startNode(background context.Context) error {
 	d.atExit(func() { _ = closeClient() }) // the process is exiting
 	d.node = &csi.Node{Node: n, Ephemeral: pods, MaxVolumes: d.cfg.MaxVolumesPerNode, Topology: d.cfg.Topology, Zone: d.keys.zone}
 	d.identity.Topology = d.identity.Topology || d.cfg.ZoneFromLabel
+	if err := d.startIsolation(background, n, pools); err != nil {
+		return err
+	}
 	health := newHealth(n.Ready)
 	d.mon.addNode(n, health)
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)

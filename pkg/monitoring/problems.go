@@ -32,7 +32,7 @@ func (s Sources) State() status.Host {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})
 	}
 	if stats := partOf(s.NodeStats); stats != nil {
-		h.Node = &status.Node{LostSessions: stats.Lost, Locations: valueOf(s.Locations), UsedPools: slices.Collect(maps.Keys(stats.Direct))}
+		h.Node = &status.Node{LostSessions: stats.Lost, Locations: valueOf(s.Locations), UsedPools: slices.Collect(maps.Keys(stats.Direct)), Isolation: valueOf(s.Isolation)}
 	}
 	for _, operations := range s.Operations {
 		for _, running := range operations() {

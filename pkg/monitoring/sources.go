@@ -41,6 +41,8 @@ type Sources struct {
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.
 	NodeStats func() sweep.Stats
+	// Isolation is nil unless the node isolates its pods.
+	Isolation func() status.Isolation
 	// Trims returns the totals of the node's trimming.
 	Trims func() trim.Stats
 	// DirectoryServer returns the reports and the subscribers of this host's directory.

@@ -32,9 +32,15 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	}
 	locked := s.locked("NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
 	return locked.Do(ctx, func(ctx context.Context) error {
+		if s.beforeStage != nil {
+			s.beforeStage(ctx, stage.Target)
+		}
 		return pendingIfRecorded(s.stage(ctx, stage), s.records.ReadStage, rec.VolumeID, rec.StagingPath)
 	})
 }
+
+// BeforeStage makes Stage call f before it attaches a target. It must precede the first Stage.
+func (s *Service) BeforeStage(f func(context.Context, attach.Target)) { s.beforeStage = f }
 
 // stage reads the state of the staging path, chooses an action and carries it out. After
 // detachPrevious and probeMount, it chooses again from the updated state. Each of these two

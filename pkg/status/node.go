@@ -2,6 +2,7 @@ package status
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -13,6 +14,26 @@ type Node struct {
 	// Locations is nil without a directory. UsedPools lists the pools with staged volumes.
 	Locations directory.Locations
 	UsedPools []string
+	Isolation Isolation
+}
+
+// IsolationSubject is the subject of the problems of Isolation.
+const IsolationSubject = "pod isolation"
+
+// Isolation lists the gaps in the isolation of a node's pods. It is zero if the isolation is disabled.
+type Isolation struct {
+	Err error
+	// Bypass names a network plugin.
+	Bypass  string
+	Allowed []netip.Prefix
+}
+
+func (i Isolation) examine() Results {
+	return Results{
+		rule(IsolationSubject, when(i.Err != nil, IsolationFailed, "pods not isolated", "%v", i.Err)),
+		rule(IsolationSubject, when(i.Bypass != "", IsolationBypassed, "pod isolation bypassed", "%s can forward the traffic of pods past the rules", i.Bypass)),
+		rule(IsolationSubject, when(len(i.Allowed) > 0, IsolationHasExceptions, "pod isolation has exceptions", "isolation.allow opens all NFS volumes of this node to %v", i.Allowed)),
+	}
 }
 
 func (n *Node) examine() (l Results) {
@@ -35,6 +56,7 @@ func (n *Node) examine() (l Results) {
 			when(isNowhere, PoolNotServed, "pool "+pool+" not served", "%s", nowhere),
 			when(isUnknown && slices.Contains(n.UsedPools, pool), PoolNotReported, "pool "+pool+" not reported", "%s", unknown)))
 	}
+	l = append(l, n.Isolation.examine()...)
 	sessions := count(n.LostSessions, "iSCSI session")
 	return append(l, rule("iscsi sessions", when(n.LostSessions > 0, SessionsLost, sessions+" lost", "%s cannot reach the storage host", sessions)))
 }

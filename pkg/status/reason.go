@@ -84,6 +84,13 @@ const (
 	PlacementUnbound Reason = "PlacementUnbound"
 )
 
+// The reasons about the isolation of pods.
+const (
+	IsolationFailed        Reason = "IsolationFailed"
+	IsolationBypassed      Reason = "IsolationBypassed"
+	IsolationHasExceptions Reason = "IsolationHasExceptions"
+)
+
 // reasons has no advice where the message already names the remedy.
 var reasons = map[Reason]struct {
 	severity Severity
@@ -143,6 +150,10 @@ var reasons = map[Reason]struct {
 	HostNotAnswering: {Critical, "run `tarn check` on that host"},
 	MasterKeyDiffers: {Critical, "use one master key on all hosts"},
 	PlacementUnbound: {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
+
+	IsolationFailed:        {Warning, ""},
+	IsolationBypassed:      {Warning, "deny the storage hosts' NFS and iSCSI ports in a policy of that plugin"},
+	IsolationHasExceptions: {Warning, "give these addresses only to pods that you trust"},
 
 	// Each condition has its own severity.
 	report.PoolDegraded: {}, report.PoolSuspended: {}, report.PoolUnavailable: {}, report.ServerUnavailable: {},

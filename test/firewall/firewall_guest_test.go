@@ -1,6 +1,6 @@
 //go:build guest
 
-// Package firewall tests deploy/firewall in three network namespaces: a pod, a
+// Package firewall tests the isolation of pods and deploy/firewall in three network namespaces: a pod, a
 // node that masquerades the pod, and a storage host.
 package firewall
 

@@ -3,6 +3,7 @@ package problems
 
 import (
 	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -42,6 +43,7 @@ type state struct {
 	failover        status.Failover
 	cluster         status.Cluster
 	node            sweep.Stats
+	isolation       status.Isolation
 	location        directory.Status
 	host            status.FleetHost
 	routed          status.FleetPool
@@ -80,7 +82,7 @@ func (s *state) sources() monitoring.Sources {
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires}),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Schedules: always(map[string]error{s.volume.ID: s.schedule}),
+		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
 		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
 	}
@@ -235,6 +237,9 @@ var table = []row{
 	{"CopyDamaged", critical, "a copy of pool tank damaged", ofHost, func(s *state) { s.failover.Upkeep.Damage, s.cluster.Warnings = "the cause", []string{"the cause"} }},
 	{"CopiesNotVerified", warning, "pool tank not verified", ofHost, func(s *state) { s.failover.Upkeep.Verified = time.Now().Add(-39 * day) }},
 
+	{"IsolationFailed", warning, "pods not isolated", local, func(s *state) { s.isolation.Err = errCause }},
+	{"IsolationBypassed", warning, "pod isolation bypassed", local, func(s *state) { s.isolation.Bypass = "the cause" }},
+	{"IsolationHasExceptions", warning, "pod isolation has exceptions", local, func(s *state) { s.isolation.Allowed = make([]netip.Prefix, 1) }},
 	{"SessionsLost", critical, "1 iSCSI session lost", local, func(s *state) { s.node.Lost = 1 }},
 	{"PoolClaimedTwice", critical, "pool tank claimed twice", local, func(s *state) { s.location = directory.Conflict }},
 	{"PoolNotServed", critical, "pool tank not served", local, func(s *state) { s.location = directory.Nowhere }},

@@ -1,0 +1,29 @@
+package check
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/node/isolate"
+	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// isolation checks that the rules against pods exist. The daemon reports their gaps.
+func (c *Checker) isolation(_ context.Context, add func(...Finding)) {
+	if c.cfg.Isolation.Enabled {
+		add(isolationFinding(isolate.HasRules(c.cfg.DriverName)))
+	} else if c.cfg.Serves(volume.NFS) {
+		add(warn(status.IsolationSubject, "set `isolation: {enabled: true}` on this node and restart Tarn",
+			"disabled, so any pod can read and write this node's NFS volumes, unless your own firewall prevents it"))
+	}
+}
+
+func isolationFinding(hasRules bool, err error) Finding {
+	switch {
+	case err != nil:
+		return warn(status.IsolationSubject, "", "%v", err)
+	case !hasRules:
+		return warn(status.IsolationSubject, "start Tarn, or see its log", "enabled, but the rules are missing")
+	}
+	return ok(status.IsolationSubject, "the rules that keep pods from NFS and iSCSI are loaded")
+}

@@ -1,0 +1,94 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/pkg/node/isolate"
+	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// startIsolation writes the rules that isolate pods before the node answers its first call, or removes them.
+// pools may be nil.
+func (d *daemon) startIsolation(background context.Context, n *node.Service, pools *following) error {
+	c := d.cfg
+	id, idErr := volume.ParseNodeID(n.ID())
+	allow, allowErr := c.Isolation.Allowed()
+	networks, err := c.Networks()
+	if err := errors.Join(idErr, allowErr, err); err != nil {
+		return err
+	}
+	if !c.Isolation.Enabled && c.Serves(volume.NFS) {
+		d.log.Warn("pods may be able to reach all NFS volumes of this node: set isolation.enabled")
+	}
+	table := isolate.Open(isolate.Config{
+		Driver: c.DriverName, Enabled: c.Isolation.Enabled, Allow: allow,
+		NodeAddresses: id.Addresses, NodeNetworks: networks, RunDir: c.RunDir, Log: d.log,
+	})
+	if table == nil {
+		return nil
+	}
+	stages, err := n.Staged().Stages()
+	if err != nil {
+		d.log.WithError(err).Error("cannot isolate pods from the servers of staged volumes")
+	}
+	servers := withLocations(configuredServers(c), pools)
+	for _, stage := range stages {
+		servers = withTarget(servers, stage.Target)
+	}
+	table.Protect(background, servers)
+	n.BeforeStage(func(ctx context.Context, t attach.Target) { table.Protect(ctx, withTarget(isolate.Servers{}, t)) })
+	d.mon.sources.Isolation = func() status.Isolation { return status.Isolation(table.State()) }
+	d.work.Go(func() error {
+		table.Run(background, func() isolate.Servers { return withLocations(isolate.Servers{}, pools) })
+		return nil
+	})
+	return nil
+}
+
+// configuredServers includes the ports of disabled protocols, because other nodes can use them.
+func configuredServers(c config.Config) isolate.Servers {
+	s := isolate.Servers{Hosts: slices.Concat(c.PortalHints, c.Directory.AllHosts, c.Replication.Hosts)}
+	for _, name := range volume.Protocols() {
+		s.Ports = append(s.Ports, volume.ProtocolNamed(name).Port)
+	}
+	for _, p := range c.Pools {
+		s.Hosts, s.Ports = append(s.Hosts, p.Addresses...), append(s.Ports, p.ISCSIPort)
+	}
+	for _, server := range slices.Concat(append(slices.Collect(maps.Values(c.Directory.Pools)), c.Directory.Servers)...) {
+		host, _, _ := volume.SplitPortal(server) // Complete has validated it
+		s.Hosts = append(s.Hosts, host)
+	}
+	if len(c.Directory.Followed()) > 0 {
+		s.Hosts = append(s.Hosts, c.Directory.NFSNetwork, c.Directory.NFSNetwork6)
+	}
+	return s
+}
+
+// withLocations adds the current host of each followed pool.
+func withLocations(s isolate.Servers, pools *following) isolate.Servers {
+	if pools != nil {
+		for _, at := range pools.table.Locations() {
+			s = withTarget(s, attach.Target{Portals: at.Report.Addresses})
+		}
+	}
+	return s
+}
+
+func withTarget(s isolate.Servers, t attach.Target) isolate.Servers {
+	if host, _, ok := volume.SplitPortal(t.Server); ok {
+		s.Hosts = append(s.Hosts, host)
+	}
+	for _, portal := range t.Portals {
+		if host, port, ok := volume.SplitPortal(portal); ok {
+			s.Hosts, s.Ports = append(s.Hosts, host), append(s.Ports, uint16(port))
+		}
+	}
+	return s
+}

@@ -1,0 +1,26 @@
+package isolate
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestPluginsThatBypassNetfilter(t *testing.T) {
+	for _, c := range []struct{ link, settings, want string }{
+		{"flannel.1", "", ""},
+		{"vxlan.calico", "", ""},
+		{"bpfin.cali", "", "Calico's"},
+		{"ovn-k8s-mp0", "", "OVN-Kubernetes"},
+		{"cilium_host", "", "Cilium"},
+		{"cilium_host", `{"EnableIPv4Masquerade": true}`, "Cilium"},
+		{"cilium_host", `{"EnableIPv4Masquerade": false, "EnableBPFMasquerade": false}`, "Cilium"},
+		{"cilium_host", `{"EnableIPv4Masquerade": true, "EnableBPFMasquerade": false}`, ""},
+		{"cilium_host", `{"EnableHostLegacyRouting": true, "EnableBPFMasquerade": true}`, ""},
+	} {
+		got := findBypass([]link{{name: "lo"}, {name: c.link}}, fstest.MapFS{ciliumSettings: {Data: []byte(c.settings)}})
+		if plugin, _, _ := strings.Cut(got, " "); plugin != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
