@@ -61,6 +61,16 @@ func (s *settings) try(lines string) (config.Config, error) {
 	return trial.load()
 }
 
+var isolationKey = regexp.MustCompile(`(?mi)^\s*["']?isolation["']?\s*:`)
+
+// addIsolation isolates the pods of a node, unless the file has that section.
+func (s *settings) addIsolation() error {
+	if !s.current.HasNode() || isolationKey.MatchString(s.text()) {
+		return nil
+	}
+	return s.add("isolation: {enabled: true}\n")
+}
+
 // addOutage lets iSCSI disks wait for a reboot of the storage host, unless the file sets that time.
 func (s *settings) addOutage() error {
 	var written config.Config

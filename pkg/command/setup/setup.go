@@ -155,7 +155,7 @@ func (s *setup) configure(ctx context.Context) (*settings, error) {
 	if err := s.interview(ctx, file); err != nil {
 		return nil, err
 	}
-	return file, file.addOutage()
+	return file, errors.Join(file.addIsolation(), file.addOutage())
 }
 
 func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {
