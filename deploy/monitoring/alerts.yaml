@@ -331,6 +331,20 @@ groups:
         annotations:
           summary: The certificate of {{ or $labels.storage_host $labels.instance }} has expired
           description: Replication and routers fail, and nodes cannot follow a pool. Renew it with `tarn cert` or your own CA.
+      - alert: TarnCertificateMissing
+        expr: tarn_problems{reason="CertificateMissing"} > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: No certificate has reached {{ or $labels.storage_host $labels.instance }}
+          description: The pod cannot reach a router's key service, or its machine was removed. Read its log.
+      - alert: TarnMachineOutdated
+        expr: tarn_problems{reason="MachineOutdated"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A storage host gets no updates from {{ or $labels.storage_host $labels.instance }}
+          description: It misses removals, renewals or settings. Run `tarn machines list`.
       - alert: TarnCHAPKeysUnusable
         expr: tarn_problems{reason=~"MasterKeyMissing|MasterKeyRefused|MasterKeyDiffers|KeyServiceUnavailable"} > 0
         for: 5m

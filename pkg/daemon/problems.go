@@ -22,8 +22,12 @@ func (d *daemon) completeSources() {
 	if d.tlsFiles != nil {
 		s.Certificate = func() (c status.Certificate) {
 			c.File, c.Expires = d.tlsFiles.Expiry()
+			c.IsMissing = d.member.settings != nil && d.member.settings.Identity.CA() == nil
 			return c
 		}
+	}
+	if holder := d.member.holder; holder != nil {
+		s.Machines = holder.Problem
 	}
 	if d.cluster != nil && d.cluster.keeper != nil {
 		s.Keys = d.cluster.keeper.Problems

@@ -24,7 +24,7 @@ func (s sink) problems(results status.Results) {
 // State returns the input for the rules of package status.
 func (s Sources) State() status.Host {
 	h := status.Host{
-		Stuck: valueOf(s.Stuck), NotReady: valueOf(s.Ready), CSIDriver: valueOf(s.CSIDriver), Certificate: valueOf(s.Certificate), Keys: valueOf(s.Keys),
+		Stuck: valueOf(s.Stuck), NotReady: valueOf(s.Ready), CSIDriver: valueOf(s.CSIDriver), Certificate: valueOf(s.Certificate), Keys: valueOf(s.Keys), Machines: valueOf(s.Machines),
 		Replication: status.Replication{Replicas: valueOf(s.Replicas), Standby: s.Standby}, Backups: valueOf(s.Backups),
 		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet), Schedules: valueOf(s.Schedules),
 	}

@@ -66,7 +66,9 @@ type Sources struct {
 	HostMetrics func() []Families
 	// Certificate is nil without a directory, and Keys outside a cluster.
 	Certificate func() status.Certificate
-	Keys        func() status.Keys
+	// Machines returns the failures of the last delivery, on a holder of the CA.
+	Machines func() error
+	Keys     func() status.Keys
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
 	CSIDriver func() []status.DriverField
 	// Children lists the running child processes, with secrets masked.

@@ -18,6 +18,8 @@ type Host struct {
 	Overdue     int
 	CSIDriver   []DriverField
 	Certificate Certificate
+	// Machines is the reason why this holder of the CA has left a machine out of date.
+	Machines    error
 	Keys        Keys
 	KMS         []KMS
 	Reconcile   *report.Reconcile
@@ -39,6 +41,8 @@ func (f DriverField) IsCompatible() bool { return f.Has == f.Needs }
 type Certificate struct {
 	File    string
 	Expires time.Time
+	// IsMissing is true if the machine should have its own certificate, but has none.
+	IsMissing bool
 }
 
 // KMS is the health of one plugin.
@@ -69,6 +73,7 @@ func (h Host) Examine(now time.Time) Results {
 	l := slices.Concat(
 		Results{rule("daemon", when(h.Stuck != nil, DaemonStuck, "stuck", "%v", h.Stuck)), ready, h.Certificate.examine(now)},
 		h.Keys.Examine(), h.Replication.Examine(now), h.Failover.Examine(now), h.Fleet.examine())
+	l = append(l, rule("machines", when(h.Machines != nil, MachineOutdated, "machine outdated", "%v", h.Machines)))
 	for _, k := range h.KMS {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
@@ -91,7 +96,8 @@ func (h Host) Problems(now time.Time) []Problem {
 func (c Certificate) examine(now time.Time) Result {
 	day := c.Expires.UTC().Format(time.DateOnly)
 	return rule("certificate",
+		when(c.IsMissing, CertificateMissing, "no certificate", "this machine has not received its own certificate"),
 		when(now.After(c.Expires), CertificateExpired, "certificate expired", "%s expired on %s, so other machines refuse this one", c.File, day),
 		when(c.Expires.Sub(now) < certificateNotice, CertificateExpiring, "certificate expires soon", "%s expires on %s", c.File, day),
-	).unknownIf(c.File == "")
+	).unknownIf(c.File == "" && !c.IsMissing)
 }

@@ -19,6 +19,8 @@ const (
 	CSIDriverDiffers      Reason = "CSIDriverDiffers"
 	CertificateExpiring   Reason = "CertificateExpiring"
 	CertificateExpired    Reason = "CertificateExpired"
+	CertificateMissing    Reason = "CertificateMissing"
+	MachineOutdated       Reason = "MachineOutdated"
 	MasterKeyMissing      Reason = "MasterKeyMissing"
 	MasterKeyRefused      Reason = "MasterKeyRefused"
 	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
@@ -102,6 +104,8 @@ var reasons = map[Reason]struct {
 	CSIDriverDiffers:      {Warning, "recreate the CSIDriver object"},
 	CertificateExpiring:   {Warning, "renew it with `tarn cert` or your own CA"},
 	CertificateExpired:    {Critical, "renew it with `tarn cert` or your own CA"},
+	CertificateMissing:    {Critical, "read the log of this pod, and run `tarn machines list` in a router's pod"},
+	MachineOutdated:       {Warning, "see `tarn machines list`"},
 	MasterKeyMissing:      {Critical, ""},
 	MasterKeyRefused:      {Critical, ""},
 	KeyServiceUnavailable: {Critical, ""},

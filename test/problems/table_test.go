@@ -31,6 +31,7 @@ type state struct {
 	operation       op.Running
 	field           status.DriverField
 	expires         time.Time
+	machines        error
 	keys            status.Keys
 	kms             kms.Status
 	round           report.Reconcile
@@ -79,7 +80,7 @@ func (s *state) sources() monitoring.Sources {
 	return monitoring.Sources{
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
-		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires}),
+		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires, IsMissing: s.expires.IsZero()}), Machines: always(s.machines),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation),
@@ -177,6 +178,8 @@ var table = []row{
 	{"NotReady", critical, "not ready", ofHost, func(s *state) { s.notReady = errCause }},
 	{"OperationOverdue", critical, "1 operation overdue", ofHost, func(s *state) { s.operation.Overdue = true }},
 	{"CSIDriverDiffers", warning, "CSIDriver differs", local, func(s *state) { s.field.Has = "false" }},
+	{"CertificateMissing", critical, "no certificate", ofHost, func(s *state) { s.expires = time.Time{} }},
+	{"MachineOutdated", warning, "machine outdated", ofHost, func(s *state) { s.machines = errors.New("cannot update storage-2") }},
 	{"CertificateExpiring", warning, "certificate expires soon", ofHost, func(s *state) { s.expires = time.Now().Add(89 * day) }},
 	{"CertificateExpired", critical, "certificate expired", ofHost, func(s *state) { s.expires = time.Now().Add(-time.Hour) }},
 	ofKeys("MasterKeyMissing"), ofKeys("MasterKeyRefused"), ofKeys("KeyServiceUnavailable"),
