@@ -51,7 +51,7 @@ func listsSettings(c *cobra.Command) bool { return c.CommandPath() == "tarn serv
 // the configuration file.
 func splitFlags(c *cobra.Command) (own, settings *pflag.FlagSet) {
 	known := pflag.NewFlagSet("known", pflag.ContinueOnError)
-	if c.Flags().Lookup("config") != nil {
+	if c.Flags().Lookup("driver-name") != nil {
 		config.Bind(known)
 	}
 	own, settings = pflag.NewFlagSet("own", pflag.ContinueOnError), pflag.NewFlagSet("settings", pflag.ContinueOnError)

@@ -58,7 +58,7 @@ func explainArguments(c *cobra.Command, args []string, valid cobra.PositionalArg
 		advice := fmt.Sprintf("the usage is `%s`", c.UseLine())
 		if _, isBool := input.Bool(args[n]); isBool {
 			advice = "join a switch and its value with =, as in --FLAG=" + args[n]
-		} else if n == 0 && c.Flags().Lookup("config") != nil {
+		} else if n == 0 && c.Flags().Lookup("driver-name") != nil {
 			advice = "pass a configuration file with --config FILE, and separate the values of a flag with commas"
 		}
 		return fmt.Errorf("unexpected argument %q: %s", args[n], advice)

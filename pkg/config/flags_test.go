@@ -43,6 +43,7 @@ var given = map[string]struct{ args, field string }{
 	"ephemeral-default-bytes": {"2097152", "Ephemeral.DefaultBytes"}, "ephemeral-max-bytes": {"4194304", "Ephemeral.MaxBytes"},
 	"kubeconfig": {"/k", "Kubeconfig"}, "master-key-secret": {"m", "MasterKeySecret"},
 	"key-service-port": {"19806", "KeyService.Port"}, "key-service-dir": {"/d", "KeyService.Dir"},
+	"ca-secret": {"ca", "CASecret"}, "host-name": {"h", "HostName"}, "key-service-host-account": {"h", "KeyService.HostAccount"}, "kms-key-file": {"/k", "KMSKeyFile"},
 	"key-service-config-map": {"c", "KeyService.ConfigMap"}, "key-service-node-account": {"n", "KeyService.NodeAccount"},
 	"key-service-address":   {"192.0.2.5", "KeyService.Addresses"},
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
@@ -67,7 +68,11 @@ instance: file
 masterKeyFile: /file/m
 nodeKeyFile: /file/n
 hostRoot: /file
-keyService: {port: 9, configMap: file, nodeAccount: file, dir: /file}
+keyService: {port: 9, configMap: file, nodeAccount: file, hostAccount: file, dir: /file}
+hostName: file
+caSecret: file
+kmsKeyFile: /file
+sharedCertificates: false
 stateDir: /file/s
 runDir: /file/r
 httpAddress: 192.0.2.10:9805
@@ -153,7 +158,8 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		IQNPrefix: "iqn.1999-01.com.example", Instance: "file", MasterKeyFile: "/file/m", NodeKeyFile: "/file/n", HostRoot: "/file",
 		StateDir: "/file/s", RunDir: "/file/r", DeleteForeignSnapshots: true, OperationTimeout: 9 * time.Minute, ReconcileInterval: 8 * time.Minute, ISCSIOutage: 7 * time.Minute,
 		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"},
-		KeyService:  KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", Dir: "/file"},
+		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", HostAccount: "file", Dir: "/file"},
+		HostName:   "file", CASecret: "file", KMSKeyFile: "/file",
 		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
 		Replication: Default().Replication,
 		Routing:     Routing{Port: 3},

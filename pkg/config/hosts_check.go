@@ -64,7 +64,7 @@ func (c *Config) checkHost(h Host, earlier Hosts) error {
 			return fmt.Errorf("pool %q has standbyEvery, but no other host: list the pool under the host that has it too", p.Name)
 		}
 	}
-	if pair := c.Hosts.Pair(h); pair != nil && (len(pair) != 2 || h.InCluster) {
+	if pair := c.Hosts.Pair(h); pair != nil && (len(pair) != 2 || h.InCluster || len(pair.routing().Pools) != len(h.Pools)) {
 		return errors.New("failover needs exactly two hosts outside the cluster: give both the same pools, and their failover.disks")
 	}
 	its := Default()

@@ -44,7 +44,7 @@ func (c Config) SharedTextFor(mode, name string) (string, error) {
 func (c Config) sharedText(hosts Hosts, hostName, nodeName string) (string, error) {
 	return Encode(map[string]any{
 		"driverName": c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix, "protocols": c.Protocols,
-		"nodeNetworks": c.NodeNetworks, "retiredPools": c.RetiredPools, "replication": Replication{Port: c.Replication.Port},
+		"nodeNetworks": c.NodeNetworks, "retiredPools": c.RetiredPools, "replication": map[string]any{"port": c.Replication.Port},
 		"sharedCertificates": strconv.FormatBool(c.SharedCertificates), "hosts": hosts, "hostName": hostName, "nodeName": nodeName,
 	})
 }
@@ -64,10 +64,12 @@ func Encode(settings any) (string, error) {
 func prune(n *yaml.Node) bool {
 	switch n.Kind {
 	case yaml.ScalarNode:
-		return n.Value == "" || n.Value == "0s" || n.ShortTag() != "!!str" && (n.Value == "0" || n.Value == "false")
+		return n.Value == "" || n.ShortTag() != "!!str" && (n.Value == "0" || n.Value == "false")
 	case yaml.MappingNode:
 		pairs := slices.Collect(slices.Chunk(n.Content, 2))
-		n.Content = slices.Concat(slices.DeleteFunc(pairs, func(pair []*yaml.Node) bool { return prune(pair[1]) })...)
+		n.Content = slices.Concat(slices.DeleteFunc(pairs, func(pair []*yaml.Node) bool {
+			return prune(pair[1]) || pair[0].Value == "standbyEvery" && pair[1].Value == "0s"
+		})...)
 	default:
 		n.Content = slices.DeleteFunc(n.Content, prune)
 	}

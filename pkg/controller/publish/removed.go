@@ -24,10 +24,10 @@ func (pb *Publisher) UnpublishRemoved(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// CheckPublicationsKnown returns an error if a pool could have exports that UnpublishRemoved cannot find.
+// CheckPublicationsKnown returns an error if a movable pool could have exports that UnpublishRemoved cannot find.
 func (pb *Publisher) CheckPublicationsKnown() error {
 	for _, p := range pb.pools.All() {
-		if st := p.ImportState(); !st.IsAbsent() && (p.Err() != nil || len(st.Restored) == 0) {
+		if st := p.Locate(); !st.IsAbsent() && (p.Err() != nil || len(st.Restored) == 0) {
 			return fault.New(fault.Unavailable, "the publications of pool %q are unknown: run `tarn check`", p.Name)
 		}
 	}

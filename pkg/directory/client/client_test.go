@@ -379,3 +379,41 @@ func TestIdleConnectionsDoNotDisplaceANode(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeSubscribesOnlyUnderItsOwnNameAndUntilItsRemoval(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		ca, err := certs.NewAuthority()
+		must(t, err)
+		var isRemoved atomic.Bool
+		machine := func(role, name string) *certs.Source {
+			key, keyErr := certs.NewKey()
+			leaf, issueErr := ca.Issue(certs.Subject{Role: role, Name: name}, key.Public, []string{"192.0.2.10"})
+			cert, err := key.With(leaf, ca.Certificate().Raw)
+			must(t, errors.Join(keyErr, issueErr, err))
+			source := &certs.Source{}
+			source.SetOwn("", cert, ca.Certificate(), func(peer certs.Subject) error {
+				if isRemoved.Load() && peer.Name == "n1" {
+					return errors.New("removed")
+				}
+				return nil
+			})
+			return source
+		}
+		s.serverTLS, s.Servers = machine(certs.Host, "a").Server(), []string{"192.0.2.10:1"}
+		a := s.start("192.0.2.10").says(directory.Online)
+		for id, name := range map[string]string{"n1": "n1", "n2": "n2", "n3": "n2", directory.RouterPrefix + "r": "n2"} {
+			s.Node, s.TLS = id, machine(certs.Node, name).Client
+			go Follow(t.Context(), s.Options, func(context.Context, []directory.Answer) error { return nil })
+		}
+		for _, want := range []string{"n1 n2", "n2"} {
+			s.expect(61*time.Second, "")
+			var got []string
+			for _, sub := range a.Subscribers() {
+				got = append(got, sub.Node)
+			}
+			if isRemoved.Store(true); strings.Join(got, " ") != want {
+				t.Errorf("the subscribers are %q, want %s", got, want)
+			}
+		}
+	})
+}

@@ -91,6 +91,7 @@ func (w *world) keeper(t *testing.T) *Keeper {
 	log, _ := logs.NewNullLogger()
 	return &Keeper{
 		API: kube.NewClient(account, "test"), Pools: w, Secret: "tarn-master-key", ConfigMap: "tarn-key-service", NodeAccount: "tarn-node",
+		Authority: echo{}, HostAccount: "tarn-controller",
 		Hosts: []string{"127.0.0.1"}, Listen: func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }, Log: log,
 	}
 }

@@ -1,0 +1,84 @@
+package keyservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
+)
+
+// echo is an Authority that returns its arguments, and has removed the node stolen.
+type echo struct{}
+
+func (echo) Stamp(context.Context) (string, error) { return "1", nil }
+
+func (echo) Issue(_ context.Context, role, node string, publicKey []byte) ([]byte, error) {
+	return fmt.Appendf(nil, `"%s %s %s"`, role, node, publicKey), nil
+}
+
+func (echo) Admit(_ context.Context, node string) error {
+	if node == "stolen" {
+		return errors.New("was removed")
+	}
+	return nil
+}
+
+func TestAPodGetsOnlyTheCertificateOfItsAccountAndNode(t *testing.T) {
+	k := (&world{}).keeper(t)
+	k.Master = make(chap.Key, chap.KeySize)
+	for _, c := range []struct{ account, node, path, want string }{
+		{"tarn-node", "a", certificatePath + "?role=node&key=6b", "node a k"},
+		{"tarn-node", "a", certificatePath + "?role=holder&key=6b", "node a k"},
+		{"tarn-node", "a", certificatePath + "?role=host&key=6b", "token is refused"},
+		{"tarn-controller", "a", certificatePath + "?role=host&key=6b", "host a k"},
+		{"tarn-controller", "a", keyPath + "?role=host", "token is refused"},
+		{"tarn-node", "stolen", certificatePath + "?role=node&key=6b", "was removed"},
+		{"tarn-node", "stolen", keyPath, "was removed"},
+	} {
+		r, w := httptest.NewRequest(http.MethodGet, c.path, nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+strings.NewReplacer("tarn-node", c.account, "worker-1", c.node).Replace(validToken))
+		if k.answer(w, r); !strings.Contains(w.Body.String(), c.want) {
+			t.Errorf("%+v: got %s", c, w.Body)
+		}
+	}
+}
+
+func TestAPodEnrollsAgainAfterAFailureOrANewStamp(t *testing.T) {
+	f, _, _ := start(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var got []string
+	e := Enroller{Dir: f.Dir, Role: certs.Node, Node: f.Node, Log: f.Log, Enroll: func(fetch func([]byte) ([]byte, error)) error {
+		identity, err := fetch([]byte("k"))
+		switch got = append(got, string(identity)); len(got) {
+		case 1:
+			return errors.New("the disk is full")
+		case 2:
+			f.Dir.(fstest.MapFS)[stampFile].Data = []byte("2")
+		default:
+			cancel()
+		}
+		return err
+	}}
+	if e.Run(ctx); !slices.Equal(got, slices.Repeat([]string{`"node worker-1 k"`}, 3)) {
+		t.Errorf("the pod got %q", got)
+	}
+}
+
+func TestOnlyTheFirstHostCreatesTheMasterKey(t *testing.T) {
+	w := &world{}
+	k := w.keeper(t)
+	k.Founder = "nas"
+	if _, err := k.obtainMaster(t.Context()); !strings.Contains(message(err), "start or join nas") || w.secret != nil {
+		t.Errorf("got %v and the Secret %s", err, w.secret)
+	}
+}
