@@ -8,6 +8,7 @@
 #   both      the items of a list that the word "both" stands for; `meansOn` is another word for a switch's "on"
 #   quoted    refuses a number or boolean from a values file, because YAML may have changed its spelling
 #   secret    keeps the value out of the message
+#   use       the right key for a value of the form `misplaced`
 #   names     the rule for the keys of a map
 #   protocol  the only protocol that takes a parameter; `mutable` allows it in a VolumeAttributesClass
 common:
@@ -24,7 +25,10 @@ common:
 - &id {form: int, min: 0, max: 4294967294, want: a numeric id such as 1000}
 - &protocol {form: word, words: [nfs, iscsi], want: nfs or iscsi}
 - &protocols {form: list, split: true, required: true, item: *protocol, both: [nfs, iscsi], want: 'nfs, iscsi or both'}
-- &addresses {form: list, split: true, item: {form: address, want: 'a unicast address such as 192.0.2.10 or 2001:db8::10, without a port'}}
+- &address {form: address, want: 'a unicast address such as 192.0.2.10 or 2001:db8::10, without a port'}
+- &optionalAddress {<<: *address, optional: true}
+- &addresses {form: list, split: true, item: *address}
+- &optionalPort {form: int, min: 0, max: 65535, want: a port from 1 to 65535}
 - &networks {form: list, split: true, item: {form: network, want: a network such as 192.0.2.0/24}}
 - &driverName
   form: text
@@ -39,7 +43,7 @@ common:
   item:
     form: map
     needs: [name, parent, addresses]
-    keys:
+    keys: &poolKeys
       name: *poolName
       parent:
         form: directory
@@ -48,14 +52,14 @@ common:
         length: 80
         want: a dataset below a pool, such as tank/csi, of at most 80 bytes
       addresses: {<<: *addresses, required: true, want: the addresses at which the pool is served}
-      iscsiPort: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}
+      iscsiPort: *optionalPort
       chap: {form: word, optional: true, words: [derived, secrets, none], want: 'derived, secrets or none'}
 - &servers
   form: list
   split: true
   required: true
   want: the address of each host that can have the pool
-  item: {form: server, min: 1, max: 65535, want: 'the address or name of a storage host with an optional port, such as 192.0.2.10:9806'}
+  item: &server {form: server, min: 1, max: 65535, want: 'the address or name of a storage host with an optional port, such as 192.0.2.10:9806'}
 - &segment {form: text, match: '[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_" and ".", such as zone-a'}
 - &label {form: text, quoted: true, match: '[A-Za-z0-9]([\w./-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_", "." and "/", with a letter or digit at both ends'}
 - &routedPools
@@ -66,9 +70,41 @@ common:
     keys:
       name: *poolName
       hosts: *servers
-      labels: {form: map, names: *label, others: *label}
-      zone: {<<: *segment, optional: true, quoted: true}
+      labels: &labels {form: map, names: *label, others: *label}
+      zone: &zone {<<: *segment, optional: true, quoted: true}
       cordoned: *bool
+- &standbyInterval {form: duration, min: 10, max: 604800, want: a duration from 10s to 7d}
+- &machineName {<<: *name, never: '\.[.-]|-\.'}
+- &hosts
+  form: list
+  item:
+    form: map
+    needs: [name, address, pools]
+    keys:
+      name: *machineName
+      address: *address
+      inCluster: *bool
+      replicationAddress: *optionalAddress
+      directoryPort: *optionalPort
+      routerPort: *optionalPort
+      pools:
+        form: list
+        required: true
+        want: 'at least one pool, such as {name: tank}'
+        item:
+          form: map
+          needs: [name]
+          keys: {<<: *poolKeys, labels: *labels, zone: *zone, cordoned: *bool, standbyEvery: *standbyInterval}
+      failover:
+        form: map
+        keys:
+          disks: {form: list, item: {form: text, match: '/dev/[\w.:+=/-]{1,120}', want: a device in /dev/disk/by-id}}
+          protectedCache: *bool
+          witness: *optionalAddress
+          watchdog: {form: text, optional: true, match: '(?i:softdog|none)|/dev/[\w.:+=/-]{1,120}', want: 'a device such as /dev/watchdog, softdog or none'}
+          timeout: {form: duration, min: 2, max: 15, whole: true, want: whole seconds from 2s to 15s}
+          nfsLocks: *bool
+          sharedDisks: *bool
 - &kmsName {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', length: 30, want: 'at most 30 letters, digits, "-" and "_", such as vault'}
 - &kms
   form: list
@@ -116,7 +152,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS|HTTP_ADDRESS|ROUTER_PORT|NODE_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}
@@ -129,7 +165,18 @@ config: &config
     mode: {form: word, words: [all, controller, node, router], want: 'all, controller, node or router'}
     driverName: *driverName
     protocols: *protocols
-    nodeName: {form: text, optional: true, match: '(?i)[a-z0-9]([a-z0-9.-]*[a-z0-9])?', never: '\.[.-]|-\.', length: 253, want: a host name}
+    nodeName: &anyCaseName {form: text, optional: true, match: '(?i)[a-z0-9]([a-z0-9.-]*[a-z0-9])?', never: '\.[.-]|-\.', length: 253, want: a host name}
+    hostName: *anyCaseName
+    hosts: {form: misplaced, use: hosts}
+    sharedCertificates: {form: misplaced, use: sharedCertificates}
+    sharedSettings: {form: misplaced, use: hosts}
+    caSecret: *optionalName
+    kmsKeyFile: *optionalPath
+    isolation:
+      form: map
+      keys:
+        enabled: *bool
+        allow: {form: list, split: true, item: {form: source, want: an address or a network such as 10.42.0.0/24}}
     nodeAddresses: *addresses
     nodeNetworks: *networks
     portalHints: *addresses
@@ -138,7 +185,7 @@ config: &config
       form: topology
       others: *segment
     zoneFromLabel: *bool
-    router: {form: map, keys: {port: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}, pools: *routedPools}}
+    router: {form: map, keys: {port: *optionalPort, pools: *routedPools}}
     ephemeral: *ephemeral
     pools: *pools
     retiredPools: *poolNames
@@ -151,17 +198,17 @@ config: &config
     kubeconfig: *optionalPath
     keyService:
       form: map
-      keys: {port: {form: int, min: 0, max: 65535, want: a port from 1 to 65535}, addresses: *addresses, configMap: *name, nodeAccount: *name, dir: *optionalPath}
+      keys: {port: *optionalPort, addresses: *addresses, configMap: *name, nodeAccount: *name, hostAccount: *name, dir: *optionalPath}
     directory:
       form: map
       keys:
-        address: *text
-        servers: {form: list, split: true, item: *text}
+        address: {form: directoryAddress, optional: true, min: 1, max: 65535, want: 'a port such as 9806, an IP address, or ADDRESS:PORT'}
+        servers: {form: list, split: true, item: *server}
         pools: {form: map, names: *poolName, others: *servers}
         certDir: *optionalPath
         redirectPort: {form: int, min: 1, max: 65535, want: a port from 1 to 65535}
-        nfsNetwork: {form: network, want: an unused network such as 198.18.0.0/16}
-        nfsNetwork6: {form: network, want: 'an unused network such as 2001:2::/64'}
+        nfsNetwork: {form: network, match: '[\d.]+/(1?\d|2[0-4])', never: '^(0|127|169\.254|22[4-9]|23\d)\.', want: 'an unused IPv4 network of at least 256 addresses, such as 198.18.0.0/16'}
+        nfsNetwork6: {form: network, match: '.*:.*/(\d\d?|1[01]\d|120)', never: '(?i)^(::/|(ff\w|fe[89ab])\w:)', want: 'an unused IPv6 network of at least 256 addresses, such as 2001:2::/64'}
         iscsiOutage: {form: duration, min: 1, max: 86400, whole: true, want: whole seconds from 1s to 24h}
     replication:
       form: map
@@ -174,7 +221,7 @@ config: &config
           keys:
             host: {form: address, optional: true, want: an address such as 192.0.2.11}
             pools: *poolNames
-            interval: {form: duration, min: 10, max: 604800, want: a duration from 10s to 7d}
+            interval: *standbyInterval
     backup:
       form: map
       secret: true
@@ -268,7 +315,20 @@ values:
     retiredPools: *poolNames
     nodeNetworks: *networks
     portalHints: *addresses
-    directory: {form: map, keys: {servers: *addresses, hostSecret: *name, nodeSecret: *name}}
+    defaults: {form: word, optional: true, words: ["0.4"], want: 'a version that has recommended settings: "0.4"'}
+    hosts: *hosts
+    sharedCertificates: *bool
+    replication: {form: misplaced, use: hosts or controllerConfig.replication}
+    isolation: {form: misplaced, use: nodeConfig.isolation}
+    iscsiOutage: {form: misplaced, use: nodeConfig.iscsiOutage}
+    directory:
+      form: map
+      keys:
+        servers: *addresses
+        hostSecret: *name
+        nodeSecret: *name
+        address: {form: misplaced, use: hosts or directory.servers}
+        iscsiOutage: {form: misplaced, use: nodeConfig.directory.iscsiOutage}
     controllerConfig: *config
     nodeConfig: *config
     routerConfig: *config
@@ -304,6 +364,7 @@ values:
         enabled: *bool
         pools: *routedPools
         certSecret: *name
+        nodeNames: {form: list, split: true, item: *machineName}
         replicas: {form: int, min: 0, want: a number of pods such as 2}
         hostNetwork: *bool
         keyServiceAddresses: *addresses
@@ -364,3 +425,27 @@ values:
     kmsProvider: {form: map, keys: {enabled: *bool, secret: *name, storageClasses: *storageClasses}}
     snapshotClasses: {form: list, item: {form: map, keys: {name: *name, default: *bool, labels: *selector, annotations: *annotations, deletionPolicy: *policy}}}
     attributesClasses: {form: list, item: {form: map, keys: {name: *name, parameters: {form: parameters, onlyMutable: true, keys: *parameters}}}}
+
+# The settings that the value `defaults` selects. A released entry never changes.
+defaults:
+  "0.4":
+    nodeConfig: {isolation: {enabled: true}, iscsiOutage: 30m}
+    classes: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nfs-encrypted, tarn-ext4-encrypted]
+    parameters: {keepDeleted: 7d}
+
+# The values that `hosts` replaces.
+superseded: [pools, controller.nodeName, controller.legacyStorageHostLabel, directory.servers, router.pools,
+  controllerConfig.pools, controllerConfig.router, controllerConfig.replication.hosts, controllerConfig.replication.standby,
+  controllerConfig.directory.address, controllerConfig.directory.servers, controllerConfig.directory.pools,
+  nodeConfig.pools, nodeConfig.directory.servers, nodeConfig.directory.pools]
+
+# The values that have no effect in any layout, by the reason.
+ignored:
+  the chart sets it: [controllerConfig.mode, controllerConfig.endpoint, controllerConfig.hostRoot, controllerConfig.masterKeyFile,
+    nodeConfig.mode, nodeConfig.endpoint, nodeConfig.hostRoot, nodeConfig.nodeName, nodeConfig.nodeKeyFile,
+    routerConfig.mode, routerConfig.endpoint, routerConfig.runDir, controllerConfig.hostName, routerConfig.hostName, routerConfig.caSecret]
+  use driverName: [controllerConfig.driverName, nodeConfig.driverName, routerConfig.driverName]
+  use chap.masterKeySecret: [controllerConfig.masterKeySecret]
+  move it to nodeConfig: [controllerConfig.isolation, controllerConfig.iscsiOutage, controllerConfig.maxVolumesPerNode,
+    controllerConfig.nodeAddresses, routerConfig.isolation, routerConfig.iscsiOutage]
+  move it to controllerConfig: [nodeConfig.replication, nodeConfig.backup, nodeConfig.kms, routerConfig.backup, routerConfig.kms]

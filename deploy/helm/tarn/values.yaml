@@ -5,6 +5,11 @@
 # false renders nothing. A parent chart can use this value as the condition of its dependency.
 enabled: true
 
+# Selects the recommended settings of a version. Your own values take precedence. Empty selects none.
+# "0.4" sets nodeConfig.isolation.enabled, nodeConfig.iscsiOutage=30m, and keepDeleted=7d in the classes with the shipped names.
+# Kubernetes cannot change a class, so delete these classes before you set this value in an existing installation.
+defaults: ""
+
 # The enabled protocols.
 protocols: [nfs, iscsi]
 
@@ -14,7 +19,16 @@ nameSuffix: ""
 # The driver name. Every PersistentVolume stores it, so never change it. Empty: io.github.tarn-csi plus nameSuffix.
 driverName: ""
 
-# The pools to serve, with the same keys as in the configuration file (deploy/samples).
+# All storage hosts and their pools (docs/machines.md). The list starts the router, and each machine gets its own certificate.
+# It replaces pools, controller.enabled, controller.nodeName, directory.servers and router.pools. The first pool is the default pool.
+#   hosts:
+#   - {name: storage-1, address: 192.0.2.10, inCluster: true, pools: [{name: tank}]}
+#   - {name: storage-2, address: 192.0.2.11, pools: [{name: tank, parent: big/csi, standbyEvery: 5m}]}
+hosts: []
+# With hosts, also use the certificates of `tarn cert` or your own CA, if their Secrets exist. Disable this after all hosts have joined.
+sharedCertificates: true
+
+# Without hosts: the pools to serve, with the same keys as in the configuration file (deploy/samples).
 #   pools:
 #   - name: tank
 #     parent: tank/csi
@@ -115,6 +129,9 @@ router:
   hostNetwork: false
   # The addresses at which nodes reach the routers' key service. Empty: the address of the Service router-keys.
   keyServiceAddresses: []
+  # The names of trusted Nodes for the routers. They replace the label tarn-router.
+  # Empty: the hosts with inCluster, with the controller's tolerations. The label applies if there are none, or if `enabled` is true.
+  nodeNames: []
   # The router's certificate can delete every volume, so one label must have the prefix node-restriction.kubernetes.io/.
   nodeSelector:
     kubernetes.io/os: linux

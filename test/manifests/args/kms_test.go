@@ -24,6 +24,10 @@ func TestControllerFindsTheKMSProvider(t *testing.T) {
 			t.Errorf("%s: the provider's image is %v", name, kms["image"])
 		}
 		mount := named(t, items(kms, "volumeMounts"), "kms-keys")
+		if named(t, items(tarn, "env"), "TARN_KMS_KEY_FILE")["value"] != flag(t, kms, "key-file") ||
+			named(t, items(tarn, "volumeMounts"), "kms-keys")["mountPath"] != mount["mountPath"] {
+			t.Errorf("%s: the controller cannot read the provider's keys: %v", name, tarn)
+		}
 		secret := named(t, items(p.spec, "volumes"), "kms-keys")["secret"].(map[string]any)
 		if mount["mountPath"] != path.Dir(flag(t, kms, "key-file")) || secret["defaultMode"] != float64(0o400) {
 			t.Errorf("%s: the Secret %v is mounted as %v", name, secret, mount)

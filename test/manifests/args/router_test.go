@@ -56,7 +56,7 @@ func TestRouterTakesOverFromTheController(t *testing.T) {
 	if diff := cmp.Diff(shared(host), shared(router)); diff != "" {
 		t.Errorf("the host (-) and the router (+) differ:\n%s", diff)
 	}
-	keys := config.KeyService{Port: 19806, ConfigMap: "tarn-key-service-b", NodeAccount: "tarn-node-b", Addresses: []string{serviceAddress}}
+	keys := config.KeyService{Port: 19806, ConfigMap: "tarn-key-service-b", NodeAccount: "tarn-node-b", HostAccount: "tarn-controller", Addresses: []string{serviceAddress}}
 	if router.Mode != config.Router || !router.Events || router.LogLevel != "debug" || len(router.Routing.Pools) != 2 || !cmp.Equal(router.KeyService, keys) {
 		t.Errorf("the router has %+v", router)
 	}
@@ -169,7 +169,7 @@ func TestEveryLayoutMayRebind(t *testing.T) {
 		account string
 	}{
 		"chart":         {validChart(t, "events: false"), "tarn-controller"},
-		"chart outside": {validChart(t, outside), "tarn-controller"},
+		"chart outside": {validChart(t, outside+"portalHints: 192.0.2.10"), "tarn-controller"},
 		"chart router":  {validChart(t, routed(twoHosts)), "tarn-router"},
 		"combined":      {objectsOf(t, "combined"), "tarn-controller"},
 		"appliance":     {objectsOf(t, "appliance"), "tarn-controller"},

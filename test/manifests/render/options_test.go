@@ -60,6 +60,7 @@ func TestChartRendersWithoutNewerValues(t *testing.T) {
 	if _, err := Template("tarn", combinedWith(t, "{directory: null, kms: null, kmsProvider: null, metrics: null, "+
 		"sidecarArgs: null, ports: {keyService: null}, image: {pullPolicy: null}, node: {podLabels: null, extraEnv: null}, "+
 		"enabled: null, global: null, commonLabels: null, commonParameters: null, extraEnv: null, seLinuxOptions: null, "+
+		"hosts: null, defaults: null, sharedCertificates: null, "+
 		"retiredPools: null, defaultStorageClass: null, controller: {podDisruptionBudget: null, extraEnv: null}}"), Newest); err != nil {
 		t.Error(err)
 	}

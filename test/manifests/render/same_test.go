@@ -173,7 +173,7 @@ func plain(t *testing.T, m map[string]any) {
 }
 
 func TestHelmLint(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router", "hosts"} {
 		for _, m := range Lint(read(t, name)) {
 			if m.Severity > support.InfoSev {
 				t.Errorf("%s: %v", name, m)

@@ -155,7 +155,7 @@ func TestKubernetesTakesTheOverlays(t *testing.T) {
 }
 
 func TestKubernetesTakesTheChart(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router", "hosts"} {
 		check(t, name, func() ([]render.Object, error) {
 			values, err := render.Values(name)
 			if err != nil {

@@ -5,14 +5,16 @@
 {{- include "tarn.checkConfig" $node }}
 {{- $controller := include "tarn.controllerConfig" . | fromYaml }}
 {{- include "tarn.checkConfig" $controller }}
+{{- $own := dig "pools" .Values.pools $controller }}
 {{- $pools := list }}
 {{- $routed := .Values.router.enabled }}
 {{- if $routed }}{{ include "tarn.router.check" . }}{{ end }}
-{{- if or $routed .Values.controller.enabled }}{{ range ternary .Values.router.pools $controller.pools $routed }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
+{{- include "tarn.checkDaemons" (list . $node $controller) }}
+{{- if or $routed .Values.controller.enabled }}{{ range ternary .Values.router.pools $own $routed }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
 {{- range get $controller "retiredPools" | default list }}
-  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary "router.pools" "pools" $routed)) }}{{ end }}
+  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary (ternary "router.pools" "pools" $routed) "hosts" (empty $.Values.hosts))) }}{{ end }}
 {{- end }}
-{{- include "tarn.backup.check" (list .Values $controller (and .Values.controller.enabled (eq (len $pools) (len $controller.pools)))) }}
+{{- include "tarn.backup.check" (list .Values $controller (and .Values.controller.enabled (eq (len $pools) (len $own)))) }}
 {{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
 {{- range get $controller "kms" | default list }}{{ $kms = append $kms (lower .name) }}{{ end }}
 {{- range $i, $class := .Values.storageClasses }}
@@ -22,12 +24,12 @@
       {{- fail (printf "storageClasses[%d].parameters.pool is %q; it must be one of %s" $i $pool (join ", " $pools)) }}
     {{- end }}
     {{- if include "tarn.parameter" (list $class "poolSelector") }}
-      {{- if not $routed }}{{ fail (printf "the class %s has poolSelector, which needs a router: set router.enabled=true, or use pool" $class.name) }}{{ end }}
+      {{- if not $routed }}{{ fail (printf "the class %s has poolSelector, which needs a router: set hosts or router.enabled, or use pool" $class.name) }}{{ end }}
       {{- if $pool }}{{ fail (printf "the class %s has both pool and poolSelector: remove one" $class.name) }}{{ end }}
     {{- end }}
   {{- end }}
   {{- /* The plugins of hosts outside the cluster are unknown here. */}}
-  {{- if and $class.enabled $.Values.controller.enabled (eq (len $pools) (len $controller.pools)) }}
+  {{- if and $class.enabled $.Values.controller.enabled (eq (len $pools) (len $own)) }}
     {{- $named := include "tarn.parameter" (list $class "kms") }}
     {{- if and (include "tarn.classes.encrypted" $class) (not $kms) }}
       {{- fail (printf "the class %s has encryption on, but there is no KMS: set kmsProvider.enabled=true, or add a plugin to kms" $class.name) }}
@@ -40,16 +42,7 @@
 
 {{/* tarn.checkConfig compares the settings of one configuration file, with the program's defaults. */}}
 {{- define "tarn.checkConfig" -}}
-{{- $earlier := list }}
-{{- range $pool := get . "pools" | default list }}
-  {{- range $earlier }}
-    {{- if eq .name $pool.name }}{{ fail (printf "pools has the name %q twice: give each pool its own name" .name) }}{{ end }}
-    {{- if or (hasPrefix (print .parent "/") (print $pool.parent "/")) (hasPrefix (print $pool.parent "/") (print .parent "/")) }}
-      {{- fail (printf "pools has the overlapping parents %q and %q: give each pool a separate dataset" .parent $pool.parent) }}
-    {{- end }}
-  {{- end }}
-  {{- $earlier = append $earlier $pool }}
-{{- end }}
+{{- include "tarn.checkPools" (list "pools" (get . "pools" | default list)) }}
 {{- $default := dig "ephemeral" "defaultBytes" 1073741824 . | int64 }}
 {{- $max := dig "ephemeral" "maxBytes" 10737418240 . | int64 }}
 {{- if gt $default $max }}
@@ -58,4 +51,91 @@
 {{- $prefix := get . "iqnPrefix" | default (print "iqn.2026-01." (get . "driverName" | default "io.github.tarn-csi")) }}
 {{- $length := print $prefix ":" (get . "instance" | default "tarn") | len }}
 {{- if gt $length 154 }}{{ fail (printf "iqnPrefix and instance have %d bytes together: shorten them to at most 154" $length) }}{{ end }}
+{{- end }}
+
+{{/* tarn.checkPools takes a key and the pools of one host. */}}
+{{- define "tarn.checkPools" -}}
+{{- $earlier := list }}
+{{- range $pool := last . }}
+  {{- range $earlier }}
+    {{- if eq .name $pool.name }}{{ fail (printf "%s has the name %q twice: give each pool its own name" (first $) .name) }}{{ end }}
+    {{- if or (hasPrefix (print .parent "/") (print $pool.parent "/")) (hasPrefix (print $pool.parent "/") (print .parent "/")) }}
+      {{- fail (printf "%s has the overlapping parents %q and %q: give each pool a separate dataset" (first $) .parent $pool.parent) }}
+    {{- end }}
+  {{- end }}
+  {{- $earlier = append $earlier $pool }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.checkDaemons takes the root and the configurations of the nodes and the controller. It refuses settings with which a pod exits. */}}
+{{- define "tarn.checkDaemons" -}}
+{{- $values := (first .).Values }}
+{{- $node := index . 1 }}
+{{- $running := dict "nodeConfig" $node }}
+{{- if $values.controller.enabled }}
+  {{- $_ := set $running "controllerConfig" (last .) }}
+  {{- include "tarn.checkController" (list $values (last .)) }}
+{{- else if not (or $values.hosts $node.portalHints (get $node "nodeAddresses") (get $node "pools") (dig "directory" "servers" "" $node)
+                    (dig "directory" "pools" "" $node) (include "tarn.extraEnv" (list $values "node") | regexMatch `TARN_((NODE_)?ADDRESS|DIRECTORY_SERVER)`)) }}
+  {{- fail "controller.enabled is false, so the nodes need the storage host's address: set hosts or portalHints" }}
+{{- end }}
+{{- if $values.router.enabled }}
+  {{- $router := include "tarn.router.config" (first .) | fromYaml }}
+  {{- $_ := set $running "routerConfig" $router }}
+  {{- include "tarn.checkConfig" $router }}
+  {{- if get $router "pools" }}{{ fail "routerConfig.pools is set, but a router has no pools of its own: use hosts or router.pools" }}{{ end }}
+{{- end }}
+{{- range $key, $config := $running }}
+  {{- $bandwidth := dig "replication" "bandwidthBytes" 0 . | int64 }}
+  {{- if and $bandwidth (lt $bandwidth 65536) }}
+    {{- fail (printf "%s.replication.bandwidthBytes is %d; it must be at least 64Ki per second, such as 50Mi, or 0 for no limit" $key $bandwidth) }}
+  {{- end }}
+  {{- range dig "topology" dict . | keys }}
+    {{- if and (get $config "zoneFromLabel") (contains "/" .) (not (hasPrefix "topology.kubernetes.io/" (trim .))) }}
+      {{- fail (printf "%s.topology has the key %s, but zones allow only the prefix topology.kubernetes.io: change or remove the prefix" $key .) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- include "tarn.checkPorts" $values }}
+{{- end }}
+
+{{/* tarn.checkController takes .Values and the controller's configuration. */}}
+{{- define "tarn.checkController" -}}
+{{- $values := first . }}
+{{- $config := last . }}
+{{- if not (or $values.directory.servers $values.router.enabled (dig "directory" "address" "" $config)) }}
+  {{- if or (dig "replication" "hosts" "" $config) (dig "replication" "standby" "host" "" $config) }}
+    {{- fail "controllerConfig.replication needs the directory, through which nodes find the active copy: use hosts, or set directory.servers" }}
+  {{- else if dig "router" "port" 0 $config }}
+    {{- fail "controllerConfig.router.port needs the directory: use hosts or router.enabled, with ports.router" }}
+  {{- end }}
+{{- end }}
+{{- $names := list }}
+{{- range dig "pools" list $config }}{{ $names = append $names .name }}{{ end }}
+{{- range dig "replication" "standby" "pools" list $config }}
+  {{- if not (has (lower .) $names) }}{{ fail (printf "controllerConfig.replication.standby.pools has %q; it must be one of %s" . (join ", " $names)) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.checkPorts takes .Values. It refuses a port on which one pod would listen twice. */}}
+{{- define "tarn.checkPorts" -}}
+{{- $metrics := .metrics.enabled }}
+{{- $routed := .router.enabled }}
+{{- $keys := or .hosts (has "iscsi" .protocols) }}
+{{- $pods := list (dict "node" true "registrar" true "nodeMetrics" $metrics) }}
+{{- if $routed }}{{ $pods = append $pods (dict "routerProbe" true "keyService" $keys "routerMetrics" $metrics) }}{{ end }}
+{{- if .controller.enabled }}
+  {{- $pods = append $pods (dict "controller" (not $routed) "keyService" (and $keys (not $routed)) "router" $routed
+                                 "directory" (or $routed .directory.servers) "controllerMetrics" $metrics) }}
+{{- end }}
+{{- range $pods }}
+  {{- $taken := dict }}
+  {{- range $name, $listens := . }}
+    {{- if $listens }}
+      {{- $port := get $.ports $name | toString }}
+      {{- with get $taken $port }}{{ fail (printf "ports.%s and ports.%s are both %s: change one" . $name $port) }}{{ end }}
+      {{- $_ := set $taken $port $name }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- end }}

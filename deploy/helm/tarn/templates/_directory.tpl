@@ -11,7 +11,7 @@ directory:
 
 {{/* tarn.directory.replicas prints the number of storage hosts. */}}
 {{- define "tarn.directory.replicas" -}}
-{{- $hosts := .Values.directory.servers | default list | uniq | len | max 1 }}
+{{- $hosts := .Values.directory.servers | default list | uniq | len | max 1 (len .Values.controller.nodeNames) }}
 {{- if and (gt $hosts 1) (get .Values.controller "nodeName") }}
   {{- fail "controller.nodeName selects one host, but directory.servers lists several: remove controller.nodeName, and label each storage host" }}
 {{- end }}
@@ -32,5 +32,5 @@ directory:
 
 {{/* tarn.directory.onNodes prints "true" if the nodes follow a pool, for which they need their certificate. */}}
 {{- define "tarn.directory.onNodes" -}}
-{{- if or .Values.directory.servers (dig "directory" "pools" dict (include "tarn.nodeConfig" . | fromYaml)) }}true{{ end }}
+{{- if or .Values.hosts .Values.directory.servers (dig "directory" "pools" dict (include "tarn.nodeConfig" . | fromYaml)) }}true{{ end }}
 {{- end }}

@@ -83,14 +83,20 @@
 {{- $number := `(\d{1,30}(\.\d*)?|\.\d+)` }}
 {{- $text := regexReplaceAll (printf "^%s$" $number) (lower .value) "${0}s" }}
 {{- if not (regexMatch (printf `^\+?(%s *([nuµm]s|[smhdw]|(sec|second|min|minute|hr|hour|day|wk|week)s?) *)+$` $number) $text) }}{{ include "tarn.refuse" . }}{{ end }}
-{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
-{{- $seconds := 0.0 }}
-{{- range regexFindAll `[\d.]+[^\d.]+` $text -1 }}
-  {{- $seconds = addf $seconds (mulf (regexFind $number . | float64) (get $units (regexFind `[nuµm]s|[smhdw]` .))) }}
-{{- end }}
+{{- $seconds := include "tarn.seconds" $text | float64 }}
 {{- include "tarn.checkRange" (list . $seconds) }}
 {{- if and (get .rule "whole") (ne $seconds (ceil $seconds)) }}{{ include "tarn.refuse" . }}{{ end }}
 {{- $_ := set . "value" (trimPrefix "+" $text) }}
+{{- end }}
+
+{{/* tarn.seconds prints the seconds of a valid duration. */}}
+{{- define "tarn.seconds" -}}
+{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
+{{- $seconds := 0.0 }}
+{{- range regexFindAll `[\d.]+[^\d.]+` . -1 }}
+  {{- $seconds = addf $seconds (mulf (regexFind `[\d.]+` . | float64) (get $units (regexFind `[nuµm]s|[smhdw]` .))) }}
+{{- end }}
+{{- $seconds }}
 {{- end }}
 
 {{/*
@@ -152,6 +158,16 @@ gives the owner rwx, and that reading wins. Other numbers need quotes, and so do
 {{- if ne $network $bits }}
   {{- fail (printf "%s is %q, which is an address in a network: write %s/%d" .key .value (include "tarn.addressText" $network) $length) }}
 {{- end }}
+{{- end }}
+
+{{- define "tarn.form.source" }}{{ include (ternary "tarn.form.network" "tarn.form.address" (contains "/" .value)) . }}{{ end }}
+
+{{/* tarn.form.directoryAddress reads a port, an address, or both. */}}
+{{- define "tarn.form.directoryAddress" -}}
+{{- $text := regexReplaceAll `^\d+$` (lower .value) ":${0}" }}
+{{- $host := include "tarn.directory.host" $text }}
+{{- if not (or (has $host (list "" "localhost")) (include "tarn.addressBits" $host)) }}{{ include "tarn.refuse" . }}{{ end }}
+{{- with include "tarn.directory.port" $text }}{{ include "tarn.checkRange" (list $ (float64 .)) }}{{ end }}
 {{- end }}
 
 {{- define "tarn.form.listener" -}}

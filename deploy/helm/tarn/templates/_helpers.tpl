@@ -66,6 +66,7 @@ runDir: /run/tarn{{ . }}
 
 {{- define "tarn.controllerConfig" -}}
 {{- $config := dict "protocols" .Values.protocols "pools" .Values.pools }}
+{{- if .Values.hosts }}{{ $config = merge (include "tarn.hosts.config" .Values | fromYaml) (omit $config "pools") }}{{ end }}
 {{- if not .Values.events }}{{ $_ := set $config "events" false }}{{ end }}
 {{- with get .Values "kms" }}{{ $_ := set $config "kms" . }}{{ end }}
 {{- with include "tarn.backup.config" .Values.backup }}{{ $_ := set $config "backup" (fromYaml .) }}{{ end }}
@@ -76,10 +77,16 @@ runDir: /run/tarn{{ . }}
 
 {{- define "tarn.nodeConfig" -}}
 {{- $hints := .Values.portalHints }}
-{{- if not $hints }}{{ range .Values.pools }}{{ $hints = concat $hints .addresses }}{{ end }}{{ end }}
+{{- if not (or $hints .Values.hosts) }}{{ range .Values.pools }}{{ $hints = concat $hints .addresses }}{{ end }}{{ end }}
 {{- $config := dict "protocols" .Values.protocols "portalHints" (uniq $hints) }}
 {{- $config = mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) }}
-{{- if .Values.router.enabled }}{{ include "tarn.router.nodeConfig" (list . $config) }}{{ end }}
+{{- if .Values.hosts }}
+  {{- $config = merge (include "tarn.hosts.config" .Values | fromYaml) $config }}
+  {{- if not $hints }}{{ $_ := unset $config "portalHints" }}{{ end }}
+{{- else if .Values.router.enabled }}
+  {{- include "tarn.router.nodeConfig" (list . $config) }}
+{{- end }}
+{{- if and .Values.router.enabled (include "tarn.router.hasZones" .Values.router.pools) }}{{ $_ := set $config "zoneFromLabel" true }}{{ end }}
 {{- $config = mergeOverwrite $config .Values.nodeConfig }}
 {{- /* csi-provisioner deletes each CSIStorageCapacity object that has no topology. Every node already has this label. */}}
 {{- if and .Values.csiDriver.storageCapacity (not (or (get $config "topology") (get $config "zoneFromLabel"))) }}

@@ -1,9 +1,10 @@
-{{/* These templates add Tarn's KMS provider to the controller's pod. Each prints one list item, or nothing. */}}
+{{/* These templates add Tarn's KMS provider to the controller's pod. Each prints list items, or nothing. */}}
 
 {{/* tarn.kms.env names a host path, because the controller connects after its chroot. */}}
 {{- define "tarn.kms.env" -}}
 {{- if .Values.kmsProvider.enabled -}}
 - {name: TARN_KMS, value: "local=unix:///run/tarn{{ .Values.nameSuffix }}/kms.sock"}
+- {name: TARN_KMS_KEY_FILE, value: /etc/tarn/kms/kms.keys}
 {{- end }}
 {{- end }}
 

@@ -3,6 +3,10 @@
 {{- $_ := merge .Values.ports (dict "controllerMetrics" 19804 "nodeMetrics" 19805 "keyService" 19806 "directory" 9806 "router" 9802 "routerMetrics" 19802 "routerProbe" 19803) }}
 {{- $directory := dict "servers" list "hostSecret" "tarn-directory-host" "nodeSecret" "tarn-directory-node" }}
 {{- $_ := set .Values "directory" (merge (get .Values "directory" | default dict) $directory) }}
+{{- range $key, $value := dict "hosts" list "pools" list "sharedCertificates" true "controllerConfig" dict "nodeConfig" dict "warnings" list }}
+  {{- if not (hasKey $.Values $key) }}{{ $_ := set $.Values $key $value }}{{ end }}
+{{- end }}
+{{- $_ := set .Values.controller "nodeNames" (get .Values.controller "nodeName" | list | compact) }}
 {{- $_ := set .Values "sidecarArgs" (get .Values "sidecarArgs" | default dict) }}
 {{- $_ := set .Values "metrics" (merge (get .Values "metrics" | default dict) (dict "enabled" false)) }}
 {{- end }}
@@ -60,15 +64,12 @@ imagePullPolicy: {{ . }}
 {{- end }}
 {{- end }}
 
-{{/* tarn.controllerAffinity adds controller.nodeName to every term of controller.affinity, because one matching term is enough. */}}
-{{- define "tarn.controllerAffinity" -}}
-{{- $affinity := get .Values.controller "affinity" | default dict | deepCopy }}
-{{- with get .Values.controller "nodeName" }}
-  {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
-  {{- $name := dict "key" "metadata.name" "operator" "In" "values" (list .) }}
-  {{- $terms := dig "nodeAffinity" $required "nodeSelectorTerms" list $affinity | default (list dict) }}
-  {{- range $terms }}{{ $_ := set . "matchFields" (append (get . "matchFields" | default list) $name) }}{{ end }}
-  {{- $affinity = mergeOverwrite $affinity (dict "nodeAffinity" (dict $required (dict "nodeSelectorTerms" $terms))) }}
-{{- end }}
-{{- with $affinity }}{{ toYaml . }}{{ end }}
+{{/* tarn.keyServiceVolume takes .Values. The API server does not accept the token's audience. */}}
+{{- define "tarn.keyServiceVolume" -}}
+- name: key-service
+  projected:
+    defaultMode: 0400
+    sources:
+    - serviceAccountToken: {audience: tarn-key-service, expirationSeconds: 3600, path: token}
+    - configMap: {name: tarn-key-service{{ .nameSuffix }}, optional: true}
 {{- end }}

@@ -4,6 +4,7 @@ enabled: false
 pools: []
 certSecret: tarn-directory-router
 replicas: 2
+nodeNames: []
 hostNetwork: false
 keyServiceAddresses: []
 nodeSelector: {kubernetes.io/os: linux, node-restriction.kubernetes.io/tarn-router: "true"}
@@ -25,21 +26,30 @@ sidecarResources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
 {{- end }}
 {{- end }}
 
+{{/* tarn.router.inherited prints the keys of the controller's configuration that a router gets too. */}}
+{{- define "tarn.router.inherited" }}driverName protocols retiredPools events topology volumeMetricsLimit{{ end }}
+
 {{/* tarn.router.config takes the settings that concern the whole driver from the configurations of the controller and the nodes. */}}
 {{- define "tarn.router.config" -}}
-{{- $config := pick (include "tarn.controllerConfig" . | fromYaml) "driverName" "protocols" "retiredPools" "events" "topology" "volumeMetricsLimit" }}
+{{- $config := include "tarn.controllerConfig" . | fromYaml }}
+{{- range keys $config }}{{ if not (include "tarn.router.inherited" $ | splitList " " | has .) }}{{ $_ := unset $config . }}{{ end }}{{ end }}
 {{- $config = merge $config (pick (include "tarn.nodeConfig" . | fromYaml) "instance" "iqnPrefix") }}
-{{- $_ := set $config "router" (dict "pools" .Values.router.pools) }}
+{{- if .Values.hosts }}
+  {{- $config = merge (include "tarn.hosts.config" .Values | fromYaml) $config }}
+  {{- with dig "replication" "port" 0 .Values.controllerConfig }}{{ $_ := set $config "replication" (dict "port" .) }}{{ end }}
+{{- else }}
+  {{- $_ := set $config "router" (dict "pools" .Values.router.pools) }}
+{{- end }}
 {{- toYaml (mergeOverwrite $config (get .Values "routerConfig" | default dict)) }}
 {{- end }}
 
 {{/* tarn.router.hasZones takes a router's pools. It prints text if any pool has a zone. */}}
 {{- define "tarn.router.hasZones" }}{{ range . }}{{ get . "zone" }}{{ end }}{{ end }}
 
-{{/* tarn.router.servesKeys prints "true" if nodes need the router's key service, for their CHAP keys or their zones. */}}
+{{/* tarn.router.servesKeys prints "true" if nodes need the router's key service, for their certificates, CHAP keys or zones. */}}
 {{- define "tarn.router.servesKeys" -}}
 {{- $node := include "tarn.nodeConfig" . | fromYaml }}
-{{- if and .Values.router.enabled (or (has "iscsi" $node.protocols) (get $node "zoneFromLabel")) }}true{{ end }}
+{{- if and .Values.router.enabled (or .Values.hosts (has "iscsi" $node.protocols) (get $node "zoneFromLabel")) }}true{{ end }}
 {{- end }}
 
 {{/* tarn.router.nodeConfig takes the root and the nodes' configuration. It adds the settings that follow from router.pools. */}}
@@ -57,7 +67,6 @@ sidecarResources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
 {{- /* With directory.servers, nodes subscribe permanently. It stays only if volumes would otherwise stop following a host. */}}
 {{- if not $uncovered }}{{ $_ := unset $config "directory" }}{{ end }}
 {{- with $movable }}{{ $_ := merge $config (dict "directory" (dict "pools" .)) }}{{ end }}
-{{- if include "tarn.router.hasZones" $values.router.pools }}{{ $_ := set $config "zoneFromLabel" true }}{{ end }}
 {{- if not $values.portalHints }}{{ include "tarn.router.addHints" . }}{{ end }}
 {{- end }}
 
@@ -94,19 +103,19 @@ earlier hints stay first. A host outside nodeNetworks is skipped, because the ro
   {{- if has .name $names }}{{ fail (printf "router.pools has the name %q twice: give each pool its own name, also on its host" .name) }}{{ end }}
   {{- $names = append $names .name }}
 {{- end }}
-{{- range (include "tarn.controllerConfig" . | fromYaml).pools }}
+{{- range dig "pools" .Values.pools .Values.controllerConfig }}
   {{- if and $.Values.controller.enabled (not (has .name $names)) }}
     {{- fail (printf "router.pools lacks the controller's pool %q: add it with the address of its host" .name) }}
   {{- end }}
 {{- end }}
-{{- if not (include "tarn.isProtected" $router.nodeSelector) }}
-  {{- fail "router.nodeSelector has only labels that any node can set on itself to obtain the router's certificate: add node-restriction.kubernetes.io/tarn-router" }}
+{{- if not (or $router.nodeNames (include "tarn.isProtected" $router.nodeSelector)) }}
+  {{- fail "router.nodeSelector has only labels that any node can set on itself to obtain the router's certificate: add node-restriction.kubernetes.io/tarn-router, or set router.nodeNames" }}
 {{- end }}
 {{- if has $router.certSecret (list .Values.directory.nodeSecret .Values.chap.nodeKeysSecret) }}
   {{- fail (printf "router.certSecret is %q, which node pods mount: give the router's certificate its own Secret" $router.certSecret) }}
 {{- end }}
 {{- $node := include "tarn.nodeConfig" . | fromYaml }}
-{{- if not (or $node.portalHints (get $node "nodeAddresses")) }}
+{{- if not (or .Values.hosts $node.portalHints (get $node "nodeAddresses")) }}
   {{- fail "router.pools has only host names or addresses outside nodeNetworks: set portalHints to an address at which a pool is served" }}
 {{- end }}
 {{- end }}

@@ -3,12 +3,21 @@ These checks keep the steps to and from a router in order. A controller treats t
 would drop that pool's PersistentVolumes. Without a cluster, lookup returns nothing and the checks pass.
 */}}
 {{- define "tarn.router.checkUpgrade" -}}
-{{- $running := dig "router" "pools" list (include "tarn.installedConfig" (list . "router") | fromYaml) }}
+{{- $installed := include "tarn.installedConfig" (list . "router") | fromYaml }}
+{{- $running := dig "router" "pools" (include "tarn.hosts.routedPools" (dig "hosts" list $installed) | fromJsonArray) $installed }}
+{{- if and (hasKey $installed "hosts") (not .Values.hosts) }}
+  {{- fail "hosts is empty, but the installation has a list, on which its certificates and mounts depend: keep hosts" }}
+{{- end }}
+{{- if .Values.hosts }}{{ include "tarn.requireNodes" .Values.controller.nodeNames }}{{ end }}
 {{- if .Values.router.enabled }}
-  {{- include "tarn.router.checkSidecarsInPods" . }}
-  {{- include "tarn.router.checkSidecarsOutside" . }}
-  {{- if not $running }}{{ include "tarn.router.checkPrepared" . }}{{ end }}
-  {{- include "tarn.router.checkNodeSecret" . }}
+  {{- if or (not $running) .Values.hosts .Values.router.nodeNames }}{{ include "tarn.router.checkNodes" .Values.router }}{{ end }}
+  {{- /* With hosts, one step is safe. The old sidecars lose their roles before a router can admit a new host. */}}
+  {{- if not .Values.hosts }}
+    {{- include "tarn.router.checkSidecarsInPods" . }}
+    {{- include "tarn.router.checkSidecarsOutside" . }}
+    {{- if not $running }}{{ include "tarn.router.checkPrepared" . }}{{ end }}
+    {{- include "tarn.router.checkNodeSecret" . }}
+  {{- end }}
   {{- if and (include "tarn.router.hasZones" .Values.router.pools) (not (include "tarn.router.hasZones" $running)) }}
     {{- include "tarn.router.checkNodeZones" . }}
   {{- end }}
@@ -69,18 +78,35 @@ controller outside the cluster, the second list is empty, and the hosts of the f
 {{- end }}
 {{- end }}
 
-{{/* tarn.router.checkPrepared fails if the new pods could not start after the old sidecars have stopped. */}}
-{{- define "tarn.router.checkPrepared" -}}
+{{/* tarn.requireNodes takes the names of the hosts in the cluster. A pod for a missing Node would block the controller's update. */}}
+{{- define "tarn.requireNodes" -}}
+{{- if get (lookup "v1" "Node" "" "") "items" }}
+  {{- range . }}
+    {{- if not (lookup "v1" "Node" "" .) }}{{ fail (printf "hosts: %s has inCluster, but no Node has that name: correct the name, or add the Node first" .) }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.router.checkNodes takes .Values.router. It fails if no node can run a router. */}}
+{{- define "tarn.router.checkNodes" -}}
 {{- with get (lookup "v1" "Node" "" "") "items" }}
-  {{- $selector := $.Values.router.nodeSelector }}
-  {{- $labeled := false }}
+  {{- $selector := include "tarn.routerSelector" $ | fromYaml }}
+  {{- $found := false }}
   {{- range . }}
     {{- $labels := dig "metadata" "labels" dict . }}
-    {{- $matches := true }}
+    {{- $matches := or (not $.nodeNames) (has .metadata.name $.nodeNames) }}
     {{- range $key, $value := $selector }}{{ if ne (dig $key "?" $labels) $value }}{{ $matches = false }}{{ end }}{{ end }}
-    {{- $labeled = or $labeled $matches }}
+    {{- $found = or $found $matches }}
   {{- end }}
-  {{- if not $labeled }}{{ fail (printf "no node matches router.nodeSelector %s: run `kubectl label node NAME KEY=VALUE` for two trusted nodes" (toJson $selector)) }}{{ end }}
+  {{- if not $found }}
+    {{- fail (printf "no node matches router.nodeNames %s and router.nodeSelector %s: list two trusted nodes in router.nodeNames, or run `kubectl label node NAME KEY=VALUE` for them" (toJson $.nodeNames) (toJson $selector)) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.router.checkPrepared fails if the new pods could not start after the old sidecars have stopped. */}}
+{{- define "tarn.router.checkPrepared" -}}
+{{- if get (lookup "v1" "Node" "" "") "items" }}
   {{- include "tarn.requireSecret" (list $ $.Values.router.certSecret "the directory router of `tarn cert`") }}
   {{- if $.Values.controller.enabled }}
     {{- include "tarn.requireSecret" (list $ $.Values.directory.hostSecret "the directory host of `tarn cert`") }}

@@ -11,12 +11,25 @@
   {{- $rules := .Files.Get "rules.yaml" | fromYaml }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
-  {{- include "tarn.backup.complete" . }}
   {{- include "tarn.router.complete" . }}
+  {{- if .Values.hosts }}{{ include "tarn.hosts.complete" (list . $rules) }}{{ end }}
+  {{- include "tarn.backup.complete" . }}
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
+  {{- if get .Values "defaults" }}{{ include "tarn.addDefaults" (list .Values $rules) }}{{ end }}
+  {{- include "tarn.warnOfIgnored" (list .Values $rules) }}
   {{- include "tarn.checkTogether" . }}
   {{- $_ := set .Values "checked" true }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.addDefaults takes .Values and the rules. It adds the settings that `defaults` selects, unless they are set. */}}
+{{- define "tarn.addDefaults" -}}
+{{- $values := first . }}
+{{- $defaults := get (last .).defaults $values.defaults }}
+{{- $_ := set $values "nodeConfig" (mergeOverwrite $defaults.nodeConfig $values.nodeConfig) }}
+{{- range $values.storageClasses }}
+  {{- if has .name $defaults.classes }}{{ include "tarn.classes.addParameters" (list . $defaults.parameters "" (last $).parameters) }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -24,7 +37,7 @@
 {{- define "tarn.read" -}}
 {{- $_ := set . "given" .value }}
 {{- $form := print "tarn.form." .rule.form }}
-{{- if has .rule.form (list "any" "map" "list" "mountFlags" "topology" "parameters" "env" "noSecret") }}
+{{- if has .rule.form (list "any" "map" "list" "mountFlags" "topology" "parameters" "env" "noSecret" "misplaced") }}
   {{- include $form . }}
 {{- else }}
   {{- if has (kindOf .value) (list "map" "slice") }}{{ include "tarn.refuse" . }}{{ end }}
@@ -62,6 +75,8 @@
 {{- end }}
 
 {{- define "tarn.form.any" }}{{ end }}
+
+{{- define "tarn.form.misplaced" }}{{ fail (printf "%s is not a value of this chart: use %s" .key .rule.use) }}{{ end }}
 
 {{- define "tarn.form.map" -}}
 {{- if not (kindIs "map" .value) }}{{ include "tarn.refuse" . }}{{ end }}

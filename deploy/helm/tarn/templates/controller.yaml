@@ -1,10 +1,11 @@
 {{- if include "tarn.enabled" . -}}
 {{- if .Values.controller.enabled }}
 {{- if not .Values.pools }}
-{{- fail "pools is empty: add at least one pool, such as {name: tank, parent: tank/csi, addresses: [192.0.2.10]}" }}
+{{- fail "pools is empty: set hosts, or add at least one pool, such as {name: tank, parent: tank/csi, addresses: [192.0.2.10]}" }}
 {{- end }}
 {{- include "tarn.checkStorageHostLabel" . }}
 {{- $directory := or .Values.directory.servers .Values.router.enabled }}
+{{- $shared := and $directory .Values.sharedCertificates }}
 # The controller runs on the storage host. A StatefulSet never runs two copies of a pod, so no leader election is
 # needed. With several hosts, the sidecars of a host wait until that host has a pool.
 apiVersion: apps/v1
@@ -67,8 +68,14 @@ spec:
         - --ephemeral-pool={{ . }}
         {{- end }}
         env:
-        {{- if $directory }}
+        {{- if .Values.hosts }}
+        - name: TARN_HOST_NAME
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
+        - {name: TARN_KEY_SERVICE_DIR, value: /etc/tarn/key-service}
+        {{- else if $directory }}
         - {name: TARN_DIRECTORY_ADDRESS, value: ":{{ .Values.ports.directory }}"}
+        {{- end }}
+        {{- if $shared }}
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
         {{- include "tarn.kms.env" . | nindent 8 }}
@@ -95,7 +102,9 @@ spec:
         - name: TARN_ENDPOINT
           value: unix:///run/tarn{{ .Values.nameSuffix }}/csi.sock
         {{- if .Values.router.enabled }}
+        {{- if not .Values.hosts }}
         - {name: TARN_ROUTER_PORT, value: "{{ .Values.ports.router }}"}
+        {{- end }}
         - {name: TARN_EVENTS, value: "false"}
         {{- else }}
         - name: TARN_KEY_SERVICE_PORT
@@ -140,8 +149,14 @@ spec:
           failureThreshold: 3
         resources: {{- toYaml .Values.controller.resources | nindent 10 }}
         volumeMounts:
-        {{- if $directory }}
+        {{- if $shared }}
         - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
+        {{- end }}
+        {{- if .Values.hosts }}
+        - {name: key-service, mountPath: /etc/tarn/key-service, readOnly: true}
+        {{- end }}
+        {{- if .Values.kmsProvider.enabled }}
+        - {name: kms-keys, mountPath: /etc/tarn/kms, readOnly: true}
         {{- end }}
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
@@ -155,10 +170,11 @@ spec:
       {{- if not .Values.router.enabled }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
       {{- include "tarn.kms.container" . | nindent 6 }}
       volumes:
-      {{- if $directory }}
+      {{- if $shared }}
       - name: certs
-        secret: {secretName: {{ .Values.directory.hostSecret | quote }}, defaultMode: 0400}
+        secret: {secretName: {{ .Values.directory.hostSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0400}
       {{- end }}
+      {{- if .Values.hosts }}{{ include "tarn.keyServiceVolume" .Values | nindent 6 }}{{ end }}
       {{- include "tarn.kms.volume" . | nindent 6 }}
       - name: host
         hostPath: {path: /, type: Directory}

@@ -14,8 +14,8 @@ spec:
   ingress:
   - ports:
     - {protocol: TCP, port: {{ .Values.ports.keyService }} }
-    {{- with get (.Values.controllerConfig | default dict) "replication" }}
-    - {protocol: TCP, port: {{ get . "port" | default 9803 | int }} }
+    {{- if or .Values.hosts (get .Values.controllerConfig "replication") }}
+    - {protocol: TCP, port: {{ dig "replication" "port" 9803 .Values.controllerConfig }} }
     {{- end }}
     {{- if or .Values.directory.servers .Values.router.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.directory }} }

@@ -2,7 +2,7 @@
 {{- $driver := include "tarn.driver" . }}
 {{- include "tarn.checkEphemeral" . }}
 {{- $socket := printf "%s/plugins/%s" .Values.node.kubeletDir $driver }}
-{{- $directory := include "tarn.directory.onNodes" . }}
+{{- $shared := and (include "tarn.directory.onNodes" .) .Values.sharedCertificates }}
 # The node plugin runs wherever pods use volumes. Replacing it does not disrupt them, because mounts, iSCSI sessions and
 # stage records all live on the host.
 apiVersion: apps/v1
@@ -65,7 +65,7 @@ spec:
         {{- end }}
         {{- end }}
         env:
-        {{- if $directory }}
+        {{- if $shared }}
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
         - name: DRIVER_NAME
@@ -115,7 +115,7 @@ spec:
         # There is no memory limit, because it would also apply to fsck of a large disk.
         resources: {{- toYaml .Values.node.resources | nindent 10 }}
         volumeMounts:
-        {{- if $directory }}
+        {{- if $shared }}
         - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
         {{- end }}
         # Includes the kubelet's directory.
@@ -163,9 +163,9 @@ spec:
         volumeMounts:
         - {name: socket, mountPath: /csi}
       volumes:
-      {{- if $directory }}
+      {{- if $shared }}
       - name: certs
-        secret: {secretName: {{ .Values.directory.nodeSecret | quote }}, defaultMode: 0400}
+        secret: {secretName: {{ .Values.directory.nodeSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0400}
       {{- end }}
       - name: host
         hostPath: {path: /, type: Directory}
@@ -173,13 +173,7 @@ spec:
         hostPath: {path: {{ quote $socket }}, type: DirectoryOrCreate}
       - name: registration
         hostPath: {path: {{ print .Values.node.kubeletDir "/plugins_registry" | quote }}, type: Directory}
-      # The node fetches its CHAP key with this token. The API server does not accept the token's audience.
-      - name: key-service
-        projected:
-          defaultMode: 0400
-          sources:
-          - serviceAccountToken: {audience: tarn-key-service, expirationSeconds: 3600, path: token}
-          - configMap: {name: tarn-key-service{{ .Values.nameSuffix }}, optional: true}
+      {{- include "tarn.keyServiceVolume" .Values | nindent 6 }}
       - name: config
         configMap: {name: tarn-node{{ .Values.nameSuffix }}}
       {{- if not .Values.chap.nodeKeyOnHost }}

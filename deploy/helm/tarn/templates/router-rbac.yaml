@@ -29,6 +29,16 @@ rules:
   resourceNames: [{{ .Values.chap.masterKeySecret | quote }}]
   verbs: [get]
 {{- end }}
+{{- if .Values.hosts }}
+# The routers create the CA, and record the machines beside it. Kubernetes cannot limit `create` to one name.
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [tarn-ca{{ .Values.nameSuffix }}]
+  verbs: [get, patch]
+{{- end }}
 {{- if .Values.csiDriver.storageCapacity }}
 - apiGroups: [storage.k8s.io]
   resources: [csistoragecapacities]

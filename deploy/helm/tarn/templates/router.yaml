@@ -23,7 +23,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tarn.labels" . | nindent 4 }}
 spec:
-  replicas: {{ $router.replicas }}
+  replicas: {{ if and $router.hostNetwork $router.nodeNames }}{{ min $router.replicas (len $router.nodeNames) }}{{ else }}{{ $router.replicas }}{{ end }}
   # Without a surge, a new pod takes the node of the pod that it replaces.
   strategy: {{ get $router "updateStrategy" | default (dict "type" "RollingUpdate" "rollingUpdate" (dict "maxSurge" 0 "maxUnavailable" 1)) | toJson }}
   selector:
@@ -36,9 +36,9 @@ spec:
       imagePullSecrets: {{- toYaml . | nindent 6 }}
       {{- end }}
       priorityClassName: {{ $router.priorityClassName | quote }}
-      nodeSelector: {{- toYaml $router.nodeSelector | nindent 8 }}
-      {{- with get $router "affinity" }}
-      affinity: {{- toYaml . | nindent 8 }}
+      nodeSelector: {{- include "tarn.routerSelector" $router | nindent 8 }}
+      {{- with include "tarn.affinity" $router }}
+      affinity: {{- . | nindent 8 }}
       {{- end }}
       tolerations: {{ toJson $router.tolerations }}
       # The pods share a node only if no other node is eligible.
@@ -78,7 +78,16 @@ spec:
         - {name: TARN_DRIVER_NAME, value: {{ include "tarn.driver" . }} }
         - {name: TARN_ENDPOINT, value: "unix:///csi/csi.sock"}
         - {name: TARN_RUN_DIR, value: /csi/run}
+        {{- if .Values.sharedCertificates }}
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
+        {{- end }}
+        {{- if .Values.hosts }}
+        - name: TARN_HOST_NAME
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
+        - {name: TARN_CA_SECRET, value: tarn-ca{{ .Values.nameSuffix }} }
+        - {name: TARN_STATE_DIR, value: /state/tarn}
+        - {name: TARN_KEY_SERVICE_HOST_ACCOUNT, value: tarn-controller{{ .Values.nameSuffix }} }
+        {{- end }}
         {{- if $servesKeys }}
         - {name: TARN_MASTER_KEY_SECRET, value: {{ .Values.chap.masterKeySecret | quote }} }
         - {name: TARN_KEY_SERVICE_PORT, value: "{{ .Values.ports.keyService }}"}
@@ -107,15 +116,27 @@ spec:
         volumeMounts:
         - {name: socket, mountPath: /csi}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
+        {{- if .Values.sharedCertificates }}
         - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
+        {{- end }}
+        {{- if .Values.hosts }}
+        - {name: state, mountPath: /state}
+        {{- end }}
       {{- include "tarn.sidecars" . | nindent 6 }}
       volumes:
       - name: socket
         emptyDir: {}
       - name: config
         configMap: {name: tarn-router{{ .Values.nameSuffix }}}
+      {{- if .Values.sharedCertificates }}
       - name: certs
-        secret: {secretName: {{ $router.certSecret | quote }}, defaultMode: 0440}
+        secret: {secretName: {{ $router.certSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0440}
+      {{- end }}
+      {{- if .Values.hosts }}
+      # The router's private key never reaches a disk.
+      - name: state
+        emptyDir: {medium: Memory}
+      {{- end }}
 {{- if $servesKeys }}
 ---
 # The kubelet turns a Service's name into variables for all pods of the namespace. Tarn would read TARN_ROUTER_PORT as a setting.

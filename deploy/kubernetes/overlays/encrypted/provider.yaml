@@ -9,6 +9,9 @@ spec:
         env:
         # This is a host path, because the controller connects after its chroot.
         - {name: TARN_KMS, value: "local=unix:///run/tarn/kms.sock"}
+        - {name: TARN_KMS_KEY_FILE, value: /etc/tarn/kms/kms.keys}
+        volumeMounts:
+        - {name: kms-keys, mountPath: /etc/tarn/kms, readOnly: true}
       - name: kms
         image: tarn
         args: [kms, serve, "--endpoint=unix:///csi/kms.sock", --key-file=/etc/tarn/kms/kms.keys]
