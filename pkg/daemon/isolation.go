@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -60,6 +61,12 @@ func configuredServers(c config.Config) isolate.Servers {
 	}
 	for _, p := range c.Pools {
 		s.Hosts, s.Ports = append(s.Hosts, p.Addresses...), append(s.Ports, p.ISCSIPort)
+	}
+	for _, h := range c.Hosts {
+		s.Hosts = append(s.Hosts, h.Addresses()...)
+		for _, p := range h.Pools {
+			s.Hosts, s.Ports = append(s.Hosts, p.Addresses...), append(s.Ports, cmp.Or(p.ISCSIPort, volume.DefaultISCSIPort))
+		}
 	}
 	for _, server := range slices.Concat(append(slices.Collect(maps.Values(c.Directory.Pools)), c.Directory.Servers)...) {
 		host, _, _ := volume.SplitPortal(server) // Complete has validated it
