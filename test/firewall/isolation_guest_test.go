@@ -162,20 +162,20 @@ func TestIsolationCutsOnlyTheConnectionsOfPods(t *testing.T) {
 
 func TestIsolationOnAStorageHost(t *testing.T) {
 	createNetwork(t)
-	ip(t, node, "link set lo up")
-	nft(t, node, "add rule inet plugin services tcp dport 30049 dnat ip to 192.0.2.21:2049")
+	ip(t, node, "link set lo up", "address add 192.0.2.22/24 dev eth0")
+	nft(t, node, "add rule inet plugin services tcp dport 30049 dnat ip to 192.0.2.21:2049", "add rule inet plugin services ip daddr 192.0.2.22 dnat ip to 198.51.100.1")
 	var listener net.Listener
 	must(t, inside(node, func() (err error) { listener, err = net.Listen("tcp", ":2049"); return err }))
 	defer listener.Close()
 	own, nodePort := []string{"192.0.2.21:2049", "[2001:db8::21]:2049", "198.51.100.1:2049"}, "192.0.2.21:30049"
-	const otherNode = storage
+	const otherNode, externalIP = storage, "192.0.2.22:2049"
 
 	protect(t, node, isolate.Config{Enabled: true}, servers)
 	wantOpen(t, pod, own...)
-	wantOpen(t, otherNode, nodePort)
+	wantOpen(t, otherNode, nodePort, externalIP)
 	protect(t, node, isolate.Config{Enabled: true}, isolate.Servers{Hosts: []string{"192.0.2.21"}, Ports: servers.Ports})
 	wantClosed(t, pod, own...)
-	wantClosed(t, otherNode, nodePort)
+	wantClosed(t, otherNode, nodePort, externalIP)
 	wantOpen(t, otherNode, own[:2]...)
 	wantOpen(t, node, own...)
 }
@@ -210,7 +210,8 @@ func TestIsolationByInterface(t *testing.T) {
 			ip(t, other, uplink, "address add 203.0.113.130/25 dev eth0", "link set eth0 up", "route add default via 203.0.113.129")
 			protect(t, node, isolate.Config{Enabled: true}, isolate.Servers{})
 			wantOpen(t, other, routed, masqueraded, service)
-			protect(t, node, isolate.Config{Enabled: true, NodeNetworks: c.nodeNetworks}, servers)
+			// An exception for the node's address must not apply to masqueraded packets.
+			protect(t, node, isolate.Config{Enabled: true, Allow: prefixes("192.0.2.21/32"), NodeNetworks: c.nodeNetworks}, servers)
 			wantOpen(t, other, c.open...)
 			wantClosed(t, other, append(c.closed, service)...)
 		})
