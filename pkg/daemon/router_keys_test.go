@@ -48,7 +48,7 @@ func TestOnlyRoutersShareTheirSecret(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		secret, err := routedKeys{tlsFiles: files}.SharedSecret()
+		secret, err := routedKeys{nil, files.DeriveSecret}.SharedSecret()
 		if err := errors.Join(err, files.Close()); err != nil {
 			t.Fatal(err)
 		}
