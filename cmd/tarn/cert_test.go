@@ -28,7 +28,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text, err := os.ReadFile("../../docs/security.md")
+	text, err := os.ReadFile("../../docs/shared-certificates.md")
 	check(err)
 	t.Chdir(t.TempDir())
 	check(errors.Join(certs.Create("installed", nil), os.CopyFS("leaked", os.DirFS("installed/node"))))

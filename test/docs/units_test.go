@@ -104,7 +104,7 @@ func TestTheUnitStartsTarnWithTheSamples(t *testing.T) {
 
 // Every sidecar has an environment file, and the instructions name its unit.
 func TestTheFilesOfTheUnitsAreThere(t *testing.T) {
-	page := read(t, "deploy/systemd/README.md")
+	page := read(t, "docs/shared-certificates.md")
 	for _, sidecar := range []string{"csi-provisioner", "csi-attacher", "csi-resizer", "csi-snapshotter"} {
 		if _, given, ok := strings.Cut(read(t, "deploy/systemd/"+sidecar+".env"), "\nSIDECAR_ARGS="); !ok || strings.Contains(strings.TrimSpace(given), "\n") {
 			t.Errorf("%s.env has no line of SIDECAR_ARGS, or more than one", sidecar)

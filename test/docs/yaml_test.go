@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -51,6 +52,9 @@ func TestEveryYAMLBlockIsValid(t *testing.T) {
 	}
 }
 
+// chartOnly matches the values in a list of hosts that are not settings of the daemon.
+var chartOnly = regexp.MustCompile(`(?m)^(defaults:|router:\s+\{?nodeNames:).*`)
+
 // judge validates one YAML document.
 func judge(t *testing.T, text string) error {
 	if strings.Contains(text, "kind:") {
@@ -59,7 +63,10 @@ func judge(t *testing.T, text string) error {
 	if strings.HasPrefix(text, "# backup-values.yaml") { // test/manifests renders the chart with it
 		return nil
 	}
-	if strings.Contains(text, "witness:") {
+	if strings.HasPrefix(text, "# hosts.yaml") { // values that the chart passes to the router
+		text = chartOnly.ReplaceAllString(text, "") + "\nmode: router"
+	}
+	if strings.Contains(text, "\nwitness:") {
 		_, err := ha.Parse(text)
 		return err
 	}

@@ -20,6 +20,7 @@ const (
 	outside    = "deploy/systemd/README.md"
 	encryption = "docs/encryption.md"
 	kmsPage    = "docs/kms.md"
+	sharedPage = "docs/shared-certificates.md"
 
 	// buildSection is the section of the guide that runs outside the guests.
 	buildSection = "get-tarn"
@@ -51,7 +52,7 @@ var story = []step{
 	{"", "interrupt-the-demo"},
 	{guide, "uninstall-from-a-host"},
 	{"", "demo-from-go-install"},
-	{outside, "install-the-controller"},
+	{sharedPage, "install-the-controller"},
 	{outside, "install-without-a-package"},
 	{outside, "switch-to-the-package"},
 }

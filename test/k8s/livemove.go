@@ -10,8 +10,8 @@ import (
 // pods write records there.
 func (c *cluster) movesUnderPods(ctx context.Context) error {
 	return c.acts(ctx,
-		c.sectionOf(movePage, "Set up the directory"),
-		c.sectionOf(movePage, "Hosts in the cluster"),
+		c.sectionOf(sharedPage, "Directory: prepare"),
+		c.sectionOf(sharedPage, "Directory: hosts in the cluster"),
 		act{"both hosts run a controller", c.hasTwoControllers},
 		act{"pods write records on the second node", c.startWriters},
 		c.moveLive(nodeName, lateNode),

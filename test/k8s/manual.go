@@ -20,6 +20,7 @@ const (
 	movePage       = "docs/move-a-pool.md"
 	operationsPage = "docs/operations.md"
 	routerPage     = "docs/many-hosts.md"
+	sharedPage     = "docs/shared-certificates.md"
 	upgradePage    = "docs/upgrade.md"
 )
 

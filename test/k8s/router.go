@@ -22,10 +22,10 @@ func (c *cluster) upgradesToRouter(ctx context.Context) error {
 		c.sectionOf(manual, "In a cluster", "--create-namespace", "--create-namespace --set csiDriver.storageCapacity=true,metrics.enabled=true"),
 		act{"pods write records", func(ctx context.Context) (string, error) { return c.startWritersOn(ctx, nodeName) }},
 		c.routerStep("record the volumes and pods"),
-		c.sectionOf(routerPage, "Prepare the cluster", "worker-1 worker-2", nodeName),
-		c.sectionOf(routerPage, "With a host in the cluster"),
+		c.sectionOf(sharedPage, "Router: prepare the cluster", "worker-1 worker-2", nodeName),
+		c.sectionOf(sharedPage, "Router: with a host in the cluster"),
 		c.routerStep("the node loses its key"),
-		c.sectionOf(routerPage, "Add a host", "'./tarn_*_amd64.deb'", "/root/tarn.deb"),
+		c.sectionOf(sharedPage, "Router: add a host", "'./tarn_*_amd64.deb'", "/root/tarn.deb"),
 		c.routerStep("the node gets its key from the router"),
 		act{"the pods continue", c.keepWriting},
 		act{"every acknowledged record is there", c.lostNoRecord},
@@ -64,7 +64,7 @@ func (c *cluster) servesTwoHosts(ctx context.Context) error {
 // upgradesOutsideHost installs Tarn again with sidecars on the second host, and follows the manual to a router. The same
 // commands then make a new installation, which gets a zone.
 func (c *cluster) upgradesOutsideHost(ctx context.Context) error {
-	startRouter := c.sectionOf(routerPage, "With a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault")
+	startRouter := c.sectionOf(sharedPage, "Router: with a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault")
 	return c.acts(ctx,
 		c.routerStep("the chart is uninstalled"),
 		c.routerStep("the second host runs its own sidecars"),

@@ -100,7 +100,7 @@ func (c *copies) restart(g *guest, lines ...string) {
 func (c *copies) startServers(g *guest, zpool string) {
 	g.sh(jumboFrames + persistent + zpool + "\nhack/vm/services start nfs lio; ln -sf $PWD/bin/tarn /usr/local/bin; install -m 600 /mnt/setup/{master.key,kms.keys} /var/lib/tarn")
 	g.start("bin/tarn", "kms", "serve", "--key-file", kmsKeyFile, "--endpoint", "unix:///run/tarn/kms.sock")
-	c.configure(g, c.lines("set-up", 0)...)
+	c.configure(g, c.released("replication", 0)...)
 }
 
 func (c *copies) bootAgain(g *guest) {
@@ -146,7 +146,7 @@ func (c *copies) setUp() {
 	startProgram(c.node, releasedTarn, strings.Fields(followingNode)...)
 	waitReady(c.t, c.first, "")
 	c.useCopiedVolumes()
-	c.restart(c.first, c.lines("set-up", 0)...)
+	c.restart(c.first, c.released("replication", 0)...)
 	c.restartNode(followingNode)
 	waitReady(c.t, c.first, "")
 }

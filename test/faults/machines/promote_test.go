@@ -29,7 +29,7 @@ func (c *copies) promotion() {
 	for _, v := range c.volumes {
 		c.node.sh(stamp(v, "copied"))
 	}
-	c.restart(c.first, strings.Replace(strings.Join(c.lines("keep-a-standby", 0), "\n"), "5m", "1h", 1))
+	c.restart(c.first, strings.Replace(strings.Join(c.released("replication", 2), "\n"), "5m", "1h", 1))
 	waitReady(c.t, c.first, "")
 	c.follow(c.first, "keep-a-standby", 1)
 	c.follow(c.second, "keep-a-standby", 2)

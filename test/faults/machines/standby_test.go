@@ -20,14 +20,14 @@ const (
 // repairs is two hosts that follow repairPage. Their node stays off.
 type repairs struct {
 	*copies
-	// configuration is the complete example of replicationPage.
+	// configuration is the complete example of sharedPage.
 	configuration string
 }
 
 // TestStandby runs scenarios that build on each other.
 func TestStandby(t *testing.T) {
 	c := &repairs{copies: describeCopies(t)}
-	c.configuration = strings.Join(c.lines("set-up", 1), "\n")
+	c.configuration = strings.Join(c.released("replication", 1), "\n")
 	text, err := os.ReadFile(filepath.Join(c.node.root, repairPage))
 	if err != nil {
 		t.Fatal(err)
