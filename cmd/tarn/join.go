@@ -66,7 +66,7 @@ All forms are safe to repeat.`,
 	router := c.Flags().Bool("router", false, "join a cluster that has a router, with a shared certificate")
 	var r join.Request
 	c.Flags().BoolVar(&r.ReplaceCA, "replace-ca", false, "with a token: leave the CA that this machine has joined before")
-	c.Flags().DurationVar(&r.Timeout, "timeout", 90*time.Second, "with a token: how long to wait for the call of a router or the first host")
+	c.Flags().DurationVar(&r.Timeout, "timeout", 4*time.Minute, "with a token: how long to wait for the call of a router or the first host")
 	file := c.Flags().String("config", config.DefaultFile, "with a token and --start=false: configuration file")
 	c.MarkFlagsMutuallyExclusive("router", "key-service-port")
 	c.Args = func(c *cobra.Command, args []string) error {

@@ -126,3 +126,12 @@ func FuzzHosts(f *testing.F) {
 	f.Add(fiveHosts)
 	f.Fuzz(func(t *testing.T, list string) { checkShared(t, list) })
 }
+
+func TestAnOverriddenAccessRuleIsReported(t *testing.T) {
+	shared := file(t, fiveHosts+"hostName: a\nnodeNetworks: 192.0.2.0/24")
+	for own, want := range map[string]int{"": 0, "192.0.2.0/24": 0, "192.0.0.0/16": 1} {
+		if got := completed(t, fmt.Sprintf("sharedSettings: %q\nnodeNetworks: %s", shared, own)).Warnings; len(got) != want {
+			t.Errorf("%s: %q", own, got)
+		}
+	}
+}

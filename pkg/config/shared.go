@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -118,5 +119,14 @@ func (c *Config) includeShared(text string) error {
 	if err != nil {
 		return fault.New(fault.Invalid, "cannot read sharedSettings: %v: run this command as root, or remove that setting and repeat `tarn join`", err)
 	}
-	return c.parse(own.SharedSettings, shared)
+	err = c.parse(own.SharedSettings, shared)
+	own.normalize()
+	warnOfOverride := func(key string, ours, theirs []string) {
+		if len(ours) > 0 && len(theirs) > 0 && !slices.Equal(ours, theirs) {
+			c.warn("%s overrides the shared value %s: remove it from this machine's file", key, strings.Join(theirs, ", "))
+		}
+	}
+	warnOfOverride("nodeNetworks", own.NodeNetworks, c.NodeNetworks)
+	warnOfOverride("protocols", own.Protocols, c.Protocols)
+	return err
 }

@@ -23,6 +23,9 @@ import (
 // ErrSettingsChanged is the result of Run if the caller must start the daemon again, with the new configuration.
 var ErrSettingsChanged = errors.New("the shared settings have changed")
 
+// nodeKeysSecret is the variable in which the chart passes its value chap.nodeKeysSecret to a router.
+const nodeKeysSecret = "NODE_KEYS_SECRET"
+
 // membership is this machine's part in a list of hosts. Without the list, only keys can be set.
 type membership struct {
 	name     string
@@ -85,6 +88,9 @@ func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (_ *authorit
 		}
 		cfg.CA = store.Secret{API: k8s.client, Name: c.CASecret, Entry: filepath.Base(machines.AuthorityFile(c))}
 		cfg.MasterKey = store.Secret{API: k8s.client, Name: c.MasterKeySecret, Entry: keyservice.SecretEntry}
+		if name := os.Getenv(nodeKeysSecret); name != "" {
+			cfg.NodeKeys = store.Secret{API: k8s.client, Name: name}
+		}
 	}
 	if c.Origin.ListsHosts {
 		cfg.Settings, err = c.SharedText()

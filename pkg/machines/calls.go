@@ -24,7 +24,9 @@ const (
 	Greet   link.Method[None, None]            = "Greet"
 	Propose link.Method[Proposal, Application] = "ProposeJoin"
 	Admit   link.Method[Welcome, None]         = "AdmitJoin"
-	Refuse  link.Method[string, None]          = "RefuseJoin"
+	// Postpone has the reason why the holder will call again.
+	Postpone link.Method[string, None] = "PostponeJoin"
+	Refuse   link.Method[string, None] = "RefuseJoin"
 )
 
 // Delivery brings a host up to date.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -55,6 +56,11 @@ func (a *applicant) await(ctx context.Context, l net.Listener, timeout time.Dura
 		time.AfterFunc(refusalGrace, func() { fail(errors.New(reason)) })
 		return machines.None{}, nil
 	})
+	var delay atomic.Pointer[string]
+	machines.Postpone.Handle(server, func(_ context.Context, reason string) (machines.None, error) {
+		delay.Store(&reason)
+		return machines.None{}, nil
+	})
 	machines.Admit.Handle(server, func(_ context.Context, w machines.Welcome) (machines.None, error) {
 		select {
 		case welcomes <- w:
@@ -66,7 +72,9 @@ func (a *applicant) await(ctx context.Context, l net.Listener, timeout time.Dura
 	select {
 	case w = <-welcomes:
 	case <-ctx.Done():
-		err = context.Cause(ctx)
+		if err = context.Cause(ctx); ctx.Err() == context.DeadlineExceeded && delay.Load() != nil {
+			err = errors.New(*delay.Load() + "; the command is safe to repeat")
+		}
 	}
 	defer time.AfterFunc(refusalGrace, server.Stop).Stop()
 	server.GracefulStop()

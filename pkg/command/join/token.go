@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
 )
+
+// maxPairPause is shorter than the two minutes after which Pacemaker acts on a stopped daemon.
+const maxPairPause = 90 * time.Second
 
 // Request holds the arguments of a join by token.
 type Request struct {
@@ -49,6 +53,9 @@ func (h Host) Join(ctx context.Context, r Request, out io.Writer) (err error) {
 			defer cancel()
 			err = errors.Join(err, h.systemctl(ctx, "start", "tarn"))
 		}()
+	}
+	if wasRunning && exists(filepath.Join(h.Root, ha.File)) {
+		r.Timeout = min(r.Timeout, maxPairPause)
 	}
 	if r.Start {
 		if err := h.systemctl(ctx, "stop", "tarn"); err != nil {
@@ -156,5 +163,12 @@ func (h Host) start(ctx context.Context, p plan, w machines.Welcome, wasRunning 
 	case exists(filepath.Join(h.Root, ha.File)) || p.after.Mode == config.Router:
 		return "restarted Tarn", h.restart(ctx, p.after)
 	}
-	return "", h.SetUp(ctx, w.NewPools)
+	// A pool from the host's own file exists already, possibly on a host that has not joined yet.
+	var written config.Config
+	if err := config.Decode(p.own, &written); err != nil {
+		return "", err
+	}
+	return "", h.SetUp(ctx, slices.DeleteFunc(w.NewPools, func(name string) bool {
+		return slices.ContainsFunc(written.Pools, func(own config.Pool) bool { return own.Name == name })
+	}))
 }

@@ -105,7 +105,7 @@ func (s *settings) apply(o Options) error {
 		}
 	}
 	if s.current.Mode == config.Router {
-		return errors.New("a router runs in the cluster: on a storage host, pass --mode controller, and then run `tarn join --router`")
+		return errors.New("a router runs in the cluster: on a storage host, pass --mode controller, and then run `tarn join`")
 	}
 	if s.current.Mode == config.Node && o.Pool != "" {
 		return errors.New("a node has no pool: omit --pool")

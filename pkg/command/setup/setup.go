@@ -136,7 +136,7 @@ func nextStep(cfg config.Config) string {
 	}
 	switch cfg.Mode {
 	case config.Controller:
-		return "install the chart with controller.enabled=false, then connect this host with `tarn join`. If the cluster has a router, run only `tarn join --router`."
+		return "add this host to the chart's value hosts, and run `tarn join` with a token from `tarn machines invite`."
 	case config.Node:
 		return "point your orchestrator at " + cfg.Endpoint + "."
 	}

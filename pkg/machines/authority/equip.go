@@ -3,6 +3,7 @@ package authority
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,30 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
+
+var errEarly = errors.New("the keys of a host in the cluster are not available yet")
+
+// awaitPods returns errEarly if a host would miss the keys of a controller pod. Such a pod gets its
+// certificate up to two minutes after the upgrade that has added the new host.
+func (a *Service) awaitPods(ctx context.Context, s *state, i invitation) error {
+	h, isListed := s.shared.Hosts.Find(i.Name)
+	if !isListed || i.Role != certs.Host || s.shared.Hosts[0].ID() == i.Name {
+		return nil
+	}
+	pods := slices.DeleteFunc(s.peersOf(h), func(p config.Host) bool { return !p.InCluster })
+	if _, err := a.readKeys(ctx, s, pods); err != nil {
+		return fmt.Errorf("%w: %v; if that host is lost, remove it from hosts", errEarly, err)
+	}
+	return nil
+}
+
+// peersOf returns the hosts that share a pool with h, and the first host, because classes name their KMS.
+func (s *state) peersOf(h config.Host) config.Hosts {
+	return slices.DeleteFunc(s.hosts(), func(p config.Host) bool {
+		_, shares := s.shared.Hosts.Around(h).Find(p.Name)
+		return p.ID() == h.ID() || !shares && p.ID() != s.shared.Hosts[0].ID()
+	})
+}
 
 // equipHost adds what only a storage host gets.
 func (a *Service) equipHost(ctx context.Context, s *state, name string, application machines.Application, w *machines.Welcome) (err error) {
@@ -27,7 +52,12 @@ func (a *Service) equipHost(ctx context.Context, s *state, name string, applicat
 		}
 	}
 	for _, p := range h.Pools {
-		if hosts := all.Of(p.Name); hosts[0].ID() == name && p.StandbyEvery == 0 && !slices.ContainsFunc(hosts[1:], s.hasJoined) {
+		mayHave := func(other config.Host) bool {
+			// The pod of a standby gets its certificate before the first host has joined.
+			isStandby := slices.ContainsFunc(other.Pools, func(o config.HostPool) bool { return o.Name == p.Name && o.StandbyEvery > 0 })
+			return s.hasJoined(other) && (!other.InCluster || !isStandby || s.Roster.Machine(certs.Host, name) != nil)
+		}
+		if hosts := all.Of(p.Name); hosts[0].ID() == name && p.StandbyEvery == 0 && !slices.ContainsFunc(hosts[1:], mayHave) {
 			w.NewPools = append(w.NewPools, p.Name)
 		}
 	}
@@ -37,10 +67,10 @@ func (a *Service) equipHost(ctx context.Context, s *state, name string, applicat
 	return err
 }
 
-// addPeerKeys adds the keys of the hosts that share a pool with h, and of the first host, because classes name their KMS.
+// addPeerKeys adds the keys of the peers that have joined.
 func (a *Service) addPeerKeys(ctx context.Context, s *state, h config.Host, w *machines.Welcome) {
 	all := s.shared.Hosts
-	peers := slices.DeleteFunc(append(all.Around(h), all[0]), func(p config.Host) bool { return p.ID() == h.ID() || !s.hasJoined(p) })
+	peers := slices.DeleteFunc(s.peersOf(h), func(p config.Host) bool { return !s.hasJoined(p) })
 	found, err := a.readKeys(ctx, s, peers)
 	if err != nil {
 		w.Warnings = append(w.Warnings, err.Error()+"; if you encrypt volumes, repeat the join later")

@@ -44,7 +44,11 @@ func (a *Service) knock(ctx context.Context, address string) {
 		log.WithError(err).Debug("no machine waits to join")
 		return
 	}
-	if err := a.admit(ctx, conn, tokenID.Load().(string), address); err != nil {
+	if err := a.admit(ctx, conn, tokenID.Load().(string), address); errors.Is(err, errEarly) {
+		_, sendErr := machines.Postpone.Call(ctx, conn, err.Error())
+		log.WithError(errors.Join(err, sendErr)).Debug("postponed a join")
+		return
+	} else if err != nil {
 		_, sendErr := machines.Refuse.Call(ctx, conn, err.Error())
 		log.WithError(err).WithField("notified", sendErr == nil).Warn("a join has failed")
 		return
@@ -59,6 +63,9 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 	}
 	i, err := s.redeem(tokenID, address, nil)
 	if err != nil {
+		return err
+	}
+	if err := a.awaitPods(ctx, s, i); err != nil {
 		return err
 	}
 	key, err := a.chapKey(ctx, s, i)

@@ -70,6 +70,9 @@ func (s *state) list() (list []Row) {
 	for _, record := range s.Roster {
 		if m := record.Machine; m != nil {
 			r := row(m.Role, m.Name)
+			if m.Role == certs.Host && r.Address == "" && s.Roster.Admit(m.Subject) == nil {
+				r.Notes = []string{m.Name + " is no longer in hosts, but its certificate is valid until you remove the machine"}
+			}
 			if r.HoldsCA = m.HoldsCA; s.Roster.Admit(m.Subject) == nil {
 				r.State = Joined
 			}

@@ -3,6 +3,7 @@ package authority
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -51,7 +52,7 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 	}
 	a.cfg.Log.WithField("machine", name).Info("removed a machine")
 	visits, err := a.deliver(ctx, s, true)
-	o.Open = s.secretsOf(name)
+	o.Open = append(s.secretsOf(name), a.sharedNodeKeys(ctx)...)
 	for _, v := range visits {
 		if v.err == nil && !v.Roster.IsRemoved(name) {
 			v.err = errors.New("it has a later record that allows the machine: repeat the command")
@@ -64,6 +65,19 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 		}
 	}
 	return o, errors.Join(err, a.cfg.Identity.Merge(s.forHosts()))
+}
+
+func (a *Service) sharedNodeKeys(ctx context.Context) []string {
+	if a.cfg.NodeKeys == nil {
+		return nil
+	}
+	switch _, version, err := a.cfg.NodeKeys.Load(ctx); {
+	case err != nil:
+		return []string{fmt.Sprintf("cannot check for %s: %v", a.cfg.NodeKeys, err)}
+	case version != "":
+		return []string{fmt.Sprintf("each node could read all keys in %s: delete it, and rotate the master key", a.cfg.NodeKeys)}
+	}
+	return nil
 }
 
 // secretsOf describes the shared secrets that a machine has had.

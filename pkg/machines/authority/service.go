@@ -38,7 +38,9 @@ type Config struct {
 	// MayCreate lets the service create a CA if none is stored. Otherwise it is idle until one is.
 	MayCreate     bool
 	CA, MasterKey store.Store
-	Log           logrus.FieldLogger
+	// NodeKeys is the Secret with the keys that all node pods can read. It can be nil.
+	NodeKeys store.Store
+	Log      logrus.FieldLogger
 }
 
 // Service is a holder of the CA. It is safe for concurrent use.

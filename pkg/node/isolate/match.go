@@ -88,6 +88,7 @@ func hasBits(key expr.CtKey, bits uint32) rule {
 }
 
 // conntrack loads a value of the connection. Addresses and ports are those of its first packet.
+// The library sends that direction as a u32, and the kernel warns because NFTA_CT_DIRECTION is a u8.
 func conntrack(key expr.CtKey) expr.Any { return &expr.Ct{Key: key, Register: 1} }
 
 func mask(bits []byte) expr.Any {

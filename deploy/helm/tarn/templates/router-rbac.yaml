@@ -30,6 +30,11 @@ rules:
   verbs: [get]
 {{- end }}
 {{- if .Values.hosts }}
+# The removal of a node reports whether this Secret exists.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ .Values.chap.nodeKeysSecret | quote }}]
+  verbs: [get]
 # The routers create the CA, and record the machines beside it. Kubernetes cannot limit `create` to one name.
 - apiGroups: [""]
   resources: [secrets]

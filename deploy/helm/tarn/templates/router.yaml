@@ -84,6 +84,7 @@ spec:
         {{- if .Values.hosts }}
         - name: TARN_HOST_NAME
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
+        - {name: NODE_KEYS_SECRET, value: {{ .Values.chap.nodeKeysSecret | quote }} }
         - {name: TARN_CA_SECRET, value: tarn-ca{{ .Values.nameSuffix }} }
         - {name: TARN_STATE_DIR, value: /state/tarn}
         - {name: TARN_KEY_SERVICE_HOST_ACCOUNT, value: tarn-controller{{ .Values.nameSuffix }} }
