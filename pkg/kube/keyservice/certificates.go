@@ -25,6 +25,8 @@ type Authority interface {
 	Issue(ctx context.Context, role, node string, publicKey []byte) ([]byte, error)
 	// Admit returns an error if a node may get nothing.
 	Admit(ctx context.Context, node string) error
+	// DeriveSecret returns a secret that only the holders of the CA have.
+	DeriveSecret(purpose string) ([]byte, error)
 	// Stamp returns a text whose change makes all pods ask again.
 	Stamp(ctx context.Context) (string, error)
 }

@@ -21,6 +21,8 @@ type echo struct{}
 
 func (echo) Stamp(context.Context) (string, error) { return "1", nil }
 
+func (echo) DeriveSecret(purpose string) ([]byte, error) { return []byte(purpose), nil }
+
 func (echo) Issue(_ context.Context, role, node string, publicKey []byte) ([]byte, error) {
 	return fmt.Appendf(nil, `"%s %s %s"`, role, node, publicKey), nil
 }
@@ -34,7 +36,7 @@ func (echo) Admit(_ context.Context, node string) error {
 
 func TestAPodGetsOnlyTheCertificateOfItsAccountAndNode(t *testing.T) {
 	k := (&world{}).keeper(t)
-	k.Master = make(chap.Key, chap.KeySize)
+	k.Master, k.Authority = make(chap.Key, chap.KeySize), echo{}
 	for _, c := range []struct{ account, node, path, want string }{
 		{"tarn-node", "a", certificatePath + "?role=node&key=6b", "node a k"},
 		{"tarn-node", "a", certificatePath + "?role=holder&key=6b", "node a k"},
@@ -53,7 +55,7 @@ func TestAPodGetsOnlyTheCertificateOfItsAccountAndNode(t *testing.T) {
 }
 
 func TestAPodEnrollsAgainAfterAFailureOrANewStamp(t *testing.T) {
-	f, _, _ := start(t)
+	f, _, _ := startWith(t, echo{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var got []string

@@ -66,15 +66,28 @@ func (k *Keeper) Run(ctx context.Context) {
 		switch identity := k.identity(ctx); {
 		case identity != nil && k.Listen != nil:
 			k.report(ctx, status.KeyServiceUnavailable, k.serve(ctx, identity))
-		case k.Master != nil:
+		case k.Master != nil && k.Listen == nil:
 			return
 		}
 	}
 }
 
 // identity returns the secret from which the service's certificate derives, or nil after a failure.
-// It obtains the master key if necessary.
 func (k *Keeper) identity(ctx context.Context) chap.Key {
+	key := k.keyOrSharedSecret(ctx)
+	if key == nil || k.Authority == nil {
+		return key
+	}
+	// Each host has the master key, but must not be able to give the pods another CA.
+	secret, err := k.Authority.DeriveSecret("key service " + key.Fingerprint())
+	if err != nil {
+		k.report(ctx, status.KeyServiceUnavailable, err)
+	}
+	return secret
+}
+
+// keyOrSharedSecret obtains the master key if necessary, and returns nil after a failure.
+func (k *Keeper) keyOrSharedSecret(ctx context.Context) chap.Key {
 	if k.Master != nil {
 		return k.Master
 	}

@@ -91,16 +91,19 @@ func (w *world) keeper(t *testing.T) *Keeper {
 	log, _ := logs.NewNullLogger()
 	return &Keeper{
 		API: kube.NewClient(account, "test"), Pools: w, Secret: "tarn-master-key", ConfigMap: "tarn-key-service", NodeAccount: "tarn-node",
-		Authority: echo{}, HostAccount: "tarn-controller",
-		Hosts: []string{"127.0.0.1"}, Listen: func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }, Log: log,
+		HostAccount: "tarn-controller",
+		Hosts:       []string{"127.0.0.1"}, Listen: func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }, Log: log,
 	}
 }
 
 // start runs a controller in a new cluster. It returns a node without a key, the key that this
 // node should get, and a function that stops the controller.
-func start(t *testing.T) (*Fetcher, chap.Key, func()) {
+func start(t *testing.T) (*Fetcher, chap.Key, func()) { return startWith(t, nil) }
+
+func startWith(t *testing.T, authority Authority) (*Fetcher, chap.Key, func()) {
 	w := &world{published: make(chan map[string]string, 1)}
 	k := w.keeper(t)
+	k.Authority = authority
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })
@@ -117,8 +120,8 @@ func start(t *testing.T) (*Fetcher, chap.Key, func()) {
 	}
 	master, err := w.keeper(t).obtainMaster(ctx) // as after a restart
 	must(t, err)
-	if _, again, err := certificate(master); err != nil || again != string(dir[certificateFile].Data) {
-		t.Fatalf("a restart changes the certificate, %v", err)
+	if _, again, err := certificate(master); err != nil || (again == string(dir[certificateFile].Data)) != (authority == nil) {
+		t.Fatalf("the master key alone must give the certificate, except with a CA: %v", err)
 	}
 	return &Fetcher{Dir: dir, Node: "worker-1", CacheFile: filepath.Join(t.TempDir(), "state/key"), Log: k.Log}, chap.NodeKey(master, "worker-1"), stop
 }
