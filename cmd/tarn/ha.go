@@ -25,7 +25,7 @@ func haCommand() *cobra.Command {
 		Use:   "ha",
 		Short: "Keep a pool available with two storage hosts and a witness",
 		Long: `Keep a pool available when a storage host fails. DRBD replicates its disks, and
-Pacemaker moves it to the other host. ` + ha.File + ` describes the machines.`,
+Pacemaker moves it to the other host. The list of hosts describes the pair.`,
 		Example: "  tarn ha setup\n  tarn ha status",
 	}
 	c.AddCommand(haSetupCommand(), haStatusCommand(), haMoveCommand(), haVerifyCommand())
@@ -38,13 +38,9 @@ func readCluster() (*ha.Cluster, error) {
 	if cluster, _ := (lastgood.Files{}).Cluster(); cluster != nil {
 		return cluster, nil
 	}
-	return readClusterFile()
-}
-
-func readClusterFile() (*ha.Cluster, error) {
 	cluster, err := ha.Read(ha.File)
 	if err == nil && cluster == nil {
-		err = fmt.Errorf("%s does not exist: write it as docs/high-availability.md shows, or copy it from the other host", ha.File)
+		err = fmt.Errorf("%s does not exist: set up a pair as docs/high-availability.md shows", ha.File)
 	}
 	return cluster, err
 }
@@ -53,8 +49,9 @@ func haSetupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "setup",
 		Short: "Configure this machine as a storage host or the witness",
-		Long: `Configure DRBD, corosync, fencing, Pacemaker and Tarn from ` + ha.File + `.
-Run the command on the witness, then on the first host, and then on the second.
+		Long: `Configure DRBD, corosync, fencing, Pacemaker and Tarn from the list of hosts, or
+without that list from ` + ha.File + `. Start the witness, and run the command
+on the first host and then on the second. Repeat it to apply a changed list.
 
 The command lists its steps and asks before it starts. It is safe to repeat, and
 refuses a disk that holds data.`,
@@ -66,10 +63,6 @@ refuses a disk that holds data.`,
 	c.Flags().BoolVar(&o.SplitDisks, "split-disks", false, "give each disk of an older, stopped cluster its own DRBD resource")
 	yes := c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		cluster, err := readClusterFile()
-		if err != nil {
-			return err
-		}
 		o.Confirm = func(ctx context.Context) error {
 			if *yes {
 				return nil
@@ -79,7 +72,7 @@ refuses a disk that holds data.`,
 			}
 			return nil
 		}
-		return hasetup.Run(c.Context(), cluster, o, run.New(quiet.Logger()), c.OutOrStdout())
+		return hasetup.Run(c.Context(), o, run.New(quiet.Logger()), c.OutOrStdout())
 	}
 	return c
 }

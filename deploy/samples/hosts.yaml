@@ -48,7 +48,7 @@ hosts:
   - name: pair-1
     address: 192.0.2.12
     pools: [{name: safe}]
-    # Makes two hosts with the same pools a failover pair (docs/high-availability.md). The join writes ha.yaml.
+    # Makes two hosts with the same pools a failover pair (docs/high-availability.md). `tarn ha setup` applies it.
     failover:
       # One empty disk, or pairs of them.
       disks: [/dev/disk/by-id/ata-DISK-1]

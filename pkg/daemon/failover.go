@@ -26,7 +26,7 @@ func (d *daemon) watchFailover(background context.Context, hosted *hostDirectory
 		d.log.WithError(err).Error("cannot save the working configuration")
 	}
 	w := &fitness.Watcher{
-		Host: hosted.host, Root: os.DirFS("/"), Cluster: files.Cluster, UsesLastGood: d.cfg.Origin.File == lastgood.ConfigFile,
+		Host: hosted.host, Root: os.DirFS("/"), Cluster: files.Cluster, Config: d.cfg, UsesLastGood: d.cfg.Origin.File == lastgood.ConfigFile,
 		KMS: d.volumes.Keys().KMSStatus, LookPath: exec.LookPath, CheckCache: writecache.Check, SectorBytes: fitness.SectorBytes,
 		BackupTargets: d.cfg.Backup.Names(), BackupObstacle: func(ctx context.Context) string { return d.backupCheck.Obstacle(ctx, d.runner) },
 		LastVerified: func(ctx context.Context, pool string) (verify.Record, error) { return verify.Last(ctx, d.runner, pool) },

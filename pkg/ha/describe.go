@@ -3,9 +3,35 @@ package ha
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
+
+const listedHeader = "# `tarn ha setup` replaces this file. Change failover in the list of hosts instead.\n"
+
+// Listed returns the content of File for a completed configuration, or "" if its list puts this machine into no pair.
+func Listed(c config.Config) (string, error) {
+	h, _ := c.Hosts.Find(c.HostName)
+	if !c.HasPools() || !h.Failover.IsSet() {
+		return "", nil
+	}
+	return Describe(c.Hosts.Pair(h), zfs.PoolOf(c.Pools[0].Parent))
+}
+
+// CheckListed returns an error if the list of hosts describes the pair differently. Only the setup applies such a
+// change, because a running cluster relies on its addresses and timeouts.
+func (c *Cluster) CheckListed(cfg config.Config) error {
+	text, err := Listed(cfg)
+	if text == "" {
+		return err
+	}
+	if listed, err := Parse(text); err != nil || reflect.DeepEqual(listed, c) {
+		return err
+	}
+	return fmt.Errorf("its %s differs: correct the list, or run `tarn ha setup` there", File)
+}
 
 // Describe returns the content of File for the result of config.Hosts.Pair.
 func Describe(pair config.Hosts, zpool string) (string, error) {
@@ -29,5 +55,5 @@ func Describe(pair config.Hosts, zpool string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("hosts: failover of %s and %s: %w", pair[0].Name, pair[1].Name, err)
 	}
-	return text, nil
+	return listedHeader + text, nil
 }

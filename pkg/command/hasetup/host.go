@@ -28,12 +28,12 @@ func (s *setup) checkHost(ctx context.Context) error {
 	fail := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	for _, address := range []string{s.Self.Address, s.Self.ReplicationAddress} {
 		if !s.hasAddress(address) {
-			fail("%s does not have the address %s: correct %s", s.Self.Name, address, ha.File)
+			fail("%s does not have the address %s: correct %s", s.Self.Name, address, s.source())
 			break
 		}
 	}
 	if address := net.JoinHostPort(s.Witness, witnessPort); !s.isMember() && !s.answers(ctx, address) {
-		fail("the witness does not answer at %s: run `tarn ha setup` there first, and check the firewall", address)
+		fail("the witness does not answer at %s: run `systemctl enable --now corosync-qnetd` there, and check the firewall", address)
 	}
 	if !s.isMember() && ha.HasPool(os.DirFS(s.root), s.Pool) {
 		if s.SharedDisks {

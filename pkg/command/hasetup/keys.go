@@ -76,9 +76,17 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		return nil, fmt.Errorf("the master key %s is missing: copy the key that the pool's volumes use, or run `tarn key --create` for a new pool", s.cfg.MasterKeyFile)
 	// Tarn also runs on the second host of shared disks that were moved by hand so far.
 	case !s.isFirst() || s.isMember() || !s.SharedDisks && s.answers(ctx, net.JoinHostPort(s.Peer.Address, strconv.Itoa(config.DefaultDirectoryPort))):
-		return nil, fmt.Errorf("both hosts need the same keys, and these are missing here: %s: on %s, run `%s`", strings.Join(missing, ", "), s.Peer.Name, s.copyCommand(s.Self))
+		return nil, fmt.Errorf("both hosts need the same keys, and these are missing here: %s: on %s, run `%s`", strings.Join(missing, ", "), s.keySource(s.Peer), s.copyCommand(s.Self))
 	}
 	return steps, nil
+}
+
+// keySource names the machine that runs copyCommand, if a host has the keys.
+func (s *setup) keySource(owner ha.Host) string {
+	if s.cfg.SharedSettings != "" {
+		return "a holder of the CA"
+	}
+	return owner.Name
 }
 
 // copyCommand returns the shell command that sends the shared files to a host.

@@ -37,7 +37,7 @@ func (s *setup) settingSteps() ([]step, error) {
 		text += "\n" + added
 		steps = []step{{"Add to " + config.DefaultFile + ":" + indent(added), func(context.Context) error { return s.write(config.DefaultFile, text, 0o644) }}}
 	}
-	s.cfg = config.Default()
+	s.cfg = s.defaults()
 	if err := s.cfg.Parse(config.DefaultFile, text); err != nil {
 		return nil, err
 	}

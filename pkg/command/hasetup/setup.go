@@ -21,7 +21,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 	"github.com/tarn-csi/tarn/pkg/ha/writecache"
@@ -48,6 +47,8 @@ type setup struct {
 	values
 	cfg config.Config
 	out io.Writer
+	// isListed is true if Cluster comes from the list of hosts.
+	isListed bool
 	// next tells the user what remains to do. A step can change it.
 	next string
 	// rewritten lists the templates of the files that this run changes.
@@ -72,7 +73,7 @@ type step struct {
 }
 
 // Run sets up this machine.
-func Run(ctx context.Context, cluster *ha.Cluster, o Options, runner pacemaker.Runner, out io.Writer) error {
+func Run(ctx context.Context, o Options, runner pacemaker.Runner, out io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("cannot set up this machine without root: run the command with sudo")
 	}
@@ -83,7 +84,7 @@ func Run(ctx context.Context, cluster *ha.Cluster, o Options, runner pacemaker.R
 		return err
 	}
 	s := &setup{
-		Options: o, values: values{Cluster: cluster, Program: program}, out: out,
+		Options: o, values: values{Program: program}, out: out,
 		root: "/", hostname: hostname, addresses: addresses, runner: runner, lookPath: exec.LookPath, answers: answers,
 		disableCache: writecache.Disable, sectorBytes: fitness.SectorBytes,
 	}
@@ -126,6 +127,10 @@ func (s *setup) run(ctx context.Context) error {
 }
 
 func (s *setup) plan(ctx context.Context) (steps []step, err error) {
+	description, err := s.descriptionSteps()
+	if err != nil {
+		return nil, err
+	}
 	s.Self, s.Peer, err = s.Pair(s.hostname)
 	if err != nil && s.hasAddress(s.Witness) {
 		return s.witnessSteps()
@@ -148,7 +153,7 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 		return nil, err
 	}
 	upkeep, err := s.upkeepSteps()
-	return slices.Concat(s.cacheSteps(), keys, settings, files, s.startSteps(!s.isRunning(ctx)), upkeep, disks, []step{s.lastStep()}), err
+	return slices.Concat(s.cacheSteps(), keys, description, settings, files, s.startSteps(!s.isRunning(ctx)), upkeep, disks, []step{s.lastStep()}), err
 }
 
 func (s *setup) witnessSteps() ([]step, error) {

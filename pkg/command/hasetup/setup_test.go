@@ -131,13 +131,14 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 
 // setUp runs the command, and returns its output.
 func (m *machine) setUp() (string, error) {
-	cluster, err := ha.Parse(m.description)
-	m.must(err)
+	if m.description != "" {
+		m.write(ha.File, m.description)
+	}
 	var out strings.Builder
 	m.commands = nil
 	address := cmp.Or(map[string]string{"a": "192.0.2.10", "b": "192.0.2.11", "witness": "192.0.2.12"}[m.name], "192.0.2.99")
 	s := &setup{
-		Options: m.options, values: values{Cluster: cluster, Program: "/usr/bin/tarn"}, out: &out, root: m.root, hostname: m.name,
+		Options: m.options, values: values{Program: "/usr/bin/tarn"}, out: &out, root: m.root, hostname: m.name,
 		addresses: []netip.Addr{netip.MustParseAddr(address)}, runner: m,
 		disableCache: func(string) (bool, error) { return false, m.cacheErr },
 		sectorBytes:  func(string) (int, error) { return m.sectorBytes, nil },
@@ -149,7 +150,7 @@ func (m *machine) setUp() (string, error) {
 			return tool, nil
 		},
 	}
-	err = s.run(m.t.Context())
+	err := s.run(m.t.Context())
 	return out.String(), err
 }
 

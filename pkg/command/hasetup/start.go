@@ -99,7 +99,8 @@ func (s *setup) join(ctx context.Context) error {
 	s.next = "The cluster is set up. Next: run `tarn ha status --wait`, and then `tarn check` on both hosts."
 	switch {
 	case !status.HasPool() && s.isFirst():
-		s.next = fmt.Sprintf("This host is set up. Unless %[1]s is set up too, copy the keys with this command, and run `tarn ha setup` on %[1]s:\n  %[2]s", s.Peer.Name, s.copyCommand(s.Peer))
+		s.next = fmt.Sprintf("This host is set up. Unless %[1]s is set up too, copy the keys with this command on %[2]s, and run `tarn ha setup` on %[1]s:\n  %[3]s",
+			s.Peer.Name, s.keySource(s.Self), s.copyCommand(s.Peer))
 		return nil
 	case !s.hasBothHosts(status):
 		// A new timeout must not reach Pacemaker before both watchdogs have it.

@@ -18,7 +18,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines/member"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // plan is a join that this machine has checked.
@@ -80,9 +79,7 @@ func (p *plan) configure(path string, proposal machines.Proposal) error {
 	if err := p.checkSameMachine(proposal.Role, shared); err != nil {
 		return err
 	}
-	if h, _ := shared.Hosts.Find(p.name); p.after.HasPools() && h.Failover.IsSet() {
-		p.pair, err = ha.Describe(shared.Hosts.Pair(h), zfs.PoolOf(p.after.Pools[0].Parent))
-	}
+	p.pair, err = ha.Listed(p.after)
 	return err
 }
 

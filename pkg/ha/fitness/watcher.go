@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
@@ -33,6 +34,8 @@ type Watcher struct {
 	Root fs.FS
 	// Cluster is lastgood.Files.Cluster.
 	Cluster func() (*ha.Cluster, error)
+	// Config is the configuration of the daemon.
+	Config config.Config
 	// UsesLastGood is true if the daemon could not start with its configuration file.
 	UsesLastGood bool
 	KMS          func() []kms.Status
@@ -137,6 +140,8 @@ func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u status.Upkeep) {
 	}
 	warn(w.noBackups != "", "%s cannot make backups: %s", w.Host, w.noBackups)
 	warn(typo != nil, "%s uses its last working description of the cluster: %v", w.Host, typo)
+	difference := c.CheckListed(w.Config)
+	warn(difference != nil, "%s does not follow the list of hosts: %v", w.Host, difference)
 	warn(w.UsesLastGood, "%s uses its last working configuration: see `journalctl -u tarn` there, correct the file, and restart tarn.service", w.Host)
 	layout, err := fs.ReadFile(w.Root, drbd.Layout{Pool: c.Pool}.File()[1:])
 	warn(err == nil && c.Volumes() > 1 && drbd.IsJoined(string(layout)), `the disks share one DRBD resource, which loses its connection at times: see "Split the disks" in docs/upgrade.md`)
