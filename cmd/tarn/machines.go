@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,10 +14,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 )
+
+const holderStartTimeout = 15 * time.Second
 
 func machinesCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -52,15 +56,24 @@ current removals and settings. A note below the table gives the cause.`,
 	return c
 }
 
-func callHolder[Request, Result any](c *cobra.Command, flags *config.Flags, m admin.Method[Request, admin.None, Result], r Request) (none Result, _ error) {
+func callHolder[Request, Result any](c *cobra.Command, flags *config.Flags, m admin.Method[Request, admin.None, Result], r Request) (result Result, _ error) {
 	cfg, err := loadConfig(c, flags)
 	if err != nil {
-		return none, err
+		return result, err
 	}
 	if len(cfg.Hosts) == 0 {
-		return none, errors.New("machines have no certificates of their own, so none can be invited or locked out: add the setting hosts, as \"Machines\" in the manual shows")
+		return result, errors.New("machines have no certificates of their own, so none can be invited or locked out: add the setting hosts, as \"Machines\" in the manual shows")
 	}
-	return m.Call(c.Context(), filepath.Join(cfg.HostRoot, api.SummarySocket(cfg)), r, nil)
+	// A change of the list needs a restart, and systemctl returns before the daemon listens.
+	starting, cancel := context.WithTimeout(c.Context(), holderStartTimeout)
+	defer cancel()
+	err = context.Canceled
+	for range (retry.Backoff{First: 50 * time.Millisecond, Max: time.Second}).Attempts(starting) {
+		if result, err = m.Call(c.Context(), filepath.Join(cfg.HostRoot, api.SummarySocket(cfg)), r, nil); !errors.Is(err, admin.ErrNotRunning) {
+			break
+		}
+	}
+	return result, err
 }
 
 func printMachines(w io.Writer, list []authority.Row) error {

@@ -13,7 +13,7 @@ const AdvisedISCSIOutage = 30 * time.Minute
 // unreachable storage host. It returns false if the process attaches none.
 func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	outage := c.ISCSIOutage
-	if len(c.Directory.Servers) > 0 {
+	if len(c.Directory.Servers) > 0 || c.Directory.FollowsAll {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
 	return outage, c.HasNode() && c.Serves(volume.ISCSI)

@@ -61,6 +61,8 @@ func TestNodeISCSIOutage(t *testing.T) {
 		"directory: {iscsiOutage: 2h}":     2 * time.Minute,
 		"directory: {servers: 192.0.2.10}": time.Hour,
 		"directory: {servers: 192.0.2.10, iscsiOutage: 1m}": 2 * time.Minute,
+
+		"mode: node\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank}]}]": time.Hour,
 	} {
 		c, err := loadText(t, text)
 		if got, applies := c.NodeISCSIOutage(); err != nil || applies != (want > 0) || applies && got != want || c.HasShortISCSIOutage() != (want == 2*time.Minute) {

@@ -54,6 +54,11 @@ func (a *Service) Invite(ctx context.Context, g Guest) (text string, err error) 
 	case g.Role == a.cfg.Role && g.Name == a.cfg.Name:
 		return "", fault.New(fault.Invalid, "%s holds the CA, and needs no token", g.Name)
 	}
+	if !a.isAnnounced.Load() { // the daemon has just started, possibly with a longer list
+		if _, err := a.maintain(ctx); err != nil {
+			return "", err
+		}
+	}
 	_, err = a.ledger.change(ctx, func(s *state) error {
 		address, err := s.addressOf(g)
 		if err := cmp.Or(err, s.Roster.Admit(s.Roster.Subject(g.Role, g.Name))); err != nil {

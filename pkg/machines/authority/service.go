@@ -50,6 +50,8 @@ type Service struct {
 	// isAnnounced is true once the roster has had cfg.Settings. Holders that repeated theirs would overwrite each other.
 	isAnnounced atomic.Bool
 	problem     atomic.Pointer[error]
+	// maintaining serializes maintain.
+	maintaining sync.Mutex
 	// knocking holds the addresses with a running call of knock.
 	knocking sync.Map
 }
@@ -109,6 +111,8 @@ func (a *Service) round(ctx context.Context) (silent []string, err error) {
 
 // maintain creates the CA if necessary, renews certificates, and keeps this machine's own identity current.
 func (a *Service) maintain(ctx context.Context) (*state, error) {
+	a.maintaining.Lock()
+	defer a.maintaining.Unlock()
 	id := a.cfg.Identity
 	s, err := a.ledger.update(ctx, func(s *state) error {
 		if s.CA == nil {
