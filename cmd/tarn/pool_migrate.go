@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,11 @@ import (
 
 // replicationCommand completes a command that takes a pool and calls the daemon.
 func replicationCommand(c *cobra.Command, do func(c *cobra.Command, socket, name string) error) *cobra.Command {
+	return configuredReplicationCommand(c, func(_ config.Config, socket, name string) error { return do(c, socket, name) })
+}
+
+// configuredReplicationCommand is like replicationCommand, and passes on the configuration.
+func configuredReplicationCommand(c *cobra.Command, do func(cfg config.Config, socket, name string) error) *cobra.Command {
 	flags := config.Bind(c.Flags())
 	c.Args = cobra.ExactArgs(1)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -28,7 +34,7 @@ func replicationCommand(c *cobra.Command, do func(c *cobra.Command, socket, name
 		if err != nil {
 			return err
 		}
-		return do(c, socket, strings.TrimSpace(args[0]))
+		return do(cfg, socket, strings.TrimSpace(args[0]))
 	}
 	return c
 }
@@ -43,14 +49,14 @@ make the copy active. The pods keep their mounts. This host keeps its copy as a 
 Ctrl-C calls the migration off until the handover. After any interruption, repeat
 the command. It continues where it has stopped.`,
 		Example: `  tarn pool migrate tank --to 192.0.2.11 --dry-run
-  tarn pool migrate tank --to 192.0.2.11`,
+  tarn pool migrate tank --to storage-2`,
 	}
 	var r replica.MigrateRequest
-	c.Flags().StringVar(&r.To, "to", "", "address of the new host, as in replication.hosts")
+	c.Flags().StringVar(&r.To, "to", "", "the new host: its name in hosts, or its address for replication")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "only list the obstacles and what stays behind")
 	c.Flags().DurationVar(&r.MaxPause, "max-pause", 5*time.Minute, "call the migration off if the final round would take longer")
-	return replicationCommand(c, func(c *cobra.Command, socket, name string) error {
-		if r.Pool = name; r.To == "" {
+	return configuredReplicationCommand(c, func(cfg config.Config, socket, name string) error {
+		if r.Pool, r.To = name, replicationAddress(cfg, r.To); r.To == "" {
 			return errors.New("--to is missing: pass the address of the new host")
 		}
 		if r.MaxPause <= 0 {
@@ -75,6 +81,17 @@ the command. It continues where it has stopped.`,
 		}
 		return err
 	})
+}
+
+// replicationAddress returns the address at which a listed host receives copies. It returns any other text unchanged.
+func replicationAddress(cfg config.Config, name string) string {
+	h, _ := cfg.Hosts.Find(strings.TrimSpace(name))
+	for _, address := range h.Addresses() {
+		if slices.Contains(cfg.Replication.Hosts, address) {
+			return address
+		}
+	}
+	return name
 }
 
 func describeTransfer(p replica.Progress) string {
