@@ -59,7 +59,8 @@ func describeCopies(t *testing.T) *copies {
 	if err = errors.Join(err, os.Mkdir(setup, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	c.page, c.names = markdown.Parse(string(text)), strings.NewReplacer("192.0.2.10", storageAddress, "192.0.2.11", secondAddress)
+	c.page, c.names = markdown.Parse(string(text)), strings.NewReplacer("192.0.2.10", storageAddress, "192.0.2.11", secondAddress,
+		"--to storage-1", "--to "+storageAddress, "--to storage-2", "--to "+secondAddress)
 	return c
 }
 
