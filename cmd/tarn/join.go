@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -141,6 +142,7 @@ func joinByToken(ctx context.Context, host join.Host, r join.Request, args []str
 func thisHost(configFile string, out io.Writer) join.Host {
 	return join.Host{
 		ConfigFile: configFile,
+		Listen:     net.Listen,
 		SetUp: func(ctx context.Context, newPools []string) error {
 			return setup.Run(ctx, setup.Options{Yes: true, NewPools: newPools}, run.New(quiet.Logger()), strings.NewReader(""), out)
 		},

@@ -24,7 +24,7 @@ const (
 	Greet   link.Method[None, None]            = "Greet"
 	Propose link.Method[Proposal, Application] = "ProposeJoin"
 	Admit   link.Method[Welcome, None]         = "AdmitJoin"
-	// Postpone has the reason why the holder will call again.
+	// Postpone has the reason why the machine must wait for another call.
 	Postpone link.Method[string, None] = "PostponeJoin"
 	Refuse   link.Method[string, None] = "RefuseJoin"
 )

@@ -26,7 +26,8 @@ type applicant struct {
 	// review checks a proposal. It can be called more than once, but not concurrently.
 	review func(context.Context, machines.Proposal) (machines.Application, error)
 
-	mu sync.Mutex
+	mu         sync.Mutex
+	hasApplied atomic.Bool
 }
 
 // refusalGrace lets the holder that has the token call, although another holder has refused.
@@ -49,6 +50,8 @@ func (a *applicant) await(ctx context.Context, l net.Listener, timeout time.Dura
 		application, err := a.apply(ctx, p)
 		if err != nil {
 			fail(err)
+		} else {
+			a.hasApplied.Store(true)
 		}
 		return application, err
 	})
@@ -62,6 +65,9 @@ func (a *applicant) await(ctx context.Context, l net.Listener, timeout time.Dura
 		return machines.None{}, nil
 	})
 	machines.Admit.Handle(server, func(_ context.Context, w machines.Welcome) (machines.None, error) {
+		if !a.hasApplied.Load() { // the proposal went to an interrupted command, and the holder will call again
+			return machines.None{}, nil
+		}
 		select {
 		case welcomes <- w:
 		default:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -30,6 +31,8 @@ type Host struct {
 	Ping func(context.Context, config.Config) error
 	// SetUp does the work of `tarn init`, and creates the parents of the given pools.
 	SetUp func(ctx context.Context, newPools []string) error
+	// Listen is net.Listen outside tests.
+	Listen func(network, address string) (net.Listener, error)
 	// Root precedes the fixed paths of a failover pair. It is empty outside tests.
 	Root string
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,7 +61,7 @@ func (h Host) Join(ctx context.Context, r Request, out io.Writer) (err error) {
 			return err
 		}
 	}
-	l, err := net.Listen("tcp", fmt.Sprint(":", r.Token.Port))
+	l, err := h.Listen("tcp", fmt.Sprint(":", r.Token.Port))
 	if err != nil {
 		return fmt.Errorf("cannot wait for the CA's holder: %w: stop Tarn, and repeat the command", err)
 	}
@@ -84,6 +83,9 @@ func (h Host) Join(ctx context.Context, r Request, out io.Writer) (err error) {
 	}
 	if _, err := fmt.Fprintln(out, strings.Join(append([]string{"joined as the " + p.after.Role() + " " + p.name}, w.Warnings...), "\nwarning: ")); err != nil {
 		return err
+	}
+	if r.ReplaceCA && p.before != nil { // a new CA has no record of the hosts to which a pool can have moved
+		w.NewPools = without(w.NewPools, p.before.Pools)
 	}
 	next := "Next: stop any sidecars, and start Tarn."
 	if r.Start {
@@ -168,7 +170,11 @@ func (h Host) start(ctx context.Context, p plan, w machines.Welcome, wasRunning 
 	if err := config.Decode(p.own, &written); err != nil {
 		return "", err
 	}
-	return "", h.SetUp(ctx, slices.DeleteFunc(w.NewPools, func(name string) bool {
-		return slices.ContainsFunc(written.Pools, func(own config.Pool) bool { return own.Name == name })
-	}))
+	return "", h.SetUp(ctx, without(w.NewPools, written.Pools))
+}
+
+func without(names []string, pools []config.Pool) []string {
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(pools, func(p config.Pool) bool { return p.Name == name })
+	})
 }

@@ -100,7 +100,7 @@ func (a *Service) dial(s *state, address string, verify func(*x509.Certificate) 
 	if err != nil {
 		return nil, err
 	}
-	return link.Dial(address, client)
+	return link.Dial(address, client, a.cfg.DialOptions...)
 }
 
 // readKeys returns the keys of the hosts that answer, by their IDs, and an error for the others.

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -113,12 +114,22 @@ func (a *Service) awaited(matches func(invitation) bool) (addresses []string) {
 	return addresses
 }
 
+const remedy = "create a new one with `tarn machines invite`"
+
+var errUnknownToken = errors.New("the token was replaced, withdrawn or has expired: " + remedy)
+
+// hasPartner reports whether another host holds the CA. Unlike routers, hosts do not share their tokens.
+func (a *Service) hasPartner() bool {
+	return len(a.ledger.last.Load().Roster.Select(func(r machines.Record) bool {
+		return r.Machine != nil && r.Machine.HoldsCA && r.Machine.Role == certs.Host && r.Machine.Name != a.cfg.Name
+	})) > 0
+}
+
 // redeem returns the invitation of a token that a machine presents at an address. publicKey is nil while it is unknown.
 func (s *state) redeem(tokenID, address string, publicKey []byte) (invitation, error) {
-	const remedy = "create a new one with `tarn machines invite`"
 	switch i, isKnown := s.Invitations[tokenID]; {
 	case !isKnown:
-		return i, errors.New("the token was replaced, withdrawn or has expired: " + remedy)
+		return i, errUnknownToken
 	case time.Now().After(i.Expires):
 		return i, fmt.Errorf("the token expired at %s: %s", i.Expires.UTC().Format(time.RFC3339), remedy)
 	case i.Address != address:

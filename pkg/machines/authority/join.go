@@ -44,7 +44,7 @@ func (a *Service) knock(ctx context.Context, address string) {
 		log.WithError(err).Debug("no machine waits to join")
 		return
 	}
-	if err := a.admit(ctx, conn, tokenID.Load().(string), address); errors.Is(err, errEarly) {
+	if err := a.admit(ctx, conn, tokenID.Load().(string), address); errors.Is(err, errEarly) || errors.Is(err, errUnknownToken) && a.hasPartner() {
 		_, sendErr := machines.Postpone.Call(ctx, conn, err.Error())
 		log.WithError(errors.Join(err, sendErr)).Debug("postponed a join")
 		return
@@ -92,16 +92,23 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 		}
 		return err
 	})
-	if err == nil {
-		_, err = machines.Admit.Call(ctx, conn, w)
+	if err != nil {
+		return err
 	}
+	for _, role := range []string{certs.Host, certs.Node, certs.Router} {
+		if m := w.Roster.Machine(role, i.Name); m != nil && m.WasInvited && w.Roster.Admit(m.Subject) != nil {
+			w.Warnings = append(w.Warnings, fmt.Sprintf("the certificate of the %s %s is revoked: if it is in use, run `tarn machines invite %[2]s --role %[1]s`", role, i.Name))
+		}
+	}
+	_, err = machines.Admit.Call(ctx, conn, w)
 	return err
 }
 
 // use binds a token to a key, and revokes the certificates of any earlier machine with that name.
 func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool) (machines.Grant, error) {
 	earlier := s.Roster.Machine(i.Role, i.Name)
-	if earlier != nil && i.UsedBy == nil {
+	// A revocation covers all roles. If it were repeated, two roles of one machine would lock each other out in turn.
+	if earlier != nil && i.UsedBy == nil && s.Roster.Admit(earlier.Subject) == nil {
 		if err := s.put(machines.Record{Removal: &machines.Removal{Name: i.Name, IsLifted: true}}); err != nil {
 			return machines.Grant{}, err
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // maxNodePods keeps the state within a Secret's 1 MiB. Further nodes work, but displace the oldest from the list.
-const maxNodePods = 1500
+const maxNodePods = 1000
 
 // Pods is the part of a Service for the key service. It implements keyservice.Authority.
 type Pods struct{ ledger *ledger }

@@ -39,6 +39,8 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 		switch {
 		case name == a.cfg.Name:
 			return fault.New(fault.Precondition, "%s holds the CA, and cannot remove itself: run the command on another holder, or first move the CA with `tarn keys restore`", name)
+		case s.Roster.IsRemoved(a.cfg.Name):
+			return fault.New(fault.Precondition, "%s was removed, and cannot remove other machines: run the command on another holder", a.cfg.Name)
 		case !t.Force && !slices.ContainsFunc(s.list(), func(r Row) bool { return r.Name == name }):
 			return fault.New(fault.NotFound, "no machine is named %s: see `tarn machines list`, or pass --force to lock out that name anyway", name)
 		case !s.Roster.IsRemoved(name) && len(s.Roster.Removed()) >= maxRemovals:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -41,6 +42,8 @@ type Config struct {
 	// NodeKeys is the Secret with the keys that all node pods can read. It can be nil.
 	NodeKeys store.Store
 	Log      logrus.FieldLogger
+	// DialOptions lets a test replace the network.
+	DialOptions []grpc.DialOption
 }
 
 // Service is a holder of the CA. It is safe for concurrent use.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -26,13 +27,13 @@ const (
 
 // Poll fetches the roster from the hosts' directories until ctx ends. It serves a node or a router that
 // has joined by token, because such a machine has no port that a holder could call.
-func (s *Settings) Poll(ctx context.Context, log logrus.FieldLogger) {
+func (s *Settings) Poll(ctx context.Context, log logrus.FieldLogger, options ...grpc.DialOption) {
 	var once op.LogOnce
 	op.Every(ctx, pollInterval, func() bool {
 		errs := make([]error, len(s.Running.Hosts))
 		var all sync.WaitGroup
 		for i, h := range s.Running.Hosts {
-			all.Go(func() { errs[i] = s.Identity.fetch(ctx, h.Directory()) })
+			all.Go(func() { errs[i] = s.Identity.fetch(ctx, h.Directory(), options) })
 		}
 		all.Wait()
 		err := errors.Join(errs...)
@@ -46,10 +47,10 @@ func (s *Settings) Poll(ctx context.Context, log logrus.FieldLogger) {
 	})
 }
 
-func (id *Identity) fetch(ctx context.Context, directory string) error {
+func (id *Identity) fetch(ctx context.Context, directory string, options []grpc.DialOption) error {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	conn, err := link.Dial(directory, id.tls.Client(directory))
+	conn, err := link.Dial(directory, id.tls.Client(directory), options...)
 	if err != nil {
 		return err
 	}
