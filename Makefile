@@ -45,6 +45,7 @@ unit-mutants:
 .PHONY: unit-steps
 unit-steps:
 	CGO_ENABLED=0 $(GO) test -tags faults -timeout 30m ./pkg/base/failpoint ./test/faults/steps
+	CGO_ENABLED=0 $(GO) test -tags faults -run '^TestEachStep' ./test/joining
 
 .PHONY: scheduler
 scheduler: ## [1 min] Test the configuration for high availability with Pacemaker's scheduler

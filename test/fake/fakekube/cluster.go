@@ -16,9 +16,10 @@ import (
 	"time"
 )
 
-// The paths of two collections.
+// The paths of some collections.
 const (
 	Leases  = "/apis/coordination.k8s.io/v1/namespaces/tarn/leases"
+	Secrets = "/api/v1/namespaces/tarn/secrets"
 	Volumes = "/api/v1/persistentvolumes"
 )
 
@@ -26,6 +27,8 @@ const (
 type Object struct {
 	Metadata Metadata       `json:"metadata"`
 	Spec     map[string]any `json:"spec"`
+	// Data is the content of a Secret.
+	Data map[string][]byte `json:"data,omitempty"`
 	// An event has these fields.
 	Type    string `json:"type,omitempty"`
 	Message string `json:"message,omitempty"`
@@ -42,7 +45,7 @@ type Metadata struct {
 }
 
 // Cluster is a handler that stores objects, with the API server's versions and preconditions. A patch changes
-// only annotations, and a list can select one label. The zero value is ready for concurrent use.
+// only annotations or data, and a list can select one label. The zero value is ready for concurrent use.
 type Cluster struct {
 	mu      sync.Mutex
 	objects map[string]Object // by path
@@ -59,6 +62,13 @@ func (c *Cluster) PutObject(collection string, o Object) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.store(collection+"/"+o.Metadata.Name, o).Metadata.UID
+}
+
+// Delete removes an object.
+func (c *Cluster) Delete(collection, name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.objects, collection+"/"+name)
 }
 
 // Objects returns the objects of a collection.
@@ -131,6 +141,10 @@ func (c *Cluster) answer(r *http.Request, body requestBody) (code int, result an
 		return http.StatusConflict, nil
 	case r.Method == http.MethodDelete:
 		delete(c.objects, path)
+	case r.Method == http.MethodPatch && body.Data != nil:
+		o.Data = maps.Collect(maps.All(o.Data))
+		maps.Copy(o.Data, body.Data)
+		o = c.store(path, o)
 	case r.Method == http.MethodPatch:
 		merged := maps.Collect(maps.All(o.Metadata.Annotations))
 		if maps.Copy(merged, body.Metadata.Annotations); !maps.Equal(merged, o.Metadata.Annotations) {
