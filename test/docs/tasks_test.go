@@ -41,6 +41,7 @@ func TestTasksAreShort(t *testing.T) {
 		"add a host":      {3, blocksOf(t, machines, "add-a-host")},
 		"migrate":         {4, slices.Concat(addCopy, blocksOf(t, replication, "migrate")[:1])},
 		"keep a standby":  {4, slices.Concat(blocksOf(t, replication, "keep-a-standby")[:1], addCopy[1:])},
+		"set up a pair":   {8, blocksOf(t, "docs/high-availability.md", "set-up")},
 		"lock out a node": {1, blocksOf(t, machines, "lock-out-a-node")},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -86,6 +86,9 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		if script == "" {
 			return "", fmt.Errorf("the section %q has no commands", title)
 		}
+		if path == manual { // its scenarios require that a deleted claim leaves no dataset, so their classes have no trash
+			script = strings.ReplaceAll(script, "defaults=0.4", "nodeConfig.iscsiOutage=30m")
+		}
 		// This cluster has no route to the Internet and no network plugin.
 		script = remoteCRDs.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("crd")))
 		script = remoteRoles.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("rbac-snapshot-controller.yaml")))
