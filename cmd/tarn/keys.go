@@ -19,18 +19,20 @@ import (
 func keysCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keys",
-		Short: "Inspect, rotate and back up the keys of encrypted volumes",
+		Short: "Save and restore all keys, and manage those of encrypted volumes",
 		Long: `Manage the keys of encrypted volumes. Each key is wrapped (encrypted) by a KMS and
 stored with its volume. The commands work with or without a running daemon, and
 while the volumes are in use.
 
 VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.
 
+"save" and "restore" cover the keys that are not stored with a volume.
 For the keys of iSCSI authentication (CHAP), see "tarn key".`,
 		Example: `  tarn keys status
   tarn keys rewrap --all`,
 	}
-	c.AddCommand(keysStatusCommand(), keysRewrapCommand(), keysRekeyCommand(), keysVerifyCommand(), keysExportCommand(), keysImportCommand())
+	c.AddCommand(keysStatusCommand(), keysRewrapCommand(), keysRekeyCommand(), keysVerifyCommand(), keysExportCommand(), keysImportCommand(),
+		keysSaveCommand(), keysRestoreCommand())
 	return c
 }
 

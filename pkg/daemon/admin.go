@@ -51,6 +51,7 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	d.handleState(&commands)
 	d.handleProblems(&commands)
 	api.HandleMachines(&commands, d.member.holder)
+	api.HandleBundles(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)
 }

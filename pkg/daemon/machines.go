@@ -31,7 +31,7 @@ type membership struct {
 	name     string
 	settings *member.Settings
 	// keys is set on a storage host.
-	keys func() (machines.HostKeys, error)
+	keys func() (machines.Secrets, error)
 	// enroller is set in the pods of nodes and controllers, and holder on the other hosts and routers.
 	enroller *keyservice.Enroller
 	holder   *authority.Service

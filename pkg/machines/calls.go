@@ -16,7 +16,7 @@ type None struct{}
 // A holder makes these calls on a host that has joined.
 const (
 	Deliver  link.Method[Delivery, Receipt] = "DeliverRoster"
-	ReadKeys link.Method[None, HostKeys]    = "ReadKeys"
+	ReadKeys link.Method[None, Secrets]     = "ReadKeys"
 )
 
 // A holder makes these calls on `tarn join`, in this order. Refuse ends the join at any point, and has the reason.
@@ -45,7 +45,7 @@ type Receipt struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
-// HostKeys holds the secrets that are created on a host.
+// HostKeys holds the secrets that a host passes on to a joining host.
 type HostKeys struct {
 	KMS []config.KMS `json:"kms,omitempty"`
 	// KMSKeys is the key file of Tarn's provider, and PairKey that of corosync.

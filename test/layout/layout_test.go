@@ -23,7 +23,7 @@ const (
 var layers = [][]string{
 	{"cmd/tarn"},
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
-	{"pkg/command/client", "pkg/daemon"},
+	{"pkg/command/client", "pkg/command/keybundle", "pkg/daemon"},
 	{"pkg/daemon/api", "pkg/daemon/assemble"},
 	{"pkg/command/bugreport", "pkg/check", "pkg/command/hastatus"},
 

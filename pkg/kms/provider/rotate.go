@@ -29,10 +29,24 @@ var errLocked = errors.New("another process has locked the file: try again")
 // Rotate atomically adds a key to a key file and returns the key's ID. It creates the file
 // and its directory if necessary. Several processes may rotate the same file at once.
 func Rotate(ctx context.Context, path string) (id string, err error) {
+	err = change(ctx, path, func(text string, keys []key) (longer string, err error) {
+		longer, id, err = addKey(text, keys)
+		return longer, err
+	})
+	if err != nil {
+		return "", err
+	}
+	return id, nil
+}
+
+// edit returns the new text of a key file.
+type edit func(text string, keys []key) (string, error)
+
+func change(ctx context.Context, path string, e edit) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for range (retry.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond}).Attempts(ctx) {
-		if id, err = rotate(path); !errors.Is(err, errLocked) {
+		if err = tryChange(path, e); !errors.Is(err, errLocked) {
 			break
 		}
 	}
@@ -40,35 +54,43 @@ func Rotate(ctx context.Context, path string) (id string, err error) {
 		err = fmt.Errorf("%w: if the file comes from a Secret, rotate a copy and update the Secret", unix.EROFS)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot add a key to %s: %w", path, err)
+		return fmt.Errorf("cannot add a key to %s: %w", path, err)
 	}
-	return id, nil
+	return nil
 }
 
-func rotate(path string) (string, error) {
+func tryChange(path string, e edit) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return "", err
+			return err
 		}
 		if err := atomicfile.Create(path, []byte(header), 0o600); err != nil {
-			return "", err
+			return err
 		}
 	}
 	// If path is a symbolic link, replace the file that it points to. The provider might read
 	// that file directly, and would not see the new key if only the link were replaced.
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return "", err
+		return err
 	}
 	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // opening a FIFO must not block
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer file.Close() //nolint:errcheck // the descriptor only holds the lock
 	if err := lockCurrent(file); err != nil {
-		return "", err
+		return err
 	}
-	return appendKey(path)
+	text, keys, err := readKeys(path)
+	if err != nil {
+		return err
+	}
+	longer, err := e(text, keys)
+	if err != nil || longer == text {
+		return err
+	}
+	return atomicfile.Replace(path, []byte(longer), 0o600)
 }
 
 // lockCurrent locks an open file. It returns errLocked if another rotation holds the lock or
@@ -88,18 +110,6 @@ func lockCurrent(file *os.File) error {
 		return errLocked
 	}
 	return err
-}
-
-func appendKey(path string) (string, error) {
-	text, keys, err := readKeys(path)
-	if err != nil {
-		return "", err
-	}
-	text, id, err := addKey(text, keys)
-	if err != nil {
-		return "", err
-	}
-	return id, atomicfile.Replace(path, []byte(text), 0o600)
 }
 
 // addKey returns the text of a key file with a new key, and the ID of that key.

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// secretEntry is the name of the key file in a Kubernetes Secret.
-	secretEntry = "kms.keys"
+	// SecretEntry is the name of the key file in a Kubernetes Secret.
+	SecretEntry = "kms.keys"
 	// maxSecretBytes exceeds the manifest of the largest Secret.
 	maxSecretBytes = 4 << 20
 )
@@ -34,7 +34,7 @@ func NewSecret(name string) (manifest []byte, id string, err error) {
 	manifest, err = json.Marshal(map[string]any{
 		"apiVersion": "v1", "kind": "Secret", "type": "Opaque",
 		"metadata": map[string]string{"name": name, "uid": "create-only-" + rand.Text()},
-		"data":     map[string][]byte{secretEntry: []byte(text)},
+		"data":     map[string][]byte{SecretEntry: []byte(text)},
 	})
 	return manifest, id, err
 }
@@ -60,9 +60,9 @@ func RotateSecret(r io.Reader) (manifest []byte, id string, err error) {
 		text, id, err = addKey(text, keys)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("cannot add a key to the entry %s of the Secret: %w", secretEntry, err)
+		return nil, "", fmt.Errorf("cannot add a key to the entry %s of the Secret: %w", SecretEntry, err)
 	}
-	known.Data[secretEntry] = base64.StdEncoding.EncodeToString([]byte(text))
+	known.Data[SecretEntry] = base64.StdEncoding.EncodeToString([]byte(text))
 	all["data"] = known.Data
 	if manifest, err = json.Marshal(all); err != nil {
 		return nil, "", errNoSecret
@@ -98,7 +98,7 @@ func (s secret) manager() string {
 // keys returns the Secret's key file. It fails unless the file has a key, because a rotation
 // must never look successful after the keys were lost.
 func (s secret) keys() (text string, keys []key, err error) {
-	raw, err := base64.StdEncoding.DecodeString(s.Data[secretEntry])
+	raw, err := base64.StdEncoding.DecodeString(s.Data[SecretEntry])
 	if err != nil {
 		return "", nil, err
 	}

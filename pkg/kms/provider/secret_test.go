@@ -21,7 +21,7 @@ func parseSecret(t testing.TB, manifest []byte) (s parsedSecret, keys []key) {
 	if err := json.Unmarshal(manifest, &s); err != nil {
 		t.Fatal(err)
 	}
-	keys, err := parseKeys(string(s.Data[secretEntry]))
+	keys, err := parseKeys(string(s.Data[SecretEntry]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestRotateSecretOnlyAddsAKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			s, keys := parseSecret(t, manifest)
-			if len(keys) != count+added || keys[0].id() != id || !strings.HasPrefix(string(s.Data[secretEntry]), text) ||
+			if len(keys) != count+added || keys[0].id() != id || !strings.HasPrefix(string(s.Data[SecretEntry]), text) ||
 				string(s.Data["other"]) != "a" || !reflect.DeepEqual(s.Metadata, want) {
 				t.Fatalf("%q became %s", text, manifest)
 			}

@@ -104,10 +104,10 @@ func (a *Service) dial(s *state, address string, verify func(*x509.Certificate) 
 }
 
 // readKeys returns the keys of the hosts that answer, by their IDs, and an error for the others.
-func (a *Service) readKeys(ctx context.Context, s *state, hosts config.Hosts) (map[string]machines.HostKeys, error) {
+func (a *Service) readKeys(ctx context.Context, s *state, hosts config.Hosts) (map[string]machines.Secrets, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	found, errs := map[string]machines.HostKeys{}, make([]error, len(hosts))
+	found, errs := map[string]machines.Secrets{}, make([]error, len(hosts))
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i, h := range hosts {

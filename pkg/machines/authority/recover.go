@@ -18,7 +18,7 @@ func (a *Service) Export(ctx context.Context) ([]byte, error) {
 }
 
 // HostKeys returns the keys of the hosts that answer, by their IDs, and an error for the others.
-func (a *Service) HostKeys(ctx context.Context) (map[string]machines.HostKeys, error) {
+func (a *Service) HostKeys(ctx context.Context) (map[string]machines.Secrets, error) {
 	s, err := a.ledger.read(ctx)
 	if err != nil {
 		return nil, err

@@ -29,16 +29,16 @@ type Publisher interface {
 type Host struct {
 	*Settings
 	Publisher Publisher
-	Keys      func() (machines.HostKeys, error)
+	Keys      func() (machines.Secrets, error)
 	Log       logrus.FieldLogger
 }
 
 // Handle registers the calls of holders.
 func (h Host) Handle(s *link.Server) {
 	machines.Deliver.Handle(s, h.receive)
-	machines.ReadKeys.Handle(s, func(ctx context.Context, _ machines.None) (machines.HostKeys, error) {
+	machines.ReadKeys.Handle(s, func(ctx context.Context, _ machines.None) (machines.Secrets, error) {
 		if grpctls.Caller(ctx).Role != certs.Holder {
-			return machines.HostKeys{}, errors.New("only a holder of the CA may read the keys")
+			return machines.Secrets{}, errors.New("only a holder of the CA may read the keys")
 		}
 		return h.Keys()
 	})

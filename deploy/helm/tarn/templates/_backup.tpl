@@ -37,3 +37,10 @@
   {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* tarn.keySecrets prints the variable that names the Secrets for `tarn keys restore`, or nothing. */}}
+{{- define "tarn.keySecrets" -}}
+{{- $pairs := ternary (list (print "kms=" .Values.kmsProvider.secret)) list .Values.kmsProvider.enabled }}
+{{- range .Values.backup.targets }}{{ $pairs = append $pairs (print "backup/" (lower .name) "=" .secret) }}{{ end }}
+{{- with $pairs }}- {name: KEY_SECRETS, value: {{ join "," . | quote }} }{{ end }}
+{{- end }}

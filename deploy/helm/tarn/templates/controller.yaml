@@ -79,6 +79,7 @@ spec:
         - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
         {{- include "tarn.kms.env" . | nindent 8 }}
+        {{- include "tarn.keySecrets" . | nindent 8 }}
         - name: DRIVER_NAME
           value: {{ include "tarn.driver" . }}
         # Events about pools are attached to this pod.

@@ -87,6 +87,7 @@ spec:
         - {name: NODE_KEYS_SECRET, value: {{ .Values.chap.nodeKeysSecret | quote }} }
         - {name: TARN_CA_SECRET, value: tarn-ca{{ .Values.nameSuffix }} }
         - {name: TARN_STATE_DIR, value: /state/tarn}
+        {{- include "tarn.keySecrets" . | nindent 8 }}
         - {name: TARN_KEY_SERVICE_HOST_ACCOUNT, value: tarn-controller{{ .Values.nameSuffix }} }
         {{- end }}
         {{- if $servesKeys }}

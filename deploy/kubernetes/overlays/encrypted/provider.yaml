@@ -10,6 +10,7 @@ spec:
         # This is a host path, because the controller connects after its chroot.
         - {name: TARN_KMS, value: "local=unix:///run/tarn/kms.sock"}
         - {name: TARN_KMS_KEY_FILE, value: /etc/tarn/kms/kms.keys}
+        - {name: KEY_SECRETS, value: kms=tarn-kms-keys}
         volumeMounts:
         - {name: kms-keys, mountPath: /etc/tarn/kms, readOnly: true}
       - name: kms

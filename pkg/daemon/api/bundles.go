@@ -1,0 +1,38 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/authority"
+)
+
+// These are the calls of `tarn keys save` and `tarn keys restore`. They use SummarySocket.
+const (
+	CollectSecrets admin.Method[admin.None, admin.None, Collection]      = "keys/collect"
+	RestoreCA      admin.Method[json.RawMessage, admin.None, admin.None] = "keys/restore-ca"
+)
+
+// Collection holds the CA with its roster, and the secrets of the hosts that have answered.
+type Collection struct {
+	Authority json.RawMessage             `json:"authority"`
+	Hosts     map[string]machines.Secrets `json:"hosts"`
+	// Missed has a line for each other host.
+	Missed string `json:"missed,omitempty"`
+}
+
+// HandleBundles registers the calls for saved keys. holder can be nil.
+func HandleBundles(commands *admin.Server, holder *authority.Service) {
+	onHolder(commands, holder, CollectSecrets, func(ctx context.Context, _ admin.None) (c Collection, err error) {
+		if c.Hosts, err = holder.HostKeys(ctx); err != nil {
+			c.Missed = err.Error()
+		}
+		c.Authority, err = holder.Export(ctx)
+		return c, err
+	})
+	onHolder(commands, holder, RestoreCA, func(ctx context.Context, saved json.RawMessage) (admin.None, error) {
+		return admin.None{}, holder.Restore(ctx, saved)
+	})
+}
