@@ -42,3 +42,23 @@ func TestChartRefusesAMisplacedKMSProvider(t *testing.T) {
 		}
 	}
 }
+
+func TestPodsHaveTheNamesOfTheSecretsToRestore(t *testing.T) {
+	values, err := render.ParseValues(`
+hosts: [{name: a, address: 192.0.2.10, inCluster: true, pools: [{name: tank}]}]
+kmsProvider: {enabled: true, secret: keys}
+backup: {targets: [{name: Far, repository: /backups, secret: offsite}]}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects, err := render.Template("tarn", values, render.Newest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range podsOf(t, []render.Object{firstOfKind(t, objects, "StatefulSet"), firstOfKind(t, objects, "Deployment")}) {
+		tarn := named(t, items(p.spec, "containers"), "tarn")
+		if got := named(t, items(tarn, "env"), "KEY_SECRETS")["value"]; got != "kms=keys,backup/far=offsite" {
+			t.Errorf("KEY_SECRETS is %v", got)
+		}
+	}
+}

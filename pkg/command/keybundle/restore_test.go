@@ -1,0 +1,100 @@
+package keybundle
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/config"
+)
+
+func TestReinstalledHostGetsItsFiles(t *testing.T) {
+	old, fresh := newHost(t).withKeys("1"), newHost(t)
+	fresh.write("far/RCLONE_CONFIG", old.read("far/RCLONE_CONFIG")) // from an interrupted restore
+	for round := range 2 {
+		if check(t, fresh.restore(old.save())); strings.Contains(fresh.output, "restored") != (round == 0) {
+			t.Errorf("round %d: %s", round, fresh.output)
+		}
+		for _, name := range append([]string{"kms.keys"}, plainFiles...) {
+			info, err := os.Stat(filepath.Join(fresh.StateDir, name))
+			if check(t, err); fresh.read(name) != old.read(name) || info.Mode() != 0o600 {
+				t.Errorf("%s has mode %v and %q", name, info.Mode(), fresh.read(name))
+			}
+		}
+	}
+}
+
+func TestHostKeepsOtherKeys(t *testing.T) {
+	old, host := newHost(t).withKeys("1"), newHost(t).withKeys("2")
+	check(t, os.Remove(host.StateDir+"/far/RCLONE_CONFIG"))
+	own, before := host.kmsKey(), map[string]string{}
+	for _, name := range plainFiles {
+		before[name] = host.read(name)
+	}
+	mentions(t, host.restore(old.save()), "has another master key", "ca.pem differs", "near.env differs", "far differs")
+	mentions(t, host.read("kms.keys"), own, old.kmsKey())
+	for name, text := range before {
+		if host.read(name) != text {
+			t.Errorf("%s has changed", name)
+		}
+	}
+}
+
+func TestDamagedKMSKeysAreNotMerged(t *testing.T) {
+	damaged, sound := newHost(t).withKeys("1"), newHost(t).withKeys("1")
+	damaged.write("kms.keys", "1-00 00")
+	mentions(t, damaged.save().Missing, "line 1")
+	mentions(t, sound.restore(damaged.save()), "line 1")
+	mentions(t, damaged.restore(sound.save()), "line 1")
+}
+
+func TestControllerCreatesSecrets(t *testing.T) {
+	old, pod := newHost(t).withKeys("1"), newHost(t).inCluster()
+	b := old.save()
+	mentions(t, pod.open().Restore(t.Context(), b, Options{}), "--secret kms=NAME", "--secret backup/far=NAME")
+	check(t, pod.restore(b))
+	check(t, pod.restore(b))
+	mentions(t, pod.output, "kept the Secret kms, which no controller has read", "master is up to date")
+	mentions(t, string(pod.secret("kms")["kms.keys"]), old.kmsKey())
+	mentions(t, string(pod.secret("near")["RESTIC_PASSWORD"]), "near1")
+	if again := pod.save(); again.MasterKey != b.MasterKey || again.Hosts[""].SharedCA == nil || pod.read("master.key")+pod.read("kms.keys") != "" {
+		t.Errorf("the keys are in the wrong place: %+v", again)
+	}
+}
+
+func TestControllerKeepsOtherSecrets(t *testing.T) {
+	old, pod := newHost(t).withKeys("1"), newHost(t).withKeys("2").inCluster()
+	check(t, pod.restore(pod.save()))
+	for range 2 {
+		err := pod.restore(old.save())
+		if err == nil {
+			t.Fatal(pod.output)
+		}
+		mentions(t, err, "the Secret far differs", "set kmsProvider.secret")
+		mentions(t, pod.output, "warning: kept another master key")
+		merged := regexp.MustCompile(`kms-\w{8}`).FindString(err.Error())
+		mentions(t, string(pod.secret(merged)["kms.keys"]), old.kmsKey(), pod.kmsKey())
+	}
+}
+
+func TestContainerReadsTheFilesOfItsHost(t *testing.T) {
+	host, pod := newHost(t).withKeys("1"), newHost(t).inCluster()
+	check(t, os.CopyFS(pod.HostRoot+pod.StateDir, os.DirFS(host.StateDir)))
+	if h := pod.save().Hosts[""]; len(h.Targets) != 2 || h.KMSKeys == nil {
+		t.Errorf("%+v", h)
+	}
+}
+
+func TestWrongPlacesAreRefused(t *testing.T) {
+	b, s := newHost(t).withKeys("1").save(), newHost(t)
+	s.Backup.Targets = nil
+	mentions(t, s.restore(b), "near is not configured: add it with the repository /backups")
+	s.HostRoot = t.TempDir()
+	mentions(t, s.restore(b), "no lasting place")
+	mentions(t, newRouter(t, nil).save().Missing, "run the command on each host")
+	s.Mode = config.Node
+	_, err := Open(s.Config, t.Log)
+	mentions(t, err, "a node has no keys")
+}
