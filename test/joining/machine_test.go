@@ -154,7 +154,7 @@ func (m *machine) serve(ctx context.Context, settings *member.Settings) {
 	routers, directory := link.NewServer(m.tls.RouterServer(), quiet.Logger()), server.New(quiet.Logger())
 	directory.Roster = func() any { return settings.Identity.Roster() }
 	keys := member.OpenKeys(config.Config{KMS: m.config.KMS, KMSKeyFile: m.config.KMSKeyFile})
-	member.Host{Settings: settings, Publisher: m, Keys: func() (machines.HostKeys, error) {
+	member.Host{Settings: settings, Publisher: m, Keys: func() (machines.Secrets, error) {
 		k, err := keys()
 		k.PairKey = []byte(m.read(pairKey))
 		return k, err
