@@ -64,6 +64,7 @@ type machine struct {
 func (s *site) machine(role, name string) *machine {
 	m := &machine{s: s, role: role, name: name, address: fmt.Sprint("192.0.2.", name[0]%32), dir: s.TempDir()}
 	s.machines = append(s.machines, m)
+	s.Cleanup(m.stop) // before the directory is removed
 	return m.configure("")
 }
 
@@ -130,6 +131,10 @@ func (m *machine) start() *machine {
 		return m
 	}
 	var err error
+	if c.SharedCertificates && m.read("certs/host/"+certs.CertFile) != "" {
+		m.tls, err = certs.Open(c.Directory.CertDir, quiet.Logger())
+		s.must(err)
+	}
 	m.id, err = member.Open(c, m.tls)
 	s.must(err)
 	if m.id.CA() == nil && !c.Origin.ListsHosts {
@@ -195,6 +200,7 @@ func (m *machine) stop() {
 		m.cancel()
 		m.loops.Wait()
 		m.cancel = nil
+		m.tls.Close()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/machines"
@@ -47,7 +48,10 @@ func TestARemovalNamesWhatStaysOpen(t *testing.T) {
 		a.add(s.node("n"))
 		b.isPoolMissing.Store(true)
 		a.write("node-keys", "keys")
+		s.must(certs.Create(c.path("certs"), nil))
+		c.start()
 		o := a.remove("n")
+		s.has(o.Open, "c accepts the shared certificates")
 		s.equal("missed", o.Missed, "[b: the pool is missing]")
 		s.has(o.Open, "c has `chap: none`")
 		s.has(o.Open, "each node could read all keys")
@@ -105,6 +109,25 @@ func TestANewCAKeepsOnlyTheRemovals(t *testing.T) {
 		}
 		s.equal("list", a.list(), "a* joined, b* joined, c removed, n joined")
 		s.has(a.Restore(s.Context(), saved), "restore newer keys")
+	})
+}
+
+func TestAHostKeepsTheRemovalsOfALostCA(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		a := r.add(s.host("a"))
+		r.add(s.node("n"))
+		r.remove("n")
+		r.stop()
+		r = s.router(oneHost)
+		request := r.invite(a)
+		request.ReplaceCA = true
+		s.must(a.join(request))
+		n := s.node("n").announce(oneHost)
+		s.must(n.enroll(r))
+		s.has(n.connect(a), "was removed")
+		s.pass(time.Second)
+		s.must(errors.Join(r.Allow(s.Context(), "n"), n.enroll(r), n.connect(a)))
 	})
 }
 

@@ -1,11 +1,14 @@
 package joining
 
 import (
+	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/machines"
 )
 
 func TestMachinesWorkAfterYearsAndThenRenew(t *testing.T) {
@@ -52,6 +55,32 @@ func TestAClockThatWasAheadLeavesNoDamage(t *testing.T) {
 		r.announce(twoHosts).remove("n")
 		s.has(n.connect(a), "was removed")
 		s.equal("hosts", len(a.start().config.Hosts), 2)
+	})
+}
+
+func TestACertificateFromASlowClockIsRefused(t *testing.T) {
+	simulate(t, func(s *site) {
+		r, n := s.router(oneHost), s.node("n").announce(oneHost)
+		r.stop()
+		s.has(n.id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
+			text, err := r.Pods().Issue(s.Context(), n.role, n.name, publicKey)
+			s.must(errors.Join(err, json.Unmarshal(text, &g)))
+			s.pass(30 * year)
+			return g, nil
+		}), "correct the clock")
+	})
+}
+
+func TestTheSettingsOfTheLastStartedHolderWin(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		a, q := r.add(s.host("a")), s.machine(certs.Router, "q")
+		q.write("authority.json", string(r.save()))
+		s.pass(time.Second)
+		q.announce(twoHosts)
+		s.pass(round)
+		s.equal("restarts", a.restarts.Load(), 1)
+		s.has(r.list(), "b not joined")
 	})
 }
 

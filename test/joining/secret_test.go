@@ -22,7 +22,6 @@ func twoRouters(t *testing.T) (s *site, cluster *fakekube.Cluster, q, r *machine
 	s.must(err)
 	s.api = kube.NewClient(account, "test")
 	q, r = s.machine(certs.Router, "q").announce(oneHost), s.router(oneHost)
-	t.Cleanup(s.stop)
 	poll.Until(t, "both routers have certificates", func() bool { return q.id.CA() != nil && r.id.CA() != nil })
 	s.equal("CA", q.id.CA(), r.id.CA())
 	return s, cluster, q, r

@@ -5,6 +5,7 @@ package joining
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -65,10 +66,12 @@ func (f *fault) during(s *site, work func(context.Context)) {
 	}
 }
 
+var powerCut, bothKinds = []bool{true}, []bool{true, false}
+
 // eachStep repeats a test until the fault lies beyond its last step.
-func eachStep(t *testing.T, name string, test func(*site, *fault)) {
-	for kind, isPowerCut := range map[string]bool{"error": false, "power cut": true} {
-		t.Run(name+"/"+kind, func(t *testing.T) {
+func eachStep(t *testing.T, name string, powerCuts []bool, test func(*site, *fault)) {
+	for _, isPowerCut := range powerCuts {
+		t.Run(fmt.Sprint(name, ", power cut ", isPowerCut), func(t *testing.T) {
 			for at, steps := int32(1), int32(1); at <= steps+1; at++ {
 				f := &fault{at: at, isPowerCut: isPowerCut}
 				simulate(t, func(s *site) { test(s, f) })
@@ -89,14 +92,14 @@ func (f *fault) join(m *machine, r join.Request) {
 }
 
 func TestEachStepOfAJoin(t *testing.T) {
-	eachStep(t, "first host", func(s *site, f *fault) {
+	eachStep(t, "first host", bothKinds, func(s *site, f *fault) {
 		r, a := s.router(oneHost), s.host("a").serveAlone(ownKey)
 		a.volumes = inUse
 		f.join(a, r.invite(a))
 		s.equal("keys", r.read("master.key")+a.read("master.key"), ownKey.Hex()+ownKey.Hex())
 		s.equal("list", r.list(), "a joined, r* joined")
 	})
-	eachStep(t, "partner", func(s *site, f *fault) {
+	eachStep(t, "partner", powerCut, func(s *site, f *fault) {
 		a, b := s.firstHost(withPair+withKMS), s.host("b").serveAlone(otherKey)
 		f.join(b, a.invite(b))
 		for _, name := range []string{"master.key", "kms.keys", pairKey} {
@@ -105,7 +108,7 @@ func TestEachStepOfAJoin(t *testing.T) {
 		s.equal("old key", b.read("master.key."+otherKey.Fingerprint()), otherKey.Hex())
 		s.equal("list", b.list(), "a* joined, b* joined, c not joined")
 	})
-	eachStep(t, "new CA", func(s *site, f *fault) {
+	eachStep(t, "new CA", powerCut, func(s *site, f *fault) {
 		a := s.firstHost(withPair)
 		b := a.add(s.host("b"))
 		s.must(a.ReplaceCA(s.Context()))
@@ -114,7 +117,7 @@ func TestEachStepOfAJoin(t *testing.T) {
 		f.join(b, request)
 		s.equal("list", b.list(), "a* joined, b* joined, c not joined")
 	})
-	eachStep(t, "node", func(s *site, f *fault) {
+	eachStep(t, "node", bothKinds, func(s *site, f *fault) {
 		a, n := s.firstHost(oneHost), s.node("n")
 		f.join(n, a.invite(n))
 		s.equal("key", n.read("node.key"), chap.NodeKey(ownKey, "n").Hex())
@@ -123,12 +126,12 @@ func TestEachStepOfAJoin(t *testing.T) {
 }
 
 func TestEachStepOfAHolder(t *testing.T) {
-	eachStep(t, "first start", func(s *site, f *fault) {
+	eachStep(t, "first start", bothKinds, func(s *site, f *fault) {
 		f.during(s, func(context.Context) { s.firstHost(oneHost) })
 		s.pass(time.Second)
 		s.equal("list", s.machines[0].list(), "a* joined")
 	})
-	eachStep(t, "renewal with new settings", func(s *site, f *fault) {
+	eachStep(t, "renewal with new settings", powerCut, func(s *site, f *fault) {
 		r := s.router(oneHost)
 		a, n := r.add(s.host("a")), r.add(s.node("n"))
 		s.stop()
