@@ -111,7 +111,8 @@ func (m *machine) list() string {
 		if r.HoldsCA {
 			r.Name += "*"
 		}
-		lines = append(append(lines, fmt.Sprint(r.Name, " ", r.State)), r.Notes...)
+		lines = append(lines, fmt.Sprint(r.Name, " ", r.State))
+		lines = append(lines, r.Notes...)
 	}
 	return strings.Join(lines, ", ")
 }

@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/member"
 	"github.com/tarn-csi/tarn/pkg/machines/store"
 )
 
@@ -49,7 +51,9 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	}
 	ctx, file := t.Context(), store.File(t.TempDir()+"/state")
 	offline := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed })
-	a := New(Config{CA: file, DialOptions: []grpc.DialOption{offline}})
+	id, err := member.Open(config.Config{StateDir: t.TempDir()}, &certs.Source{})
+	must(err)
+	a := New(Config{Role: certs.Router, Name: "r", Identity: id, Log: quiet.Logger(), CA: file, DialOptions: []grpc.DialOption{offline}})
 	a.ledger.last.Store(s)
 
 	_, err = a.Pods().Issue(ctx, certs.Node, "new", key.Public)
