@@ -120,6 +120,7 @@ func TestHostsPlaceThePods(t *testing.T) {
 func TestNotesWarnOfIgnoredValues(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{withCopy, ""},
+		{listed(innerHost, outerHost) + "pools: []", "all routers run on a,"},
 		{listed(outerHost) + "pools: []\nretiredPools: old\ncontrollerConfig: {replication: {port: 2000}}", ""},
 		{listed(innerHost, secondHost) + withCopy, "pools|directory.servers|controllerConfig.replication.hosts|controllerConfig.replication.standby"},
 		{noPod + "controllerConfig: {replication: {hosts: 192.0.2.11}}", "nodeNetworks|controllerConfig.replication"},

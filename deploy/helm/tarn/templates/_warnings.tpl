@@ -22,6 +22,10 @@
   {{- include "tarn.warn" (list $values "sharedCertificates is ignored: set hosts, so that each machine gets its own certificate") }}
   {{- $_ := set $values "sharedCertificates" true }}
 {{- end }}
+{{- if and (rest $values.hosts) (eq (len $values.router.nodeNames) 1) }}
+  {{- $text := "all routers run on %s, so no volume of any host can be attached while it is down: list two nodes in router.nodeNames" }}
+  {{- include "tarn.warn" (list $values (printf $text (first $values.router.nodeNames))) }}
+{{- end }}
 {{- if $values.controller.enabled }}{{ include "tarn.warnOfSecondHost" $values }}{{ else }}{{ include "tarn.warnOfOutsideHost" $values }}{{ end }}
 {{- end }}
 
