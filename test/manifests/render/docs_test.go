@@ -50,6 +50,7 @@ func commands(t *testing.T, tool string, use func(where string, argv []string)) 
 const savedValues = "tarn-values.yaml"
 
 // valuesFile returns the first block of a page that starts with the comment "# NAME", or else the repository's file NAME.
+// A page without its own hosts.yaml uses that of machines.md.
 func valuesFile(page, name string) ([]byte, error) {
 	raw, err := os.ReadFile(filepath.Join(Root(), page))
 	if err != nil {
@@ -58,6 +59,9 @@ func valuesFile(page, name string) ([]byte, error) {
 	if _, rest, found := strings.Cut(string(raw), "```yaml\n# "+name+"\n"); found {
 		block, _, _ := strings.Cut(rest, "```")
 		return []byte(block), nil
+	}
+	if machines := "docs/machines.md"; name == "hosts.yaml" && page != machines {
+		return valuesFile(machines, name)
 	}
 	return os.ReadFile(filepath.Join(Root(), name))
 }
