@@ -59,17 +59,42 @@ func (c *Checker) address(address string) Finding {
 
 // portal returns a probe that opens a TCP connection without sending data.
 func (c *Checker) portal(address string, port uint16, protocol protocolChecks) probe {
-	to := net.JoinHostPort(address, strconv.Itoa(int(port)))
-	what := "portal " + to
+	to := func(address string) string { return net.JoinHostPort(address, strconv.Itoa(int(port))) }
+	what := "portal " + to(address)
 	return probe{what, func(ctx context.Context, add func(...Finding)) {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-		defer cancel()
-		conn, err := c.dial(ctx, "tcp", to)
-		if err == nil {
-			err = conn.Close()
+		err := c.connect(ctx, to(address))
+		found := portalFinding(what, protocol, err)
+		for _, other := range c.substitutes(address) {
+			if found.Status == OK {
+				break
+			}
+			switch status := portalFinding(what, protocol, c.connect(ctx, to(other))).Status; {
+			case status == OK && errors.Is(err, syscall.ECONNREFUSED):
+				found = ok(what, "connection refused, which is normal while %s serves the pools", other)
+			case status != Fail:
+				found.Status = Warn
+			}
 		}
-		add(portalFinding(what, protocol, err))
+		add(found)
 	}}
+}
+
+func (c *Checker) connect(ctx context.Context, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := c.dial(ctx, "tcp", to)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// substitutes returns the addresses that a node can use in place of one.
+func (c *Checker) substitutes(address string) []string {
+	if c.cfg.Mode != config.Node {
+		return nil
+	}
+	return c.cfg.Hosts.Substitutes(address)
 }
 
 func portalFinding(what string, protocol protocolChecks, err error) Finding {

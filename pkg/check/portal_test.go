@@ -87,3 +87,27 @@ func TestAddresses(t *testing.T) {
 		t.Errorf("this host has the addresses %v, %v", have, err)
 	}
 }
+
+func TestANodeNeedsOneHostOfEachPool(t *testing.T) {
+	for _, r := range []struct {
+		otherPool  string
+		own, other error
+		want       Status
+	}{
+		{"tank", syscall.ECONNREFUSED, nil, OK},
+		{"tank", syscall.EHOSTUNREACH, nil, Warn},
+		{"tank", syscall.ECONNREFUSED, syscall.ECONNREFUSED, Fail},
+		{"vault", syscall.ECONNREFUSED, nil, Fail},
+	} {
+		c := newTestChecker(t, nil, nil)
+		c.cfg.Mode, c.cfg.Hosts = config.Node, config.Hosts{
+			{Address: "192.0.2.10", Pools: []config.HostPool{{Name: "tank"}}},
+			{Address: "192.0.2.11", Pools: []config.HostPool{{Name: r.otherPool}}},
+		}
+		c.dial = func(_ context.Context, _, to string) (net.Conn, error) {
+			here, there := net.Pipe()
+			return here, errors.Join(map[string]error{"192.0.2.10:2049": r.own, "192.0.2.11:2049": r.other}[to], there.Close())
+		}
+		want(t, collect(t, c.portal("192.0.2.10", 2049, nfsChecks{c}).do)[0], r.want)
+	}
+}

@@ -109,6 +109,24 @@ func (l Hosts) Around(h Host) Hosts {
 	})
 }
 
+// Substitutes returns a portal of each other host that can serve all pools behind a portal.
+func (l Hosts) Substitutes(portal string) (portals []string) {
+	others, pool := l, ""
+	for _, h := range l {
+		for _, p := range h.Pools {
+			if slices.Contains(h.portals(p), portal) {
+				others, pool = others.Of(p.Name), p.Name
+			}
+		}
+	}
+	for _, h := range others {
+		if p, has := h.pool(pool); has && !slices.Contains(h.portals(p), portal) {
+			portals = append(portals, h.portals(p)[0])
+		}
+	}
+	return portals
+}
+
 // Pair returns both halves of a host's failover pair, or nil.
 func (l Hosts) Pair(h Host) Hosts {
 	if !h.Failover.IsSet() {
