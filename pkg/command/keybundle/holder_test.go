@@ -97,6 +97,9 @@ func TestCAWithAJoinedMachineStays(t *testing.T) {
 func TestOnlyAHolderTakesTheCAUnasked(t *testing.T) {
 	old, host, _ := newInstallation(t)
 	b, reinstalled := old.save(), newRouter(t, old.Hosts)
+	reinstalled.CASecret = "ca" // only the daemon writes a Secret
+	mentions(t, reinstalled.restore(b), "the daemon is not running")
+	reinstalled.CASecret = ""
 	if check(t, reinstalled.restore(b)); !reinstalled.hasCAOf(old) {
 		t.Error("a holder without a daemon lacks the CA")
 	}

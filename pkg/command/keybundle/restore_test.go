@@ -77,6 +77,8 @@ func TestControllerKeepsOtherSecrets(t *testing.T) {
 		merged := regexp.MustCompile(`kms-\w{8}`).FindString(err.Error())
 		mentions(t, string(pod.secret(merged)["kms.keys"]), old.kmsKey(), pod.kmsKey())
 	}
+	pod.Directory.Address = ":9806" // other hosts can have the saved key
+	mentions(t, pod.restore(old.save()), "has another master key")
 }
 
 func TestContainerReadsTheFilesOfItsHost(t *testing.T) {
