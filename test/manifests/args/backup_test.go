@@ -32,7 +32,7 @@ func TestOnlyTheControllerGetsResticAndItsSecret(t *testing.T) {
 			{named(t, items(copier, "volumeMounts"), "restic")["mountPath"], path.Dir(c.Backup.Restic)},
 			{copier["command"], "[cp /usr/bin/restic " + c.Backup.Restic + "]"},
 			{copier["image"], "example.com/restic/restic:0.18.1"},
-			{strings.Count(fmt.Sprintf("%#v", objects), "restic-keys"), "1"},
+			{strings.Count(fmt.Sprintf("%#v", objects), `"restic-keys"`), "1"},
 		} {
 			if fmt.Sprint(pair[0]) != pair[1] {
 				t.Errorf("%s: got %v, want %v", layout, pair[0], pair[1])
