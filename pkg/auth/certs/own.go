@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"math"
 )
 
 // ErrNoCertificate means that a Source has neither kind of certificate.
@@ -56,12 +57,13 @@ func (s *Source) isSelf(leaf *x509.Certificate) bool {
 
 // HolderClient returns the configuration with which a holder of the CA calls other machines. verify
 // replaces all checks of the server's certificate.
-func (a *Authority) HolderClient(name string, epoch int64, verify func(leaf *x509.Certificate) error) (*tls.Config, error) {
+func (a *Authority) HolderClient(name string, verify func(leaf *x509.Certificate) error) (*tls.Config, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	leaf, err := a.Issue(Subject{Holder, name, epoch}, key.Public, nil)
+	// No epoch could restrict a holder, and one with restored keys may not know its own.
+	leaf, err := a.Issue(Subject{Holder, name, math.MaxInt64}, key.Public, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -79,7 +79,7 @@ func TestAnOwnCertificateIsValidOnlyForItsMachine(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(dir, AuthorityFile))
 	must(t, errors.Join(err, sharedCA.UnmarshalText(text)))
 	for want, issuer := range map[string]*Authority{"": ca, "unknown authority": &sharedCA} {
-		holder, err := issuer.HolderClient("r", 0, func(*x509.Certificate) error { return nil })
+		holder, err := issuer.HolderClient("r", func(*x509.Certificate) error { return nil })
 		must(t, err)
 		wantError(t, handshake(t, host.RouterServer(), holder), want)
 	}

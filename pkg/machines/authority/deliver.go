@@ -96,7 +96,7 @@ func call[Request, Result any](ctx context.Context, a *Service, s *state, h conf
 }
 
 func (a *Service) dial(s *state, address string, verify func(*x509.Certificate) error) (*grpc.ClientConn, error) {
-	client, err := s.CA.HolderClient(a.cfg.Name, s.Roster.Subject(certs.Holder, a.cfg.Name).Epoch, verify)
+	client, err := s.CA.HolderClient(a.cfg.Name, verify)
 	if err != nil {
 		return nil, err
 	}
