@@ -236,6 +236,14 @@ k8s-move: build ## [12 min] Move a pool between two nodes of a real cluster whil
 k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storage hosts, and let a router and a host fail
 	hack/k8s/run router
 
+.PHONY: k8s-join
+k8s-join: build build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
+	hack/k8s/run join
+
+build/k8s/release-0.3.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
+	$(MAKE) -C "$$source" release VERSION=0.3.0 RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
+
 .PHONY: k8s-backup
 k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret
 	hack/k8s/run backup

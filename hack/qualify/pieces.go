@@ -49,6 +49,7 @@ var pieces = []piece{
 	cluster("k8s-rebind", 20),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),
+	cluster("k8s-join", 25),
 	cluster("k8s-backup", 12),
 	whole("faults", 10, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted"),
 }

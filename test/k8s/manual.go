@@ -17,6 +17,9 @@ const (
 	backupsPage    = "docs/backups.md"
 	kmsPage        = "docs/kms.md"
 	encryptionPage = "docs/encryption.md"
+	machinesPage   = "docs/machines.md"
+	recoveryPage   = "docs/recovery.md"
+	migrationPage  = "docs/replication.md"
 	movePage       = "docs/move-a-pool.md"
 	operationsPage = "docs/operations.md"
 	routerPage     = "docs/many-hosts.md"
@@ -66,7 +69,7 @@ func (c *cluster) section(title string) act {
 }
 
 // sectionOf returns a step that runs the commands below a heading of a page. A YAML block becomes
-// the standard input, or the file that its first line names. edits are pairs of old and new text for the commands.
+// the standard input, or the file that its first line names. edits are pairs of old and new text for the commands and that file.
 func (c *cluster) sectionOf(path, title string, edits ...string) act {
 	return act{path + ": " + title, func(ctx context.Context) (string, error) {
 		page, err := os.ReadFile(path)
@@ -94,7 +97,7 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		script = remoteRoles.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("rbac-snapshot-controller.yaml")))
 		input := strings.Replace(blocks["yaml"], "  containers:", "  hostNetwork: true\n  containers:", 1)
 		if name := namedYAML.FindStringSubmatch(input); name != nil {
-			if err := os.WriteFile(c.userFile(name[1]), []byte(input), 0o644); err != nil {
+			if err := os.WriteFile(c.userFile(name[1]), []byte(strings.NewReplacer(edits...).Replace(input)), 0o644); err != nil {
 				return "", err
 			}
 			input = ""

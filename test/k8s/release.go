@@ -10,6 +10,9 @@ import (
 // The test installs one release and upgrades to another. hack/k8s/run builds both.
 const firstVersion, nextVersion = "1.0.0", "1.0.1"
 
+// releasedVersion is built from its own commit.
+const releasedVersion = "0.3.0"
+
 // release returns a step that replaces the image archive and the chart archive in the user's directory.
 func (c *cluster) release(version string) act {
 	return act{"files of release " + version, func(context.Context) (string, error) {
