@@ -152,7 +152,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        never: '^(DRIVER_NAME|KEY_SECRETS|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}
