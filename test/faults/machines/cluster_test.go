@@ -9,7 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -66,9 +66,7 @@ func describeCluster(t *testing.T, disksOfHost int) *cluster {
 	}
 	c.first, c.second = machine("host-a", "1", disksOfHost), machine("host-b", "3", disksOfHost)
 	c.trio = &trio{standby: c.second, pair: pair{t: t, nodeID: "node-1@" + nodeAddress, storage: c.first, node: machine("node", "2", 0)}}
-	c.names = strings.NewReplacer("storage-1", c.first.name, "storage-2", c.second.name,
-		"192.0.2.10", storageAddress, "192.0.2.11", secondAddress, "192.0.2.12", nodeAddress,
-		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1")
+	c.adaptNames()
 	text, err := os.ReadFile(filepath.Join(c.node.root, failoverPage))
 	if err = errors.Join(err, os.Mkdir(setup, 0o700)); err != nil {
 		t.Fatal(err)
@@ -76,10 +74,9 @@ func describeCluster(t *testing.T, disksOfHost int) *cluster {
 	c.page = markdown.Parse(string(text))
 	// The guests have no network, so the page's packages are part of their root disk.
 	var packages []string
-	for _, line := range slices.Concat(c.lines("on-the-witness", 0), c.lines("on-the-first-host", 0)) {
-		if names, isInstall := strings.CutPrefix(line, "apt install "); isInstall {
-			packages = append(packages, strings.Fields(names)...)
-		}
+	for _, line := range c.lines("set-up", 0)[:2] {
+		_, names, _ := strings.Cut(line, "apt install -y ")
+		packages = append(packages, strings.Fields(names)...)
 	}
 	c.emptyRoot = c.node.cached("systemd-root", packages...)
 	c.writeRoot(c.first, notOnHosts)
@@ -127,36 +124,6 @@ func output(t *testing.T, stdin, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// lines returns the nth block of a section of the page.
-func (c *cluster) lines(section string, n int) []string {
-	c.t.Helper()
-	blocks := slices.DeleteFunc(slices.Clone(c.page.Blocks), func(b markdown.Block) bool { return c.page.Headings[b.Section-1] != section })
-	if n >= len(blocks) {
-		c.t.Fatalf("the section %s has only %d blocks", section, len(blocks))
-	}
-	return strings.Split(c.names.Replace(strings.TrimSpace(blocks[n].Text)), "\n")
-}
-
-// standIns replaces the commands of the page that need a network. A reboot ends a guest.
-const standIns = `apt() { [[ $1 = install && $2 != ./* ]] || ` + installPackage + `; }
-ssh() { cat >/mnt/setup/copied.tar; sync -f /mnt/setup; }
-reboot() { systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 systemctl reboot; }
-`
-
-// follow runs a block of the page, and answers each question with yes.
-func (c *cluster) follow(g *guest, section string, n int) {
-	c.t.Helper()
-	for _, line := range c.lines(section, n) {
-		if line == "tarn ha status --wait" {
-			c.settle(g)
-			continue
-		}
-		began := time.Now()
-		out := g.sh(standIns + "{ " + line + "; } <<<yes | tee /dev/stderr")
-		c.t.Logf("%s: %s (%s)\n%s", g.name, line, time.Since(began).Round(time.Second), out)
-	}
-}
-
 // awaitBoot is a script that accepts failed units.
 const awaitBoot = "systemctl is-system-running --wait || true\n"
 
@@ -167,12 +134,20 @@ const installPackage = "dpkg --no-triggers --install " + packageFile
 
 // installTarn is a script that prepares a new machine.
 const installTarn = awaitBoot + installPackage + `
-install -m 644 /mnt/setup/ha.yaml /etc/tarn
+echo InitiatorName=$(iscsi-iname) >/etc/iscsi/initiatorname.iscsi
 zgenhostid -f $(hostname | md5sum | cut -c 1-8)
 echo 'ACTION=="add", SUBSYSTEM=="net", KERNEL=="e*", ATTR{mtu}="9000"' >/etc/udev/rules.d/90-jumbo-frames.rules
 echo 9000 >/sys/class/net/e*/mtu
 sync --file-system /etc
 `
+
+const startKMS = "tarn kms rotate --key-file /etc/tarn/kms.keys; systemctl enable --now tarn-kms\n"
+
+const (
+	configFile  = "/etc/tarn/tarn.yaml"
+	httpSetting = "httpAddress: 9805"
+	kmsSetting  = "kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]"
+)
 
 // onEach runs a script on several guests at once.
 func (c *cluster) onEach(script string, guests ...*guest) {
@@ -196,43 +171,36 @@ func (c *cluster) onEach(script string, guests ...*guest) {
 	}
 }
 
-// describe completes the lines of the cluster's description.
+// describe adapts the page's description of a pair, in a list of hosts or in ha.yaml.
 // TARN_HA_TIMEOUT sets the cluster's timeout. TARN_CACHES=on leaves the volatile caches on.
 func (c *cluster) describe(lines []string) string {
-	description := strings.Join(lines, "\n") + "\nwatchdog: softdog\ntimeout: " + cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s") + "\n"
-	if os.Getenv("TARN_CACHES") == "on" {
-		description = strings.ReplaceAll(description, "    disks:", "    protectedCache: true\n    disks:")
+	text := strings.Join(lines, "\n")
+	replace := func(key, with string) { text = regexp.MustCompile(`(?m)^( *)`+key+`:.*`).ReplaceAllString(text, with) }
+	replace("witness", "$0\n${1}watchdog: softdog\n${1}timeout: "+cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s"))
+	replace("router", "")
+	if !c.hasDRBD {
+		replace("disks", "${1}sharedDisks: true")
+	} else if os.Getenv("TARN_CACHES") == "on" {
+		replace("disks", "$0\n${1}protectedCache: true")
 	}
-	return description
+	return text
 }
 
-// install boots three empty machines, and gives them the package and the lines of the cluster's description.
-func (c *cluster) install(lines []string) {
-	if err := os.WriteFile(filepath.Join(c.dir, "setup", "ha.yaml"), []byte(c.describe(lines)), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
+// list returns the pair's list of hosts.
+func (c *cluster) list() string { return c.describe(c.lines("set-up", 1)) }
+
+// install boots three empty machines, and gives them the package.
+func (c *cluster) install() {
 	c.bootAll(c.guests()...)
 	c.onEach(c.installer, c.guests()...)
 }
 
-// setUp follows the page's steps for each machine.
+// setUp follows the page's steps without Kubernetes. The second host gets its KMS from the join.
 func (c *cluster) setUp() {
-	c.follow(c.node, "on-the-witness", 0)
-
-	c.first.sh(`tarn kms rotate --key-file /etc/tarn/kms.keys; cp /etc/tarn/kms.keys /mnt/setup; sync -f /mnt/setup
-printf '%s\n' 'kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]' 'httpAddress: 9805' >>/etc/tarn/tarn.yaml`)
-	c.second.sh("install -m 600 /mnt/setup/kms.keys /etc/tarn")
-	c.onEach("systemctl enable --now tarn-kms", c.first, c.second)
-	c.follow(c.first, "on-the-first-host", 0)
-	c.second.sh("tar -C / -xf /mnt/setup/copied.tar")
-	c.follow(c.second, "on-the-second-host", 0)
-}
-
-// equipNode gives the node its keys, and starts the workload there.
-func (c *cluster) equipNode() {
-	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync -f /mnt/setup")
-	c.node.sh("echo GenerateName=yes >/etc/iscsi/initiatorname.iscsi; systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
-	c.startWorkload()
+	c.first.sh(startKMS)
+	c.first.write(configFile, "mode: controller", kmsSetting, httpSetting, c.list())
+	c.second.write(configFile, httpSetting)
+	c.follow(c.first, "set-up-without-kubernetes", 0)
 }
 
 // scenario is a subtest that leaves the cluster ready for the next one.
@@ -245,8 +213,7 @@ type scenario struct {
 func (c *cluster) play(setUp func(), scenarios []scenario) {
 	c.playScenarios(func() {
 		setUp()
-		c.equipNode()
-		c.startNode(followingNode)
+		c.inviteNode(c.second)
 		c.useVolumes()
 	}, scenarios)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -52,6 +51,7 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"ActivePowerLoss", func() { c.activePowerLosses((losses + 1) / 2) }},
 		{"SitePowerLoss", func() { c.sitePowerLosses(min(losses, 3)) }},
 		{"TimedPowerLoss", func() { c.powerLosses(losses) }},
+		{"HolderLost", c.holderLost},
 		{"LinkCut", c.linkCut},
 		{"StaleHostAlone", c.staleHostAlone},
 		{"NetworkLoss", c.networkLoss},
@@ -84,8 +84,7 @@ func TestFailoverWithSharedDisks(t *testing.T) {
 		host.flags = append(host.flags, "--shared-disk", filepath.Join(c.dir, "pool.img")+":2G")
 	}
 	c.play(func() {
-		lines := slices.DeleteFunc(c.lines("set-up", 0), func(line string) bool { return strings.Contains(line, "disks:") })
-		c.install(append(lines, "sharedDisks: true"))
+		c.install()
 		c.first.sh("tarn key --create; zpool create -o multihost=on tank /dev/disk/by-id/virtio-disk0; zfs create tank/csi; zpool export tank")
 		c.second.sh("blockdev --rereadpt /dev/disk/by-id/virtio-disk0")
 		c.setUp()
@@ -143,6 +142,30 @@ func (c *cluster) plannedMove() {
 		c.t.Errorf("a repeated setup changes the host:\n%s", out)
 	}
 	c.eventually(c.standby, "tarn check")
+}
+
+// holderLost cuts the power of the active host, and removes a node on the survivor. The other host must learn of that.
+func (c *cluster) holderLost() {
+	const access = "find /sys/kernel/config/target/iscsi -path '*/acls/*stolen' | grep ."
+	if c.storage != c.first {
+		c.move()
+	}
+	w := c.joinWorker(c.first, c.node, "stolen")
+	w.sh(w.tarn("directory"))
+	v := c.createFor(w, "iscsi")
+	c.holdingLock(func() {
+		c.first.kill()
+		c.takesOver()
+	})
+	c.second.sh(access)
+	c.refuses(c.second, "tarn machines remove stolen --yes", "missed "+c.first.name)
+	c.second.sh("! " + access)
+	c.rejoin(c.first)
+	c.eventually(c.first, "tarn machines list | grep 'stolen.*removed'")
+	w.sh("! " + w.tarn("directory"))
+	v.on = c.second
+	c.remove(v)
+	c.allAreHealthy()
 }
 
 func (c *cluster) number(text string) float64 {

@@ -132,6 +132,12 @@ func (g *guest) sh(script string) string {
 	return out
 }
 
+// write replaces a file in the guest, durably.
+func (g *guest) write(path string, lines ...string) {
+	g.t.Helper()
+	g.sh("echo " + quote(strings.Join(lines, "\n")) + " >" + path + "; sync " + path)
+}
+
 // start runs a command in the guest until the guest ends; its output is shown
 // when the guest's tests have failed.
 func (g *guest) start(argv ...string) {

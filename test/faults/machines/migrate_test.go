@@ -59,8 +59,8 @@ func describeCopies(t *testing.T) *copies {
 	if err = errors.Join(err, os.Mkdir(setup, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	c.page, c.names = markdown.Parse(string(text)), strings.NewReplacer("192.0.2.10", storageAddress, "192.0.2.11", secondAddress,
-		"--to storage-1", "--to "+storageAddress, "--to storage-2", "--to "+secondAddress)
+	c.page = markdown.Parse(string(text))
+	c.adaptNames()
 	return c
 }
 
@@ -69,7 +69,7 @@ func (c *copies) zpoolOf(g *guest) string {
 }
 
 func (c *cluster) addressOf(g *guest) string {
-	return map[*guest]string{c.first: storageAddress, c.second: secondAddress}[g]
+	return map[*guest]string{c.first: storageAddress, c.second: secondAddress, c.node: nodeAddress}[g]
 }
 
 // configure writes the configuration of a host, with some lines added.

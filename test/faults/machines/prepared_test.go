@@ -26,7 +26,7 @@ func nameSuffix() int {
 // setUpOrReuse leaves a running cluster with DRBD and without volumes.
 func (c *cluster) setUpOrReuse() {
 	setUp := func() {
-		c.install(c.lines("set-up", 0))
+		c.install()
 		c.setUp()
 	}
 	dir := os.Getenv(preparedVariable)
@@ -63,7 +63,7 @@ func (c *cluster) setUpOrReuse() {
 func (c *cluster) fingerprint() string {
 	packages, err := filepath.Glob(filepath.Join(c.node.root, packageFile))
 	c.node.must(err)
-	inputs := fmt.Appendln(nil, c.emptyRoot, c.installer, c.describe(c.lines("set-up", 0)))
+	inputs := fmt.Appendln(nil, c.emptyRoot, c.installer, c.list())
 	for _, file := range append(packages, filepath.Join(c.node.root, failoverPage)) {
 		content, err := os.ReadFile(file)
 		c.node.must(err)

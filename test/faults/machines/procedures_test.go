@@ -34,7 +34,9 @@ func (c *cluster) rollingReboot() {
 func (c *cluster) changeSetting() {
 	c.holdingLock(func() {
 		c.follow(c.standby, "change-a-setting", 0)
-		c.onEach("sed -i 's/^timeout:.*/timeout: 15s/' /etc/tarn/ha.yaml; systemctl stop corosync", c.first, c.second)
+		c.first.sh("sed -i 's/  timeout:.*/  timeout: 15s/' " + configFile + "; sync -f /etc; systemctl restart tarn")
+		c.refuses(c.first, "tarn ha status", c.second.name+" does not follow the list")
+		c.onEach("systemctl stop corosync", c.first, c.second)
 		c.first.sh("tarn ha setup --yes")
 		c.second.sh("tarn ha setup --yes; crm_attribute --name stop-all-resources --delete")
 		c.settle(c.second)
@@ -90,6 +92,7 @@ func (c *cluster) replaceDisks() {
 
 // replaceHost destroys the active host with all its disks.
 func (c *cluster) replaceHost() {
+	list := c.first.sh("sed -n '/^nodeNetworks:/,$p' " + configFile)
 	c.holdingLock(func() {
 		c.storage.kill()
 		c.storage, c.standby = c.standby, c.storage
@@ -99,11 +102,15 @@ func (c *cluster) replaceHost() {
 			c.emptyDisk(c.standby, disk)
 		}
 		c.standby.boot()
-		c.standby.sh(installTarn + "install -m 600 /mnt/setup/kms.keys /etc/tarn; systemctl enable --now tarn-kms")
-		c.storage.sh(standIns + c.lines("on-the-first-host", 0)[2])
-		c.standby.sh("tar -C / -xf /mnt/setup/copied.tar")
-		c.follow(c.standby, "on-the-second-host", 0)
-		c.standby.sh("tarn cert")
+		c.standby.sh(installTarn)
+		c.standby.write(configFile, httpSetting)
+		if c.standby == c.first {
+			c.second.sh("echo " + quote(list) + " >>" + configFile + "; systemctl restart tarn")
+		}
+		roles := strings.NewReplacer(c.first.name, c.storage.name, c.second.name, c.standby.name)
+		for _, line := range c.lines("replace-a-host", 0) {
+			c.enter(c.storage, roles.Replace(line))
+		}
 	})
 }
 

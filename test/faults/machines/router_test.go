@@ -11,6 +11,7 @@ import (
 
 const (
 	routerEndpoint = "unix:///run/router/csi.sock"
+	routerSettings = "mode: router\nstateDir: /run/router\nrunDir: /run/router\nendpoint: " + routerEndpoint
 	// inRouter starts a command with the router's settings.
 	inRouter    = "TARN_CONFIG=/run/router.yaml bin/tarn "
 	hostsOfTank = "[" + storageAddress + ", " + secondAddress + "]"
@@ -49,9 +50,7 @@ func TestRouterWithAPair(t *testing.T) {
 	c.node.flags = append(c.node.flags, "--disk", c.diskFile(c.node, 0)+":2G")
 	c.writeRoot(c.node, "corosync.service pacemaker.service drbd.service")
 	c.playScenarios(func() {
-		c.install(c.lines("set-up", 0))
-		c.setUp()
-		c.equipNode()
+		c.setUpReleased()
 		c.migrateFromNode()
 		c.joinRouter()
 	}, []scenario{
@@ -60,6 +59,41 @@ func TestRouterWithAPair(t *testing.T) {
 		{"Records", c.verifyRecords},
 		{"Problems", c.routerShowsTheWitness},
 	})
+}
+
+// TestRouterWithTokens follows the page's steps for a pair in Kubernetes. A router on the node stands in for the chart.
+func TestRouterWithTokens(t *testing.T) {
+	c := describeCluster(t, disksPerHost)
+	c.playScenarios(func() {
+		c.install()
+		for _, line := range c.lines("set-up", 2) {
+			if strings.HasPrefix(line, "helm ") {
+				c.node.write("/run/router.yaml", routerSettings, "httpAddress: 9815", c.list())
+				line = "install -d -m 700 -o 65534 /run/router; systemd-run --unit router --uid 65534 tarn serve --config /run/router.yaml"
+			}
+			c.enter(c.node, line)
+		}
+		c.settle(c.first)
+		c.enter(c.node, "TARN_CONFIG=/run/router.yaml "+c.lines("machines.md#invite-a-node", 0)[0])
+		c.first.router, c.second.router = c.node, c.node
+		c.startWorkload()
+		c.createVolumes()
+	}, []scenario{
+		{"PowerLoss", c.powerLossWithoutCA},
+		{"Records", c.verifyRecords},
+	})
+}
+
+func (c *cluster) powerLossWithoutCA() {
+	c.onEach("test ! -e /var/lib/tarn/authority.json", c.first, c.second)
+	c.node.sh("systemctl kill --signal STOP router")
+	c.holdingLock(func() {
+		c.storage.kill()
+		c.takesOver()
+	})
+	c.rejoin(c.standby)
+	c.node.sh("systemctl kill --signal CONT router")
+	c.callsWork()
 }
 
 // routerShowsTheWitness also checks that neither host of a healthy pair has a problem.
@@ -114,12 +148,9 @@ func (c *cluster) joinRouter() {
 
 // serveRouter starts a router without privileges for tank and further pools.
 func serveRouter(g *guest, pools ...string) {
-	g.sh("mkdir /run/router; cp -r /mnt/setup/certs/router /run/router/certs; chown -R 65532 /run/router; install bin/tarn /var/tmp/tarn; echo >/run/router.yaml " + quote(fmt.Sprintf(`mode: router
-endpoint: %s
-stateDir: /run/router
-runDir: /run/router
+	g.sh("mkdir /run/router; cp -r /mnt/setup/certs/router /run/router/certs; chown -R 65532 /run/router; install bin/tarn /var/tmp/tarn; echo >/run/router.yaml " + quote(fmt.Sprintf(`%s
 directory: {certDir: /run/router/certs}
-router: {pools: [{name: tank, hosts: %s}, %s]}`, routerEndpoint, hostsOfTank, strings.Join(pools, ", "))))
+router: {pools: [{name: tank, hosts: %s}, %s]}`, routerSettings, hostsOfTank, strings.Join(pools, ", "))))
 	g.start(strings.Fields("setpriv --reuid 65532 --regid 65532 --clear-groups /var/tmp/tarn serve --config /run/router.yaml --http-address 9815")...)
 }
 

@@ -3,12 +3,8 @@
 package machines
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/tarn-csi/tarn/test/docs/markdown"
 )
 
 // TestFailoverWithUpgrade sets a cluster up with Tarn 0.3.0, and follows the page on upgrades while a node
@@ -16,17 +12,14 @@ import (
 func TestFailoverWithUpgrade(t *testing.T) {
 	c := describeCluster(t, disksPerHost)
 	c.installer = strings.Replace(installTarn, "build/failover/", "build/failover-0.3.0/", 1)
-	text, err := os.ReadFile(filepath.Join(c.node.root, "docs/upgrade.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	follow := func(g *guest, section string, n int) {
-		page := c.page
-		c.page = markdown.Parse(string(text))
-		c.follow(g, section, n)
-		c.page = page
-	}
-	c.play(func() { c.install(c.lines("set-up", 0)); c.setUp() }, []scenario{
+	follow := func(g *guest, section string, n int) { c.follow(g, "upgrade.md#"+section, n) }
+	c.playScenarios(func() {
+		c.setUpReleased()
+		c.node.write(configFile, "mode: node", "nodeName: node-1", "portalHints: "+hostsOfTank, "directory: {servers: "+hostsOfTank+"}")
+		c.node.sh("cp -r /mnt/setup/certs /var/lib/tarn; systemctl enable --now tarn")
+		waitReady(t, c.node, "")
+		c.useVolumes()
+	}, []scenario{
 		{"Packages", func() {
 			active := c.storage
 			c.damageStandby()
@@ -53,6 +46,32 @@ func TestFailoverWithUpgrade(t *testing.T) {
 			})
 			c.onEach("drbdsetup status tank-1; tarn check", c.first, c.second)
 		}},
+		{"Switch", c.switchToList},
 		{"Records", c.verifyRecords},
 	})
+}
+
+// switchToList replaces the shared certificates. The pool must stay, and the pair must keep its settings.
+func (c *cluster) switchToList() {
+	const oldNode = "tarn directory --config /run/old.yaml"
+	active := c.storage
+	c.holdingLock(func() {
+		c.node.sh(installPackage)
+		c.node.write("/run/old.yaml", "mode: node", "stateDir: /run/old", "portalHints: "+hostsOfTank, "directory: {certDir: /mnt/setup/certs/node, servers: "+hostsOfTank+"}")
+		c.first.sh("echo " + quote(c.list()) + " >>" + configFile + "; systemctl restart tarn")
+		c.follow(c.first, "machines.md#invite-a-host", 0)
+		c.undisturbed()
+		c.follow(c.first, "machines.md#invite-a-node", 0)
+		c.node.sh(oldNode)
+		c.refuses(c.first, "tarn machines remove stolen --force --yes", "still open")
+		c.first.sh("echo 'sharedCertificates: false' >>" + configFile + "; systemctl restart tarn")
+		c.eventually(c.first, "tarn machines remove stolen --yes")
+		c.node.sh("! " + oldNode)
+		c.onEach("rm -r /var/lib/tarn/certs", c.guests()...)
+	})
+	if c.settle(active); c.storage != active {
+		c.t.Error("the pool has moved")
+	}
+	c.allAreHealthy()
+	c.plannedMove()
 }
