@@ -167,11 +167,11 @@ func (c listed) lostCA() {
 		c.node.sh(stamp(v, "copied"))
 		c.detach(v)
 	}
-	c.first.sh("tarn pool sync tank; SAVE; sync -f /mnt/setup")
+	c.first.sh("tarn pool sync tank; cd /mnt/setup; mcookie >passphrase; tarn keys save <passphrase >tarn-keys.age; sync -f /mnt/setup")
 	c.first.kill()
 	c.follow(c.second, "promote-the-standby", 0)
 	c.storage, c.standby = c.second, c.first
-	c.second.sh("RESTORE")
+	c.enter(c.second, "cd /mnt/setup; "+c.lines("recovery.md#move-the-ca", 0)[0])
 	c.second.sh("tarn machines list | tee /dev/stderr | grep 'stolen.*removed'")
 	w := c.joinWorker(c.second, c.second, "late")
 	w.serve()
