@@ -15,6 +15,7 @@ type listed struct{ *copies }
 // TestJoin adds a host under running writers, and follows the pages on machines and replication.
 func TestJoin(t *testing.T) {
 	c := listed{describeCopies(t)}
+	c.adaptNames()
 	c.playScenarios(c.setUp, []scenario{
 		{"AddHost", c.addHost},
 		{"Migration", func() { c.follow(c.first, "migrate", 0); c.hasMoved() }},

@@ -60,7 +60,7 @@ func describeCopies(t *testing.T) *copies {
 		t.Fatal(err)
 	}
 	c.page = markdown.Parse(string(text))
-	c.adaptNames()
+	c.adaptNames("--to storage-1", "--to "+storageAddress, "--to storage-2", "--to "+secondAddress) // only the list of hosts has names
 	return c
 }
 

@@ -14,12 +14,12 @@ import (
 )
 
 // adaptNames replaces the names and addresses of the manual's examples with those of the guests.
-func (c *cluster) adaptNames() {
-	c.names = strings.NewReplacer("storage-1", c.first.name, "storage-2", c.second.name,
+func (c *cluster) adaptNames(preferred ...string) {
+	c.names = strings.NewReplacer(append(preferred, "storage-1", c.first.name, "storage-2", c.second.name,
 		"ssh worker-1", "ssh "+c.node.name, "ssh witness", "ssh "+c.node.name, "worker-1", "node-1",
 		"192.0.2.10", storageAddress, "192.0.2.11", secondAddress, "192.0.2.12", nodeAddress, "192.0.2.20", nodeAddress,
 		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1",
-		"kubectl -n tarn exec deployment/tarn-router -- /tarn ", inRouter)
+		"kubectl -n tarn exec deployment/tarn-router -- /tarn ", inRouter)...)
 }
 
 // lines returns the nth block of a section of the page. A section of another page has the form FILE#SECTION.
