@@ -153,11 +153,7 @@ func (c listed) keepStandby() {
 // allAreHealthy accepts only the warnings that the guests cause.
 func (c *cluster) allAreHealthy() {
 	for _, g := range c.guests() {
-		for line := range strings.Lines(c.eventually(g, "tarn check")) {
-			if strings.HasPrefix(line, "WARN") {
-				c.t.Logf("%s: %s", g.name, line)
-			}
-		}
+		c.eventually(g, `tarn check | tee /run/findings; ! grep -E ^WARN /run/findings | grep -vE '^WARN +(clock|lvm|nfs groups) |softdog' >&2`)
 	}
 }
 
@@ -176,6 +172,7 @@ func (c listed) lostCA() {
 	c.second.sh("tarn machines list | tee /dev/stderr | grep 'stolen.*removed'")
 	w := c.joinWorker(c.second, c.second, "late")
 	w.serve()
+	c.eventually(c.node, "tarn check")
 	for _, v := range volumes {
 		v.info = field(c.t, c.second.call(w.publication(v.volume)), "publish_context")
 		w.sh("head -n 1 " + w.stage(v.volume) + " | grep -x copied")
