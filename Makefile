@@ -159,6 +159,11 @@ migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts wit
 	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
 
+.PHONY: join
+join: build-tools ## [12 min] Join a host and nodes by token while a node writes, migrate, lock out a node and lose the CA
+	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/faults/machines
+
 .PHONY: histories
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
@@ -174,7 +179,7 @@ bin/tarn-0.2.0 bin/tarn-0.3.0:
 	CGO_ENABLED=0 $(GO) build -C "$$source" -trimpath -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 
 .PHONY: router
-router: build-tools ## [30 min] Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts or APair, and SCENARIOS select)
+router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts, APair or Tokens, and SCENARIOS select)
 	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
 	$(if $(filter TwoHosts,$(HOSTS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/faults/machines
