@@ -72,6 +72,7 @@ func (c *cluster) switchToList() {
 	if c.settle(active); c.storage != active {
 		c.t.Error("the pool has moved")
 	}
+	c.node.sh("echo 'isolation: {enabled: true}' >>" + configFile + "; systemctl restart tarn")
 	c.allAreHealthy()
 	c.plannedMove()
 }
