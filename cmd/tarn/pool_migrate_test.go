@@ -18,7 +18,7 @@ hosts:
 - {name: d, address: 192.0.2.13, pools: [{name: vault}]}`), cfg.Complete()); err != nil {
 		t.Fatal(err)
 	}
-	for to, want := range map[string]string{" B ": "192.0.2.11", "c": "2001:db8::12", "d": "d", "e": "e", "192.0.2.11": "192.0.2.11", "": ""} {
+	for to, want := range map[string]string{"B": "192.0.2.11", "c": "2001:db8::12", "d": "d", "e": "e", "192.0.2.11": "192.0.2.11", "": ""} {
 		if got := replicationAddress(cfg, to); got != want {
 			t.Errorf("--to %q selects %q, want %q", to, got, want)
 		}

@@ -35,7 +35,7 @@ default, --mode all, runs both in one process.`,
 		err := runDaemon(c.Context(), flags, hasFallback)
 		if errors.Is(err, daemon.ErrSettingsChanged) {
 			if c.PrintErrln("tarn: restarting:", err); c.Context().Err() != nil {
-				return nil
+				return nil //nolint:nilerr // a signal has asked the daemon to stop
 			}
 			return restart(os.Args)
 		}

@@ -137,13 +137,14 @@ func (m Machine) restoreSharedCA(text []byte) error {
 
 func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) error {
 	_, statErr := os.Stat(machines.AuthorityFile(m.cfg))
+	holdsNone := errors.Is(statErr, os.ErrNotExist)
 	canHold := len(m.cfg.Hosts) > 0 && m.cfg.KeyService.Dir == ""
 	switch {
 	case isRequested && (saved == nil || !canHold):
 		return errors.New("--hold-ca needs keys that were saved on a holder, and a machine that has joined by token")
 	case saved == nil:
 		return nil
-	case !canHold || !isRequested && !m.cfg.Origin.ListsHosts && statErr != nil:
+	case !canHold || !isRequested && !m.cfg.Origin.ListsHosts && holdsNone:
 		m.printf("skipped the CA: restore it in a router's pod or on the first host, or pass --hold-ca on a host that has joined")
 		return nil
 	}
