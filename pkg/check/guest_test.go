@@ -70,7 +70,7 @@ func (d *doctor) finds(when string, worst map[string]Status) []Finding {
 		}
 	}
 	// The defaults of Debian and of Tarn cause these warnings. Only newer systems use netlink.
-	worst["nfs groups"], worst["iscsi outage"] = Warn, Warn
+	worst["nfs groups"], worst["iscsi outage"], worst["pod isolation"] = Warn, Warn, Warn
 	delete(got, "nfs upcalls")
 	if diff := cmp.Diff(worst, got); diff != "" {
 		d.Errorf("%s (-want +got)\n%s\n%+v", when, diff, list)
