@@ -24,7 +24,11 @@ type Target struct {
 	Portals []string `json:"portals,omitempty"`
 	LUN     int      `json:"lun,omitempty"`
 	Serial  string   `json:"serial,omitempty"`
-	// Initiator is the iSCSI initiator name that this node uses to log in.
+	// NQN is the name of an NVMe subsystem.
+	NQN string `json:"nqn,omitempty"`
+	// Multipath is true if the node connects to all portals at once. Otherwise it uses the first that responds.
+	Multipath bool `json:"multipath,omitempty"`
+	// Initiator is the IQN or NQN that this node uses to log in.
 	Initiator string `json:"initiator,omitempty"`
 	// Pool is set if the volume follows its pool to other hosts. The Attacher reaches such a
 	// volume through a node-local address. Server and Portals are not updated when the pool
@@ -33,7 +37,7 @@ type Target struct {
 }
 
 // Key identifies the attachment of a disk on a node, whatever its addresses. It is the target's
-// name, or the serial if the protocol has no names. A filesystem has no attachment, so its key is "".
+// IQN, or the serial for other protocols. A filesystem has no attachment, so its key is "".
 func (t Target) Key() string { return cmp.Or(t.IQN, t.Serial) }
 
 // Device is an attached volume.

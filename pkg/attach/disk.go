@@ -29,3 +29,13 @@ type Attachment struct {
 	// logged in.
 	Sessions, Lost int
 }
+
+// PathKeeper is a DiskAttacher whose attachments can lack a path. The node passes only staged targets.
+type PathKeeper interface {
+	// MissingPaths returns the portals that the target should use, but has no working path to. It contacts no server.
+	MissingPaths(ctx context.Context, t Target) ([]string, error)
+	// RestorePaths creates the paths that the kernel is not retrying itself. It takes the credentials from
+	// an existing path, and does nothing if the target is not attached. It is cheap if no path is missing.
+	// A portal that does not respond is not an error.
+	RestorePaths(ctx context.Context, t Target) error
+}

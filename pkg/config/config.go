@@ -112,6 +112,8 @@ type Config struct {
 	// this node's key.
 	MasterKeyFile string `yaml:"masterKeyFile"`
 	NodeKeyFile   string `yaml:"nodeKeyFile"`
+	// NVMeAuthentication is "none" if nodes connect over NVMe without keys. The default is "required".
+	NVMeAuthentication string `yaml:"nvmeAuthentication"`
 	// MasterKeySecret is the Kubernetes Secret that the controller reads or creates if
 	// MasterKeyFile does not exist.
 	MasterKeySecret string     `yaml:"masterKeySecret"`
@@ -149,7 +151,7 @@ type Config struct {
 	// a node cleans up after volumes that are no longer staged.
 	ReconcileInterval time.Duration `yaml:"reconcileInterval"`
 	// ISCSIOutage is how long a node queues I/O for an unreachable target before the I/O fails.
-	// A change affects only new sessions.
+	// It also applies to NVMe. A change affects only new sessions.
 	ISCSIOutage time.Duration `yaml:"iscsiOutage"`
 	// TrimInterval sets how often a node trims each writable filesystem on a disk. Zero disables it.
 	TrimInterval time.Duration `yaml:"trimInterval"`
@@ -191,7 +193,7 @@ func Default() Config {
 		SharedCertificates: true,
 		KMSKeyFile:         "/etc/tarn/kms.keys",
 		Events:             true,
-		Protocols:          volume.Protocols(),
+		Protocols:          volume.DefaultProtocols(),
 		Ephemeral:          Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
 		KeyService:         KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node", HostAccount: "tarn-controller"},
 		Directory:          defaultDirectory(),

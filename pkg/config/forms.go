@@ -15,7 +15,7 @@ import (
 // normalize converts settings to their canonical spelling, for example "NFS" to "nfs". It
 // does not validate them. Complete does that later.
 func (c *Config) normalize() {
-	for _, word := range []*string{&c.Mode, &c.LogLevel, &c.LogFormat} {
+	for _, word := range []*string{&c.Mode, &c.LogLevel, &c.LogFormat, &c.NVMeAuthentication} {
 		*word = input.Word(*word)
 	}
 	for _, name := range []*string{&c.DriverName, &c.NodeName, &c.HostName, &c.IQNPrefix, &c.Instance, &c.Ephemeral.Pool, &c.HTTPAddress, &c.OTLPEndpoint} {

@@ -34,6 +34,8 @@ type HostPool struct {
 	Parent    string          `yaml:"parent"`
 	Addresses []string        `yaml:"addresses"`
 	ISCSIPort uint16          `yaml:"iscsiPort"`
+	NVMePort  uint16          `yaml:"nvmePort"`
+	Multipath bool            `yaml:"multipath"`
 	CHAP      volume.CHAPMode `yaml:"chap"`
 	// StandbyEvery makes this host the pool's standby, and is the time between two rounds.
 	StandbyEvery time.Duration     `yaml:"standbyEvery"`

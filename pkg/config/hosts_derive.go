@@ -99,7 +99,7 @@ func (c *Config) derivePools(h Host) error {
 		chap := c.Hosts.chapOf(p.Name)
 		switch old, has := first(own, func(o Pool) bool { return o.Name == p.Name }); {
 		case !has:
-			c.Pools = append(c.Pools, Pool{p.Name, cmp.Or(p.Parent, p.Name+"/csi"), slices.Clone(h.portals(p)), p.ISCSIPort, chap})
+			c.Pools = append(c.Pools, Pool{p.Name, cmp.Or(p.Parent, p.Name+"/csi"), slices.Clone(h.portals(p)), p.ISCSIPort, chap, p.NVMePort, p.Multipath})
 		case contradict(old.Parent, p.Parent) || contradict(cmp.Or(old.CHAP, volume.CHAPDerived), chap):
 			return fault.New(fault.Invalid, "pool %q has another parent or chap in hosts than in this host's pools: correct one of them", p.Name)
 		}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -9,17 +10,17 @@ import (
 // AdvisedISCSIOutage is long enough for the reboot of a server.
 const AdvisedISCSIOutage = 30 * time.Minute
 
-// NodeISCSIOutage returns how long the iSCSI disks that this process attaches wait for an
+// NodeISCSIOutage returns how long the disks that this process attaches wait for an
 // unreachable storage host. It returns false if the process attaches none.
 func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	outage := c.ISCSIOutage
 	if len(c.Directory.Servers) > 0 || c.Directory.FollowsAll {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
-	return outage, c.HasNode() && c.Serves(volume.ISCSI)
+	return outage, c.HasNode() && slices.ContainsFunc(volume.Disk.Protocols(), c.Serves)
 }
 
-// HasShortISCSIOutage reports whether this node's iSCSI disks wait no longer than by default.
+// HasShortISCSIOutage reports whether this node's disks wait no longer than by default.
 func (c *Config) HasShortISCSIOutage() bool {
 	outage, applies := c.NodeISCSIOutage()
 	return applies && outage <= Default().ISCSIOutage

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,8 +20,17 @@ type Pool struct {
 	Addresses []string `yaml:"addresses"`
 	// ISCSIPort is the port of the iSCSI portals.
 	ISCSIPort uint16 `yaml:"iscsiPort"`
-	// CHAP is the source of iSCSI passwords: "derived", "secrets" or "none".
+	// CHAP is the source of the passwords of disks: "derived", "secrets" or "none".
 	CHAP volume.CHAPMode `yaml:"chap"`
+	// NVMePort is the port of the NVMe target, or zero for the default.
+	NVMePort uint16 `yaml:"nvmePort"`
+	// Multipath makes nodes connect disks to all Addresses at once.
+	Multipath bool `yaml:"multipath"`
+}
+
+// Ports returns the port of each disk protocol.
+func (p Pool) Ports() map[string]uint16 {
+	return map[string]uint16{volume.ISCSI: cmp.Or(p.ISCSIPort, volume.DefaultISCSIPort), volume.NVMe: cmp.Or(p.NVMePort, volume.DefaultNVMePort)}
 }
 
 func (c *Config) checkRetiredPools() error {
@@ -72,8 +82,11 @@ func (c *Config) completePools() error {
 		if !p.CHAP.Valid() {
 			return invalidSetting("pools.chap", string(p.CHAP), "derived, secrets or none")
 		}
+		if p.Multipath && len(p.Addresses) == 1 {
+			c.warn("pool %q has multipath, but only one address: list an address for each link in pools.addresses", p.Name)
+		}
 	}
-	return nil
+	return c.checkNVMe()
 }
 
 // hasInvalidDots reports whether a name component is only dots or contains "..".

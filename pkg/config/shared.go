@@ -47,6 +47,7 @@ func (c Config) sharedText(hosts Hosts, hostName, nodeName string) (string, erro
 		"driverName": c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix, "protocols": c.Protocols,
 		"nodeNetworks": c.NodeNetworks, "retiredPools": c.RetiredPools, "replication": map[string]any{"port": c.Replication.Port},
 		"sharedCertificates": strconv.FormatBool(c.SharedCertificates), "hosts": hosts, "hostName": hostName, "nodeName": nodeName,
+		"nvmeAuthentication": c.NVMeAuthentication,
 	})
 }
 

@@ -35,16 +35,23 @@ func (c PublishContext) putDisk(m map[string]string) {
 	if c.Format != FormatIfBlank {
 		m[KeyFormat] = string(c.Format)
 	}
+	if c.Multipath {
+		m[KeyMultipath] = "true"
+	}
 	if c.Root != nil {
 		m[KeyRoot] = c.Root.String()
 	}
 }
 
-// disk parses the optional keys KeyFormat and KeyRoot, and stores their values in c.
+// disk parses the optional keys of a disk, and stores their values in c.
 func (p *parser) disk(c *PublishContext) {
 	if s, ok := p.m[KeyFormat]; ok {
 		c.Format = Format(s)
 		p.check(KeyFormat, s, c.Format == FormatResume || c.Format == FormatNever)
+	}
+	if s, ok := p.m[KeyMultipath]; ok {
+		p.check(KeyMultipath, s, s == "true" || s == "false")
+		c.Multipath = s == "true"
 	}
 	if s, ok := p.m[KeyRoot]; ok {
 		var r Root

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// The well-known ports of an NFS server (RFC 7530) and an iSCSI portal (RFC 7143).
+// The well-known ports of an NFS server (RFC 7530), an iSCSI portal (RFC 7143) and an NVMe/TCP target.
 const (
 	DefaultNFSPort   = 2049
 	DefaultISCSIPort = 3260
+	DefaultNVMePort  = 4420
 )
 
 // SplitPortal parses HOST, HOST:PORT, [IPV6]:PORT, [IPV6] or IPV6. It returns the

@@ -6,6 +6,7 @@ import "slices"
 const (
 	NFS   = "nfs"
 	ISCSI = "iscsi"
+	NVMe  = "nvme"
 )
 
 // Kind is what a protocol gives to a node. The zero value is the kind of an unknown protocol, so a
@@ -27,11 +28,14 @@ type Protocol struct {
 	Port uint16
 	// Credentials is true if each node must present a password.
 	Credentials bool
+	// IsOptional is true if the protocol is off by default, and a class must name it.
+	IsOptional bool
 }
 
 var protocols = []Protocol{
 	{Name: NFS, Kind: Filesystem, Port: DefaultNFSPort},
 	{Name: ISCSI, Kind: Disk, Port: DefaultISCSIPort, Credentials: true},
+	{Name: NVMe, Kind: Disk, Port: DefaultNVMePort, Credentials: true, IsOptional: true},
 }
 
 // AddProtocol adds a protocol to the table. It is for tests, and must be called during the
@@ -61,4 +65,9 @@ func Protocols() []string {
 // Protocols returns the names of the protocols of this kind.
 func (k Kind) Protocols() []string {
 	return slices.DeleteFunc(Protocols(), func(name string) bool { return KindOf(name) != k })
+}
+
+// DefaultProtocols returns the names of the protocols that are not optional.
+func DefaultProtocols() []string {
+	return slices.DeleteFunc(Protocols(), func(name string) bool { return ProtocolNamed(name).IsOptional })
 }

@@ -23,9 +23,11 @@ const (
 	KeyCHAP      = "chap"
 
 	KeyGeneration = "generation"
+	KeyNQN        = "nqn"
+	KeyMultipath  = "multipath"
 )
 
-// maxPortals is the maximum number of iSCSI portals in a publish context. It limits the time
+// maxPortals is the maximum number of portals in a publish context. It limits the time
 // that a node spends on connection attempts.
 const maxPortals = 16
 
@@ -44,19 +46,23 @@ type PublishContext struct {
 	Format Format
 	// Root is the owner and mode of the root of a disk's new filesystem, or nil for the mkfs defaults.
 	Root *Root
+	// Multipath is true if the node must connect to all portals of a disk at once. Older nodes ignore it.
+	Multipath bool
 
 	// Server is the host name or IP address (without brackets) of the NFS server. Share is the
 	// absolute path of the export.
 	Server, Share string
 
-	// The remaining fields apply only to iSCSI. IQN, Portals and LUN locate the disk. Portals
+	// NQN is the name of an NVMe subsystem. It replaces IQN and LUN.
+	NQN string
+	// The remaining fields apply only to disks. IQN, Portals and LUN locate the disk. Portals
 	// have the form HOST:PORT, with IPv6 in brackets, and are tried in order. Serial is the
 	// volume's UUID, which the disk must report as its serial number.
 	IQN     string
 	Portals []string
 	LUN     int
 	Serial  string
-	// Initiator is the IQN that may access the target. The node checks it against its own IQN.
+	// Initiator is the IQN or NQN that may access the target. The node checks it against its own name.
 	Initiator string
 	// CHAP selects the source of the node's credentials.
 	CHAP CHAPMode
@@ -81,7 +87,7 @@ func (c PublishContext) Map() map[string]string {
 	return m
 }
 
-// Contact encodes only the keys that belong to NFS or iSCSI.
+// Contact encodes only the keys that belong to the protocol.
 func (c PublishContext) Contact() map[string]string {
 	m := map[string]string{}
 	switch c.Protocol {
@@ -90,13 +96,20 @@ func (c PublishContext) Contact() map[string]string {
 		m[KeyShare] = c.Share
 	case ISCSI:
 		m[KeyIQN] = c.IQN
-		m[KeyPortals] = strings.Join(c.Portals, ",")
 		m[KeyLUN] = strconv.Itoa(c.LUN)
-		m[KeySerial] = c.Serial
-		m[KeyInitiator] = c.Initiator
-		m[KeyCHAP] = string(c.CHAP)
+		c.putLogin(m)
+	case NVMe:
+		m[KeyNQN] = c.NQN
+		c.putLogin(m)
 	}
 	return m
+}
+
+func (c PublishContext) putLogin(m map[string]string) {
+	m[KeyPortals] = strings.Join(c.Portals, ",")
+	m[KeySerial] = c.Serial
+	m[KeyInitiator] = c.Initiator
+	m[KeyCHAP] = string(c.CHAP)
 }
 
 // ParsePublishContext decodes a publish context and ignores unknown keys. For a missing or
@@ -127,11 +140,11 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		c.Share = p.need(KeyShare, ValidShare)
 	case ISCSI:
 		c.IQN = p.need(KeyIQN, validIQN)
-		c.Portals = strings.Split(p.need(KeyPortals, validPortals), ",")
+		p.login(&c, validIQN)
 		c.LUN, _ = strconv.Atoi(p.need(KeyLUN, validLUN))
-		c.Serial = p.need(KeySerial, ValidUUID)
-		c.Initiator = p.need(KeyInitiator, validIQN)
-		c.CHAP = CHAPMode(p.need(KeyCHAP, func(s string) bool { return CHAPMode(s).Valid() }))
+	case NVMe:
+		c.NQN = p.need(KeyNQN, validNQN)
+		p.login(&c, validNQN)
 	}
 	if KindOf(c.Protocol) == Disk {
 		p.disk(&c)
@@ -146,6 +159,13 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 type parser struct {
 	m   map[string]string
 	err error
+}
+
+func (p *parser) login(c *PublishContext, validName func(string) bool) {
+	c.Portals = strings.Split(p.need(KeyPortals, validPortals), ",")
+	c.Serial = p.need(KeySerial, ValidUUID)
+	c.Initiator = p.need(KeyInitiator, validName)
+	c.CHAP = CHAPMode(p.need(KeyCHAP, func(s string) bool { return CHAPMode(s).Valid() }))
 }
 
 func (p *parser) need(key string, valid func(string) bool) string {

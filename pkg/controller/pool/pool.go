@@ -30,6 +30,8 @@ type Config struct {
 	Addresses []netip.Addr
 	// Ports holds the ports that differ from the default port of their protocol.
 	Ports map[string]uint16
+	// Multipath makes nodes connect disks to all Addresses at once.
+	Multipath bool
 	// CHAP selects the source of the nodes' credentials, for protocols that have them.
 	CHAP     volume.CHAPMode
 	Failover *Failover
@@ -38,8 +40,9 @@ type Config struct {
 // Pool is a configured pool and its last known state.
 type Pool struct {
 	record.Layout
-	// Addresses, CHAP and Failover are the fields of Config. Like the other exported fields, they never change.
+	// Addresses, Multipath, CHAP and Failover are the fields of Config. Like the other exported fields, they never change.
 	Addresses []netip.Addr
+	Multipath bool
 	CHAP      volume.CHAPMode
 	Failover  *Failover
 	Index     *index.Index
@@ -81,7 +84,7 @@ type Pool struct {
 func newPool(c Config) *Pool {
 	return &Pool{
 		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, Index: &index.Index{}, ports: c.Ports,
-		Failover: c.Failover, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
+		Multipath: c.Multipath, Failover: c.Failover, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
 	}
 }
 

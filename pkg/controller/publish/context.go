@@ -34,7 +34,7 @@ func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Ex
 func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
 	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}
 	if r.Params.Kind() == volume.Disk {
-		c.Format, c.Root = format, r.NewRoot()
+		c.Format, c.Root, c.Multipath = format, r.NewRoot(), p.Multipath
 	}
 	m := c.Map()
 	maps.Copy(m, contact)

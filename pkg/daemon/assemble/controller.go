@@ -67,7 +67,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	}
 	var pools []pool.Config
 	for _, p := range c.Pools {
-		v := pool.Config{Name: p.Name, Parent: p.Parent, Ports: map[string]uint16{volume.ISCSI: p.ISCSIPort}, CHAP: p.CHAP}
+		v := pool.Config{Name: p.Name, Parent: p.Parent, Ports: p.Ports(), Multipath: p.Multipath, CHAP: p.CHAP}
 		for _, a := range p.Addresses {
 			addr, err := volume.ParseAddress(a)
 			if err != nil {
