@@ -79,7 +79,7 @@ var layers = [][]string{
 	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/export/lio", "pkg/export/nfsd"},
 	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
 	{"pkg/mount"},
-	{"pkg/mount/direct"},
+	{"pkg/blockdev/mapper", "pkg/mount/direct"},
 	{"pkg/mount/kernel"},
 	{"pkg/kstat", "pkg/mount/diskio", "pkg/mount/kernel/child"},
 
