@@ -29,7 +29,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		Args: cobra.ExactArgs(1),
 	}
 	var req adopt.Request
-	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi for a zvol (required, except for the replica of a volume)")
+	c.Flags().StringVar(&req.Protocol, "protocol", "", "protocol of the volume: nfs for a filesystem, iscsi or nvme for a zvol (required, except for the replica of a volume)")
 	c.Flags().StringVar(&req.Name, "name", "", "name of the volume (default: the last part of the dataset's name)")
 	c.Flags().StringVar(&req.Pool, "pool-name", "", "configured pool to adopt into, if several share the dataset's ZFS pool")
 	c.Flags().StringVar(&req.FSType, "fs-type", "", "filesystem type that the zvol must contain (default: detected)")

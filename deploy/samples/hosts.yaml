@@ -28,6 +28,10 @@ hosts:
         addresses: [192.0.2.10]
         # The port of the iSCSI portals.
         iscsiPort: 3260
+        # The port for NVMe. Pools that share an address need different ports.
+        nvmePort: 4420
+        # Connect each disk to all addresses at once.
+        multipath: false
         # The source of iSCSI passwords: derived, secrets or none.
         chap: derived
         # Classes select pools by these labels.

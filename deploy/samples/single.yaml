@@ -13,8 +13,12 @@ mode: all
 # driver with another name refuses to use the parent datasets.
 driverName: io.github.tarn-csi
 
-# The enabled protocols: nfs, iscsi or both.
+# The enabled protocols: nfs, iscsi or both, and optionally nvme.
 protocols: [nfs, iscsi]
+
+# With "required", the pools' chap settings also apply to NVMe. Kernels without NVMe
+# authentication, such as Debian 12's, need "none". The default is "required".
+nvmeAuthentication: ""
 
 # The pools to serve. Tarn uses one parent dataset in each.
 pools:
@@ -28,7 +32,11 @@ pools:
     addresses: [192.0.2.10]
     # The port of the iSCSI portals at these addresses.
     iscsiPort: 3260
-    # iSCSI authentication. "derived" computes a password per volume and node from
+    # The port for NVMe, or 0 for 4420. Pools that share an address need different ports.
+    nvmePort: 0
+    # Connect each disk to all addresses at once, so that it survives the loss of a link.
+    multipath: false
+    # Disk authentication. "derived" computes a password per volume and node from
     # the master key. "secrets" reads the credentials from the CSI secrets. "none"
     # checks only the initiator name.
     chap: derived
@@ -122,7 +130,7 @@ operationTimeout: 2m
 # The interval between reconciles, which restore missing exports: 1s to 24h.
 reconcileInterval: 1m
 
-# How long iSCSI disks wait for an unreachable target before I/O fails and
+# How long iSCSI and NVMe disks wait for an unreachable target before I/O fails and
 # filesystems shut down: 1s to 24h. Allow enough time for the storage host to
 # reboot. `tarn init` sets 30m, and `tarn check` warns about this default.
 iscsiOutage: 2m

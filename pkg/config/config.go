@@ -464,7 +464,9 @@ func SocketPath(endpoint string) (string, error) {
 func (c *Config) Serves(protocol string) bool { return slices.Contains(c.Protocols, protocol) }
 
 // ProtocolChoices lists the values of the setting `protocols`, for a message.
-func ProtocolChoices() string { return strings.Join(volume.Protocols(), ", ") + " or both" }
+func ProtocolChoices() string {
+	return strings.Join(volume.DefaultProtocols(), ", ") + " or both, and optionally " + volume.NVMe
+}
 
 // UsesCredentials reports whether the nodes of an enabled protocol present a password.
 func (c *Config) UsesCredentials() bool {

@@ -28,8 +28,9 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	if !c.Isolation.Enabled && c.Serves(volume.NFS) {
 		d.log.Warn("pods may be able to reach all NFS volumes of this node: set isolation.enabled")
 	}
+	servers := configuredServers(c)
 	table := isolate.Open(isolate.Config{
-		Driver: c.DriverName, Enabled: c.Isolation.Enabled, Allow: allow,
+		Driver: c.DriverName, Enabled: c.Isolation.Enabled, Allow: allow, AlwaysClosed: servers.AlwaysClosed,
 		NodeAddresses: id.Addresses, NodeNetworks: networks, RunDir: c.RunDir, Log: d.log,
 	})
 	if table == nil {
@@ -39,7 +40,7 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	if err != nil {
 		d.log.WithError(err).Error("cannot isolate pods from the servers of staged volumes")
 	}
-	servers := withLocations(configuredServers(c), pools)
+	servers = withLocations(servers, pools)
 	for _, stage := range stages {
 		servers = withTarget(servers, stage.Target)
 	}
@@ -56,17 +57,23 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 // configuredServers includes the ports of disabled protocols, because other nodes can use them.
 func configuredServers(c config.Config) isolate.Servers {
 	s := isolate.Servers{Hosts: slices.Concat(c.PortalHints, c.Directory.AllHosts, c.Replication.Hosts)}
-	for _, name := range volume.Protocols() {
+	for _, name := range volume.DefaultProtocols() {
 		s.Ports = append(s.Ports, volume.ProtocolNamed(name).Port)
 	}
+	nvmePorts := []uint16{volume.DefaultNVMePort}
 	for _, p := range c.Pools {
 		s.Hosts, s.Ports = append(s.Hosts, p.Addresses...), append(s.Ports, p.ISCSIPort)
+		nvmePorts = append(nvmePorts, cmp.Or(p.NVMePort, volume.DefaultNVMePort))
 	}
 	for _, h := range c.Hosts {
 		s.Hosts = append(s.Hosts, h.Addresses()...)
 		for _, p := range h.Pools {
 			s.Hosts, s.Ports = append(s.Hosts, p.Addresses...), append(s.Ports, cmp.Or(p.ISCSIPort, volume.DefaultISCSIPort))
+			nvmePorts = append(nvmePorts, cmp.Or(p.NVMePort, volume.DefaultNVMePort))
 		}
+	}
+	if c.Serves(volume.NVMe) || c.Isolation.Enabled {
+		s.AlwaysClosed = nvmePorts
 	}
 	for _, server := range slices.Concat(append(slices.Collect(maps.Values(c.Directory.Pools)), c.Directory.Servers)...) {
 		host, _, _ := volume.SplitPortal(server) // Complete has validated it
@@ -81,8 +88,8 @@ func configuredServers(c config.Config) isolate.Servers {
 // withLocations adds the current host of each followed pool.
 func withLocations(s isolate.Servers, pools *following) isolate.Servers {
 	if pools != nil {
-		for _, at := range pools.table.Locations() {
-			s = withTarget(s, attach.Target{Portals: at.Report.Addresses})
+		for key, at := range pools.table.Locations() {
+			s = withPortals(s, at.Report.Addresses, key.Protocol == volume.NVMe)
 		}
 	}
 	return s
@@ -92,9 +99,17 @@ func withTarget(s isolate.Servers, t attach.Target) isolate.Servers {
 	if host, _, ok := volume.SplitPortal(t.Server); ok {
 		s.Hosts = append(s.Hosts, host)
 	}
-	for _, portal := range t.Portals {
+	return withPortals(s, t.Portals, t.NQN != "")
+}
+
+func withPortals(s isolate.Servers, portals []string, isNVMe bool) isolate.Servers {
+	ports := &s.Ports
+	if isNVMe {
+		ports = &s.AlwaysClosed
+	}
+	for _, portal := range portals {
 		if host, port, ok := volume.SplitPortal(portal); ok {
-			s.Hosts, s.Ports = append(s.Hosts, host), append(s.Ports, uint16(port))
+			s.Hosts, *ports = append(s.Hosts, host), append(*ports, uint16(port))
 		}
 	}
 	return s

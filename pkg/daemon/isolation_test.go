@@ -15,8 +15,18 @@ func TestIsolationCoversEachKnownServer(t *testing.T) {
 	c.Directory.Pools, c.Directory.Servers = map[string][]string{"tank": {"[2001:db8::5]:9806"}}, []string{"nas.example.:9806"}
 	c.Hosts = config.Hosts{{Address: "192.0.2.8", Pools: []config.HostPool{{Addresses: []string{"192.0.2.9"}, ISCSIPort: 3263}}}}
 	got := fmt.Sprint(withTarget(configuredServers(c), attach.Target{Server: "2001:db8::6", Portals: []string{"192.0.2.7:3262"}}))
-	const want = "{[192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.8 192.0.2.9 2001:db8::5 nas.example. 198.18.0.0/16 2001:2::/64 2001:db8::6 192.0.2.7] [2049 3260 3261 3263 3262]}"
+	const want = "{[192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.8 192.0.2.9 2001:db8::5 nas.example. 198.18.0.0/16 2001:2::/64 2001:db8::6 192.0.2.7] [2049 3260 3261 3263 3262] []}"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestNVMePortsAreClosedWithoutTheIsolation(t *testing.T) {
+	c := config.Default()
+	c.Protocols, c.Pools = []string{"nvme"}, []config.Pool{{NVMePort: 4421}}
+	c.Hosts = config.Hosts{{Pools: []config.HostPool{{NVMePort: 4422}}}}
+	s := withTarget(configuredServers(c), attach.Target{NQN: "nqn.2026-01.example", Portals: []string{"192.0.2.7:4423"}})
+	if got, want := fmt.Sprint(s.AlwaysClosed), "[4420 4421 4422 4423]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

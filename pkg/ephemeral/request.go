@@ -142,7 +142,7 @@ func (s *Service) newRecord(r *Request) (*record, error) {
 		Attributes: r.userAttributes(), Parameters: map[string]string{"pool": s.cfg.Pool},
 		Bytes: s.cfg.DefaultBytes, LimitBytes: s.cfg.MaxBytes, State: statePending,
 	}
-	protocol := s.cfg.Protocols[0]
+	protocol := volume.OptionalLast(s.cfg.Protocols)[0]
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		value := given[key]
 		switch rule, known := attributes[key]; {

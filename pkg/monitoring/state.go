@@ -263,7 +263,9 @@ func (s sink) pool(p report.Pool) {
 	type count struct{ all, published, exported, bytes int64 }
 	byProtocol := map[string]*count{}
 	for _, protocol := range volume.Protocols() {
-		byProtocol[protocol] = &count{}
+		if !volume.ProtocolNamed(protocol).IsOptional || p.Snapshots[protocol] > 0 {
+			byProtocol[protocol] = &count{}
+		}
 	}
 	troubles := map[[2]string]int{}
 	var loggedIn int

@@ -209,7 +209,9 @@ func newStorage(r report.Reconcile) *storageView {
 		}
 	}
 	for _, protocol := range slices.Sorted(maps.Keys(byProtocol)) {
-		s.Exports = append(s.Exports, *byProtocol[protocol])
+		if e := *byProtocol[protocol]; !volume.ProtocolNamed(protocol).IsOptional || e.Volumes+e.Leftover > 0 {
+			s.Exports = append(s.Exports, e)
+		}
 	}
 	s.keepWorst(maxTroubles)
 	return s

@@ -94,6 +94,9 @@ func (d demand) checkSettings(p hosts.Pool) error {
 // paramsIn returns the first variant that the host of a pool can serve.
 func (d demand) paramsIn(p hosts.Pool, limits offer.Limits) (params class.Params, err error) {
 	for _, v := range d.variants {
+		if v.NeedsSource && (!slices.Contains(p.Protocols, v.Params.Protocol) || !d.hasSource && len(p.Protocols) > 1) {
+			continue
+		}
 		params = v.Params
 		switch needsKey := params.Encrypted && !d.hasSource; {
 		case limits.NoVolumes != "", limits.NoFilesystems != "" && params.Kind() == volume.Filesystem:

@@ -71,3 +71,16 @@ func (k Kind) Protocols() []string {
 func DefaultProtocols() []string {
 	return slices.DeleteFunc(Protocols(), func(name string) bool { return ProtocolNamed(name).IsOptional })
 }
+
+// OptionalLast returns the names in their order, but with those of optional protocols at the end.
+func OptionalLast(names []string) []string {
+	var others, optional []string
+	for _, name := range names {
+		if ProtocolNamed(name).IsOptional {
+			optional = append(optional, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	return append(others, optional...)
+}

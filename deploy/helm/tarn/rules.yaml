@@ -23,8 +23,8 @@ common:
 - &socket {form: path, match: '(unix:)?(//)?/[^/].{0,105}', never: '^(unix:)?//[^/]', want: 'unix:///PATH with a path of at most 107 bytes'}
 - &size {form: size, min: 1048576, max: 1125899906842624, want: 'a size from 1Mi to 1Pi, such as 10Gi'}
 - &id {form: int, min: 0, max: 4294967294, want: a numeric id such as 1000}
-- &protocol {form: word, words: [nfs, iscsi], want: nfs or iscsi}
-- &protocols {form: list, split: true, required: true, item: *protocol, both: [nfs, iscsi], want: 'nfs, iscsi or both'}
+- &protocol {form: word, words: [nfs, iscsi, nvme], want: 'nfs, iscsi or nvme'}
+- &protocols {form: list, split: true, required: true, item: *protocol, both: [nfs, iscsi], want: 'nfs, iscsi or both, and optionally nvme'}
 - &address {form: address, want: 'a unicast address such as 192.0.2.10 or 2001:db8::10, without a port'}
 - &optionalAddress {<<: *address, optional: true}
 - &addresses {form: list, split: true, item: *address}
@@ -53,6 +53,8 @@ common:
         want: a dataset below a pool, such as tank/csi, of at most 80 bytes
       addresses: {<<: *addresses, required: true, want: the addresses at which the pool is served}
       iscsiPort: *optionalPort
+      nvmePort: *optionalPort
+      multipath: *bool
       chap: {form: word, optional: true, words: [derived, secrets, none], want: 'derived, secrets or none'}
 - &servers
   form: list
@@ -241,6 +243,7 @@ config: &config
     operationTimeout: {form: duration, min: 1, max: 3600, want: a duration from 1s to 1h}
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}
     iscsiOutage: {form: duration, min: 1, max: 86400, whole: true, want: whole seconds from 1s to 24h}
+    nvmeAuthentication: {form: word, optional: true, words: [required, none], want: required or none}
     trimInterval: {form: duration, min: 0, max: 7776000, want: 'a duration of up to 90d, or 0'}
     tuneVolumes: *bool
     logLevel: {form: word, words: [trace, debug, info, warn, warning, error], want: 'debug, info, warning or error'}
@@ -321,6 +324,7 @@ values:
     replication: {form: misplaced, use: hosts or controllerConfig.replication}
     isolation: {form: misplaced, use: nodeConfig.isolation}
     iscsiOutage: {form: misplaced, use: nodeConfig.iscsiOutage}
+    nvmeAuthentication: {form: misplaced, use: controllerConfig.nvmeAuthentication}
     directory:
       form: map
       keys:
@@ -430,7 +434,7 @@ values:
 defaults:
   "0.4":
     nodeConfig: {isolation: {enabled: true}, iscsiOutage: 30m}
-    classes: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nfs-encrypted, tarn-ext4-encrypted]
+    classes: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
     parameters: {keepDeleted: 7d}
 
 # The values that `hosts` replaces.
@@ -448,4 +452,4 @@ ignored:
   use chap.masterKeySecret: [controllerConfig.masterKeySecret]
   move it to nodeConfig: [controllerConfig.isolation, controllerConfig.iscsiOutage, controllerConfig.maxVolumesPerNode,
     controllerConfig.nodeAddresses, routerConfig.isolation, routerConfig.iscsiOutage]
-  move it to controllerConfig: [nodeConfig.replication, nodeConfig.backup, nodeConfig.kms, routerConfig.backup, routerConfig.kms]
+  move it to controllerConfig: [nodeConfig.nvmeAuthentication, nodeConfig.replication, nodeConfig.backup, nodeConfig.kms, routerConfig.backup, routerConfig.kms]

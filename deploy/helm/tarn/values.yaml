@@ -10,7 +10,7 @@ enabled: true
 # Kubernetes cannot change a class, so delete these classes before you set this value in an existing installation.
 defaults: ""
 
-# The enabled protocols.
+# The enabled protocols. Before you add nvme, read docs/nvme.md.
 protocols: [nfs, iscsi]
 
 # A suffix for a second release in the same cluster. It applies to object names, the driver name, sockets and host
@@ -300,6 +300,9 @@ storageClasses:
   fallbackParameters: {mode: "0777", zfs.compression: lz4}
 - name: tarn-ext4-copy
   parameters: {protocol: iscsi, csi.storage.k8s.io/fstype: ext4, cloneMode: full}
+  fallbackParameters: {mode: "0777", zfs.compression: lz4}
+- name: tarn-nvme
+  parameters: {protocol: nvme, csi.storage.k8s.io/fstype: ext4}
   fallbackParameters: {mode: "0777", zfs.compression: lz4}
 snapshotClasses:
 - name: tarn

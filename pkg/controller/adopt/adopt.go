@@ -111,7 +111,7 @@ func (a *adoption) warn(format string, args ...any) {
 func (a *adoption) checkProtocol() error {
 	switch protocol := a.request.Protocol; {
 	case protocol == "":
-		return fault.New(fault.Invalid, "--protocol is missing: nfs for a filesystem, iscsi for a zvol")
+		return fault.New(fault.Invalid, "--protocol is missing: nfs for a filesystem, iscsi or nvme for a zvol")
 	case a.ad.cfg.Exporters[protocol] == nil:
 		return fault.New(fault.Invalid, "protocol %q is not available: this driver serves %s", volume.Printable(protocol), strings.Join(a.ad.publisher.Protocols(), ", "))
 	}

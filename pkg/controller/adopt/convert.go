@@ -133,6 +133,7 @@ func (a *adoption) baseParams() (class.Params, error) {
 	var err error
 	if a.former != nil {
 		p = a.former.Params
+		p.Protocol = a.request.Protocol
 	} else if p, err = a.ad.rules.Parse(a.request.Protocol, nil); err != nil {
 		return p, err
 	}

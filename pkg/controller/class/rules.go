@@ -24,7 +24,7 @@ func NewRules(pools, protocols []string, defaultProtocol string) Rules {
 	if i := slices.Index(protocols, cmp.Or(defaultProtocol, volume.Protocols()[0])); i > 0 {
 		protocols[0], protocols[i] = protocols[i], protocols[0]
 	}
-	return Rules{pools, protocols}
+	return Rules{pools, volume.OptionalLast(protocols)}
 }
 
 // Variant holds the parameters of a request, resolved for one protocol.
@@ -34,6 +34,17 @@ type Variant struct {
 	// mutable parameters.
 	Properties map[string]string
 	Policy     Policy
+	// NeedsSource is true for an optional protocol that the request does not name. Only a source or an
+	// existing volume with that protocol selects it.
+	NeedsSource bool
+}
+
+// CheckSelected refuses a protocol that must not be inferred. The protocol of the source can be empty.
+func (v Variant) CheckSelected(ofSource string) error {
+	if v.NeedsSource && v.Params.Protocol != ofSource {
+		return fault.New(fault.Invalid, "only protocol %s can serve the request, but it is never inferred: set the parameter protocol", v.Params.Protocol)
+	}
+	return nil
 }
 
 // Variants parses a request once for each enabled protocol, and returns the valid results in
@@ -45,13 +56,18 @@ func (r Rules) Variants(parameters, mutable map[string]string, caps []volume.Cap
 	sameReason := true
 	for _, protocol := range r.protocols {
 		v, err := r.parseVariant(protocol, parameters, mutable, caps)
+		needsSource := volume.ProtocolNamed(protocol).IsOptional && len(r.protocols) > 1
 		switch {
+		case err != nil && needsSource: // the other protocols give the reasons
 		case err != nil:
 			sameReason = sameReason && (refusal == nil || refusal.Error() == err.Error())
 			refusal = err
 			reasons = append(reasons, fmt.Sprintf("with %s, %v", protocol, err))
 		case v.Params.Protocol != protocol:
 			return []Variant{v}, nil // the request specifies a protocol explicitly
+		case needsSource:
+			v.NeedsSource = true
+			list = append(list, v)
 		case v.Params.asksForDisk(parameters, caps), v.Params.asksForNFS(parameters):
 			list = slices.Insert(list, 0, v)
 		default:

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -72,7 +73,7 @@ func (c creation) withSourceParams(from class.Params) creation {
 func (c creation) withSourceSize(o *origin) (creation, error) {
 	var err error
 	c.bytes, err = o.checkCompatible(c.Params, c.request.Capabilities, c.request.Size)
-	return c, err
+	return c, cmp.Or(err, c.CheckSelected(o.params.Protocol))
 }
 
 // createLinkedClone creates a volume that shares blocks with its source.

@@ -76,6 +76,11 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 		caps:    class.CanonicalCaps(params, req.Capabilities),
 		from:    from,
 	}
+	if from == nil {
+		if err := c.unlessExisting(ctx, c.CheckSelected("")); err != nil {
+			return volume.Volume{}, err
+		}
+	}
 	if err := c.checkMountOptions(ctx); err != nil {
 		return volume.Volume{}, err
 	}

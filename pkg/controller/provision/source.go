@@ -106,8 +106,8 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, holdsLock bo
 // size of the new volume. The caller must already have called Inherit on p.
 func (o *origin) checkCompatible(p class.Params, caps []volume.Capability, size volume.Range) (int64, error) {
 	switch was, is := o.params.ZFS["volblocksize"], p.ZFS["volblocksize"]; {
-	case p.Protocol != o.params.Protocol:
-		return 0, fault.New(fault.Invalid, "the request needs protocol %s, but %s has %s: a new volume must use the same protocol as its source", p.Protocol, o.label, o.params.Protocol)
+	case p.Kind() != o.params.Kind():
+		return 0, fault.New(fault.Invalid, "the request needs protocol %s, but %s has %s: a disk and a shared filesystem cannot be created from each other", p.Protocol, o.label, o.params.Protocol)
 	case o.params.BlockBytes() == 0:
 		return 0, fault.New(fault.Precondition, "%s: property %s on %s has no valid zfs.volblocksize: correct it with `zfs set`", o.label, volume.PropRequest, o.dataset)
 	case was != is:

@@ -109,7 +109,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		Operation:         c.OperationTimeout,
 		ReconcileInterval: c.ReconcileInterval,
 
-		DefaultProtocol:        c.Protocols[0],
+		DefaultProtocol:        volume.OptionalLast(c.Protocols)[0],
 		DeleteForeignSnapshots: c.DeleteForeignSnapshots,
 		LockDir:                c.RunDir,
 		Log:                    log,

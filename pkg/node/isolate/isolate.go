@@ -38,6 +38,8 @@ const (
 type Servers struct {
 	Hosts []string
 	Ports []uint16
+	// AlwaysClosed adds to the ports of Config.AlwaysClosed.
+	AlwaysClosed []uint16
 }
 
 // Config holds the settings of a Table.
@@ -71,9 +73,9 @@ type Table struct {
 	state  atomic.Pointer[State]
 	logged op.LogOnce
 
-	mu       sync.Mutex
-	networks map[netip.Prefix]bool
-	ports    map[uint16]bool
+	mu                  sync.Mutex
+	networks            map[netip.Prefix]bool
+	ports, alwaysClosed map[uint16]bool
 	// names has the result of each name's last lookup.
 	names map[string]error
 	// written is the last policy, and dump is its form in the kernel.
@@ -99,7 +101,7 @@ func Open(cfg Config) *Table {
 	if !cfg.Enabled {
 		cfg.Allow = nil
 	}
-	t := &Table{cfg: cfg, networks: map[netip.Prefix]bool{}, ports: map[uint16]bool{}, names: map[string]error{}}
+	t := &Table{cfg: cfg, networks: map[netip.Prefix]bool{}, ports: map[uint16]bool{}, alwaysClosed: map[uint16]bool{}, names: map[string]error{}}
 	t.state.Store(&State{})
 	return t
 }
@@ -129,6 +131,9 @@ func (t *Table) Protect(ctx context.Context, s Servers) {
 	defer t.mu.Unlock()
 	for _, port := range s.Ports {
 		t.ports[port] = true
+	}
+	for _, port := range slices.Concat(t.cfg.AlwaysClosed, s.AlwaysClosed) {
+		t.alwaysClosed[port] = true
 	}
 	links, err := readLinks()
 	if err == nil {
@@ -193,9 +198,10 @@ func (t *Table) lookUp(ctx context.Context, name string) {
 func only(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()) }
 
 func (t *Table) policy(links []link) policy {
+	closed := slices.Sorted(maps.Keys(t.alwaysClosed))
 	p := policy{
 		hosts: slices.SortedFunc(maps.Keys(t.networks), netip.Prefix.Compare),
-		ports: t.cfg.AlwaysClosed, alwaysClosed: t.cfg.AlwaysClosed, allow: t.cfg.Allow,
+		ports: closed, alwaysClosed: closed, allow: t.cfg.Allow,
 	}
 	if t.cfg.Enabled {
 		p.ports = append(slices.Sorted(maps.Keys(t.ports)), p.ports...)

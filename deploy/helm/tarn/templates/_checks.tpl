@@ -51,6 +51,28 @@
 {{- $prefix := get . "iqnPrefix" | default (print "iqn.2026-01." (get . "driverName" | default "io.github.tarn-csi")) }}
 {{- $length := print $prefix ":" (get . "instance" | default "tarn") | len }}
 {{- if gt $length 154 }}{{ fail (printf "iqnPrefix and instance have %d bytes together: shorten them to at most 154" $length) }}{{ end }}
+{{- if has "nvme" .protocols }}
+  {{- if gt $length 121 }}{{ fail (printf "iqnPrefix and instance have %d bytes together, but NVMe allows 121: use iSCSI" $length) }}{{ end }}
+  {{- include "tarn.checkNVMePorts" (get . "pools" | default list) }}
+  {{- range get . "hosts" | default list }}{{ include "tarn.checkNVMePorts" (include "tarn.hosts.copies" (list .) | fromJsonArray) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* tarn.checkNVMePorts takes the pools of one host. Each needs its own listener. */}}
+{{- define "tarn.checkNVMePorts" -}}
+{{- $users := dict }}
+{{- range $protocol, $default := dict "iscsi" 3260 "nvme" 4420 }}
+  {{- range $pool := $ }}
+    {{- range .addresses }}
+      {{- $at := print (include "tarn.addressBits" .) ":" (get $pool (print $protocol "Port") | default $default) }}
+      {{- $user := printf "the pool %s serves %s" $pool.name $protocol }}
+      {{- if and (eq $protocol "nvme") (ne $user (dig $at $user $users)) }}
+        {{- fail (printf "the pool %s cannot serve nvme at the port of %s where %s: set another nvmePort" $pool.name . (get $users $at)) }}
+      {{- end }}
+      {{- $_ := set $users $at $user }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
 {{/* tarn.checkPools takes a key and the pools of one host. */}}
@@ -121,7 +143,7 @@
 {{- define "tarn.checkPorts" -}}
 {{- $metrics := .metrics.enabled }}
 {{- $routed := .router.enabled }}
-{{- $keys := or .hosts (has "iscsi" .protocols) }}
+{{- $keys := or .hosts (include "tarn.hasDisks" .protocols) }}
 {{- $pods := list (dict "node" true "registrar" true "nodeMetrics" $metrics) }}
 {{- if $routed }}{{ $pods = append $pods (dict "routerProbe" true "keyService" $keys "routerMetrics" $metrics) }}{{ end }}
 {{- if .controller.enabled }}

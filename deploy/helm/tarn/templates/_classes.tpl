@@ -37,19 +37,22 @@ or nothing if each claim decides. It fails if the parameters contradict each oth
 {{- $protocol := include "tarn.parameter" (list $class "protocol") }}
 {{- range $name := list "fsType" "csi.storage.k8s.io/fstype" }}
   {{- if has (include "tarn.parameter" (list $class $name)) (list "nfs" "nfs4") }}
-    {{- if eq $protocol "iscsi" }}{{ fail (printf "%s.parameters.%s selects NFS, but protocol is iscsi: remove one" $key $name) }}{{ end }}
+    {{- if include "tarn.hasDisks" (list $protocol) }}{{ fail (printf "%s.parameters.%s selects NFS, but protocol is %s: remove one" $key $name $protocol) }}{{ end }}
     {{- $protocol = "nfs" }}
   {{- end }}
 {{- end }}
 {{- if and (not $protocol) (eq (len (last .)) 1) }}{{ $protocol = first (last .) }}{{ end }}
 {{- range $name := keys $class.parameters | sortAlpha }}
   {{- with dig (include "tarn.knownKey" (list $name $rules)) "protocol" "" $rules }}
-    {{- if and $protocol (ne . $protocol) }}{{ fail (printf "%s.parameters.%s is only for protocol %s: leave it out" $key $name .) }}{{ end }}
-    {{- $protocol = . }}
+    {{- if and $protocol (ne . (include "tarn.classes.parametersOf" $protocol)) }}{{ fail (printf "%s.parameters.%s is only for protocol %s: leave it out" $key $name .) }}{{ end }}
+    {{- $protocol = or $protocol . }}
   {{- end }}
 {{- end }}
 {{- $protocol }}
 {{- end }}
+
+{{/* tarn.classes.parametersOf takes a protocol, and prints the protocol under which the rules list its parameters. */}}
+{{- define "tarn.classes.parametersOf" }}{{ ternary "iscsi" . (eq . "nvme") }}{{ end }}
 
 {{/*
 tarn.classes.addParameters takes a class, parameters, the class's protocol and the rules for parameters. It adds each parameter
@@ -58,7 +61,7 @@ A class with pool or poolSelector gets neither.
 */}}
 {{- define "tarn.classes.addParameters" -}}
 {{- $class := first . }}
-{{- $protocol := index . 2 }}
+{{- $protocol := include "tarn.classes.parametersOf" (index . 2) }}
 {{- $rules := last . }}
 {{- $given := index . 1 }}
 {{- $placed := or (include "tarn.parameter" (list $class "pool")) (include "tarn.parameter" (list $class "poolSelector")) }}

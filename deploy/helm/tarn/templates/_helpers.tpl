@@ -64,6 +64,9 @@ runDir: /run/tarn{{ . }}
 {{- end }}
 {{- end }}
 
+{{/* tarn.hasDisks takes protocols. It prints "true" if one of them serves disks, for which nodes need keys. */}}
+{{- define "tarn.hasDisks" }}{{ if or (has "iscsi" .) (has "nvme" .) }}true{{ end }}{{ end }}
+
 {{- define "tarn.controllerConfig" -}}
 {{- $config := dict "protocols" .Values.protocols "pools" .Values.pools }}
 {{- if .Values.hosts }}{{ $config = merge (include "tarn.hosts.config" .Values | fromYaml) (omit $config "pools") }}{{ end }}

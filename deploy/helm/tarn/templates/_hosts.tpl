@@ -47,7 +47,7 @@ only one form. The configuration files get only the list, from which the program
 {{- range . }}{{ range .pools }}{{ $_ := merge $common (dict .name (pick . "chap" "zone")) }}{{ end }}{{ end }}
 {{- range $host := . }}
   {{- range .pools }}
-    {{- $defaults := dict "parent" (print .name "/csi") "addresses" (list $host.address) "iscsiPort" 3260 "chap" "derived" }}
+    {{- $defaults := dict "parent" (print .name "/csi") "addresses" (list $host.address) "iscsiPort" 3260 "nvmePort" 4420 "chap" "derived" }}
     {{- $copies = append $copies (merge (dict "host" (omit $host "pools")) . (get $common .name) $defaults) }}
   {{- end }}
 {{- end }}

@@ -27,7 +27,7 @@ sidecarResources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
 {{- end }}
 
 {{/* tarn.router.inherited prints the keys of the controller's configuration that a router gets too. */}}
-{{- define "tarn.router.inherited" }}driverName protocols retiredPools events topology volumeMetricsLimit{{ end }}
+{{- define "tarn.router.inherited" }}driverName protocols nvmeAuthentication retiredPools events topology volumeMetricsLimit{{ end }}
 
 {{/* tarn.router.config takes the settings that concern the whole driver from the configurations of the controller and the nodes. */}}
 {{- define "tarn.router.config" -}}
@@ -49,7 +49,7 @@ sidecarResources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
 {{/* tarn.router.servesKeys prints "true" if nodes need the router's key service, for their certificates, CHAP keys or zones. */}}
 {{- define "tarn.router.servesKeys" -}}
 {{- $node := include "tarn.nodeConfig" . | fromYaml }}
-{{- if and .Values.router.enabled (or .Values.hosts (has "iscsi" $node.protocols) (get $node "zoneFromLabel")) }}true{{ end }}
+{{- if and .Values.router.enabled (or .Values.hosts (include "tarn.hasDisks" $node.protocols) (get $node "zoneFromLabel")) }}true{{ end }}
 {{- end }}
 
 {{/* tarn.router.nodeConfig takes the root and the nodes' configuration. It adds the settings that follow from router.pools. */}}

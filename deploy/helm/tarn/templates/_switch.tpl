@@ -25,7 +25,7 @@
 {{/* tarn.switch.checkPool takes .Values and an entry of `pools`. A host that has none of the entry's addresses is new, and can differ. */}}
 {{- define "tarn.switch.checkPool" -}}
 {{- $values := first . }}
-{{- $old := merge dict (last .) (dict "iscsiPort" 3260 "chap" "derived") }}
+{{- $old := merge dict (last .) (dict "iscsiPort" 3260 "nvmePort" 4420 "chap" "derived") }}
 {{- $wanted := include "tarn.switch.addressSet" $old.addresses }}
 {{- $addresses := list }}
 {{- $controllers := list }}
@@ -37,7 +37,7 @@
       {{- if has (include "tarn.addressBits" .) (splitList " " $wanted) }}
         {{- $addresses = concat $addresses $new.addresses }}
         {{- if get $new.host "inCluster" }}{{ $controllers = append $controllers $new.host.name }}{{ end }}
-        {{- range list "parent" "chap" "iscsiPort" }}{{ include "tarn.switch.compare" (list "pools" . $old $new) }}{{ end }}
+        {{- range list "parent" "chap" "iscsiPort" "nvmePort" "multipath" }}{{ include "tarn.switch.compare" (list "pools" . $old $new) }}{{ end }}
       {{- end }}
     {{- end }}
   {{- end }}

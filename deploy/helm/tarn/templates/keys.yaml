@@ -6,9 +6,9 @@ metadata:
   name: tarn-key-service{{ .Values.nameSuffix }}
   labels: {{- include "tarn.labels" . | nindent 4 }}
   namespace: {{ .Release.Namespace | quote }}
-{{- $iscsi := has "iscsi" (include "tarn.controllerConfig" . | fromYaml).protocols }}
-{{- $hostServes := and $iscsi (not .Values.router.enabled) }}
-{{- if or $hostServes (and $iscsi .Values.controller.enabled) }}
+{{- $disks := include "tarn.hasDisks" (include "tarn.controllerConfig" . | fromYaml).protocols }}
+{{- $hostServes := and $disks (not .Values.router.enabled) }}
+{{- if or $hostServes (and $disks .Values.controller.enabled) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
