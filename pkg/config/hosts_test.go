@@ -34,10 +34,10 @@ func completed(t *testing.T, text string) Config {
 func TestEachHostDerivesItsSettingsFromTheList(t *testing.T) {
 	const peers = " [192.0.2.10:9806 [2001:db8::11]:7000] [192.0.2.10 2001:db8::11] {2001:db8::11 [tank] 1h0m0s}"
 	for own, want := range map[string]string{
-		"a": "[{tank tank/csi [192.0.2.10] 3260 derived}] :9806" + peers,
-		"b": "[{tank big/csi [2001:db8::11] 3260 derived} {vault vault/csi [2001:db8::11] 3260 none}] :7000" + peers,
-		"c": "[{safe safe/csi [192.0.2.12] 3260 derived}] :9806 [192.0.2.12:9806 192.0.2.13:9806] [] { [] 5m0s}",
-		"e\npools: [{name: far, parent: old/k8s, addresses: 192.0.2.1}]": "[{far old/k8s [192.0.2.1] 3260 derived}] :9806 [] [] { [] 5m0s}",
+		"a": "[{tank tank/csi [192.0.2.10] 3260 derived 0 false}] :9806" + peers,
+		"b": "[{tank big/csi [2001:db8::11] 3260 derived 0 false} {vault vault/csi [2001:db8::11] 3260 none 0 false}] :7000" + peers,
+		"c": "[{safe safe/csi [192.0.2.12] 3260 derived 0 false}] :9806 [192.0.2.12:9806 192.0.2.13:9806] [] { [] 5m0s}",
+		"e\npools: [{name: far, parent: old/k8s, addresses: 192.0.2.1}]": "[{far old/k8s [192.0.2.1] 3260 derived 0 false}] :9806 [] [] { [] 5m0s}",
 	} {
 		if got := hostView(completed(t, fiveHosts+"mode: controller\nhostName: "+own)); got != want {
 			t.Errorf("host %s has\n%s, want\n%s", own, got, want)

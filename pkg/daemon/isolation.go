@@ -54,7 +54,7 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	return nil
 }
 
-// configuredServers includes the ports of disabled protocols, because other nodes can use them.
+// configuredServers includes the ports of NFS and iSCSI even if they are disabled, because other nodes can use them.
 func configuredServers(c config.Config) isolate.Servers {
 	s := isolate.Servers{Hosts: slices.Concat(c.PortalHints, c.Directory.AllHosts, c.Replication.Hosts)}
 	for _, name := range volume.DefaultProtocols() {
@@ -72,7 +72,7 @@ func configuredServers(c config.Config) isolate.Servers {
 			nvmePorts = append(nvmePorts, cmp.Or(p.NVMePort, volume.DefaultNVMePort))
 		}
 	}
-	if c.Serves(volume.NVMe) || c.Isolation.Enabled {
+	if c.Serves(volume.NVMe) {
 		s.AlwaysClosed = nvmePorts
 	}
 	for _, server := range slices.Concat(append(slices.Collect(maps.Values(c.Directory.Pools)), c.Directory.Servers)...) {

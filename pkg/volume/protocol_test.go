@@ -11,7 +11,7 @@ func TestAnUnknownProtocolHasNoKind(t *testing.T) {
 			t.Errorf("%q has the kind %d, want %d", name, got, want)
 		}
 	}
-	if got := fmt.Sprint(Protocols(), Filesystem.Protocols(), Disk.Protocols()); got != "[nfs iscsi] [nfs] [iscsi]" {
+	if got := fmt.Sprint(Protocols(), Filesystem.Protocols(), Disk.Protocols()); got != "[nfs iscsi nvme] [nfs] [iscsi nvme]" {
 		t.Errorf("the protocols are %s", got)
 	}
 }

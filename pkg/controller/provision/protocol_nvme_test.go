@@ -10,12 +10,11 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-// serving restarts the controller with other protocols. These tests publish nothing, so iSCSI's exporter stands in for all.
+// serving restarts the controller with other protocols.
 func serving(e *rig.Env, protocols ...string) *rig.Env {
-	exporter := e.Config.Exporters[volume.ISCSI]
 	e.Config.Exporters, e.Config.DefaultProtocol = map[string]export.Exporter{}, protocols[0]
 	for _, name := range protocols {
-		e.Config.Exporters[name] = exporter
+		e.Config.Exporters[name] = rig.NopExporter{}
 	}
 	e.Start()
 	return e
