@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/nosignal"
 )
 
 const (
@@ -67,20 +68,12 @@ func (q request) send() (reply, error) {
 // ioctl blocks signals during the call. A signal aborts the wait for running I/O, and the kernel can
 // then discard the new table (do_resume in drivers/md/dm-ioctl.c).
 func ioctl(fd int, command uintptr, buf []byte) error {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	var all, before unix.Sigset_t
-	for i := range all.Val {
-		all.Val[i] = ^all.Val[i]
-	}
-	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &all, &before); err != nil {
-		return err
-	}
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), command, uintptr(unsafe.Pointer(&buf[0])))
-	if err := unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil); err != nil || errno == 0 {
-		return err
-	}
-	return errno
+	return nosignal.Do(func() error {
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), command, uintptr(unsafe.Pointer(&buf[0]))); errno != 0 {
+			return errno
+		}
+		return nil
+	})
 }
 
 // encode returns the request, followed by room zero bytes for the reply.
@@ -94,6 +87,9 @@ func (q request) encode(room int) (buf []byte, err error) {
 	buf = make([]byte, unix.SizeofDmIoctl)
 	if q.table != nil {
 		h.Target_count = 1
+		if q.table.IsReadOnly {
+			h.Flags |= unix.DM_READONLY_FLAG
+		}
 		spec := unix.DmTargetSpec{Length: q.table.Sectors}
 		copy(spec.Target_type[:len(spec.Target_type)-1], q.table.Target)
 		if buf, err = binary.Append(buf, binary.NativeEndian, spec); err != nil {
@@ -136,6 +132,7 @@ func (r reply) device() (Device, error) {
 		return Device{}, errTruncated
 	}
 	d.Table = Table{Sectors: spec.Length, Target: unix.ByteSliceToString(spec.Target_type[:]), Params: unix.ByteSliceToString(r.data[n:])}
+	d.Table.IsReadOnly = h.Flags&unix.DM_READONLY_FLAG != 0
 	return d, nil
 }
 

@@ -22,6 +22,8 @@ type Table struct {
 	Target string
 	// Params are the target's arguments. The kernel reports devices in them as MAJOR:MINOR.
 	Params string
+	// IsReadOnly write-protects the device.
+	IsReadOnly bool
 }
 
 // Device is the state of a mapped device.
