@@ -28,6 +28,8 @@ type Target struct {
 	NQN string `json:"nqn,omitempty"`
 	// Multipath is true if the node connects to all portals at once. Otherwise it uses the first that responds.
 	Multipath bool `json:"multipath,omitempty"`
+	// ReadOnly is true if the Attacher must write-protect the disk, because the protocol does not.
+	ReadOnly bool `json:"readOnly,omitempty"`
 	// Initiator is the IQN or NQN that this node uses to log in.
 	Initiator string `json:"initiator,omitempty"`
 	// Pool is set if the volume follows its pool to other hosts. The Attacher reaches such a

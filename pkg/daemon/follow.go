@@ -31,7 +31,7 @@ type following struct {
 	table    *follow.Table
 	// onDemand is nil if the node always subscribes to all servers.
 	onDemand *subscribe.Pools
-	loops    []func(context.Context) error
+	loops    []assemble.Loop
 	log      logrus.FieldLogger
 }
 
@@ -66,7 +66,7 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 		return
 	}
 	for _, loop := range f.loops {
-		work.Go(func() error { return loop(ctx) })
+		work.Go(func() error { return loop(ctx, n.Staged()) })
 	}
 	if len(f.servers) == 0 {
 		return

@@ -76,8 +76,8 @@ var layers = [][]string{
 
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},
-	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/export/lio", "pkg/export/nfsd"},
-	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
+	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd"},
+	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
 	{"pkg/mount"},
 	{"pkg/blockdev/mapper", "pkg/mount/direct"},
 	{"pkg/mount/kernel"},
@@ -88,7 +88,7 @@ var layers = [][]string{
 	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/secrets", "pkg/config/label"},
 	{"pkg/directory", "pkg/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
-	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/smallfile", "pkg/base/version"},
+	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/smallfile", "pkg/base/version"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.

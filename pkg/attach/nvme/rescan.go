@@ -1,0 +1,60 @@
+package nvme
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/blockdev/mapper"
+)
+
+// Rescan implements attach.Attacher.
+func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
+	return a.refresh(ctx, t, func(at attachment) bool { return at.guard.Table.IsReadOnly })
+}
+
+// refresh updates the guard's size and write protection. It does not take the subsystem's lock, because
+// a reload waits for I/O, which can wait for RestorePaths.
+func (a *Attacher) refresh(ctx context.Context, t attach.Target, isReadOnly func(attachment) bool) error {
+	return abandonable(ctx, func() error {
+		at, err := a.working(t)
+		if err != nil {
+			return err
+		}
+		if err := a.rescanDisk(ctx, at.where(controller.works)); err != nil {
+			return fault.New(fault.Unavailable, "cannot read the size of %s: %w", t.NQN, err)
+		}
+		table, err := a.tableFor(at.disk(), isReadOnly(at))
+		if err := errors.Join(err, ctx.Err()); err != nil || table == at.guard.Table && !at.guard.IsSuspended {
+			return err
+		}
+		return a.mapper.Reload(at.guard.Name, table)
+	})
+}
+
+// rescanDisk first requests the size itself, because the kernel does not report the end of a scan.
+func (a *Attacher) rescanDisk(ctx context.Context, working controllers) error {
+	dir := a.blockDir(working.disk())
+	blockBytes, err := number(dir, "queue/logical_block_size")
+	if err != nil {
+		return err
+	}
+	blocks, err := a.driver.blocks(working[0])
+	if err != nil {
+		return err
+	}
+	checkSize := func() error {
+		if sectors, err := number(dir, "size"); err != nil || sectors*mapper.SectorBytes >= blocks*blockBytes {
+			return err
+		}
+		return errors.New("the kernel still reports the old size")
+	}
+	if checkSize() == nil {
+		return nil
+	}
+	if err := inParallel(working, func(c controller) error { return a.driver.set(c, "rescan_controller", "1") }); err != nil {
+		return err
+	}
+	return await(ctx, a.deviceTimeout, checkSize)
+}

@@ -1,0 +1,73 @@
+package nvme
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+)
+
+// await repeats attempt until it succeeds. After the limit, it returns the last error.
+func await(ctx context.Context, limit time.Duration, attempt func() error) (err error) {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for range (retry.Backoff{First: 5 * time.Millisecond, Max: 250 * time.Millisecond, Factor: 1.5}).Attempts(limited) {
+		if err = attempt(); err == nil {
+			return nil
+		}
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// abandonable returns when work or ctx ends. It is for system calls that only the kernel's timeouts end.
+func abandonable(ctx context.Context, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// inParallel calls work for all items at once.
+func inParallel[T any](items []T, work func(T) error) error {
+	failures := make([]error, len(items))
+	var group sync.WaitGroup
+	for i, item := range items {
+		group.Go(func() { failures[i] = work(item) })
+	}
+	group.Wait()
+	return errors.Join(failures...)
+}
+
+// locks has a lock for each name.
+type locks struct{ held sync.Map }
+
+// hold runs work under a lock.
+func (l *locks) hold(ctx context.Context, name string, work func() error) error {
+	released := make(chan struct{})
+	for ctx.Err() == nil {
+		other, isHeld := l.held.LoadOrStore(name, released)
+		if !isHeld {
+			defer close(released)
+			defer l.held.Delete(name)
+			return work()
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// change runs work under a subsystem's lock. Work that outlives ctx keeps the lock, so a later Detach
+// cannot miss a controller that the kernel is still creating.
+func (a *Attacher) change(ctx context.Context, nqn string, work func() error) error {
+	return abandonable(ctx, func() error { return a.locks.hold(ctx, nqn, work) })
+}
