@@ -178,6 +178,13 @@ groups:
         annotations:
           summary: '{{ $value }} iSCSI sessions of node {{ $labels.instance }} are down'
           description: I/O on the affected volumes hangs until the storage host is reachable. Check the network and `iscsiadm -m session -P 1`.
+      - alert: TarnPathsMissing
+        expr: tarn_problems{reason="PathsMissing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Disks of node {{ $labels.instance }} lack a path
+          description: The loss of another link can stop them. Run `tarn check` on that node for the address and the volumes.
       - alert: TarnPodsNotIsolated
         expr: tarn_problems{reason=~"IsolationFailed|IsolationBypassed"} > 0
         for: 5m

@@ -26,9 +26,12 @@ type Attachment struct {
 	// Server is the target's address, or "" if it is unknown.
 	Server string
 	// Sessions is the total number of sessions. Lost is the number of sessions that are not
-	// logged in.
+	// logged in. While one path of a disk works, its other paths count only if they work too.
 	Sessions, Lost int
 }
+
+// NeedsPathKeeper reports whether the target can lack a path that neither the kernel nor iscsid retries.
+func (t Target) NeedsPathKeeper() bool { return t.Multipath || t.NQN != "" }
 
 // PathKeeper is a DiskAttacher whose attachments can lack a path. The node passes only staged targets.
 type PathKeeper interface {

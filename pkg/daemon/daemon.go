@@ -254,6 +254,7 @@ func (d *daemon) startNode(background context.Context) error {
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
 	d.work.Go(func() error { health.run(background); return nil })
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
+	d.work.Go(func() error { n.PathKeeper().Run(background); return nil })
 	if tuner != nil {
 		d.work.Go(func() error { tuner.Run(background, n.Staged(), d.cfg.ReconcileInterval); return nil })
 	}

@@ -53,6 +53,7 @@ func (o *monitor) addController(ctx context.Context, c config.Config, s *control
 
 func (o *monitor) addNode(s *node.Service, h *health) {
 	o.sources.NodeStats = s.Sweeper().Stats
+	o.sources.MissingPaths = s.PathKeeper().Missing
 	o.sources.Operations["node"] = s.Operations().Running
 	o.loops = append(o.loops, s.Sweeper().Stuck, h.heartbeat.Stuck)
 }

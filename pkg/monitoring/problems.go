@@ -33,6 +33,7 @@ func (s Sources) State() status.Host {
 	}
 	if stats := partOf(s.NodeStats); stats != nil {
 		h.Node = &status.Node{LostSessions: stats.Lost, Locations: valueOf(s.Locations), UsedPools: slices.Collect(maps.Keys(stats.Direct)), Isolation: valueOf(s.Isolation)}
+		h.Node.MissingPaths = valueOf(s.MissingPaths)
 	}
 	for _, operations := range s.Operations {
 		for _, running := range operations() {

@@ -41,6 +41,8 @@ type Sources struct {
 	KMS func() []kms.Status
 	// NodeStats returns the result of the node's last sweep for orphaned iSCSI sessions.
 	NodeStats func() sweep.Stats
+	// MissingPaths returns the portals that each of the node's working disks lacks.
+	MissingPaths func() map[string][]string
 	// Isolation is nil unless the node isolates its pods.
 	Isolation func() status.Isolation
 	// Trims returns the totals of the node's trimming.

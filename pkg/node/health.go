@@ -71,6 +71,9 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 	if err != nil {
 		return nil, err
 	}
+	if err := s.pathsHealth(ctx, &list, staged); err != nil {
+		return nil, err
+	}
 	mounted := func(st *record.Stage, path string) bool {
 		return slices.ContainsFunc(table, func(i mount.Info) bool { return (path == "" || i.Target == path) && s.isVolumeMount(i, st) })
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/paths"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
@@ -135,6 +136,7 @@ type Service struct {
 
 	records    record.Store
 	sweeper    *sweep.Sweeper
+	pathKeeper *paths.Keeper
 	operations *op.Table
 	log        logrus.FieldLogger
 
@@ -192,6 +194,7 @@ func New(cfg Config) (*Service, error) {
 		boot: boot, stopping: stopping, stop: stop,
 	}
 	s.sweeper = sweep.New(s.sweepConfig(cfg.SweepInterval))
+	s.pathKeeper = paths.New(s.Staged(), cfg.Log)
 	return s, nil
 }
 

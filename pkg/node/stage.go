@@ -32,6 +32,7 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	}
 	locked := s.locked("NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
 	return locked.Do(ctx, func(ctx context.Context) error {
+		defer s.pathKeeper.Notify(&stage.Stage)
 		if s.beforeStage != nil {
 			s.beforeStage(ctx, stage.Target)
 		}

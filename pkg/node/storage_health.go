@@ -39,6 +39,9 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 	if err := s.sessionsHealth(ctx, &list, staged); err != nil {
 		return nil, err
 	}
+	if err := s.pathsHealth(ctx, &list, staged); err != nil {
+		return nil, err
+	}
 	return list, s.serversHealth(ctx, &list, staged)
 }
 

@@ -6,11 +6,14 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Node is the state of the node service.
 type Node struct {
 	LostSessions int
+	// MissingPaths holds the portals that each working disk lacks, by volume.
+	MissingPaths map[string][]string
 	// Locations is nil without a directory. UsedPools lists the pools with staged volumes.
 	Locations directory.Locations
 	UsedPools []string
@@ -57,6 +60,14 @@ func (n *Node) examine() (l Results) {
 			when(isUnknown && slices.Contains(n.UsedPools, pool), PoolNotReported, "pool "+pool+" not reported", "%s", unknown)))
 	}
 	l = append(l, n.Isolation.examine()...)
+	l = append(l, n.examinePaths())
 	sessions := count(n.LostSessions, "iSCSI session")
 	return append(l, rule("iscsi sessions", when(n.LostSessions > 0, SessionsLost, sessions+" lost", "%s cannot reach the storage host", sessions)))
+}
+
+func (n *Node) examinePaths() Result {
+	volumes, portals := slices.Sorted(maps.Keys(n.MissingPaths)), slices.Concat(slices.Collect(maps.Values(n.MissingPaths))...)
+	slices.Sort(portals)
+	return rule("paths", when(len(volumes) > 0, PathsMissing, count(len(volumes), "volume")+" with a missing path",
+		"no path to %s works for %s", volume.ShortList(slices.Compact(portals)), volume.ShortList(volumes)))
 }

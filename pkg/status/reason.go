@@ -77,6 +77,7 @@ const (
 
 // The reasons about nodes and routers.
 const (
+	PathsMissing     Reason = "PathsMissing"
 	SessionsLost     Reason = "SessionsLost"
 	PoolClaimedTwice Reason = "PoolClaimedTwice"
 	PoolNotServed    Reason = "PoolNotServed"
@@ -147,6 +148,7 @@ var reasons = map[Reason]struct {
 	CopiesNotVerified:  {Warning, "see `journalctl -u tarn-ha-verify`, and run `tarn ha verify`"},
 	PoolAtRisk:         {Warning, ""},
 
+	PathsMissing:     {Warning, "check the link to that address, and the log of the node"},
 	SessionsLost:     {Critical, "check the network and `iscsiadm -m session -P 1`"},
 	PoolClaimedTwice: {Critical, "see `tarn directory`"},
 	PoolNotServed:    {Critical, "see `tarn directory`"},

@@ -44,6 +44,7 @@ type state struct {
 	failover        status.Failover
 	cluster         status.Cluster
 	node            sweep.Stats
+	paths           map[string][]string
 	isolation       status.Isolation
 	location        directory.Status
 	host            status.FleetHost
@@ -83,7 +84,7 @@ func (s *state) sources() monitoring.Sources {
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires, IsMissing: s.expires.IsZero()}), Machines: always(s.machines),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation),
+		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
 		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
 	}
@@ -243,6 +244,7 @@ var table = []row{
 	{"IsolationFailed", warning, "pods not isolated", local, func(s *state) { s.isolation.Err = errCause }},
 	{"IsolationBypassed", warning, "pod isolation bypassed", local, func(s *state) { s.isolation.Bypass = "the cause" }},
 	{"IsolationHasExceptions", warning, "pod isolation has exceptions", local, func(s *state) { s.isolation.Allowed = make([]netip.Prefix, 1) }},
+	{"PathsMissing", warning, "1 volume with a missing path", local, func(s *state) { s.paths = map[string][]string{"tank/data": {"192.0.2.11:3260"}} }},
 	{"SessionsLost", critical, "1 iSCSI session lost", local, func(s *state) { s.node.Lost = 1 }},
 	{"PoolClaimedTwice", critical, "pool tank claimed twice", local, func(s *state) { s.location = directory.Conflict }},
 	{"PoolNotServed", critical, "pool tank not served", local, func(s *state) { s.location = directory.Nowhere }},

@@ -25,7 +25,7 @@ func (n Names) Parse(publishContext map[string]string) (attach.Target, volume.CH
 			"the target allows initiator %s, but this node's initiator is %s: set the same --instance and IQN prefix on the controller and on the node",
 			c.Initiator, own)
 	}
-	return attach.Target{IQN: c.IQN, Portals: c.Portals, LUN: c.LUN, Serial: c.Serial, Initiator: c.Initiator}, c.CHAP, nil
+	return attach.Target{IQN: c.IQN, Portals: c.Portals, LUN: c.LUN, Serial: c.Serial, Initiator: c.Initiator, Multipath: c.Multipath}, c.CHAP, nil
 }
 
 // Target returns a target without portals. Its Serial and Initiator are set only if the IQN
