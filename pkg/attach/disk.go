@@ -39,6 +39,6 @@ type PathKeeper interface {
 	MissingPaths(ctx context.Context, t Target) ([]string, error)
 	// RestorePaths creates the paths that the kernel is not retrying itself. It takes the credentials from
 	// an existing path, and does nothing if the target is not attached. It is cheap if no path is missing.
-	// A portal that does not respond is not an error.
+	// A portal that does not respond is not an error. It can run beside any other call for the target.
 	RestorePaths(ctx context.Context, t Target) error
 }

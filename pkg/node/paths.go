@@ -26,25 +26,27 @@ func (s *Service) keeperOf(r *record.Stage) attach.PathKeeper {
 	return keeper
 }
 
-// RestorePaths implements paths.Node. A call that needs the volume meanwhile waits briefly instead of failing.
+// RestorePaths implements paths.Node. It takes no lock, because a call that holds the volume's lock may be
+// waiting for the missing path.
 func (v Staged) RestorePaths(ctx context.Context, listed *record.Stage) error {
-	spec := op.Spec{What: "restore paths", Keys: []string{listed.VolumeID}, Group: "paths to " + serverOf(listed.Target), Background: true}
-	return v.s.operations.Do(ctx, spec, func(ctx context.Context) error {
+	return v.s.operations.Do(ctx, op.Spec{What: "restore paths", Group: "paths to " + serverOf(listed.Target)}, func(ctx context.Context) error {
 		r, err := v.s.records.ReadStage(listed.VolumeID, listed.StagingPath) // it may be unstaged by now
 		keeper := v.s.keeperOf(r)
 		if keeper == nil {
 			return err
 		}
-		err = keeper.RestorePaths(ctx, r.Target)
-		// SeverOutdated takes no lock, so it can have missed the new path.
-		if a, ok := keeper.(attach.Severer); ok && v.s.isOutdated(r) {
-			ctx, cancel := op.Uninterrupted(ctx, rollbackTimeout)
-			defer cancel()
-			return errors.Join(err, a.Sever(ctx, r.Target))
+		if err = keeper.RestorePaths(ctx, r.Target); !v.s.isOutdated(r) {
+			return err
 		}
-		return err
+		// The promotion can have missed the new path.
+		ctx, cancel := op.Uninterrupted(ctx, rollbackTimeout)
+		defer cancel()
+		return errors.Join(err, v.SeverOutdated(ctx, func(pool string) bool { return pool == r.Pool() }))
 	})
 }
+
+// IsBusy implements paths.Node.
+func (v Staged) IsBusy(volumeID string) bool { return v.s.operations.IsLocked(volumeID) }
 
 // MissingPaths implements paths.Node. It returns nothing for a disk without any path, which has a worse problem.
 func (v Staged) MissingPaths(ctx context.Context, r *record.Stage) ([]string, error) {

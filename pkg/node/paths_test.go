@@ -66,8 +66,8 @@ func TestOutdatedDiskGetsNoPath(t *testing.T) {
 	var restores uint64 // a standby is promoted during the first
 	e.s.generations = func(string) (uint64, uint64) { return restores, restores }
 	h.restore = func() {
-		if restores++; !e.s.operations.IsLocked(v.id) {
-			t.Error("the volume is not locked")
+		if restores++; e.s.operations.IsLocked(v.id) {
+			t.Error("the volume is locked, so calls must wait")
 		}
 	}
 	for range 2 {

@@ -12,14 +12,13 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 )
 
 const (
-	// pause separates two passes. Calls that wait for the lock of a volume get it then.
+	// pause separates two passes.
 	pause = 3 * time.Second
 	// restoreTimeout allows for a login and for the wait for its disk.
 	restoreTimeout = time.Minute
@@ -31,7 +30,9 @@ const (
 type Node interface {
 	// Stages returns the stage records of all volumes.
 	Stages() ([]*record.Stage, error)
-	// RestorePaths returns fault.Busy while a call uses the volume.
+	// IsBusy reports whether a call is changing the volume.
+	IsBusy(volumeID string) bool
+	// RestorePaths does nothing for a stage that is gone or outdated.
 	RestorePaths(ctx context.Context, stage *record.Stage) error
 	// MissingPaths returns the portals that a working disk lacks.
 	MissingPaths(ctx context.Context, stage *record.Stage) ([]string, error)
@@ -120,7 +121,7 @@ func (k *Keeper) keep(ctx context.Context, stage *record.Stage) {
 	limited, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
 	err := k.node.RestorePaths(limited, stage)
-	if errors.Is(err, fault.Busy) || ctx.Err() != nil {
+	if k.node.IsBusy(stage.VolumeID) || ctx.Err() != nil {
 		return // a call may be adding or removing paths
 	}
 	portals, readErr := k.node.MissingPaths(ctx, stage)

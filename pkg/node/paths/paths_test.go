@@ -36,6 +36,10 @@ func (n *fakeNode) RestorePaths(context.Context, *record.Stage) error {
 	return n.err
 }
 
+func (n *fakeNode) IsBusy(string) bool {
+	return errors.Is(n.RestorePaths(context.Background(), nil), fault.Busy)
+}
+
 func (n *fakeNode) MissingPaths(ctx context.Context, s *record.Stage) ([]string, error) {
 	if n.RestorePaths(ctx, s) == nil {
 		return nil, nil
