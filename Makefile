@@ -233,6 +233,10 @@ k8s: build ## [25 min] Test Tarn in a real Kubernetes cluster with a VM node (th
 k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API server (the first part of k8s)
 	hack/k8s/run manifests
 
+.PHONY: k8s-nvme
+k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim
+	hack/k8s/run nvme
+
 .PHONY: k8s-move
 k8s-move: build ## [12 min] Move a pool between two nodes of a real cluster while pods write, and promote a standby
 	hack/k8s/run move

@@ -49,6 +49,7 @@ var pieces = []piece{
 	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts"),
 	cluster("k8s", 25),
 	cluster("k8s-rebind", 20),
+	cluster("k8s-nvme", 15),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),
 	cluster("k8s-join", 25),

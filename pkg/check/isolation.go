@@ -10,11 +10,11 @@ import (
 
 // isolation checks that the rules against pods exist. The daemon reports their gaps.
 func (c *Checker) isolation(_ context.Context, add func(...Finding)) {
-	if c.cfg.Isolation.Enabled {
-		add(isolationFinding(isolate.HasRules(c.cfg.DriverName)))
-	} else if c.cfg.Serves(volume.NFS) {
+	if !c.cfg.Isolation.Enabled && c.cfg.Serves(volume.NFS) {
 		add(warn(status.IsolationSubject, "set `isolation: {enabled: true}` on this node and restart Tarn",
 			"disabled, so any pod can read and write this node's NFS volumes, unless your own firewall prevents it"))
+	} else if c.cfg.Isolation.Enabled || c.cfg.Serves(volume.NVMe) {
+		add(isolationFinding(isolate.HasRules(c.cfg.DriverName)))
 	}
 }
 
@@ -25,5 +25,5 @@ func isolationFinding(hasRules bool, err error) Finding {
 	case !hasRules:
 		return warn(status.IsolationSubject, "start Tarn, or see its log", "enabled, but the rules are missing")
 	}
-	return ok(status.IsolationSubject, "the rules that keep pods from NFS and iSCSI are loaded")
+	return ok(status.IsolationSubject, "the rules that keep pods from the storage hosts are loaded")
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strings"
@@ -32,8 +33,8 @@ func (c Config) Identity(p Pool, master chap.Key) map[string]string {
 		IdentityDriver: c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix,
 		"protocols": sorted(c.Protocols), IdentityKMS: sorted(kms), "parent": p.Parent, "chap": string(p.CHAP),
 	}
-	if c.Serves(volume.NVMe) && !c.AuthenticatesNVMe() {
-		id["nvmeAuthentication"] = c.NVMeAuthentication
+	if c.Serves(volume.NVMe) {
+		id["nvmeAuthentication"] = cmp.Or(c.NVMeAuthentication, nvmeAuthenticationRequired)
 	}
 	if c.Replicates() {
 		delete(id, "parent") // a copy can be in any ZFS pool

@@ -29,3 +29,13 @@ func TestNVMeSettings(t *testing.T) {
 		}
 	}
 }
+
+// Hosts compare only the settings that both report.
+func TestHostsCompareTheirNVMeAuthentication(t *testing.T) {
+	for value, want := range map[string]string{"": "required", "required": "required", "none": "none"} {
+		c := Config{Protocols: []string{"nvme"}, NVMeAuthentication: value}
+		if got := c.Identity(Pool{}, nil)["nvmeAuthentication"]; got != want {
+			t.Errorf("%q is reported as %q, want %q", value, got, want)
+		}
+	}
+}

@@ -158,7 +158,7 @@ var reasons = map[Reason]struct {
 	PlacementUnbound: {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
 
 	IsolationFailed:        {Warning, ""},
-	IsolationBypassed:      {Warning, "deny the storage hosts' NFS and iSCSI ports in a policy of that plugin"},
+	IsolationBypassed:      {Warning, "deny the storage hosts' NFS, iSCSI and NVMe ports in a policy of that plugin"},
 	IsolationHasExceptions: {Warning, "give these addresses only to pods that you trust"},
 
 	// Each condition has its own severity.

@@ -49,6 +49,14 @@ func (c *cluster) claims(ctx context.Context) error {
 	)
 }
 
+// namesOf returns each story's object of a kind.
+func namesOf(kind string) (names []string) {
+	for _, s := range stories {
+		names = append(names, kind+"/"+s.protocol)
+	}
+	return names
+}
+
 // fill puts values into a template.
 func (s story) fill(template string, more ...string) string {
 	return strings.NewReplacer(append([]string{"PROTOCOL", s.protocol, "CLASS", s.class, "SIZE", small}, more...)...).Replace(template)
@@ -145,10 +153,10 @@ func (c *cluster) expand(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := c.wait(ctx, "jsonpath={.status.capacity.storage}="+large, "pvc/nfs", "pvc/iscsi"); err != nil {
+	if err := c.wait(ctx, "jsonpath={.status.capacity.storage}="+large, namesOf("pvc")...); err != nil {
 		return "", err
 	}
-	if err := c.wait(ctx, "jsonpath={.status.phase}=Succeeded", "pod/nfs", "pod/iscsi"); err != nil {
+	if err := c.wait(ctx, "jsonpath={.status.phase}=Succeeded", namesOf("pod")...); err != nil {
 		return "", err
 	}
 	return c.kubectl(ctx, "get", "pods", "nfs", "iscsi", "-o", "jsonpath=df: {.items[*].status.containerStatuses[0].state.terminated.message}")
@@ -161,7 +169,7 @@ func (c *cluster) modify(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := c.wait(ctx, "jsonpath={.status.currentVolumeAttributesClassName}=tarn-zstd", "pvc/nfs", "pvc/iscsi"); err != nil {
+	if err := c.wait(ctx, "jsonpath={.status.currentVolumeAttributesClassName}=tarn-zstd", namesOf("pvc")...); err != nil {
 		return "", err
 	}
 	found, err := c.onNode(ctx, "zfs", "list", "-H", "-r", "-t", "filesystem,volume", "-o", "compression", "tank/csi")

@@ -25,13 +25,13 @@ func TestEachPodDerivesItsSettingsFromHosts(t *testing.T) {
 		"ports: {directory: 2000, router: 2001}\ncontrollerConfig: {replication: {port: 2002, hosts: 10.0.0.1}}")
 	host, router, node := load(t, podOfKind(t, objects, "StatefulSet")), load(t, podOfKind(t, objects, "Deployment")), load(t, podOfKind(t, objects, "DaemonSet"))
 	for want, got := range map[string][]any{
-		"[{tank tank/csi [192.0.2.10] 3260 derived}]":    {host.Pools},
-		":2000 2001 /etc/tarn/key-service":               {host.Directory.Address, host.Routing.Port, host.KeyService.Dir},
-		"[192.0.2.10 192.0.2.11] 192.0.2.11":             {host.Replication.Hosts, host.Replication.Standby.Host},
-		"[192.0.2.10:2000 192.0.2.11:2000] 2002":         {router.Routing.Servers(), router.Replication.Port},
-		"tarn-ca-b 19806 tarn-controller-b":              {router.CASecret, router.KeyService.Port, router.KeyService.HostAccount},
-		"[192.0.2.0/24] tarn-b":                          {router.NodeNetworks, router.Instance},
-		"[192.0.2.10 192.0.2.11] [192.0.2.11:2000] true": {node.PortalHints, node.Directory.Pools["far"], node.ZoneFromLabel},
+		"[{tank tank/csi [192.0.2.10] 3260 derived 0 false}]": {host.Pools},
+		":2000 2001 /etc/tarn/key-service":                    {host.Directory.Address, host.Routing.Port, host.KeyService.Dir},
+		"[192.0.2.10 192.0.2.11] 192.0.2.11":                  {host.Replication.Hosts, host.Replication.Standby.Host},
+		"[192.0.2.10:2000 192.0.2.11:2000] 2002":              {router.Routing.Servers(), router.Replication.Port},
+		"tarn-ca-b 19806 tarn-controller-b":                   {router.CASecret, router.KeyService.Port, router.KeyService.HostAccount},
+		"[192.0.2.0/24] tarn-b":                               {router.NodeNetworks, router.Instance},
+		"[192.0.2.10 192.0.2.11] [192.0.2.11:2000] true":      {node.PortalHints, node.Directory.Pools["far"], node.ZoneFromLabel},
 	} {
 		if fmt.Sprintln(got...) != want+"\n" {
 			t.Errorf("got %v, want %s", got, want)
@@ -82,6 +82,8 @@ var hostLists = map[string]forms{
 	"hosts: [{name: a, address: 192.0.2.1, pools: {name: a}, failover: {sharedDisks: true, witness: 192.0.2.3}}, {name: b, address: 192.0.2.2, %s}]": {
 		`pools: {name: a}, failover: {sharedDisks: true}`,
 		`pools: {name: a}|pools: [{name: a}, {name: b}], failover: {sharedDisks: true}|pools: {name: a}, inCluster: true, failover: {sharedDisks: true}`},
+	"protocols: [nfs, nvme]\nhosts: {name: a, address: 192.0.2.1, pools: [{name: a}, {name: b, %s}]}": {
+		`nvmePort: 4421|addresses: [192.0.2.2, 192.0.2.3], multipath: "yes"`, `nvmePort: 0|nvmePort: 3260|addresses: [192.0.2.2, 192.0.2.1]`},
 	"retiredPools: %s\nhosts: " + innerHost: {`old`, `tank`},
 }
 
@@ -145,5 +147,12 @@ func TestChartRefusesWhatWouldStopAPod(t *testing.T) {
 		if _, err := chart(t, c.values); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.values, err, c.want)
 		}
+	}
+}
+
+func TestRoutersShareTheNVMeAuthenticationWithOutsideHosts(t *testing.T) {
+	objects := validChart(t, listed(innerHost)+"protocols: nvme\ncontrollerConfig: {nvmeAuthentication: None}")
+	if text, err := load(t, podOfKind(t, objects, "Deployment")).SharedText(); err != nil || !strings.Contains(text, "nvmeAuthentication: none") {
+		t.Errorf("the shared settings are %s: %v", text, err)
 	}
 }

@@ -108,3 +108,21 @@ func TestClassOfAnotherDriver(t *testing.T) {
 		t.Errorf("with a password: %v", err)
 	}
 }
+
+func TestNVMeClasses(t *testing.T) {
+	if _, exists := classesOf(t, "")["tarn-nvme"]; exists {
+		t.Error("the class exists without its protocol")
+	}
+	got := classesOf(t, "protocols: [both, NVMe]\ndefaults: '0.4'\ncommonParameters: {zfs.volblocksize: 8K, zfs.recordsize: 1M}")["tarn-nvme"]["parameters"]
+	if want := "map[csi.storage.k8s.io/fstype:ext4 keepDeleted:7d mode:0777 protocol:nvme zfs.compression:lz4 zfs.volblocksize:8K]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+	classes := classesOf(t, "protocols: [nfs, nvme]\nstorageClasses: [{name: a, parameters: {protocol: nvme, zfs.volblocksize: 8K}}, {name: b, parameters: {zfs.volblocksize: 8K}}]")
+	if len(classes) != 1 || classes["a"] == nil {
+		t.Errorf("got %v, want only the class that names NVMe", classes)
+	}
+	wantRefusals(t, map[string]string{
+		"storageClasses: [{name: a, parameters: {protocol: nvme, fsType: nfs}}]": "protocol is nvme",
+		"nvmeAuthentication: none": "controllerConfig.nvmeAuthentication",
+	})
+}
