@@ -69,7 +69,11 @@ func (c *Config) checkHost(h Host, earlier Hosts) error {
 	}
 	its := Default()
 	its.Hosts, its.Directory.Address = c.Hosts, h.Directory()
-	return cmp.Or(its.derivePools(h), its.completePools(), its.deriveReplication(h), its.completeReplication())
+	err := cmp.Or(its.derivePools(h), its.completePools(), its.deriveReplication(h), its.completeReplication())
+	if err == nil && c.Serves(volume.NVMe) {
+		return its.checkNVMePorts()
+	}
+	return err
 }
 
 func (h Host) checkBeside(other Host) error {

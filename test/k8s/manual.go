@@ -21,6 +21,7 @@ const (
 	recoveryPage   = "docs/recovery.md"
 	migrationPage  = "docs/replication.md"
 	movePage       = "docs/move-a-pool.md"
+	nvmePage       = "docs/nvme.md"
 	operationsPage = "docs/operations.md"
 	routerPage     = "docs/many-hosts.md"
 	sharedPage     = "docs/shared-certificates.md"

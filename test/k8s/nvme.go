@@ -6,8 +6,6 @@ import (
 	"os"
 )
 
-const nvmePage = "docs/nvme.md"
-
 // servesNVMe follows the manual to turn NVMe on, and then tests its claims beside those of the other protocols.
 func (c *cluster) servesNVMe(ctx context.Context) error {
 	stories = append(stories, story{"nvme", "tarn-nvme"})
