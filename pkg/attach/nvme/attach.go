@@ -44,7 +44,7 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 // an old guard, because the guard's users have missed writes.
 func (a *Attacher) replace(ctx context.Context, t attach.Target, old attachment, k keys) error {
 	if len(old.controllers) > 0 || old.guard.Name != "" {
-		if err := a.checkUnused(ctx, old); err != nil {
+		if err := errors.Join(a.removeLogicalVolumes(ctx, a.devices(old)), a.checkUnused(ctx, old)); err != nil {
 			return fault.New(fault.Unavailable, "cannot replace the lost connection: %v, or wait for the target to respond", err)
 		}
 		if err := a.remove(ctx, t, old); err != nil {

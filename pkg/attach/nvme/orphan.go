@@ -30,8 +30,8 @@ func (a *Attacher) TargetOfDevice(major, minor int) (attach.Target, bool) {
 	}
 }
 
-// Attachments implements attach.DiskAttacher. Each path counts as a session. Spares count as one
-// session if no path is left.
+// Attachments implements attach.DiskAttacher. The controllers of a disk count as one session, which is
+// lost while none of them works.
 func (a *Attacher) Attachments(context.Context) (list []attach.Attachment, err error) {
 	serials, err := a.serials()
 	for _, serial := range serials {
@@ -40,13 +40,10 @@ func (a *Attacher) Attachments(context.Context) (list []attach.Attachment, err e
 		if err != nil {
 			return nil, err
 		}
-		sessions := all.where(func(c controller) bool { return !c.isSpare })
-		if len(sessions) == 0 {
-			sessions = all[:min(1, len(all))]
-		}
-		at.Sessions, at.Lost = len(sessions), len(sessions)-len(sessions.where(controller.works))
-		if len(sessions) > 0 {
-			at.Server = sessions[0].portal.Addr().String()
+		if working := all.where(controller.works); len(working) > 0 {
+			at.Sessions, at.Server = 1, working[0].portal.Addr().String()
+		} else if len(all) > 0 {
+			at.Sessions, at.Lost, at.Server = 1, 1, all[0].portal.Addr().String()
 		}
 		list = append(list, at)
 	}
