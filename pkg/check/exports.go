@@ -10,8 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -183,12 +183,16 @@ func (c *Checker) readers(naming volume.IQNScheme) map[string]statusReader {
 		return c.exported
 	}
 	log := quiet.Logger()
-	return map[string]statusReader{
+	readers := map[string]statusReader{
 		volume.NFS: nfsd.New(c.run, nfsd.PathsBelow(c.host.root), naming.BaseIQN(), log),
 		volume.ISCSI: lio.New(lio.Config{
 			FS: configfs.NewHost(c.host.path(configfsPath)), Naming: naming, Log: log,
 		}),
 	}
+	if names, err := naming.NQN(); err == nil { // otherwise the configuration cannot enable NVMe
+		readers[volume.NVMe] = c.nvmetReader(names)
+	}
+	return readers
 }
 
 // mountedAt returns the mount points of ZFS filesystems, by dataset.

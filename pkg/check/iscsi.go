@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const configfsPath = "/sys/kernel/config"
@@ -19,6 +20,9 @@ func (c *Checker) configfs() Finding {
 	}
 	if !slices.ContainsFunc(mounts, func(m mount.Info) bool { return m.FSType == "configfs" && m.Target == configfsPath }) {
 		return fail("configfs", "modprobe configfs && mount -t configfs configfs "+configfsPath, "is not mounted at %s", configfsPath)
+	}
+	if !c.cfg.Serves(volume.ISCSI) {
+		return ok("configfs", "mounted")
 	}
 	if !c.host.exists(configfsPath + "/target/iscsi") {
 		return ok("configfs", "mounted; tarn loads the iSCSI target modules when needed")

@@ -20,7 +20,7 @@ type protocolChecks interface {
 
 // protocols returns the checks of the enabled protocols, in the order of volume.Protocols.
 func (c *Checker) protocols() []protocolChecks {
-	all := map[string]protocolChecks{volume.NFS: nfsChecks{c}, volume.ISCSI: iscsiChecks{c}}
+	all := map[string]protocolChecks{volume.NFS: nfsChecks{c}, volume.ISCSI: iscsiChecks{c}, volume.NVMe: nvmeChecks{c}}
 	var enabled []protocolChecks
 	for _, name := range volume.Protocols() {
 		if c.cfg.Serves(name) {
@@ -94,9 +94,33 @@ func (i iscsiChecks) nodeProbes() []probe {
 
 func (iscsiChecks) port(p config.Pool) uint16 { return cmp.Or(p.ISCSIPort, volume.DefaultISCSIPort) }
 
-func (i iscsiChecks) refused(name string) Finding {
-	if i.c.cfg.Mode == config.Node {
-		return warn(name, "run tarn check on the storage host, if volumes are published over iSCSI", "connection refused")
+func (i iscsiChecks) refused(name string) Finding { return i.c.refusedDisks(name, "iSCSI") }
+
+// refusedDisks returns the finding for a target, which listens only while it has a volume.
+func (c *Checker) refusedDisks(name, protocol string) Finding {
+	if c.cfg.Mode == config.Node {
+		return warn(name, "run tarn check on the storage host, if volumes are published over "+protocol, "connection refused")
 	}
-	return ok(name, "connection refused, which is normal while no volume is published over iSCSI")
+	return ok(name, "connection refused, which is normal while no volume is published over %s", protocol)
 }
+
+type nvmeChecks struct{ c *Checker }
+
+func (n nvmeChecks) storageProbes() []probe {
+	c := n.c
+	list := []probe{
+		c.modules("nvme target modules", "nvmet", "nvmet_tcp", "dm_mod", "dm_flakey", "nf_tables", "nft_reject_inet"),
+		c.simpleProbe("nvme target authentication", c.nvmetAuthentication),
+		c.simpleProbe("nvme port", c.nvmetPorts),
+	}
+	if !c.cfg.Serves(volume.ISCSI) {
+		list = append(list, c.simpleProbe("configfs", c.configfs), probe{"lvm", c.lvm})
+	}
+	return list
+}
+
+func (n nvmeChecks) nodeProbes() []probe { return []probe{n.c.modules("nvme host module", "nvme_tcp")} }
+
+func (nvmeChecks) port(p config.Pool) uint16 { return p.Ports()[volume.NVMe] }
+
+func (n nvmeChecks) refused(name string) Finding { return n.c.refusedDisks(name, "NVMe") }

@@ -21,9 +21,9 @@ type Volume struct {
 	// The SCSI serial number and the target's IQN are derived from the UUID.
 	UUID string
 	// Source is the filesystem's mount point (nfs) or the zvol's device path under /dev/zvol
-	// (iscsi).
+	// (disks).
 	Source string
-	// SizeBytes is the size that the device must have (iscsi).
+	// SizeBytes is the size that the device must have (disks).
 	SizeBytes int64
 	// Portals are the addresses at which the volume is served.
 	Portals []netip.AddrPort
@@ -53,7 +53,7 @@ type Grant struct {
 	// ReadOnly makes the server refuse every write of this node.
 	ReadOnly bool
 	// CHAP holds the credentials that the node must present. If it is nil, only the initiator
-	// name is checked (iscsi).
+	// name is checked (disks).
 	CHAP *chap.Credentials
 }
 
@@ -63,7 +63,7 @@ type Status struct {
 	UUID string
 	// Complete reports whether all parts of the export exist.
 	Complete bool
-	// Clients is the sorted list of initiators or addresses that have access.
+	// Clients is the sorted list of initiators, nodes or addresses that have access.
 	Clients []string
 	// Source is the exported directory or device, or "" if it is unknown.
 	Source string
@@ -71,7 +71,7 @@ type Status struct {
 
 // Foreign is an export that this driver instance does not manage.
 type Foreign struct {
-	// Name is HOST:/PATH (nfs) or the target name (iscsi).
+	// Name is HOST:/PATH (nfs) or the target name (disks).
 	Name string
 	// Client is the host or network that has access (nfs).
 	Client string
@@ -129,6 +129,24 @@ type Surveyor interface {
 	// Survey is like List, but also returns an exporter that remembers the reading. If an export
 	// was correct then, its Ensure checks only that the export still exists.
 	Survey(ctx context.Context) ([]Status, Exporter, error)
+}
+
+// Resizer is an Exporter whose exports do not follow the size of their devices.
+type Resizer interface {
+	// Resize gives an existing export the size of v. It ignores v.Grants, and a missing export.
+	Resize(ctx context.Context, v Volume) error
+}
+
+// Gate is an Exporter whose nodes give up their disk if they reach a server that lacks their export.
+// They keep retrying at a closed portal, which rejects new connections. A portal stays closed when the
+// process ends. If closing fails, Ensure adds no export to that portal until closing succeeds.
+type Gate interface {
+	// ClosePortals closes the portals of a pool.
+	ClosePortals(ctx context.Context, portals []netip.AddrPort) error
+	// CloseIdlePortals closes those portals that have no export, which affects no node.
+	CloseIdlePortals(ctx context.Context, portals []netip.AddrPort) error
+	// OpenPortals opens the portals of a pool. It is cheap if they are open.
+	OpenPortals(ctx context.Context, portals []netip.AddrPort) error
 }
 
 // SessionLister is an Exporter that can list the connected nodes.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -42,7 +42,7 @@ func udevFinished() (bool, error) {
 	if links >= len(zvols) {
 		return true, nil
 	}
-	return false, lio.TriggerUnlinkedZvols()
+	return false, zvol.TriggerUnlinkedZvols()
 }
 
 // settleFlushClock waits until the last flush of the kernel's export caches is in the past. The

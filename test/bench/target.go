@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 )
 
 const configfs = "/sys/kernel/config/target"
@@ -50,7 +50,7 @@ func (b *bare) targetUp(ctx context.Context, i int) error {
 			return nil
 		}
 		if tries++; tries > 10 { // some seconds
-			err = errors.Join(err, lio.TriggerUnlinkedZvols())
+			err = errors.Join(err, zvol.TriggerUnlinkedZvols())
 		}
 		return errors.Join(err, unix.EBUSY)
 	}); err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"
@@ -64,7 +64,7 @@ func dataPath(volumeID string) (path string, device bool, err error) {
 	path = "/dev/zvol/" + dataset
 	if err := poll.Wait(context.Background(), "a mount or a device of "+dataset, func() error {
 		// The link may still belong to an earlier zvol with the same name.
-		d, err := lio.HostDevice(path)
+		d, err := zvol.HostDevice(path)
 		if err != nil {
 			return err
 		}

@@ -76,8 +76,8 @@ var layers = [][]string{
 
 	// Access to the host.
 	{"pkg/attach/nfs/forward"},
-	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd"},
-	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/lio/configfs", "pkg/export/nfsd/nfsconf", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
+	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd", "pkg/export/nvmet"},
+	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/configfs", "pkg/export/nfsd/nfsconf", "pkg/export/nvmet/gate", "pkg/export/zvol", "pkg/kms", "pkg/kms/provider", "pkg/zfs"},
 	{"pkg/mount"},
 	{"pkg/blockdev/mapper", "pkg/mount/direct"},
 	{"pkg/mount/kernel"},

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -260,21 +261,7 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 		p.MarkUnserved()
 	}
 	for _, protocol := range m.publisher.Protocols() {
-		e := m.cfg.Exporters[protocol]
-		list, err := e.List(ctx)
-		if err != nil {
-			return err
-		}
-		var group errgroup.Group
-		group.SetLimit(removeWorkers)
-		for _, st := range list {
-			if sources[st.Source] || uuids[st.UUID] {
-				// Remove closes the sessions of a target before its LUN vanishes. A node therefore
-				// sees a lost connection and no SCSI error.
-				group.Go(func() error { return e.Remove(ctx, st.UUID) })
-			}
-		}
-		if err := group.Wait(); err != nil {
+		if err := m.removeExports(ctx, pools, protocol, func(st export.Status) bool { return !sources[st.Source] && !uuids[st.UUID] }); err != nil {
 			return err
 		}
 	}
@@ -293,6 +280,30 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 		}
 	}
 	return InUse(group.Wait())
+}
+
+// removeExports removes the exports of one protocol behind the closed gates of the pools.
+func (m *Mover) removeExports(ctx context.Context, pools []*pool.Pool, protocol string, keep func(export.Status) bool) error {
+	e := m.cfg.Exporters[protocol]
+	list, err := e.List(ctx)
+	if list = slices.DeleteFunc(list, keep); err != nil || len(list) == 0 {
+		return err
+	}
+	for _, p := range pools {
+		gateErr := m.publisher.CloseGate(ctx, p, protocol)
+		// A standby must lose its exports in any case, because writes to it would be lost.
+		if err = errors.Join(err, gateErr); err != nil && !p.ImportState().Role.IsStandby {
+			return err
+		}
+	}
+	var group errgroup.Group
+	group.SetLimit(removeWorkers)
+	for _, st := range list {
+		// Remove closes the sessions of a target before its LUN vanishes. A node therefore
+		// sees a lost connection and no SCSI error.
+		group.Go(func() error { return e.Remove(ctx, st.UUID) })
+	}
+	return errors.Join(err, group.Wait())
 }
 
 // releaseZvol waits until nothing on this host uses a zvol. udev opens a zvol briefly after

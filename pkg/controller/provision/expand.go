@@ -25,7 +25,7 @@ type ExpandRequest struct {
 // Expand grows a volume, even while it is published. It returns the new size and whether the
 // node must also expand the volume. It succeeds if the volume is already large enough.
 //
-// Expand does not have to update the export. The NFS server reports a new quota immediately.
+// Only an export.Resizer needs an update. The NFS server reports a new quota immediately.
 // LIO reads the zvol's current size each time it needs the size (iblock_get_blocks in
 // drivers/target/target_core_iblock.c), so the node only has to rescan the disk.
 //
@@ -52,6 +52,9 @@ func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int
 			return expansion{}, err
 		}
 		size, err := pr.expandWithRoom(ctx, rec, parent, req.Size)
+		if err == nil {
+			err = pr.cfg.ResizeExport(ctx, rec, size)
+		}
 		return expansion{size, rec.Params.Kind() == volume.Disk}, err
 	})
 	return r.bytes, r.onNode, err

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/kms"
@@ -25,6 +26,8 @@ type Config struct {
 	KMS kms.Clients
 	// BackupTargets names the targets that the parameter backup can select.
 	BackupTargets []string
+	// ResizeExport updates the export of an expanded volume.
+	ResizeExport func(ctx context.Context, r *record.Volume, sizeBytes int64) error
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 	Log       logrus.FieldLogger

@@ -30,6 +30,16 @@ func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Ex
 	return e.Contact(ctx, v, export.Client{Node: node, CHAP: p.CHAP, MountOptions: input.MountOptions(options...)})
 }
 
+// CheckContact returns an error if a setting or the kernel of this host would keep nodes from a published disk.
+func (pb *Publisher) CheckContact(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	e := pb.cfg.Exporters[r.Params.Protocol]
+	if e == nil || r.Params.Kind() != volume.Disk || len(r.Publications) == 0 {
+		return nil
+	}
+	_, err := contactFor(ctx, p, r, e, volume.NodeID{Name: r.Nodes()[0]}, volume.Capability{})
+	return err
+}
+
 // publishContext adds the keys that all protocols share to the result of contactFor.
 func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
 	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -31,6 +32,20 @@ func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.V
 	}
 	pb.pools.Publications().Update(r)
 	return e.Ensure(ctx, v)
+}
+
+// ResizeExport updates the export of a volume that has grown to sizeBytes. The caller must have locked the volume.
+func (pb *Publisher) ResizeExport(ctx context.Context, r *record.Volume, sizeBytes int64) error {
+	e, ok := pb.cfg.Exporters[r.Params.Protocol].(export.Resizer)
+	if !ok || len(r.Publications) == 0 {
+		return nil
+	}
+	v := exportOf(pb.pools.Find(r.ID.Pool), r)
+	v.SizeBytes = sizeBytes
+	if err := e.Resize(ctx, v); err != nil {
+		return fault.New(fault.Unavailable, "cannot expand the export of volume %s: %v", r.ID, err)
+	}
+	return nil
 }
 
 // grants returns an export.Grant for each node to which the volume is published. If a node's

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"net/netip"
+	"sync"
 
 	"github.com/sirupsen/logrus"
 
@@ -34,6 +35,8 @@ type Publisher struct {
 	pools *pool.Set
 	keys  *keyring.Keyring
 
+	// gates keeps a late OpenGate from undoing the CloseGate of a drain.
+	gates     sync.Mutex
 	managed   managedKey
 	isRemoved func(node string) bool
 }

@@ -53,26 +53,38 @@ func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before p
 		return
 	}
 	log := rc.cfg.Log.WithField("pool", p.Name)
-	failed, served := map[string]int{}, map[string]int{}
-	state.mu.Lock()
-	for _, r := range records {
-		switch {
-		case len(r.Publications) == 0:
-			// Ignore an unpublished volume even if unlocking it failed, because no node waits for it.
-		case state.exportErrs[r.UUID] != nil:
-			failed[r.Params.Protocol]++
-		default:
-			served[r.Params.Protocol]++
-		}
-	}
-	state.mu.Unlock()
-	// Do not announce the pool to the nodes while some exports fail, for up to restoreAttempts
-	// reconciles. If every export fails, as when the KMS is down, wait without limit, because the
-	// nodes would only get errors.
-	ready := slices.DeleteFunc(running, func(protocol string) bool {
-		return failed[protocol] > 0 && (before.Attempts+1 < restoreAttempts || served[protocol] == 0)
-	})
+	outcomes := state.outcomes(records)
+	ready := slices.DeleteFunc(running, func(protocol string) bool { return outcomes[protocol].mustWait(before.Attempts + 1) })
 	for _, protocol := range p.AddRestored(before, ready) {
-		log.WithField("protocol", protocol).WithField("failedVolumes", failed[protocol]).Info("announcing the pool in the directory")
+		log.WithField("protocol", protocol).WithField("failedVolumes", outcomes[protocol].failed).Info("announcing the pool in the directory")
 	}
+}
+
+// outcome counts the published volumes of one pool and protocol.
+type outcome struct{ failed, served int }
+
+// mustWait reports whether the nodes must be kept away after the given number of reconciles. If every
+// export fails, as when the KMS is down, there is no limit, because the nodes would only get errors.
+func (o outcome) mustWait(attempts int) bool {
+	return o.failed > 0 && (attempts < restoreAttempts || o.served == 0)
+}
+
+// outcomes returns the outcome of each protocol.
+func (r *round) outcomes(records []*record.Volume) map[string]outcome {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := map[string]outcome{}
+	for _, rec := range records {
+		o := all[rec.Params.Protocol]
+		switch {
+		case len(rec.Publications) == 0:
+			// Ignore an unpublished volume even if unlocking it failed, because no node waits for it.
+		case r.exportErrs[rec.UUID] != nil:
+			o.failed++
+		default:
+			o.served++
+		}
+		all[rec.Params.Protocol] = o
+	}
+	return all
 }

@@ -33,6 +33,7 @@ func servesFiles(protocol string) bool {
 func (rc *Reconciler) restoreVolumes(ctx context.Context, early *earlyTargets, before pool.ImportState, records []*record.Volume) error {
 	p, state := early.p, early.state
 	running := slices.DeleteFunc(rc.publisher.Protocols(), func(protocol string) bool { return state.before[protocol].Down != nil })
+	rc.closeGates(ctx, p, rc.awaitedProtocols(records), rc.publisher.CloseIdleGate)
 	var group errgroup.Group
 	if state.wasNFSStarting && !slices.ContainsFunc(before.Restored, servesFiles) {
 		isShare := func(r *record.Volume) bool { return servesFiles(r.Params.Protocol) }
@@ -43,6 +44,7 @@ func (rc *Reconciler) restoreVolumes(ctx context.Context, early *earlyTargets, b
 	group.Go(func() error {
 		err := rc.unlockAndExport(ctx, p, early.others(records), state)
 		if early.finish(ctx); err == nil {
+			rc.openGates(ctx, p, before, running, records, state)
 			rc.recordRestored(ctx, p, before, running, records, state)
 		}
 		return err

@@ -110,6 +110,9 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 	defer restored()
 	if away, stale := rc.isAway(ctx, p); away {
 		state.recordPoolError(p, p.ImportState().Refusal)
+		if p.ImportState().Refusal != nil { // removeStray removes its exports
+			rc.closeGates(ctx, p, rc.publisher.Protocols(), rc.publisher.CloseGate)
+		}
 		if !stale {
 			state.unread.Store(true)
 		}
@@ -118,6 +121,9 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 	before := p.ImportState()
 	one, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
+	if p.Err() != nil { // once the pool is open, a call can create its first export
+		rc.closeGates(one, p, rc.publisher.Protocols(), rc.publisher.CloseIdleGate)
+	}
 	if err := p.Open(one); err != nil {
 		state.recordPool(p, nil, p.HandlePoolTimeout(err))
 		return

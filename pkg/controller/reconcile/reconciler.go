@@ -68,12 +68,14 @@ type Reconciler struct {
 	started bool
 	servers error // set if the servers of all protocols were down in the last reconcile
 	last    report.Reconcile
+	// gateAttempts counts the consecutive reconciles with failed exports, by protocol and pool.
+	gateAttempts map[string]int
 }
 
 // New returns a Reconciler.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, publisher *publish.Publisher, bin *trash.Bin, reclaimer *reclaim.Reclaimer, observer *health.Observer, heartbeat *op.Heartbeat) *Reconciler {
 	return &Reconciler{cfg: cfg, pools: pools, keys: keys, publisher: publisher, bin: bin, reclaimer: reclaimer, observer: observer, heartbeat: heartbeat,
-		listings: newListings(cfg.ZFS, pools)}
+		listings: newListings(cfg.ZFS, pools), gateAttempts: map[string]int{}}
 }
 
 // NewHeartbeat returns the heartbeat that a Reconciler and its pools share. Its limit derives from

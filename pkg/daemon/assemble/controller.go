@@ -7,15 +7,11 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -41,29 +37,13 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		return nil, err
 	}
 	client.UseModule()
-	naming, err := c.Naming()
-	if err != nil {
-		return nil, err
-	}
 	networks, err := c.Networks()
 	if err != nil {
 		return nil, err
 	}
-	exporters := map[string]export.Exporter{}
-	if c.Serves(volume.NFS) {
-		exporters[volume.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
-	}
-	if c.Serves(volume.ISCSI) {
-		exporters[volume.ISCSI] = lio.New(lio.Config{
-			FS:          configfs.NewHost(configfs.Root),
-			Naming:      naming,
-			LockPath:    filepath.Join(lock.Dir(c.RunDir), configfs.LockName),
-			Log:         log,
-			Runner:      runner,
-			Passive:     passive,
-			Recreate:    lio.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore,
-			TriggerUdev: lio.TriggerUnlinkedZvols,
-		})
+	exporters, err := newExporters(c, client, runner, log, passive)
+	if err != nil {
+		return nil, err
 	}
 	var pools []pool.Config
 	for _, p := range c.Pools {

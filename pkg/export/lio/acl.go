@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // removeACLs removes every ACL that differs from the spec. The kernel immediately drops the
@@ -23,7 +23,7 @@ func (t tree) removeACLs(spec targetSpec, s state) error {
 
 // removeACL removes an ACL, even an incomplete one.
 func (t tree) removeACL(dir string) error {
-	luns, err := t.list(dir, configfs.Directory, "lun_")
+	luns, err := t.List(dir, configfs.Directory, "lun_")
 	if err != nil {
 		return err
 	}
@@ -32,21 +32,21 @@ func (t tree) removeACL(dir string) error {
 			return err
 		}
 	}
-	return t.rmdir(dir)
+	return t.Rmdir(dir)
 }
 
 // removeLUN removes a LUN and its link from a portal group or an ACL.
 func (t tree) removeLUN(dir string) error {
-	links, err := t.list(dir, configfs.Link, "")
+	links, err := t.List(dir, configfs.Link, "")
 	if err != nil {
 		return err
 	}
 	for _, l := range links {
-		if err := t.unlink(path.Join(dir, l.Name)); err != nil {
+		if err := t.Unlink(path.Join(dir, l.Name)); err != nil {
 			return err
 		}
 	}
-	return t.rmdir(dir)
+	return t.Rmdir(dir)
 }
 
 // removeLUNs removes unexpected LUNs from the portal group. It must run after removeACLs,
@@ -86,7 +86,7 @@ func (t tree) addACLs(spec targetSpec, s state) error {
 // prod_mode_write_protect.
 func (t tree) addACL(spec targetSpec, a aclState, protect *string) error {
 	dir := spec.acl(a.initiator)
-	if err := t.mkdir(dir); err != nil {
+	if err := t.Mkdir(dir); err != nil {
 		return err
 	}
 	for _, v := range []struct{ file, value string }{
@@ -98,24 +98,24 @@ func (t tree) addACL(spec targetSpec, a aclState, protect *string) error {
 		if v.value == "" {
 			continue
 		}
-		if err := t.write(path.Join(dir, "auth", v.file), v.value); err != nil {
+		if err := t.Write(path.Join(dir, "auth", v.file), v.value); err != nil {
 			return err
 		}
 	}
-	if err := t.mkdir(path.Join(dir, lunDir)); err != nil {
+	if err := t.Mkdir(path.Join(dir, lunDir)); err != nil {
 		return err
 	}
 	if err := t.setProtect(spec, a.protect, protect); err != nil {
 		return err
 	}
-	return t.symlink(spec.lun, path.Join(dir, lunDir, lunDir))
+	return t.Symlink(spec.lun, path.Join(dir, lunDir, lunDir))
 }
 
 func (t tree) setProtect(spec targetSpec, value string, now *string) error {
 	if *now == value {
 		return nil
 	}
-	if err := t.write(path.Join(spec.tpg, "attrib", protectAttribute), value); err != nil {
+	if err := t.Write(path.Join(spec.tpg, "attrib", protectAttribute), value); err != nil {
 		return err
 	}
 	*now = value

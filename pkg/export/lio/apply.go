@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 )
 
 // apply changes the target to match the spec. It removes outdated ACLs before it adds new
@@ -31,7 +32,7 @@ func (t tree) apply(spec targetSpec) error {
 	}
 	if s.enabled && !s.isSecure(spec) {
 		t.log.WithField("target", spec.iqn).Warn("target is misconfigured; disabling it during the repair")
-		if err := t.write(path.Join(spec.tpg, "enable"), "0"); err != nil {
+		if err := t.Write(path.Join(spec.tpg, "enable"), "0"); err != nil {
 			return err
 		}
 		s.enabled = false
@@ -106,10 +107,10 @@ func (t tree) ensureBackstore(spec targetSpec, s state) error {
 		b = backstoreState{}
 	}
 	if !b.exists {
-		if err := t.mkdirShared(spec.hba); err != nil {
+		if err := t.MkdirShared(spec.hba); err != nil {
 			return wrapModuleError(err)
 		}
-		if err := t.mkdir(spec.backstore); err != nil {
+		if err := t.Mkdir(spec.backstore); err != nil {
 			return err
 		}
 	}
@@ -119,14 +120,14 @@ func (t tree) ensureBackstore(spec targetSpec, s state) error {
 		}
 	} else if b.udevPath != spec.source {
 		// The device is unchanged, but the zvol was renamed. Record the new path.
-		if err := t.write(path.Join(spec.backstore, "udev_path"), spec.source); err != nil {
+		if err := t.Write(path.Join(spec.backstore, "udev_path"), spec.source); err != nil {
 			return err
 		}
 	}
 	if b.emulateTPU == "1" {
 		return nil
 	}
-	return t.write(path.Join(spec.backstore, "attrib/emulate_tpu"), "1")
+	return t.Write(path.Join(spec.backstore, "attrib/emulate_tpu"), "1")
 }
 
 func (t tree) configureBackstore(spec targetSpec) error {
@@ -135,28 +136,28 @@ func (t tree) configureBackstore(spec targetSpec) error {
 		{"udev_path", spec.source},
 		{"wwn/vpd_unit_serial", spec.uuid},
 	} {
-		if err := t.write(path.Join(spec.backstore, a.file), a.value); err != nil {
+		if err := t.Write(path.Join(spec.backstore, a.file), a.value); err != nil {
 			return err
 		}
 	}
-	err := t.write(path.Join(spec.backstore, "enable"), "1")
-	switch {
+	err := t.Write(path.Join(spec.backstore, "enable"), "1")
+	switch transient := zvol.RetryIfTransient(spec.source, err); {
 	case errors.Is(err, syscall.EBUSY):
 		return fault.New(fault.Precondition, "%s is in use on this host, for example by a mount or another target: release the device first (%w)", spec.source, err)
-	case errors.Is(err, restartSys), errors.Is(err, syscall.ENOENT), errors.Is(err, syscall.ENXIO), errors.Is(err, syscall.ENODEV):
-		return &transientOpenError{fault.New(fault.Unavailable, "cannot open %s, retry later: %w", spec.source, err)}
+	case transient != nil:
+		return transient
 	}
 	return err
 }
 
 func (t tree) ensureGroup(spec targetSpec, s state) error {
 	if !s.exists {
-		if err := t.mkdir(spec.target); err != nil {
+		if err := t.Mkdir(spec.target); err != nil {
 			return wrapModuleError(err)
 		}
 	}
 	if !s.group {
-		if err := t.mkdir(spec.tpg); err != nil {
+		if err := t.Mkdir(spec.tpg); err != nil {
 			return err
 		}
 	}
@@ -164,7 +165,7 @@ func (t tree) ensureGroup(spec targetSpec, s state) error {
 		if s.attrib[a.name] == a.value {
 			continue
 		}
-		if err := t.write(path.Join(spec.tpg, "attrib", a.name), a.value); err != nil {
+		if err := t.Write(path.Join(spec.tpg, "attrib", a.name), a.value); err != nil {
 			return err
 		}
 	}
@@ -185,7 +186,7 @@ func (t tree) setBursts(spec targetSpec, s state) error {
 		return nil
 	}
 	for _, p := range bursts {
-		if err := t.write(path.Join(spec.tpg, "param", p.name), p.value); err != nil {
+		if err := t.Write(path.Join(spec.tpg, "param", p.name), p.value); err != nil {
 			return err
 		}
 	}
@@ -197,11 +198,11 @@ func (t tree) ensureLUN(spec targetSpec, s state) error {
 		return nil
 	}
 	if !slices.ContainsFunc(s.luns, func(l lunState) bool { return l.name == lunDir }) {
-		if err := t.mkdir(spec.lun); err != nil {
+		if err := t.Mkdir(spec.lun); err != nil {
 			return err
 		}
 	}
-	return t.symlink(spec.backstore, spec.lunLink)
+	return t.Symlink(spec.backstore, spec.lunLink)
 }
 
 func (t tree) addPortals(spec targetSpec, s state) error {
@@ -210,7 +211,7 @@ func (t tree) addPortals(spec targetSpec, s state) error {
 		if slices.Contains(have, p) {
 			continue
 		}
-		err := t.mkdir(path.Join(spec.tpg, "np", p.String()))
+		err := t.Mkdir(path.Join(spec.tpg, "np", p.String()))
 		if errors.Is(err, syscall.EINVAL) {
 			// EINVAL does not mean an invalid address here. The kernel returns it whenever it cannot
 			// listen on the portal.
@@ -228,7 +229,7 @@ func (t tree) removePortals(spec targetSpec, s state) error {
 		if slices.Contains(spec.portals, p.portal) {
 			continue
 		}
-		if err := t.rmdir(path.Join(spec.tpg, "np", p.name)); err != nil {
+		if err := t.Rmdir(path.Join(spec.tpg, "np", p.name)); err != nil {
 			return err
 		}
 	}
@@ -242,14 +243,14 @@ func (t tree) setAuthentication(spec targetSpec, s state) error {
 	if s.attrib["authentication"] == spec.authentication {
 		return nil
 	}
-	return t.write(path.Join(spec.tpg, "attrib/authentication"), spec.authentication)
+	return t.Write(path.Join(spec.tpg, "attrib/authentication"), spec.authentication)
 }
 
 func (t tree) enable(spec targetSpec, s state) error {
 	if s.enabled {
 		return nil
 	}
-	return t.write(path.Join(spec.tpg, "enable"), "1")
+	return t.Write(path.Join(spec.tpg, "enable"), "1")
 }
 
 // wrapModuleError returns fault.Unavailable if err indicates that a kernel module of LIO is

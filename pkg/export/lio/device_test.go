@@ -3,9 +3,7 @@ package lio
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -23,14 +22,14 @@ func TestDeviceIsWaitedFor(t *testing.T) {
 		h := fakeHost(t)
 		tries := 0
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.DeviceWait = 10 * time.Second
-			c.Device = func(path string) (Device, error) {
+			c.Zvols.Wait = 10 * time.Second
+			c.Zvols.Open = func(path string) (zvol.Device, error) {
 				tries++
 				switch tries {
 				case 1, 2:
-					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+					return zvol.Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
 				case 3:
-					return Device{SizeBytes: zvolBytes / 2}, nil
+					return zvol.Device{SizeBytes: zvolBytes / 2}, nil
 				}
 				return h.device(path)
 			}
@@ -61,9 +60,9 @@ func TestDeviceIsHeldUntilItIsExported(t *testing.T) {
 	var open holder
 	late := true
 	i := h.instanceWith(t, "a", func(c *Config) {
-		c.Device = func(path string) (Device, error) {
+		c.Zvols.Open = func(path string) (zvol.Device, error) {
 			d, err := h.device(path)
-			d.handle = &open
+			d.Handle = &open
 			open++
 			if late {
 				d.SizeBytes, late = d.SizeBytes/2, false
@@ -96,15 +95,15 @@ func TestLostDeviceIsRecreated(t *testing.T) {
 		var remade []string
 		found, idle := false, true
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.DeviceWait, c.RecreateAfter = 300*time.Millisecond, 20*time.Millisecond
-			c.UdevIdle = func() bool { return idle }
-			c.Recreate = func(_ context.Context, path string) error {
+			c.Zvols.Wait, c.Zvols.RecreateAfter = 300*time.Millisecond, 20*time.Millisecond
+			c.Zvols.UdevIdle = func() bool { return idle }
+			c.Zvols.Recreate = func(_ context.Context, path string) error {
 				remade = append(remade, path)
 				return nil
 			}
-			c.Device = func(path string) (Device, error) {
+			c.Zvols.Open = func(path string) (zvol.Device, error) {
 				if !found || len(remade) == 0 {
-					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+					return zvol.Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
 				}
 				return h.device(path)
 			}
@@ -142,15 +141,15 @@ func TestMissingLinkTriggersUdev(t *testing.T) {
 		h := fakeHost(t)
 		asked, needed, idle := 0, 2, true
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.TriggerAfter = time.Millisecond
-			c.UdevIdle = func() bool { return idle }
-			c.TriggerUdev = func() error {
+			c.Zvols.TriggerAfter = time.Millisecond
+			c.Zvols.UdevIdle = func() bool { return idle }
+			c.Zvols.TriggerUdev = func() error {
 				asked++
 				return errors.New("one of them")
 			}
-			c.Device = func(path string) (Device, error) {
+			c.Zvols.Open = func(path string) (zvol.Device, error) {
 				if asked < needed {
-					return Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+					return zvol.Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
 				}
 				return h.device(path)
 			}
@@ -160,7 +159,7 @@ func TestMissingLinkTriggersUdev(t *testing.T) {
 		if asked != 2 || !strings.Contains(i.log.String(), "one of them") {
 			t.Errorf("announced %d times; the log: %s", asked, i.log)
 		}
-		asked, needed, i.deviceWait = 0, 100, 300*time.Millisecond
+		asked, needed, i.zvols.Wait = 0, 100, 300*time.Millisecond
 		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked < 2 || asked > 10 {
 			t.Errorf("announced %d times in 300 ms: %v", asked, err)
 		}
@@ -171,46 +170,20 @@ func TestMissingLinkTriggersUdev(t *testing.T) {
 	})
 }
 
-// udev is triggered only for zvols without a link.
-func TestTriggerUnlinkedZvols(t *testing.T) {
-	root := t.TempDir()
-	file := func(name, text string) {
-		t.Helper()
-		p := filepath.Join(root, name)
-		must(t, os.MkdirAll(filepath.Dir(p), 0o755), os.WriteFile(p, []byte(text), 0o644))
-	}
-	for i, data := range []string{"S:tank/a\nS:zvol/tank/a\nI:1\n", "S:zvol/tank/b\n", "I:1\nE:X=S:zvol/\n", ""} {
-		zd := fmt.Sprintf("zd%d", 16*i)
-		file("sys/block/"+zd+"/dev", fmt.Sprintf("230:%d\n", 16*i))
-		file("sys/block/"+zd+"/uevent", "")
-		if data != "" {
-			file(fmt.Sprintf("run/udev/data/b230:%d", 16*i), data)
-		}
-	}
-	file("sys/block/sda/dev", "8:0\n")
-	file("sys/block/sda/uevent", "")
-	must(t, triggerUnlinkedZvols(root))
-	for name, want := range map[string]string{"zd0": "", "zd16": "", "zd32": "change", "zd48": "change", "sda": ""} {
-		if got, err := os.ReadFile(filepath.Join(root, "sys/block", name, "uevent")); err != nil || string(got) != want {
-			t.Errorf("%s: %q, %v", name, got, err)
-		}
-	}
-}
-
 func TestDeviceWaitTimesOut(t *testing.T) {
-	for name, device := range map[string]func(string) (Device, error){
-		"no link":     func(string) (Device, error) { return Device{}, os.ErrNotExist },
-		"wrong size":  func(string) (Device, error) { return Device{SizeBytes: zvolBytes + 512}, nil },
-		"plain file":  func(string) (Device, error) { return HostDevice("/etc/passwd") },
-		"no such dir": func(string) (Device, error) { return HostDevice("/dev/zvol/no-such-pool/x") },
+	for name, device := range map[string]func(string) (zvol.Device, error){
+		"no link":     func(string) (zvol.Device, error) { return zvol.Device{}, os.ErrNotExist },
+		"wrong size":  func(string) (zvol.Device, error) { return zvol.Device{SizeBytes: zvolBytes + 512}, nil },
+		"plain file":  func(string) (zvol.Device, error) { return zvol.HostDevice("/etc/passwd") },
+		"no such dir": func(string) (zvol.Device, error) { return zvol.HostDevice("/dev/zvol/no-such-pool/x") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := fakeHost(t)
 				empty := h.view(t)
 				i := h.instanceWith(t, "a", func(c *Config) {
-					c.Device = device
-					c.DeviceWait = 20 * time.Millisecond
+					c.Zvols.Open = device
+					c.Zvols.Wait = 20 * time.Millisecond
 				})
 				v := grants(h.volume(t, 1), openA)
 				if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
@@ -218,7 +191,7 @@ func TestDeviceWaitTimesOut(t *testing.T) {
 				}
 				sameView(t, "without a device", empty, h.view(t))
 				// The wait also ends when the caller's context expires or is cancelled.
-				i.deviceWait = time.Hour
+				i.zvols.Wait = time.Hour
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 				defer cancel()
 				if err := i.Ensure(ctx, v); !errors.Is(err, fault.Unavailable) {
@@ -236,36 +209,4 @@ func TestDeviceWaitTimesOut(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestHostDeviceWantsABlockDevice(t *testing.T) {
-	dir := t.TempDir()
-	for name, make := range map[string]func(string) error{
-		"plain file": func(p string) error { return os.WriteFile(p, nil, 0o600) },
-		"directory":  func(p string) error { return os.Mkdir(p, 0o700) },
-		"dangling":   func(p string) error { return os.Symlink(dir+"/nothing", p) },
-		"character":  func(p string) error { return os.Symlink("/dev/null", p) },
-		"nothing":    func(string) error { return nil },
-	} {
-		p := filepath.Join(dir, name)
-		must(t, make(p))
-		before := listing(t, dir)
-		if d, err := HostDevice(p); err == nil {
-			t.Errorf("%s: %+v", name, d)
-		}
-		if after := listing(t, dir); before != after {
-			t.Errorf("%s: %q became %q", name, before, after)
-		}
-	}
-}
-
-func listing(t *testing.T, dir string) string {
-	t.Helper()
-	entries, err := os.ReadDir(dir)
-	must(t, err)
-	var b strings.Builder
-	for _, e := range entries {
-		fmt.Fprintln(&b, e)
-	}
-	return b.String()
 }

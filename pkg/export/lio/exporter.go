@@ -12,28 +12,16 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"time"
 
 	"github.com/sirupsen/logrus"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
-
-// defaultDeviceWait is the default timeout for a device to appear.
-const defaultDeviceWait = 30 * time.Second
-
-// defaultTriggerAfter is how long to wait for a device link before triggering udev. udev
-// normally creates a link in less time.
-const defaultTriggerAfter = time.Second
-
-// defaultRecreateAfter is how long to wait for a device link before recreating the device.
-// udev needs far less time to create a link, even on a busy host.
-const defaultRecreateAfter = 10 * time.Second
 
 // Runner runs commands. *run.Runner implements it.
 type Runner interface {
@@ -52,41 +40,21 @@ type Config struct {
 	Runner Runner
 	// Passive makes Ready report problems without fixing them.
 	Passive bool
-	// Device opens a block device. The default is HostDevice.
-	Device func(path string) (Device, error)
-	// DeviceWait is the timeout for a device to appear. The default is 30 s.
-	DeviceWait time.Duration
-	// Recreate is an optional function that recreates a missing device. It is called at most
-	// once while waiting for a device. RecreateAfter is the delay before that call (default 10
-	// s).
-	Recreate      func(ctx context.Context, path string) error
-	RecreateAfter time.Duration
-	// TriggerUdev is an optional function that asks udev to create missing device links.
-	// TriggerAfter is the delay before the first call (default 1 s).
-	TriggerUdev  func() error
-	TriggerAfter time.Duration
-	// UdevIdle reports whether udev's queue is empty. The default checks this host.
-	UdevIdle func() bool
+	// Zvols opens the devices. The default is zvol.NewOpener.
+	Zvols *zvol.Opener
 }
 
 // Exporter implements export.Exporter. It is safe for concurrent use, and several Exporters
 // can run on the same host.
 type Exporter struct {
-	fs            configfs.FS
-	naming        volume.IQNScheme
-	lock          *configfs.Lock
-	log           logrus.FieldLogger
-	runner        Runner
-	passive       bool
-	device        func(path string) (Device, error)
-	deviceWait    time.Duration
-	recreate      func(ctx context.Context, path string) error
-	recreateAfter time.Duration
-	triggerUdev   func() error
-	udevIdle      func() bool
-	triggerAfter  time.Duration
-	firstOpen     *semaphore.Weighted
-	skipReadBack  bool
+	fs           configfs.FS
+	naming       volume.IQNScheme
+	lock         *configfs.Lock
+	log          logrus.FieldLogger
+	runner       Runner
+	passive      bool
+	zvols        *zvol.Opener
+	skipReadBack bool
 	// surveyed holds the targets by UUID. It is nil unless Survey has returned this Exporter.
 	surveyed map[string]state
 }
@@ -99,35 +67,16 @@ var (
 // New returns an Exporter. It does not access the host.
 func New(c Config) *Exporter {
 	e := &Exporter{
-		fs:            c.FS,
-		naming:        c.Naming,
-		lock:          configfs.NewLock(c.LockPath),
-		log:           c.Log,
-		runner:        c.Runner,
-		passive:       c.Passive,
-		device:        c.Device,
-		deviceWait:    c.DeviceWait,
-		recreate:      c.Recreate,
-		recreateAfter: c.RecreateAfter,
-		triggerUdev:   c.TriggerUdev,
-		udevIdle:      c.UdevIdle,
-		triggerAfter:  c.TriggerAfter,
-		firstOpen:     semaphore.NewWeighted(1),
+		fs:      c.FS,
+		naming:  c.Naming,
+		lock:    configfs.NewLock(c.LockPath),
+		log:     c.Log,
+		runner:  c.Runner,
+		passive: c.Passive,
+		zvols:   c.Zvols,
 	}
-	if e.device == nil {
-		e.device = HostDevice
-	}
-	if e.deviceWait == 0 {
-		e.deviceWait = defaultDeviceWait
-	}
-	if e.recreateAfter == 0 {
-		e.recreateAfter = defaultRecreateAfter
-	}
-	if e.triggerAfter == 0 {
-		e.triggerAfter = defaultTriggerAfter
-	}
-	if e.udevIdle == nil {
-		e.udevIdle = isHostUdevIdle
+	if e.zvols == nil {
+		e.zvols = zvol.NewOpener(c.Log)
 	}
 	return e
 }
@@ -150,11 +99,11 @@ func (e *Exporter) Ensure(ctx context.Context, v export.Volume) error {
 	}
 	var isServed bool
 	served := func() (bool, error) {
-		enabled, err := e.tree(ctx).read(path.Join(spec.backstore, "enable"))
+		enabled, err := e.tree(ctx).Read(path.Join(spec.backstore, "enable"))
 		isServed = enabled == "1"
 		return isServed, err
 	}
-	err = e.withDevice(ctx, spec.source, spec.sizeBytes, served, func(d Device) error {
+	err = e.zvols.With(ctx, spec.source, spec.sizeBytes, served, func(d zvol.Device) error {
 		spec.device = d
 		if s, ok := e.surveyed[v.UUID]; ok && isServed && len(s.differences(spec)) == 0 {
 			return nil

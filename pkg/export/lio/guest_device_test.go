@@ -17,6 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 )
 
 // C13: zvols are exported as soon as `zfs create` returns, usually before their link exists.
@@ -51,15 +52,15 @@ func TestGuestC13LinkIsHeldBack(t *testing.T) {
 	release := func() { sh(t, "udevadm", "control", "--start-exec-queue") }
 	defer release()
 	v := grants(h.volume(t, 1), chapA)
-	usual := i.deviceWait
-	i.deviceWait = 300 * time.Millisecond
+	usual := i.zvols.Wait
+	i.zvols.Wait = 300 * time.Millisecond
 	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
 		t.Errorf("Ensure without a link: %v", err)
 	}
 	if _, err := os.Lstat(v.Source); err == nil {
 		t.Error("something was made at the device's path")
 	}
-	i.deviceWait = usual
+	i.zvols.Wait = usual
 	done := make(chan error, 1)
 	go func() { done <- i.Ensure(t.Context(), v) }()
 	select {
@@ -77,7 +78,7 @@ func TestGuestC13LinkIsHeldBack(t *testing.T) {
 // C13: udev failed to create the link and does not retry.
 func TestGuestC13LinkIsNotMade(t *testing.T) {
 	h := guestHost(t)
-	i := h.instanceWith(t, "fresh", func(c *Config) { c.TriggerUdev = TriggerUnlinkedZvols })
+	i := h.instanceWith(t, "fresh", func(c *Config) { c.Zvols.TriggerUdev = zvol.TriggerUnlinkedZvols })
 	const mask = "/run/udev/rules.d/60-zvol.rules"
 	reload := func() { sh(t, "udevadm", "control", "--reload") }
 	must(t, os.MkdirAll(filepath.Dir(mask), 0o755), os.Symlink("/dev/null", mask))
@@ -110,7 +111,7 @@ func TestGuestStaleLinkIsCorrected(t *testing.T) {
 	wrong, err := os.Readlink(other)
 	must(t, err)
 	must(t, os.Remove(v.Source), os.Symlink(wrong, v.Source))
-	if _, err := HostDevice(v.Source); !errors.Is(err, errStaleLink) {
+	if _, err := zvol.HostDevice(v.Source); !errors.Is(err, zvol.ErrStaleLink) {
 		t.Fatalf("the link is not stale: %v", err)
 	}
 	i.ensure(t, v)
@@ -131,19 +132,19 @@ func TestGuestHostDevice(t *testing.T) {
 	// A link that still names another zvol, as after a rename or a destroy.
 	target, err := os.Readlink(path)
 	must(t, err)
-	stale := zvolDir + guestPool + "/stale"
+	stale := zvol.Dir + guestPool + "/stale"
 	must(t, os.Symlink(target, stale))
 	defer func() { _ = os.Remove(stale) }()
-	if d, err := HostDevice(stale); err == nil || !strings.Contains(err.Error(), "another zvol") || strings.Contains(err.Error(), zvolName(path)) {
+	if d, err := zvol.HostDevice(stale); err == nil || !strings.Contains(err.Error(), "another zvol") || strings.Contains(err.Error(), zvolName(path)) {
 		t.Errorf("a link to another zvol: %+v, %v", d, err)
 	}
 
 	// This block device is under /dev/zvol but is not a zvol.
-	foreign := zvolDir + guestPool + "/foreign"
+	foreign := zvol.Dir + guestPool + "/foreign"
 	must(t, os.Symlink("/dev/vda", foreign))
 	defer func() { _ = os.Remove(foreign) }()
 	if _, err := os.Stat("/dev/vda"); err == nil {
-		if d, err := HostDevice(foreign); err == nil {
+		if d, err := zvol.HostDevice(foreign); err == nil {
 			t.Errorf("a link to a disk: %+v", d)
 		}
 	}
@@ -151,13 +152,13 @@ func TestGuestHostDevice(t *testing.T) {
 	// A dataset name may contain a space.
 	blank := guestPool + "/with blank"
 	sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(zvolBytes), blank)
-	i.waitDevice(t, zvolDir+guestPool+"/with+blank")
+	i.waitDevice(t, zvol.Dir+guestPool+"/with+blank")
 }
 
 // waitDevice returns the device of a new zvol.
-func (i *instance) waitDevice(t *testing.T, path string) (found Device) {
+func (i *instance) waitDevice(t *testing.T, path string) (found zvol.Device) {
 	t.Helper()
-	must(t, i.withDevice(t.Context(), path, zvolBytes, func() (bool, error) { return false, nil }, func(d Device) error {
+	must(t, i.zvols.With(t.Context(), path, zvolBytes, func() (bool, error) { return false, nil }, func(d zvol.Device) error {
 		found = d
 		return nil
 	}))

@@ -13,7 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/machine"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
@@ -86,7 +87,7 @@ var spare []string
 // guestHost returns a real host that creates a new zvol for each volume.
 func guestHost(t *testing.T) *host {
 	t.Helper()
-	h := &host{fs: configfs.NewHost(configfs.Root), device: HostDevice}
+	h := &host{fs: configfs.NewHost(configfs.Root), device: zvol.HostDevice}
 	if _, err := h.fs.List(fabricDir); err != nil {
 		t.Fatalf("the target modules are not loaded: %v", err)
 	}
@@ -113,11 +114,11 @@ func newZvol(t *testing.T) string {
 	name := fmt.Sprintf("%s/v%d", guestPool, zvolCount)
 	zvolMu.Unlock()
 	sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(zvolBytes), "-o", "volmode=dev", name)
-	return zvolDir + name
+	return zvol.Dir + name
 }
 
 // zvolName returns the dataset name for a zvol's device path.
-func zvolName(path string) string { return strings.TrimPrefix(path, zvolDir) }
+func zvolName(path string) string { return strings.TrimPrefix(path, zvol.Dir) }
 
 // destroy destroys the zvol at a device path, which udev may still have open.
 func destroy(t *testing.T, path string) {

@@ -17,7 +17,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
@@ -29,8 +30,8 @@ type host struct {
 	fs configfs.FS
 	// zvol creates an unused device and returns its path.
 	zvol func(t *testing.T) string
-	// device opens a device. The default is HostDevice.
-	device func(string) (Device, error)
+	// device opens a device.
+	device func(string) (zvol.Device, error)
 	// listen occupies ADDRESS:PORT until the returned function is called.
 	listen func(t *testing.T, address string) func()
 	// fake is nil in the guest.
@@ -78,15 +79,15 @@ func (f *fakeDevices) add() fakelio.Device {
 	return d
 }
 
-func (f *fakeDevices) device(path string) (Device, error) {
+func (f *fakeDevices) device(path string) (zvol.Device, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, d := range f.list {
 		if d.Path == path {
-			return Device{Major: d.Major, Minor: d.Minor, SizeBytes: d.SizeBytes}, nil
+			return zvol.Device{Major: d.Major, Minor: d.Minor, SizeBytes: d.SizeBytes}, nil
 		}
 	}
-	return Device{}, fmt.Errorf("%s: no such device", path)
+	return zvol.Device{}, fmt.Errorf("%s: no such device", path)
 }
 
 // instance is an Exporter with a captured log and fault injection.
@@ -114,8 +115,9 @@ func (h *host) instanceWith(t *testing.T, name string, change func(*Config)) *in
 	log.SetOutput(i.log)
 	c := Config{
 		FS: i.inject, Naming: naming, LockPath: filepath.Join(t.TempDir(), "lock"), Log: log,
-		Device: h.device, DeviceWait: 20 * time.Second,
+		Zvols: zvol.NewOpener(log),
 	}
+	c.Zvols.Open, c.Zvols.Wait = h.device, 20*time.Second
 	if change != nil {
 		change(&c)
 	}

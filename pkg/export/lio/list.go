@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -46,7 +46,7 @@ func (e *Exporter) Survey(ctx context.Context) ([]export.Status, export.Exporter
 func (e *Exporter) listUUIDs(t tree) ([]string, error) {
 	mark := newInstanceTag(e.naming)
 	uuids := map[string]bool{}
-	targets, err := t.list(fabricDir, configfs.Directory, "")
+	targets, err := t.List(fabricDir, configfs.Directory, "")
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (e *Exporter) listUUIDs(t tree) ([]string, error) {
 			uuids[uuid] = true
 		}
 	}
-	backstores, err := t.list(mark.hba(), configfs.Directory, mark.prefix())
+	backstores, err := t.List(mark.hba(), configfs.Directory, mark.prefix())
 	if err != nil {
 		return nil, err
 	}
@@ -101,13 +101,13 @@ func (e *Exporter) Sessions(ctx context.Context, uuid string) ([]string, error) 
 	}
 	n := e.pathsFor(uuid)
 	t := e.tree(ctx)
-	acls, err := t.list(path.Join(n.tpg, "acls"), configfs.Directory, "")
+	acls, err := t.List(path.Join(n.tpg, "acls"), configfs.Directory, "")
 	if err != nil {
 		return nil, err
 	}
 	var list []string
 	for _, a := range acls {
-		info, err := t.read(path.Join(n.acl(a.Name), "info"))
+		info, err := t.Read(path.Join(n.acl(a.Name), "info"))
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +125,7 @@ func (e *Exporter) Sessions(ctx context.Context, uuid string) ([]string, error) 
 // manage. It takes no lock.
 func (e *Exporter) ListForeign(ctx context.Context) ([]export.Foreign, error) {
 	t := e.tree(ctx)
-	targets, err := t.list(fabricDir, configfs.Directory, "")
+	targets, err := t.List(fabricDir, configfs.Directory, "")
 	if err != nil {
 		return nil, err
 	}
@@ -145,13 +145,13 @@ func (e *Exporter) ListForeign(ctx context.Context) ([]export.Foreign, error) {
 
 // deviceOf returns the first device that a target maps, or "".
 func (t tree) deviceOf(target string) (string, error) {
-	groups, err := t.list(target, configfs.Directory, "tpgt_")
+	groups, err := t.List(target, configfs.Directory, "tpgt_")
 	if err != nil {
 		return "", err
 	}
 	for _, g := range groups {
 		dir := path.Join(target, g.Name, "lun")
-		luns, err := t.list(dir, configfs.Directory, "lun_")
+		luns, err := t.List(dir, configfs.Directory, "lun_")
 		if err != nil {
 			return "", err
 		}
@@ -163,7 +163,7 @@ func (t tree) deviceOf(target string) (string, error) {
 			if backstore == "" {
 				continue
 			}
-			device, err := t.read(path.Join(backstore, "udev_path"))
+			device, err := t.Read(path.Join(backstore, "udev_path"))
 			if err != nil || device != "" {
 				return device, err
 			}

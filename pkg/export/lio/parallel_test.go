@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -65,7 +66,7 @@ func TestOnlyUnusedDevicesAreOpenedInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := make(chan struct{})
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.Device = func(path string) (Device, error) {
+			c.Zvols.Open = func(path string) (zvol.Device, error) {
 				if path == slow.Source {
 					<-hung
 				}
@@ -76,7 +77,7 @@ func TestOnlyUnusedDevicesAreOpenedInTurn(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- i.Ensure(t.Context(), slow) }()
 		synctest.Wait()
-		for want, v := range map[time.Duration]export.Volume{0: served, maxTurnWait: next} {
+		for want, v := range map[time.Duration]export.Volume{0: served, zvol.MaxTurnWait: next} {
 			began := time.Now()
 			if err := i.Ensure(t.Context(), v); err != nil || time.Since(began) != want {
 				t.Errorf("%s: %v after %s, want success after %s", v.ID, err, time.Since(began), want)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 var modules = []string{"target_core_mod", "target_core_iblock", "iscsi_target_mod"}
@@ -36,7 +36,7 @@ func (e *Exporter) Ready(ctx context.Context) error {
 		return fault.New(fault.Unavailable, "%s/target does not exist: mount configfs (systemctl start sys-kernel-config.mount) and load the modules %s",
 			configfs.Root, strings.Join(modules, ", "))
 	}
-	return e.withLock(ctx, func(t tree) error { return wrapModuleError(t.mkdirShared(fabricDir)) })
+	return e.withLock(ctx, func(t tree) error { return wrapModuleError(t.MkdirShared(fabricDir)) })
 }
 
 func (e *Exporter) dirExists(dir string) (bool, error) {

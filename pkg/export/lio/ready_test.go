@@ -109,7 +109,7 @@ func TestReadyReportsTheCause(t *testing.T) {
 func TestOneBrokenVolumeLeavesTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := fakeHost(t)
-		i := h.instanceWith(t, "a", func(c *Config) { c.DeviceWait = 20 * time.Millisecond })
+		i := h.instanceWith(t, "a", func(c *Config) { c.Zvols.Wait = 20 * time.Millisecond })
 		missing := grants(h.volume(t, 2), chapA)
 		missing.Source = "/dev/zvol/tank/csi/missing"
 		one, three := grants(h.volume(t, 1), chapA), grants(h.volume(t, 3), chapA)

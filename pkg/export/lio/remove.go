@@ -6,14 +6,14 @@ import (
 	"syscall"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // remove deletes the volume's target and backstore, even if they are incomplete. The kernel
 // dictates the order of the steps. If the target links to a backstore that does not belong
 // to the volume, only the link is deleted and that backstore remains.
 func (t tree) remove(n targetPaths) error {
-	groups, err := t.list(n.target, configfs.Directory, "tpgt_")
+	groups, err := t.List(n.target, configfs.Directory, "tpgt_")
 	if err != nil {
 		return err
 	}
@@ -26,11 +26,11 @@ func (t tree) remove(n targetPaths) error {
 			return err
 		}
 	}
-	if err := t.rmdir(n.target); err != nil {
+	if err := t.Rmdir(n.target); err != nil {
 		return err
 	}
 	if restored != "" {
-		if err := t.rmdir(restored); err != nil {
+		if err := t.Rmdir(restored); err != nil {
 			return err
 		}
 		if err := t.removeHBA(path.Dir(restored)); err != nil {
@@ -44,7 +44,7 @@ func (t tree) remove(n targetPaths) error {
 }
 
 func (t tree) removeHBA(hba string) error {
-	err := t.rmdir(hba)
+	err := t.Rmdir(hba)
 	if errors.Is(err, syscall.ENOTEMPTY) || errors.Is(err, syscall.EBUSY) {
 		return nil // The HBA holds other backstores.
 	}
@@ -56,7 +56,7 @@ func (t tree) removeHBA(hba string) error {
 // Backstores move when the targetcli service restores saved targets at boot, because that
 // service renumbers the HBAs.
 func (t tree) findRestoredBackstore(n targetPaths) (string, error) {
-	luns, err := t.list(path.Join(n.tpg, "lun"), configfs.Directory, "lun_")
+	luns, err := t.List(path.Join(n.tpg, "lun"), configfs.Directory, "lun_")
 	if err != nil {
 		return "", err
 	}
@@ -73,12 +73,12 @@ func (t tree) findRestoredBackstore(n targetPaths) (string, error) {
 }
 
 func (t tree) removeGroup(tpg string) error {
-	enabled, err := t.read(path.Join(tpg, "enable"))
+	enabled, err := t.Read(path.Join(tpg, "enable"))
 	if err != nil {
 		return err
 	}
 	if enabled == "1" {
-		if err := t.write(path.Join(tpg, "enable"), "0"); err != nil {
+		if err := t.Write(path.Join(tpg, "enable"), "0"); err != nil {
 			return err
 		}
 	}
@@ -88,10 +88,10 @@ func (t tree) removeGroup(tpg string) error {
 	}{
 		{"acls", t.removeACL},
 		{"lun", t.removeLUN},
-		{"np", t.rmdir},
+		{"np", t.Rmdir},
 	} {
 		dir := path.Join(tpg, part.dir)
-		entries, err := t.list(dir, configfs.Directory, "")
+		entries, err := t.List(dir, configfs.Directory, "")
 		if err != nil {
 			return err
 		}
@@ -101,11 +101,11 @@ func (t tree) removeGroup(tpg string) error {
 			}
 		}
 	}
-	return t.rmdir(tpg)
+	return t.Rmdir(tpg)
 }
 
 func (t tree) removeBackstore(n targetPaths) error {
-	err := t.rmdir(n.backstore)
+	err := t.Rmdir(n.backstore)
 	if errors.Is(err, syscall.EBUSY) {
 		return fault.New(fault.Precondition, "backstore %s is mapped by another target: remove that target first: %w", n.backstore, err)
 	}

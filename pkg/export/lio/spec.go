@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -23,7 +24,7 @@ type targetSpec struct {
 	targetPaths
 	source    string
 	sizeBytes int64
-	device    Device
+	device    zvol.Device
 	portals   []netip.AddrPort
 	acls      []aclState
 	// authentication is the desired value of the portal group's "authentication" attribute. It

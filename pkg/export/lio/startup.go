@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 )
 
 // maxOpenDevices limits the file descriptors that one call of OpenDevices uses.
@@ -33,13 +34,13 @@ func (e *Exporter) OpenDevices(ctx context.Context, dir string) map[string]io.Cl
 			continue
 		}
 		path := filepath.Join(dir, link.Name())
-		device, err := e.openInTurn(ctx, path, false)
+		device, err := e.zvols.OpenInTurn(ctx, path, false)
 		if err == nil {
 			open[path] = device
 			continue
 		}
 		e.log.WithError(err).Debug("cannot open zvol in advance")
-		if errors.Is(err, restartSys) {
+		if errors.Is(err, zvol.ErrRestartSys) {
 			break // ZFS is busy, so each further open could also take a second and fail
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -35,7 +36,7 @@ func TestOpenDevices(t *testing.T) {
 	}{
 		{name: "all zvols", want: []string{"a", "b", "c"}},
 		{name: "locked zvol", errOfB: syscall.EACCES, want: []string{"a", "c"}},
-		{name: "busy module", errOfB: restartSys, want: []string{"a"}},
+		{name: "busy module", errOfB: zvol.ErrRestartSys, want: []string{"a"}},
 		{name: "canceled", cancelAtB: true, want: []string{"a", "b"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -43,16 +44,16 @@ func TestOpenDevices(t *testing.T) {
 			defer cancel()
 			var held holder
 			i := fakeHost(t).instanceWith(t, "a", func(cfg *Config) {
-				cfg.Device = func(path string) (Device, error) {
+				cfg.Zvols.Open = func(path string) (zvol.Device, error) {
 					isB := filepath.Base(path) == "b"
 					if isB && c.errOfB != nil {
-						return Device{}, fmt.Errorf("open %s: %w", path, c.errOfB)
+						return zvol.Device{}, fmt.Errorf("open %s: %w", path, c.errOfB)
 					}
 					if isB && c.cancelAtB {
 						cancel()
 					}
 					held++
-					return Device{handle: &held}, nil
+					return zvol.Device{Handle: &held}, nil
 				}
 			})
 			open := i.OpenDevices(ctx, dir)
@@ -79,7 +80,7 @@ func TestOpenDevicesIsLimited(t *testing.T) {
 		names[n] = fmt.Sprint("v", n)
 	}
 	i := fakeHost(t).instanceWith(t, "a", func(c *Config) {
-		c.Device = func(string) (Device, error) { return Device{}, nil }
+		c.Zvols.Open = func(string) (zvol.Device, error) { return zvol.Device{}, nil }
 	})
 	if n := len(i.OpenDevices(t.Context(), zvolLinks(t, names...))); n != maxOpenDevices {
 		t.Errorf("%d devices were opened, want %d", n, maxOpenDevices)

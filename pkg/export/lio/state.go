@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // state is the current LIO configuration of one volume. Missing parts have zero values.
@@ -89,7 +89,7 @@ func (t tree) state(n targetPaths) (state, error) {
 		return s, err
 	}
 	var groups []configfs.Entry
-	if groups, s.exists, err = t.entries(n.target, configfs.Directory, "tpgt_"); err != nil {
+	if groups, s.exists, err = t.Entries(n.target, configfs.Directory, "tpgt_"); err != nil {
 		return s, err
 	}
 	for _, g := range groups {
@@ -107,21 +107,21 @@ func (t tree) state(n targetPaths) (state, error) {
 }
 
 func (t tree) groupState(n targetPaths, s *state) error {
-	enabled, err := t.read(path.Join(n.tpg, "enable"))
+	enabled, err := t.Read(path.Join(n.tpg, "enable"))
 	if err != nil {
 		return err
 	}
 	s.enabled = enabled == "1"
 	s.attrib = map[string]string{}
 	for _, a := range groupAttributes {
-		if s.attrib[a.name], err = t.read(path.Join(n.tpg, "attrib", a.name)); err != nil {
+		if s.attrib[a.name], err = t.Read(path.Join(n.tpg, "attrib", a.name)); err != nil {
 			return err
 		}
 	}
-	if s.attrib["authentication"], err = t.read(path.Join(n.tpg, "attrib/authentication")); err != nil {
+	if s.attrib["authentication"], err = t.Read(path.Join(n.tpg, "attrib/authentication")); err != nil {
 		return err
 	}
-	luns, err := t.list(path.Join(n.tpg, "lun"), configfs.Directory, "lun_")
+	luns, err := t.List(path.Join(n.tpg, "lun"), configfs.Directory, "lun_")
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (t tree) groupState(n targetPaths, s *state) error {
 		}
 		s.luns = append(s.luns, lunState{name: l.Name, target: target})
 	}
-	portals, err := t.list(path.Join(n.tpg, "np"), configfs.Directory, "")
+	portals, err := t.List(path.Join(n.tpg, "np"), configfs.Directory, "")
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (t tree) groupState(n targetPaths, s *state) error {
 		portal, _ := netip.ParseAddrPort(p.Name)
 		s.portals = append(s.portals, portalState{name: p.Name, portal: portal})
 	}
-	acls, err := t.list(path.Join(n.tpg, "acls"), configfs.Directory, "")
+	acls, err := t.List(path.Join(n.tpg, "acls"), configfs.Directory, "")
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (t tree) groupState(n targetPaths, s *state) error {
 // linkTarget returns the destination of the link in a LUN directory, or "". The kernel
 // allows at most one link per LUN.
 func (t tree) linkTarget(dir string) (string, error) {
-	links, err := t.list(dir, configfs.Link, "")
+	links, err := t.List(dir, configfs.Link, "")
 	if err != nil || len(links) == 0 {
 		return "", err
 	}
@@ -179,12 +179,12 @@ func (t tree) aclState(n targetPaths, initiator string) (aclState, error) {
 		{lunDir + "/write_protect", &a.protect},
 	} {
 		var err error
-		if *f.to, err = t.read(path.Join(dir, f.file)); err != nil {
+		if *f.to, err = t.Read(path.Join(dir, f.file)); err != nil {
 			return a, err
 		}
 	}
 	a.authentication = cmp.Or(a.authentication, inherited)
-	luns, err := t.list(dir, configfs.Directory, "lun_")
+	luns, err := t.List(dir, configfs.Directory, "lun_")
 	if err != nil {
 		return a, err
 	}
@@ -208,7 +208,7 @@ const serialLabel = "T10 VPD Unit Serial Number: "
 
 func (t tree) backstoreState(n targetPaths) (backstoreState, error) {
 	var b backstoreState
-	enable, err := t.read(path.Join(n.backstore, "enable")) // "" if the backstore is missing
+	enable, err := t.Read(path.Join(n.backstore, "enable")) // "" if the backstore is missing
 	if b.exists, b.enabled = enable != "", enable == "1"; err != nil || !b.exists {
 		return b, err
 	}
@@ -222,7 +222,7 @@ func (t tree) backstoreState(n targetPaths) (backstoreState, error) {
 		{"wwn/vpd_unit_serial", &b.serial},
 		{"attrib/emulate_tpu", &b.emulateTPU},
 	} {
-		if *f.to, err = t.read(path.Join(n.backstore, f.file)); err != nil {
+		if *f.to, err = t.Read(path.Join(n.backstore, f.file)); err != nil {
 			return b, err
 		}
 	}

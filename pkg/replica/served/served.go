@@ -118,6 +118,9 @@ func (s Pool) CheckReady(ctx context.Context, volumes []*record.Volume) (err err
 		return fault.New(fault.Unavailable, "the standby's host has no master key: see `tarn check` there")
 	}
 	for _, r := range volumes {
+		if err := publisher.CheckContact(ctx, s.Pool, r); err != nil {
+			return err
+		}
 		if s.Pool.CHAP != volume.CHAPSecrets || !r.Params.HasCredentials() {
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // node is a configfs item, group, attribute or link. An operation whose function is nil is

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -102,12 +102,12 @@ func (h *Host) Disk(path string) *Disk {
 }
 
 // device looks up a zvol for the exporter. It fails if the zvol does not exist.
-func (h *Host) device(path string) (lio.Device, error) {
+func (h *Host) device(path string) (zvol.Device, error) {
 	d := h.Disk(path)
 	if d == nil {
-		return lio.Device{}, errNoDevice
+		return zvol.Device{}, errNoDevice
 	}
-	return lio.Device{Major: d.major, Minor: d.minor, SizeBytes: d.SizeBytes()}, nil
+	return zvol.Device{Major: d.major, Minor: d.minor, SizeBytes: d.SizeBytes()}, nil
 }
 
 // addDisk creates the device of a new zvol, as udev would.

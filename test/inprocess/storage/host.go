@@ -16,9 +16,10 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 	"github.com/tarn-csi/tarn/test/fake/fakenfsd"
@@ -87,18 +88,19 @@ func (h *Host) ZFS() ZFS { return ZFS{ZFS: h.Pool, host: h} }
 
 // Exporters returns new exporters for a starting daemon.
 func (h *Host) Exporters(log logrus.FieldLogger) map[string]export.Exporter {
+	zvols := zvol.NewOpener(log)
+	zvols.Open, zvols.Wait = h.device, 2*time.Second
 	return map[string]export.Exporter{
 		"nfs": nfsd.New(h.nfs, h.nfs.Paths(), h.Naming.BaseIQN(), log),
 		"iscsi": lio.New(lio.Config{
-			FS: h.Writes, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: log, Device: h.device,
-			DeviceWait: 2 * time.Second,
+			FS: h.Writes, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: log, Zvols: zvols,
 		}),
 	}
 }
 
 // LoseConfigfs removes all iSCSI targets, as a reboot does.
 func (h *Host) LoseConfigfs(ctx context.Context) error {
-	e := lio.New(lio.Config{FS: h.Configfs, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: Quiet(), Device: h.device})
+	e := lio.New(lio.Config{FS: h.Configfs, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: Quiet()})
 	list, err := e.List(ctx)
 	if err != nil {
 		return err

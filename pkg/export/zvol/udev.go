@@ -1,4 +1,4 @@
-package lio
+package zvol
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ func isHostUdevIdle() bool {
 // TriggerUnlinkedZvols sends a uevent for each zvol that has no link in /dev/zvol.
 //
 // To create a link, udev runs zvol_id, which must open the device. Opening can fail while a
-// zfs command is running (see restartSys). The link is then missing until a new event makes
+// zfs command is running (see ErrRestartSys). The link is then missing until a new event makes
 // udev try again.
 func TriggerUnlinkedZvols() error { return triggerUnlinkedZvols("/") }
 

@@ -1,4 +1,4 @@
-package lio
+package zvol
 
 import (
 	"context"
@@ -25,7 +25,7 @@ type DeviceRestorer struct {
 // Recreating an open device would block device creation in the whole pool. Since OpenZFS
 // 2.2.7, the pool's only zvol worker waits for a device to be closed before removing it.
 func (r DeviceRestorer) Restore(ctx context.Context, link string) error {
-	device, err := findZvol(ctx, strings.TrimPrefix(link, zvolDir))
+	device, err := findZvol(ctx, strings.TrimPrefix(link, Dir))
 	var users []string
 	if device != "" {
 		users, err = r.Users(device)
@@ -47,7 +47,7 @@ func relink(ctx context.Context, link string) error {
 	if err != nil {
 		return err
 	}
-	right, err := findZvol(ctx, strings.TrimPrefix(link, zvolDir))
+	right, err := findZvol(ctx, strings.TrimPrefix(link, Dir))
 	if right != "" {
 		err = announce(right)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // TestGuestKernelFollowsTheRules checks the fake's rules against the real kernel. It changes

@@ -1,8 +1,8 @@
-// Package configfs accesses the kernel's configfs. The SCSI target (LIO) is configured there
+// Package configfs accesses the kernel's configfs. The SCSI and NVMe targets are configured there
 // by creating directories, writing attributes and linking items.
 //
-// The package provides only single operations. Package lio puts them in the order that the
-// kernel requires, and test/fake/fakelio models the kernel's restrictions.
+// The package provides only single operations. The exporters put them in the order that the
+// kernel requires, and the fakes in test/fake model the kernel's restrictions.
 package configfs
 
 // Root is where configfs is mounted, by systemd's sys-kernel-config.mount

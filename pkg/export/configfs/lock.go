@@ -93,7 +93,7 @@ func (l *Lock) waitError(ctx context.Context, holder string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("lock %s: %w", l.path, ctx.Err())
 	}
-	return fault.New(fault.Unavailable, "timed out because %s has locked the iSCSI target configuration (lock file %s): retry later", holder, l.path)
+	return fault.New(fault.Unavailable, "timed out because %s has locked the target configuration (lock file %s): retry later", holder, l.path)
 }
 
 func (l *Lock) lockFile(ctx context.Context, how int) (*os.File, error) {
@@ -111,7 +111,7 @@ func (l *Lock) lockFile(ctx context.Context, how int) (*os.File, error) {
 func (l *Lock) tryLockFile(how int) (*os.File, error) {
 	file, err := lock.Open(l.path)
 	if err != nil {
-		return nil, fault.New(fault.Unavailable, "cannot open the lock file for the iSCSI target configuration: %w", err)
+		return nil, fault.New(fault.Unavailable, "cannot open the lock file for the target configuration: %w", err)
 	}
 	err = unix.Flock(int(file.Fd()), how|unix.LOCK_NB)
 	if err == nil {

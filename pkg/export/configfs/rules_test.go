@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/export/lio/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
 )
 
 // The rules describe which operations LIO accepts and rejects. They run against the fake

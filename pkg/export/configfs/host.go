@@ -36,6 +36,11 @@ func (h *Host) Rmdir(p string) error { return h.mutate("rmdir", p, unix.Rmdir) }
 // Unlink implements FS.
 func (h *Host) Unlink(p string) error { return h.mutate("unlink", p, unix.Unlink) }
 
+// Protect closes a directory to all users but root. The kernel makes most attributes world-readable.
+func (h *Host) Protect(p string) error {
+	return h.mutate("chmod", p, func(full string) error { return unix.Chmod(full, 0o700) })
+}
+
 // Symlink implements FS.
 func (h *Host) Symlink(target, p string) error {
 	if !fs.ValidPath(target) {

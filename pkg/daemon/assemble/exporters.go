@@ -1,0 +1,52 @@
+package assemble
+
+import (
+	"path/filepath"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/lock"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/export/nvmet"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// newExporters returns the exporters of the enabled protocols.
+func newExporters(c config.Config, client *zfs.Client, runner *run.Runner, log logrus.FieldLogger, passive bool) (map[string]export.Exporter, error) {
+	naming, err := c.Naming()
+	if err != nil {
+		return nil, err
+	}
+	zvols := zvol.NewOpener(log)
+	zvols.Recreate = zvol.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore
+	zvols.TriggerUdev = zvol.TriggerUnlinkedZvols
+	exporters := map[string]export.Exporter{}
+	if c.Serves(volume.NFS) {
+		exporters[volume.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
+	}
+	if c.Serves(volume.ISCSI) {
+		exporters[volume.ISCSI] = lio.New(lio.Config{
+			FS: configfs.NewHost(configfs.Root), Naming: naming, LockPath: filepath.Join(lock.Dir(c.RunDir), configfs.LockName),
+			Log: log, Runner: runner, Passive: passive, Zvols: zvols,
+		})
+	}
+	if c.Serves(volume.NVMe) {
+		names, err := naming.NQN()
+		if err != nil {
+			return nil, err
+		}
+		exporters[volume.NVMe] = nvmet.New(nvmet.Config{
+			Kernel: nvmet.HostKernel(names), Naming: names, RunDir: lock.Dir(c.RunDir), WithoutAuthentication: !c.AuthenticatesNVMe(),
+			Log: log, Runner: runner, Passive: passive, Zvols: zvols,
+		})
+	}
+	return exporters, nil
+}

@@ -1,0 +1,128 @@
+package zvol
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Device is an open block device on this host.
+type Device struct {
+	Major, Minor uint32
+	SizeBytes    int64
+	// Handle keeps the device open. It may be nil.
+	Handle io.Closer
+}
+
+// Close closes the device.
+func (d Device) Close() error {
+	if d.Handle == nil {
+		return nil
+	}
+	return d.Handle.Close()
+}
+
+type descriptor int
+
+func (d descriptor) Close() error { return unix.Close(int(d)) }
+
+// blkZNAME is the ioctl that returns the dataset name of a zvol. OpenZFS defines it as
+// BLKZNAME, _IOR(0x12, 125, char[256]), in include/sys/fs/zfs.h.
+const blkZNAME = 2<<30 | zvolNameBytes<<16 | 0x12<<8 | 125
+
+const zvolNameBytes = 256 // ZFS_MAX_DATASET_NAME_LEN
+
+// Dir holds the links to the zvols.
+const Dir = "/dev/zvol/"
+
+// HostDevice opens a block device, which the caller must close. Opening a zvol is slow
+// unless it is already open, so the returned handle speeds up later opens.
+//
+// If the path is a link under /dev/zvol, HostDevice verifies that it opened the right zvol.
+// udev updates these links asynchronously, so a stale link can point to another zvol.
+func HostDevice(path string) (_ Device, err error) {
+	var stat unix.Stat_t
+	if err := unix.Stat(path, &stat); err != nil {
+		return Device{}, fmt.Errorf("%s: %w", path, err)
+	}
+	if stat.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return Device{}, fmt.Errorf("%s is not a block device", path)
+	}
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return Device{}, fmt.Errorf("open %s: %w", path, err)
+	}
+	defer func() {
+		if err != nil {
+			_ = unix.Close(fd)
+		}
+	}()
+	if err := unix.Fstat(fd, &stat); err != nil {
+		return Device{}, fmt.Errorf("%s: %w", path, err)
+	}
+	if stat.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return Device{}, fmt.Errorf("%s is not a block device", path)
+	}
+	var size uint64
+	if err := ioctl(fd, unix.BLKGETSIZE64, unsafe.Pointer(&size)); err != nil {
+		return Device{}, fmt.Errorf("cannot read the size of %s: %w", path, err)
+	}
+	if name, ok := strings.CutPrefix(path, Dir); ok {
+		if err := checkZvol(fd, name); err != nil {
+			return Device{}, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return Device{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev), SizeBytes: int64(size), Handle: descriptor(fd)}, nil
+}
+
+// ErrStaleLink means that udev has not updated a link yet.
+var ErrStaleLink = errors.New("the link still points to another zvol")
+
+// checkZvol verifies that fd refers to the expected zvol. name is the zvol's path relative to
+// /dev/zvol. In such paths, udev replaces spaces with plus signs.
+func checkZvol(fd int, name string) error {
+	actual, err := nameOf(fd)
+	if err == nil && actual != name {
+		return ErrStaleLink
+	}
+	return err
+}
+
+func nameOf(fd int) (string, error) {
+	var buf [zvolNameBytes]byte
+	if err := ioctl(fd, blkZNAME, unsafe.Pointer(&buf)); err != nil {
+		return "", fmt.Errorf("not a zvol: %w", err)
+	}
+	return strings.ReplaceAll(unix.ByteSliceToString(buf[:]), " ", "+"), nil
+}
+
+// LinkOf returns the path below Dir of the zvol with the number MAJOR:MINOR. It does no I/O if the zvol is open.
+func LinkOf(number string) (string, error) {
+	dir, err := os.Readlink("/sys/dev/block/" + number)
+	if err != nil {
+		return "", err
+	}
+	fd, err := unix.Open("/dev/"+filepath.Base(dir), unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return "", fmt.Errorf("cannot open device %s: %w", number, err)
+	}
+	name, err := nameOf(fd)
+	if err := errors.Join(err, unix.Close(fd)); err != nil {
+		return "", err
+	}
+	return Dir + name, nil
+}
+
+func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), request, uintptr(arg))
+	if errno != 0 {
+		return errno
+	}
+	return nil
+}
