@@ -25,6 +25,15 @@ func (h host) read(name string) (string, error) {
 	return strings.TrimSpace(string(b)), err
 }
 
+// kernelOptions returns the build configuration of the running kernel.
+func (h host) kernelOptions() (string, error) {
+	release, err := h.read("proc/sys/kernel/osrelease")
+	if err != nil {
+		return "", err
+	}
+	return h.read("boot/config-" + release)
+}
+
 func (h host) exists(name string) bool {
 	_, err := os.Lstat(h.path(name))
 	return err == nil

@@ -22,10 +22,7 @@ func (c *Checker) nvmetAuthentication() Finding {
 	if !slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.CHAP != volume.CHAPNone }) {
 		return ok(what, "not needed, because every pool has `chap: none`")
 	}
-	options, err := c.host.read("proc/sys/kernel/osrelease")
-	if err == nil {
-		options, err = c.host.read("boot/config-" + options)
-	}
+	options, err := c.host.kernelOptions()
 	switch {
 	case err != nil:
 		return ok(what, "not tested until the first publication: %v", err)

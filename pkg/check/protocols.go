@@ -83,12 +83,17 @@ func (i iscsiChecks) storageProbes() []probe {
 
 func (i iscsiChecks) nodeProbes() []probe {
 	c := i.c
-	return append(c.tools("iscsiadm", "blkid", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs"),
+	return append(append(c.tools("iscsiadm"), c.filesystemProbes()...),
 		c.modules("iscsi initiator module", "iscsi_tcp"),
-		c.modules("filesystem modules", "ext4", "xfs"),
 		c.simpleProbe("iscsid", c.iscsid),
 		c.simpleProbe("selinux", c.selinux),
-		c.simpleProbe("multipath", c.multipath),
+		c.simpleProbe("multipath", c.multipath))
+}
+
+// filesystemProbes returns the checks that all disk protocols share on a node.
+func (c *Checker) filesystemProbes() []probe {
+	return append(c.tools("blkid", "mkfs.ext4", "mkfs.xfs", "fsck.ext4", "resize2fs", "xfs_growfs"),
+		c.modules("filesystem modules", "ext4", "xfs"),
 		c.simpleProbe("journal replay", c.journalReplay))
 }
 
@@ -119,7 +124,18 @@ func (n nvmeChecks) storageProbes() []probe {
 	return list
 }
 
-func (n nvmeChecks) nodeProbes() []probe { return []probe{n.c.modules("nvme host module", "nvme_tcp")} }
+func (n nvmeChecks) nodeProbes() []probe {
+	c := n.c
+	list := []probe{
+		c.modules("nvme host modules", "nvme_tcp", "dm_delay"),
+		c.simpleProbe("nvme multipath", c.nvmeMultipath),
+		c.simpleProbe("nvme host authentication", c.nvmeAuthentication),
+	}
+	if !c.cfg.Serves(volume.ISCSI) {
+		list = append(list, c.filesystemProbes()...)
+	}
+	return list
+}
 
 func (nvmeChecks) port(p config.Pool) uint16 { return p.Ports()[volume.NVMe] }
 
