@@ -45,6 +45,9 @@ func (a *Attacher) RestorePaths(ctx context.Context, t attach.Target) error {
 // restore reports whether the target still lacks a working path although it has portals. Unless
 // isThorough is set, it stops at the first working path.
 func (a *Attacher) restore(ctx context.Context, t attach.Target, isThorough bool) (isWaiting bool, err error) {
+	if _, isLocated := a.pools.Load(t.Pool); t.Pool != "" && !isLocated {
+		return false, nil // The recorded portals can belong to a former host.
+	}
 	waiting := make(chan struct{}, 1)
 	err = a.change(ctx, t.NQN, func() error {
 		all, err := a.controllers(t.NQN)

@@ -96,3 +96,10 @@ func TestASessionIsLostOnlyWithItsLastPath(t *testing.T) {
 		}
 	}
 }
+
+func TestARestartDoesNotReturnToTheRecordedHost(t *testing.T) {
+	w := newWorld(t, portalB)
+	w.attach(nil)
+	w.target.Pool, w.target.Portals = "tank", []string{portalA}
+	w.wantRestored("path B, spare B")
+}
