@@ -39,28 +39,39 @@ var errLoginInterrupted = errors.New("interrupted")
 
 // Attach implements attach.Attacher. It tries the portals in order and opens a single
 // session, at the first portal that accepts the login.
+//
+// With Target.Multipath, it opens a session at each portal and returns their multipath map. A working
+// attachment keeps its kind.
 func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credentials) (attach.Device, error) {
 	portals, err := checkTarget(t)
 	if err != nil {
 		return attach.Device{}, err
 	}
+	unlock, err := a.lockPaths(ctx, t)
+	if err != nil {
+		return attach.Device{}, err
+	}
+	defer unlock()
 	sessions, err := a.sessions(t.IQN)
 	if err != nil {
 		return attach.Device{}, err
 	}
-	for _, s := range sessions {
-		if isUsable(s, t) {
-			return a.waitDevice(ctx, t, s, true)
+	if i := slices.IndexFunc(sessions, func(s session) bool { return isUsable(s, t) }); i >= 0 {
+		if a.hasMapSettings(t) {
+			return a.reusePaths(ctx, t)
 		}
+		return a.waitDevice(ctx, t, sessions[i], true)
 	}
-	if len(sessions) > 0 {
-		if err := a.closeStaleSessions(ctx, sessions); err != nil {
-			return attach.Device{}, err
-		}
+	if err := a.closeStaleSessions(ctx, t, sessions); err != nil {
+		return attach.Device{}, err
 	}
-	d, err := a.connect(ctx, t, portals, c)
+	connect := a.connect
+	if t.Multipath {
+		connect = a.connectPaths
+	}
+	d, err := connect(ctx, t, portals, c)
 	if err != nil {
-		return attach.Device{}, errors.Join(err, a.rollBack(ctx, t.IQN, errors.Is(err, errLoginInterrupted)))
+		return attach.Device{}, errors.Join(err, a.rollBack(ctx, t, errors.Is(err, errLoginInterrupted)))
 	}
 	return d, nil
 }
@@ -73,9 +84,13 @@ func isUsable(s session, t attach.Target) bool {
 // closeStaleSessions logs out of unusable sessions, because they could wait indefinitely for
 // a portal that no longer exists. If any of their disks is in use, closeStaleSessions
 // returns an error and closes nothing, so that the sessions can still recover.
-func (a *Attacher) closeStaleSessions(ctx context.Context, sessions []session) error {
+func (a *Attacher) closeStaleSessions(ctx context.Context, t attach.Target, sessions []session) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
 		return fault.New(fault.Unavailable, "cannot replace the lost session: %w: wait for the target to respond", err)
+	}
+	// This also removes a map without sessions, which would send the writes of its old users through new paths.
+	if a.hasMapSettings(t) {
+		return a.closePaths(ctx, t)
 	}
 	for _, s := range sessions {
 		if err := a.removeMaps(ctx, s); err != nil {
@@ -105,27 +120,12 @@ func (a *Attacher) connect(ctx context.Context, t attach.Target, portals []porta
 
 // login tries the portals in order.
 func (a *Attacher) login(ctx context.Context, t attach.Target, portals []portal, c *chap.Credentials) error {
-	iface := interfaceName(t.Initiator)
-	if err := a.ensureInterface(ctx, t.Initiator, 1); err != nil {
-		return err
-	}
-	// Delete the records of an earlier attach, because their portal addresses can be outdated.
-	if err := a.deleteRecords(ctx, t.IQN); err != nil {
+	if err := a.prepareLogin(ctx, t); err != nil {
 		return err
 	}
 	var failures []error
 	for _, p := range portals {
-		err := a.createRecord(ctx, t.IQN, p, iface, c)
-		if strings.Contains(run.Stderr(err), "Could not read iface") {
-			// An upgrade of open-iscsi has changed the database directory, and the interface record
-			// exists only in the old directory. Create the record again and retry.
-			if err = a.ensureInterface(ctx, t.Initiator, len(a.databases)); err == nil {
-				err = a.createRecord(ctx, t.IQN, p, iface, c)
-			}
-		}
-		if err == nil {
-			err = a.loginAt(ctx, t.IQN, p, iface, c)
-		}
+		err := a.openSession(ctx, t, p, c)
 		if err == nil {
 			return nil
 		}
@@ -139,6 +139,31 @@ func (a *Attacher) login(ctx context.Context, t attach.Target, portals []portal,
 		}
 	}
 	return combineLoginErrors(failures)
+}
+
+func (a *Attacher) prepareLogin(ctx context.Context, t attach.Target) error {
+	if err := a.ensureInterface(ctx, t.Initiator, 1); err != nil {
+		return err
+	}
+	// Delete the records of an earlier attach, because their portal addresses can be outdated.
+	return a.deleteRecords(ctx, t.IQN)
+}
+
+// openSession creates the record of one portal, and logs in there.
+func (a *Attacher) openSession(ctx context.Context, t attach.Target, p portal, c *chap.Credentials) error {
+	iface := interfaceName(t.Initiator)
+	err := a.createRecord(ctx, t.IQN, p, iface, c)
+	if strings.Contains(run.Stderr(err), "Could not read iface") {
+		// An upgrade of open-iscsi has changed the database directory, and the interface record
+		// exists only in the old directory. Create the record again and retry.
+		if err = a.ensureInterface(ctx, t.Initiator, len(a.databases)); err == nil {
+			err = a.createRecord(ctx, t.IQN, p, iface, c)
+		}
+	}
+	if err == nil {
+		err = a.loginAt(ctx, t.IQN, p, iface, c)
+	}
+	return err
 }
 
 // combineLoginErrors merges the errors from several portals into one. The result has the
@@ -209,8 +234,8 @@ func (a *Attacher) loginAt(ctx context.Context, iqn string, p portal, iface stri
 // The caller sets pending if iscsiadm was killed during a login. iscsid continues such a
 // login in the background, so a session can still appear. rollBack waits up to the login
 // timeout for that session and closes it.
-func (a *Attacher) rollBack(ctx context.Context, iqn string, pending bool) error {
-	loginWait := time.Duration(0)
+func (a *Attacher) rollBack(ctx context.Context, t attach.Target, pending bool) error {
+	iqn, loginWait := t.IQN, time.Duration(0)
 	if pending {
 		loginWait = (loginRetries + 1) * a.cfg.LoginTimeout
 	}
@@ -232,6 +257,9 @@ func (a *Attacher) rollBack(ctx context.Context, iqn string, pending bool) error
 	})
 	if errors.Is(err, errPollTimeout) {
 		err = nil
+	}
+	if a.hasMapSettings(t) {
+		last = a.closePaths(ctx, t)
 	}
 	// Delete the records after the logout, because iscsiadm refuses to delete a record while its
 	// session exists.

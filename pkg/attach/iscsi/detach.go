@@ -25,6 +25,11 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 	if err := checkName("target", t.IQN); err != nil {
 		return err
 	}
+	unlock, err := a.lockPaths(ctx, t)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	sessions, err := a.sessions(t.IQN)
 	if err != nil {
 		return err
@@ -35,10 +40,8 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
 		return err
 	}
-	for _, s := range sessions {
-		if err := a.closeSession(ctx, s); err != nil {
-			return err
-		}
+	if _, err := a.closeSessions(ctx, t, sessions); err != nil {
+		return err
 	}
 	if len(sessions) == 0 {
 		if err := a.removeEmptyMap(ctx, t); err != nil {
@@ -53,6 +56,22 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 		err = fault.New(fault.Unavailable, "a new session with %s appeared after the logout", t.IQN)
 	}
 	return err
+}
+
+// closeSessions returns the sessions that it has closed, even after an error. Their disks must be unused.
+func (a *Attacher) closeSessions(ctx context.Context, t attach.Target, sessions []session) ([]session, error) {
+	if a.hasMapSettings(t) {
+		if err := a.closePaths(ctx, t); err != nil {
+			return nil, err
+		}
+		return sessions, nil
+	}
+	for i, s := range sessions {
+		if err := a.closeSession(ctx, s); err != nil {
+			return sessions[:i], err
+		}
+	}
+	return sessions, nil
 }
 
 // closeSession flushes the session's disks and logs out. The disks must be unused.

@@ -179,19 +179,15 @@ func (a *Attacher) Find(ctx context.Context, t attach.Target) (attach.Device, bo
 	return dev, err == nil, err
 }
 
-// findDisk returns the disk of the target's LUN.
+// findDisk returns the disk of the target's LUN. Of several paths, it returns only a disk in their map.
 func (a *Attacher) findDisk(t attach.Target) (disk, bool, error) {
-	sessions, err := a.sessions(t.IQN)
-	if err != nil {
-		return disk{}, false, err
-	}
-	for _, s := range sessions {
-		d, ok, err := s.disk(t.LUN)
-		if err != nil || ok {
-			return d, ok, err
+	paths, err := a.paths(t)
+	for _, p := range paths {
+		if p.holder.dm != "" || p.device.name != "" && !a.hasMapSettings(t) {
+			return p.device, true, nil
 		}
 	}
-	return disk{}, false, nil
+	return disk{}, false, err
 }
 
 // Rescan implements attach.Attacher. It rescans the disk of every session before it resizes
@@ -199,6 +195,14 @@ func (a *Attacher) findDisk(t attach.Target) (disk, bool, error) {
 func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
 	if err := checkName("target", t.IQN); err != nil {
 		return err
+	}
+	if a.hasMapSettings(t) {
+		unlock, err := a.lockPaths(ctx, t)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		return a.resizePaths(ctx, t)
 	}
 	sessions, err := a.sessions(t.IQN)
 	if err != nil {

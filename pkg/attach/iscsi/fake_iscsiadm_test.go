@@ -147,7 +147,8 @@ func (w world) login(o map[string]string) int {
 		n, _ := strconv.Atoi(w.mode("login"))
 		return complain(n, "initiator reported error: %s %s", value(record, authPrefix+"password"), value(record, authPrefix+"password_in"))
 	}
-	if len(w.sessionsLeft()) > 0 {
+	isPath := value(record, "node.session.scan") == "manual"
+	if len(w.sessionsLeft()) > 0 && !isPath {
 		return complain(15, "session exists")
 	}
 	if w.mode("login cut") != "" { // the connection ends without a reason
@@ -176,7 +177,12 @@ func (w world) login(o map[string]string) int {
 	case auth("username_in") != "" && (auth("username_in") != s.MutualUser || auth("password_in") != s.MutualPassword):
 		return complain(19, "initiator reported error (19 - encountered non-retryable iSCSI login failure)")
 	}
-	w.open(o["-T"], value(record, "iface.initiatorname"), s)
+	s.NoDisk = s.NoDisk || isPath
+	if n := w.open(o["-T"], value(record, "iface.initiatorname"), s); isPath {
+		host, port, _ := strings.Cut(o["-p"], ":")
+		w.set(fmt.Sprintf("sys/class/iscsi_connection/connection%d:0/persistent_address", n), host)
+		w.set(fmt.Sprintf("sys/class/iscsi_connection/connection%d:0/persistent_port", n), port)
+	}
 	if w.mode("after login") == "6" {
 		return 6
 	}

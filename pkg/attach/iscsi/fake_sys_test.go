@@ -12,8 +12,8 @@ import (
 )
 
 // open creates the sysfs entries of a login: a SCSI host, a session and, if the target
-// exposes one, a disk.
-func (w world) open(iqn, initiator string, s server) {
+// exposes one, a disk. It returns the number of the session.
+func (w world) open(iqn, initiator string, s server) int {
 	n := 1
 	for ; w.get(fmt.Sprintf("sys/class/iscsi_session/session%d/targetname", n)) != ""; n++ {
 	}
@@ -28,6 +28,7 @@ func (w world) open(iqn, initiator string, s server) {
 	if !s.NoDisk {
 		w.disk(n, 1, s.Serial)
 	}
+	return n
 }
 
 // disk creates a session's disk at a LUN and returns its name.
@@ -48,6 +49,7 @@ func (w world) disk(n, lun int, serial string) string {
 func (w world) block(place, name string, major, minor int) {
 	number := fmt.Sprintf("%d:%d", major, minor)
 	w.set("sys/"+place+"/dev", number+"\n")
+	w.set("sys/"+place+"/size", "2048\n")
 	w.mkdir("sys/" + place + "/holders")
 	w.mkdir("sys/" + place + "/slaves")
 	for _, class := range []string{"block", "class/block"} {
@@ -63,6 +65,7 @@ func (w world) dm(minor int, name, uuid string, slaves ...string) string {
 	w.block("devices/virtual/block/"+dm, dm, 253, minor)
 	w.set("sys/block/"+dm+"/dm/name", name+"\n")
 	w.set("sys/block/"+dm+"/dm/uuid", uuid+"\n")
+	w.set("sys/block/"+dm+"/dm/suspended", "0\n")
 	for _, s := range slaves {
 		w.link(w.path("sys/block/"+s), "sys/block/"+dm+"/slaves/"+s)
 		w.link(w.path("sys/block/"+dm), "sys/block/"+s+"/holders/"+dm)
@@ -149,6 +152,10 @@ func fakeFlush(w world, args []string) int {
 }
 
 func fakeMultipath(w world, args []string) int {
+	if len(args) == 2 && (args[0] == "-a" || args[0] == "-w") {
+		w.set("multipath/wwids", map[string]string{"-a": "/", "-w": "#"}[args[0]]+args[1]+"/\n")
+		return 0
+	}
 	if len(args) != 2 || args[0] != "-f" {
 		return complain(1, "multipath: bad usage")
 	}
@@ -196,6 +203,10 @@ func fakeDmsetup(w world, args []string) int {
 }
 
 func fakeMultipathd(w world, args []string) int {
+	if answer := w.answerForPaths(args); answer != "" {
+		fmt.Println(answer)
+		return 0
+	}
 	if strings.Join(args, " ") == "show paths raw format %d %m" {
 		fmt.Print(w.get("paths"))
 		return 0

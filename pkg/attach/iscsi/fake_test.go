@@ -129,6 +129,8 @@ func (w world) attacher(log io.Writer) *Attacher {
 	l.SetLevel(logrus.TraceLevel)
 	a := New(run.New(l), Config{Names: testNames(), LoginTimeout: time.Second})
 	a.sys, a.dev, a.udev, a.proc = w.path("sys"), w.path("dev"), w.path("udev"), w.path("proc")
+	a.multipathDir = w.path("multipath")
+	a.responds = func(_ context.Context, address string) bool { return w.servers()[address] != server{} }
 	a.kernel = fakeCalls{a.run}
 	a.databases = []string{w.path("etc"), w.path("no-such-database")}
 	a.lock.path, a.lock.orphanAge = w.path("lock.write"), 20*time.Millisecond

@@ -47,8 +47,15 @@ func NewFollower(a *Attacher, redirects *redirect.Server, outage time.Duration) 
 
 // Attach implements attach.Attacher.
 func (f *Follower) Attach(ctx context.Context, t attach.Target, c *chap.Credentials) (attach.Device, error) {
+	if t.Multipath {
+		// The attach reconfigures multipathd, which lowers the timeouts of other volumes. Run retries and logs an error.
+		defer func() { _ = f.maintain(anyTarget) }()
+	}
 	if t.Pool == "" {
 		return f.Attacher.Attach(ctx, t, c)
+	}
+	if t.Multipath {
+		return f.attachPaths(ctx, t, c)
 	}
 	local, err := f.redirects.Open(t.Pool)
 	if err != nil {
@@ -61,6 +68,57 @@ func (f *Follower) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 		return d, fmt.Errorf("%w (%s redirects to %s)", err, local, remote)
 	}
 	return d, f.maintain(func(target string) bool { return target == t.IQN })
+}
+
+func (f *Follower) attachPaths(ctx context.Context, t attach.Target, c *chap.Credentials) (attach.Device, error) {
+	routes, err := f.routes(t)
+	if err != nil {
+		return attach.Device{}, err
+	}
+	if len(routes) == 0 {
+		return attach.Device{}, fault.New(fault.Unavailable, "no host serves pool %s", t.Pool)
+	}
+	remote := strings.Join(t.Portals, ", ")
+	t.Portals = nil
+	for _, r := range routes {
+		t.Portals = append(t.Portals, r.login.String())
+	}
+	d, err := f.patient.Attach(ctx, t, c)
+	if err != nil {
+		return d, fmt.Errorf("%w (the loopback addresses redirect to %s)", err, remote)
+	}
+	return d, nil
+}
+
+// routes returns a route for each portal of the pool's current host.
+func (f *Follower) routes(t attach.Target) ([]route, error) {
+	if t.Pool == "" || !t.Multipath {
+		return directRoutes(t)
+	}
+	paths, err := f.redirects.OpenPaths(t.Pool)
+	routes := make([]route, len(paths))
+	for i, p := range paths {
+		routes[i] = route{portal{p.Local.Addr().String(), int(p.Local.Port())}, p.Remote.String()}
+	}
+	return routes, err
+}
+
+// MissingPaths implements attach.PathKeeper.
+func (f *Follower) MissingPaths(_ context.Context, t attach.Target) ([]string, error) {
+	routes, err := f.routes(t)
+	if err != nil {
+		return nil, err
+	}
+	return f.missingPaths(t, routes)
+}
+
+// RestorePaths implements attach.PathKeeper.
+func (f *Follower) RestorePaths(ctx context.Context, t attach.Target) error {
+	routes, err := f.routes(t)
+	if err != nil {
+		return err
+	}
+	return f.restorePaths(ctx, t, routes)
 }
 
 // Follow implements attach.Follower. Sessions use the new portals at their next login. Follow
@@ -99,7 +157,7 @@ func (f *Follower) maintain(wanted func(target string) bool) error {
 			continue // The session has ended, or its portal is not an IPv4 address.
 		}
 		ours, failure := f.redirects.Resume(portal)
-		if ours {
+		if ours && !redirect.IsPath(portal.Addr()) {
 			failure = errors.Join(failure, s.extendTimeout(f.patient.cfg.ReplacementTimeout))
 		}
 		if err == nil {
@@ -115,16 +173,25 @@ func (f *Follower) maintain(wanted func(target string) bool) error {
 // A lost path stays blocked until the timeout expires. multipathd treats a blocked path as
 // pending, so a long timeout also keeps the countdown of no_path_retry from starting.
 func (s session) extendTimeout(timeout time.Duration) error {
+	return s.setTimeout(timeout, func(has, want int) bool { return has < want })
+}
+
+// shortenTimeout undoes the same change of multipathd for one of several paths.
+func (s session) shortenTimeout(timeout time.Duration) error {
+	return s.setTimeout(timeout, func(has, want int) bool { return has > want })
+}
+
+func (s session) setTimeout(timeout time.Duration, isWrong func(has, want int) bool) error {
 	const name = "recovery_tmo"
 	want := int(timeout.Seconds())
 	text, err := attribute(s.dir, name)
 	// A value that is not a number is "off", which means no limit.
-	if seconds, parseErr := strconv.Atoi(text); parseErr == nil && seconds < want {
+	if seconds, parseErr := strconv.Atoi(text); parseErr == nil && isWrong(seconds, want) {
 		err = os.WriteFile(filepath.Join(s.dir, name), []byte(strconv.Itoa(want)), 0)
 	}
 	// The kernel refuses the change while the session is lost. A later call tries again.
 	if state, _ := attribute(s.dir, "state"); err == nil || state != loggedIn || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return fault.New(fault.Unavailable, "cannot extend the timeout of the session with %s: %w", s.target, err)
+	return fault.New(fault.Unavailable, "cannot set the timeout of the session with %s: %w", s.target, err)
 }

@@ -21,11 +21,15 @@ import (
 // withMultipath runs multipathd so that it takes every disk.
 func withMultipath(t *testing.T) {
 	t.Helper()
+	withMultipathd(t, "defaults {\n find_multipaths no\n user_friendly_names yes\n}\nblacklist {\n devnode \"^(vd|zd|loop|ram)\"\n}\n")
+}
+
+func withMultipathd(t *testing.T, text string) {
+	t.Helper()
 	if err := makePool(); err != nil {
 		t.Fatal(err)
 	}
 	const conf = "/etc/multipath.conf"
-	text := "defaults {\n find_multipaths no\n user_friendly_names yes\n}\nblacklist {\n devnode \"^(vd|zd|loop|ram)\"\n}\n"
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

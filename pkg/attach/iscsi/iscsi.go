@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
@@ -51,6 +52,14 @@ type Attacher struct {
 	kernel blockingCalls
 	// endless makes iscsid retry a lost session forever, even if iscsid.conf sets a limit.
 	endless bool
+	// isPath gives new sessions the settings for one of several paths.
+	isPath bool
+	// pathLocks maps the IQN of each locked target to a channel that is closed at the unlock.
+	pathLocks *sync.Map
+	// multipathDir is /etc/multipath, except in tests.
+	multipathDir string
+	// responds reports whether a portal accepts connections.
+	responds func(ctx context.Context, address string) bool
 	// interfaces is used as a mutex. All volumes share one open-iscsi interface record, and only
 	// one call at a time is allowed to create it.
 	interfaces chan struct{}
@@ -96,6 +105,9 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		number:     blockdev.Number,
 		isClaimed:  blockdev.IsClaimed,
 		sys:        "/sys", dev: "/dev", udev: "/run/udev", proc: "/proc",
+		pathLocks:       &sync.Map{},
+		multipathDir:    "/etc/multipath",
+		responds:        acceptsConnection,
 		root:            os.DirFS("/"),
 		databases:       []string{"/etc/iscsi", "/var/lib/iscsi"},
 		lock:            &databaseLock{path: "/run/lock/iscsi/lock.write", orphanAge: 2 * time.Second, maxAge: 30 * time.Second},

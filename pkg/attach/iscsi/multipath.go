@@ -186,7 +186,7 @@ func (a *Attacher) flushMap(ctx context.Context, m multipath) error {
 		// Retry if the map is open. The error text is "map in use" if the multipath command detects
 		// this, and "resource busy" if the kernel does.
 		text := run.Stderr(last) + reply
-		return !strings.Contains(text, "in use") && !strings.Contains(text, "resource busy"), nil
+		return !strings.Contains(text, "in use") && !strings.Contains(text, "resource busy") && !isTimeout(reply), nil
 	})
 	switch {
 	case isContextError(err):
@@ -206,17 +206,34 @@ func (a *Attacher) resizeMap(ctx context.Context, m multipath) error {
 
 // changeMap runs a multipathd command on a map. purpose describes the command in errors.
 func (a *Attacher) changeMap(ctx context.Context, m multipath, command, purpose string) error {
-	out, err := a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: []string{command, "map", m.name}})
-	if isContextError(err) {
-		return err
-	}
-	// Check whether multipathd printed "fail", because older versions exit with status 0 even
-	// after a failure.
-	switch answer := strings.TrimSpace(string(out)); {
-	case err != nil:
-		return fault.New(fault.Unavailable, "cannot %s multipath map %s: %s: %w", purpose, m.name, answer, err)
-	case strings.Contains(answer, "fail"):
-		return fault.New(fault.Unavailable, "cannot %s multipath map %s: multipathd answered %q", purpose, m.name, answer)
+	if _, err := a.askMultipathd(ctx, command, "map", m.name); err != nil {
+		return fmt.Errorf("cannot %s multipath map %s: %w", purpose, m.name, err)
 	}
 	return nil
+}
+
+// askMultipathd returns the answer to a command. It repeats a command that times out, as during a reconfiguration.
+func (a *Attacher) askMultipathd(ctx context.Context, command ...string) (answer string, err error) {
+	waitErr := poll(ctx, a.busyTimeout, func() (bool, error) {
+		var out []byte
+		out, err = a.run.Run(ctx, run.Cmd{Tool: "multipathd", Args: command})
+		answer = strings.TrimSpace(string(out))
+		return !isTimeout(answer), nil
+	})
+	switch {
+	case isContextError(waitErr):
+		return "", waitErr
+	case isContextError(err):
+		return "", err
+	case err != nil:
+		return answer, fault.New(fault.Unavailable, "multipathd answered %q: %w", answer, err)
+	case waitErr != nil, strings.HasPrefix(answer, "fail"): // older versions exit with status 0 even then
+		return answer, fault.New(fault.Unavailable, "multipathd answered %q to %s", answer, strings.Join(command, " "))
+	}
+	return answer, nil
+}
+
+// isTimeout recognizes the timeouts of the daemon and of its client (process_req in multipathd/uxclnt.c).
+func isTimeout(answer string) bool {
+	return strings.HasSuffix(answer, "timeout") || strings.HasSuffix(answer, "receiving packet")
 }

@@ -68,6 +68,9 @@ func (a *Attacher) Attachments(context.Context) ([]attach.Attachment, error) {
 	list := make([]attach.Attachment, 0, len(servers))
 	for iqn, server := range servers {
 		if t, c := a.cfg.Names.Target(iqn, volume.LUN), counts[iqn]; t.Serial != "" {
+			if c.lost < c.sessions && a.hasMapSettings(t) {
+				c = count{sessions: c.sessions - c.lost}
+			}
 			list = append(list, attach.Attachment{Target: t, Server: server, Sessions: c.sessions, Lost: c.lost})
 		}
 	}
@@ -101,11 +104,12 @@ func (a *Attacher) DetachOrphan(ctx context.Context, t attach.Target) (removed [
 	if err := a.checkUnused(ctx, sessions); err != nil {
 		return nil, err
 	}
-	for _, s := range sessions {
-		if err := a.closeSession(ctx, s); err != nil {
-			return removed, err
-		}
+	closed, err := a.closeSessions(ctx, t, sessions)
+	for _, s := range closed {
 		removed = append(removed, "session "+strconv.Itoa(s.id))
+	}
+	if err != nil {
+		return removed, err
 	}
 	records, err := a.recordsOf(iqn)
 	if err != nil {
@@ -186,7 +190,7 @@ func (a *Attacher) recordsOf(iqn string) ([]nodeRecord, error) {
 			content, err := os.ReadFile(filepath.Join(dir, portal))
 			switch {
 			case err == nil:
-				all = append(all, nodeRecord{iqn: iqn, portal: portal, iface: interfaceOf(content)})
+				all = append(all, nodeRecord{iqn: iqn, portal: portal, iface: settingOf(content, "iface.iscsi_ifacename")})
 			case errors.Is(err, fs.ErrNotExist): // The record was removed after the directory was listed.
 			default:
 				// Discovery creates a directory with one file per interface.
@@ -208,10 +212,11 @@ func (a *Attacher) recordsOf(iqn string) ([]nodeRecord, error) {
 	return all, err
 }
 
-func interfaceOf(record []byte) string {
+// settingOf returns "" if a record lacks the key.
+func settingOf(record []byte, key string) string {
 	for line := range strings.Lines(string(record)) {
-		if name, ok := strings.CutPrefix(line, "iface.iscsi_ifacename = "); ok {
-			return strings.TrimSpace(name)
+		if value, ok := strings.CutPrefix(line, key+" = "); ok {
+			return strings.TrimSpace(value)
 		}
 	}
 	return ""

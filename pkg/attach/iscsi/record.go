@@ -158,11 +158,19 @@ func (a *Attacher) settings(c *chap.Credentials) []setting {
 		{"node.startup", "manual"},
 		{"node.conn[0].startup", "manual"},
 		{"node.leading_login", "No"},
-		{"node.session.scan", "auto"},
 		{"node.session.nr_sessions", "1"},
 		{"node.session.initial_login_retry_max", strconv.Itoa(loginRetries)},
 		{"node.session.timeo.replacement_timeout", seconds(a.cfg.ReplacementTimeout)},
 		{"node.conn[0].timeo.login_timeout", seconds(a.cfg.LoginTimeout)},
+	}
+	if a.isPath {
+		list = append(list,
+			setting{"node.session.scan", "manual"},
+			setting{"node.conn[0].timeo.noop_out_interval", seconds(pingInterval)},
+			setting{"node.conn[0].timeo.noop_out_timeout", seconds(pingTimeout)},
+		)
+	} else {
+		list = append(list, setting{"node.session.scan", "auto"})
 	}
 	if a.endless {
 		list = append(list, setting{"node.session.reopen_max", "0"})

@@ -54,22 +54,27 @@ func (a *Attacher) sessionsWith(wanted func(target string) bool) ([]session, err
 	}
 	var found []session
 	for _, e := range entries {
-		id, err := strconv.Atoi(strings.TrimPrefix(e.Name(), "session"))
-		if err != nil {
-			continue
+		if s, ok := a.readSession(e.Name(), wanted); ok {
+			found = append(found, s)
 		}
-		dir := filepath.Join(class, e.Name())
-		name, err := attribute(dir, "targetname")
-		if err != nil || !wanted(name) {
-			continue // The session has ended or belongs to another target.
-		}
-		s := session{id: id, sys: a.sys, dir: dir, target: name}
-		s.state, _ = attribute(dir, "state")
-		s.initiator, _ = attribute(dir, "initiatorname")
-		found = append(found, s)
 	}
 	slices.SortFunc(found, func(x, y session) int { return x.id - y.id })
 	return found, nil
+}
+
+// readSession returns false if the session has ended or belongs to another target.
+func (a *Attacher) readSession(name string, wanted func(target string) bool) (session, bool) {
+	id, err := strconv.Atoi(strings.TrimPrefix(name, "session"))
+	if err != nil {
+		return session{}, false
+	}
+	s := session{id: id, sys: a.sys, dir: filepath.Join(a.sys, "class/iscsi_session", name)}
+	if s.target, err = attribute(s.dir, "targetname"); err != nil || !wanted(s.target) {
+		return session{}, false
+	}
+	s.state, _ = attribute(s.dir, "state")
+	s.initiator, _ = attribute(s.dir, "initiatorname")
+	return s, true
 }
 
 // disks returns the session's disks. It skips a disk that has no device number in /sys/block

@@ -24,28 +24,37 @@ func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 
 // stopQueueing makes the multipath maps of a session fail their I/O once the session has ended.
 func (a *Attacher) stopQueueing(ctx context.Context, s session) error {
-	return a.forEachMap(s, func(m multipath) error {
-		return a.changeMap(ctx, m, "disablequeueing", "stop the queueing of")
-	})
+	return a.forEachMap(s, func(m multipath) error { return a.disableQueueing(ctx, m) })
 }
 
-// removeEmptyMap removes the multipath map that has outlived the sessions of a target. Its WWID has the
-// first 25 digits of the serial (spc_gen_naa_6h_vendor_specific in drivers/target/target_core_spc.c).
+func (a *Attacher) disableQueueing(ctx context.Context, m multipath) error {
+	return a.changeMap(ctx, m, "disablequeueing", "stop the queueing of")
+}
+
+// removeEmptyMap removes the multipath map that has outlived the sessions of a target.
 func (a *Attacher) removeEmptyMap(ctx context.Context, t attach.Target) error {
+	m, err := a.findMap(t)
+	if err != nil || m.dm == "" {
+		return err
+	}
+	paths, err := a.listDir(filepath.Join(a.sys, "block", m.dm, "slaves"))
+	if err != nil || len(paths) > 0 {
+		return err
+	}
+	return a.flushMap(ctx, m)
+}
+
+// findMap returns the map with the target's WWID, even if it has no path, or else the zero value.
+func (a *Attacher) findMap(t attach.Target) (multipath, error) {
 	devices, err := filepath.Glob(filepath.Join(a.sys, "block", "dm-*"))
 	if err != nil || !volume.ValidUUID(t.Serial) {
-		return err
+		return multipath{}, err
 	}
 	for _, dir := range devices {
-		uuid, _ := attribute(dir, "dm/uuid") // any other device can vanish meanwhile
-		if uuid != "mpath-36001405"+t.Serial[:25] {
-			continue
+		uuid, _ := attribute(dir, "dm/uuid") // any device can vanish meanwhile
+		if name, _ := attribute(dir, "dm/name"); uuid == "mpath-"+wwidOf(t) && name != "" {
+			return multipath{dm: filepath.Base(dir), name: name}, nil
 		}
-		paths, err := a.listDir(filepath.Join(dir, "slaves"))
-		if name, _ := attribute(dir, "dm/name"); err == nil && len(paths) == 0 && name != "" {
-			err = a.flushMap(ctx, multipath{dm: filepath.Base(dir), name: name})
-		}
-		return err
 	}
-	return nil
+	return multipath{}, nil
 }

@@ -8,12 +8,12 @@ import (
 )
 
 // await returns the portal for a login, or the zero value if the pool has none within the hold time.
-func (s *Server) await(ctx context.Context, pool string) netip.AddrPort {
+func (s *Server) await(ctx context.Context, pool string, local netip.Addr) netip.AddrPort {
 	hold, cancel := context.WithTimeout(ctx, s.hold)
 	defer cancel()
 	for {
 		s.mu.Lock()
-		portals, unconfirmed, untilChange := s.portals[pool], s.unconfirmed[pool], s.untilChange
+		portals, unconfirmed, untilChange := portalsAt(local, s.portals[pool]), s.unconfirmed[pool], s.untilChange
 		s.mu.Unlock()
 		if len(portals) > 0 && !unconfirmed {
 			return choose(ctx, portals)

@@ -4,6 +4,7 @@
 package redirect
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -81,8 +82,12 @@ func (s *Server) Follow(pool string, portals []netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.portals[pool] = portals
-	if a := s.address(pool); s.pools[a] == "" {
-		s.pools[a] = pool
+	addresses := []netip.Addr{s.address(pool)}
+	for n := range maxPaths {
+		addresses = append(addresses, s.pathAddress(pool, n))
+	}
+	for _, a := range addresses {
+		s.pools[a] = cmp.Or(s.pools[a], pool)
 	}
 	s.wake()
 }
@@ -109,10 +114,15 @@ func (s *Server) Open(pool string) (netip.AddrPort, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	local := netip.AddrPortFrom(s.address(pool), s.port)
+	return local, s.open(local, pool)
+}
+
+// open listens unless the address belongs to another pool. The caller must hold s.mu.
+func (s *Server) open(local netip.AddrPort, pool string) error {
 	if other := s.pools[local.Addr()]; other != "" && other != pool {
-		return local, fault.New(fault.Precondition, "cannot redirect the logins of pool %s: pool %s has the same loopback address: give the newer pool another name", pool, other)
+		return fault.New(fault.Precondition, "cannot redirect the logins of pool %s: pool %s has the same loopback address: give the newer pool another name", pool, other)
 	}
-	return local, s.listen(local, pool)
+	return s.listen(local, pool)
 }
 
 // Resume starts to answer logins at the loopback portal of an existing session. The portal's
@@ -152,11 +162,11 @@ func (s *Server) listen(local netip.AddrPort, pool string) error {
 	}
 	l = limit.Connections{Total: maxLogins, PerAddress: maxLogins}.Listener(l, s.log)
 	s.listeners[local] = l
-	s.work.Go(func() { s.accept(l, pool) })
+	s.work.Go(func() { s.accept(l, pool, local.Addr()) })
 	return nil
 }
 
-func (s *Server) accept(l net.Listener, pool string) {
+func (s *Server) accept(l net.Listener, pool string, local netip.Addr) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -167,7 +177,7 @@ func (s *Server) accept(l net.Listener, pool string) {
 			continue
 		}
 		s.work.Go(func() {
-			if err := s.answer(conn, pool); err != nil {
+			if err := s.answer(conn, pool, local); err != nil {
 				s.log.WithError(err).WithField("pool", pool).Debug("cannot redirect an iSCSI login")
 			}
 		})
@@ -175,7 +185,7 @@ func (s *Server) accept(l net.Listener, pool string) {
 }
 
 // answer responds to one login and closes the connection.
-func (s *Server) answer(conn net.Conn, pool string) error {
+func (s *Server) answer(conn net.Conn, pool string, local netip.Addr) error {
 	ctx, cancel := context.WithTimeout(s.ctx, connectionTimeout)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -187,7 +197,7 @@ func (s *Server) answer(conn net.Conn, pool string) error {
 		return err
 	}
 	limit.SetBusy(conn, true)
-	if _, err := conn.Write(r.response(s.await(ctx, pool))); err != nil {
+	if _, err := conn.Write(r.response(s.await(ctx, pool, local))); err != nil {
 		return err
 	}
 	limit.SetBusy(conn, false)

@@ -76,6 +76,22 @@ func TestLoginsWaitForThePool(t *testing.T) {
 	}
 }
 
+func TestEachPathKeepsItsPortal(t *testing.T) {
+	s, _ := start(t, time.Minute)
+	portals := []netip.AddrPort{netip.MustParseAddrPort("127.0.0.2:1"), netip.MustParseAddrPort("127.0.0.3:1")}
+	s.Follow("tank", portals)
+	paths, err := s.OpenPaths("tank")
+	if err != nil || len(paths) != 2 || paths[1].Local.Addr().String() != "127.137.164.97" {
+		t.Fatalf("the sessions of earlier versions have other addresses than %v: %v", paths, err)
+	}
+	for _, now := range [][]netip.AddrPort{portals, portals[:1]} {
+		s.Follow("tank", now)
+		for n, p := range paths {
+			wantResponse(t, send(t, s.listeners[p.Local].Addr().String(), login(nil)), 0x0101, "TargetAddress="+now[n%len(now)].String()+",1\x00")
+		}
+	}
+}
+
 func TestDrainedPoolGetsNoLogins(t *testing.T) {
 	s, portal := start(t, time.Millisecond)
 	s.Follow("tank", []netip.AddrPort{netip.MustParseAddrPort("[::1]:3261")})
