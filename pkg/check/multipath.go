@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -19,13 +20,26 @@ const (
 
 const multipathAdvice = "set find_multipaths strict in the section defaults of /etc/multipath.conf, then multipathd reconfigure"
 
-// multipath checks whether multipathd creates maps for single-path disks. Tarn can use a
-// disk through such a map, but the map is an unnecessary layer.
+// needsMultipathd reports whether a known pool or an attached iSCSI disk has several paths.
+func (c *Checker) needsMultipathd() bool {
+	for _, h := range c.cfg.Hosts {
+		if slices.ContainsFunc(h.Pools, func(p config.HostPool) bool { return p.Multipath }) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(c.cfg.Pools, func(p config.Pool) bool { return p.Multipath }) || len(c.host.glob("etc/multipath/conf.d/tarn-*.conf")) > 0
+}
+
+// multipath checks that multipathd can serve the pools with several paths. Without such pools, it checks
+// whether multipathd creates maps for single-path disks. Such a map works, but is an unnecessary layer.
 func (c *Checker) multipath() Finding {
 	maps := c.multipathMaps()
 	if !c.host.hasSocket("/multipathd") {
 		if len(maps) > 0 {
 			return warn("multipath", "systemctl start multipathd", "multipathd does not run, and its maps are in use: %s", volume.ShortList(maps))
+		}
+		if c.needsMultipathd() {
+			return warn("multipath", "install multipath-tools, then systemctl enable --now multipathd", "multipathd does not run, so iSCSI volumes of pools with multipath cannot attach")
 		}
 		return ok("multipath", "multipathd does not run, and is not needed")
 	}
@@ -35,12 +49,17 @@ func (c *Checker) multipath() Finding {
 			conf.children = append(conf.children, parseMultipath(text).children...)
 		}
 	}
-	return multipathFinding(conf, len(maps))
+	return multipathFinding(conf, len(maps), c.needsMultipathd())
 }
 
 // multipathFinding evaluates the configuration of a running multipathd.
-func multipathFinding(conf section, maps int) Finding {
-	if conf.matchesTarnDisks("blacklist") && !conf.matchesTarnDisks("blacklist_exceptions") {
+func multipathFinding(conf section, maps int, isNeeded bool) Finding {
+	switch isExcluded := conf.matchesTarnDisks("blacklist") && !conf.matchesTarnDisks("blacklist_exceptions"); {
+	case isNeeded && isExcluded:
+		return warn("multipath", "add the disks to blacklist_exceptions in /etc/multipath.conf", "multipathd's blacklist excludes Tarn's disks, so iSCSI volumes of pools with multipath cannot attach")
+	case isNeeded:
+		return ok("multipath", "multipathd runs for the pools with multipath; %d maps of Tarn's disks", maps)
+	case isExcluded:
 		return ok("multipath", "multipathd runs, and its blacklist excludes Tarn's disks")
 	}
 	find := "strict" // the default since 0.8

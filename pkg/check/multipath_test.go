@@ -1,6 +1,18 @@
 package check
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/config"
+)
+
+func TestPoolWithMultipathNeedsMultipathd(t *testing.T) {
+	own, listed := newTestChecker(t, files{}, nil), newTestChecker(t, files{}, nil)
+	own.cfg.Pools = []config.Pool{{Multipath: true}}
+	listed.cfg.Hosts = config.Hosts{{Pools: []config.HostPool{{Multipath: true}}}}
+	want(t, own.multipath(), Warn, "multipath-tools")
+	want(t, listed.multipath(), Warn, "multipath-tools")
+}
 
 func TestMultipath(t *testing.T) {
 	runs := files{"proc/net/unix": "1: 2 0 10000 1 1 77 @/org/kernel/linux/storage/multipathd\n"}
@@ -8,7 +20,10 @@ func TestMultipath(t *testing.T) {
 	mapped := files{
 		"sys/block/sda/device/vendor": "LIO-ORG \n", "sys/block/sda/holders/dm-0/dm/uuid": "mpath-36001405\n", "sys/block/sda/holders/dm-0/dm/name": "mpatha\n",
 	}
+	needed := files{"etc/multipath/conf.d/tarn-1.conf": ""}
 	checkRows(t, []row{
+		{"needed", conf("defaults { find_multipaths greedy }").with(needed), nil, OK, []string{"pools with multipath"}},
+		{"needed, but blacklisted", conf("blacklist { wwid .* }").with(needed), nil, Warn, []string{"blacklist_exceptions"}},
 		{"not there", files{}, nil, OK, []string{"is not needed"}},
 		{"gone, and its maps are not", mapped, nil, Warn, []string{"mpatha", "systemctl start multipathd"}},
 		{"another's map", mapped.with(files{"sys/block/sda/device/vendor": "ATA\n"}), nil, OK, nil},
