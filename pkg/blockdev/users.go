@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -12,22 +13,23 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
-// Users describes the iSCSI backstores, stacked devices, mounts or processes that use a
+// Users describes the kernel targets, stacked devices, mounts or processes that use a
 // block device. The result is empty if the device is unused.
 func (h Host) Users(device string) ([]string, error) {
 	real, err := filepath.EvalSymlinks(device)
 	if err != nil {
 		return nil, err
 	}
-	targets, err := h.backstoreUsers(real)
-	if err != nil {
+	backstores, backstoreErr := h.targetUsers(real, "the iSCSI backstore ", "target/core/*/*", "udev_path")
+	subsystems, err := h.targetUsers(real, "the NVMe subsystem ", "nvmet/subsystems/*", "namespaces/*/device_path")
+	if err := errors.Join(backstoreErr, err); err != nil {
 		return nil, err
 	}
 	mappings, err := filepath.Glob(filepath.Join(h.Sys, "block", filepath.Base(real), "holders", "*"))
 	if err != nil {
 		return nil, err
 	}
-	users := targets
+	users := slices.Concat(backstores, subsystems)
 	for _, m := range mappings {
 		users = append(users, "device "+filepath.Base(m))
 	}
@@ -54,9 +56,9 @@ func (h Host) Users(device string) ([]string, error) {
 	return nil, nil
 }
 
-// backstoreUsers describes the LIO backstores that use the device.
-func (h Host) backstoreUsers(real string) ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(h.Sys, "kernel/config/target/core/*/*/udev_path"))
+// targetUsers describes the items of configfs that have an attribute with the device's path.
+func (h Host) targetUsers(real, kind, items, attribute string) ([]string, error) {
+	files, err := filepath.Glob(filepath.Join(h.Sys, "kernel/config", items, attribute))
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +66,15 @@ func (h Host) backstoreUsers(real string) ([]string, error) {
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // The backstore was removed.
+			continue // The item was removed.
 		}
 		if err != nil {
 			return nil, err
 		}
 		path, err := filepath.EvalSymlinks(strings.TrimSpace(string(raw)))
 		if err == nil && path == real {
-			users = append(users, "the iSCSI backstore "+filepath.Base(filepath.Dir(file)))
+			item := filepath.Join(file, strings.Repeat("../", 1+strings.Count(attribute, "/")))
+			users = append(users, kind+filepath.Base(item))
 		}
 	}
 	return users, nil

@@ -24,3 +24,15 @@ func TestUsersNamesAProcessThatHasTheDeviceOpen(t *testing.T) {
 		}
 	}
 }
+
+// The NVMe target neither claims a device nor appears among its holders.
+func TestUsersNamesAnNVMeSubsystem(t *testing.T) {
+	h := newHost(t)
+	device := filepath.Join(t.TempDir(), "zd0")
+	h.write(device, "")
+	h.write(filepath.Join(h.Proc, "self/mountinfo"), "")
+	h.write(filepath.Join(h.Sys, "kernel/config/nvmet/subsystems/nqn.x/namespaces/1/device_path"), device+"\n")
+	if got, err := h.Users(device); err != nil || !slices.Equal(got, []string{"the NVMe subsystem nqn.x"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+}
