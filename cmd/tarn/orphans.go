@@ -23,7 +23,7 @@ func orphansCommand() *cobra.Command {
 		Short: "List or remove resources that belong to no volume",
 		Long: `List resources on this storage host that belong to no volume, such as unmanaged
 datasets, unfinished copies, deleted volumes that snapshots or clones still need,
-other tools' snapshots, and leftover NFS exports and iSCSI targets.
+other tools' snapshots, and leftover NFS exports and iSCSI or NVMe targets.
 
 The column REMOVABLE shows what --remove does with each orphan:
   yes      removes it

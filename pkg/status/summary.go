@@ -87,6 +87,9 @@ func (e *ExportCounts) Count(v report.Volume) {
 	e.Sessions += v.Sessions
 }
 
+// AreSessionsUnknown reports whether Sessions is meaningless. The kernel's NVMe target does not list its connections.
+func (e ExportCounts) AreSessionsUnknown() bool { return e.Protocol == volume.NVMe }
+
 // Plus returns the sum with the counts of another host.
 func (e ExportCounts) Plus(o ExportCounts) ExportCounts {
 	return ExportCounts{e.Protocol, e.Volumes + o.Volumes, e.Published + o.Published, e.Exported + o.Exported, e.Sessions + o.Sessions, e.Leftover + o.Leftover}

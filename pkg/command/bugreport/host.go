@@ -25,11 +25,15 @@ var (
 		"/var/lib/nfs/etab", "/proc/fs/nfsd/{versions,threads,portlist}",
 		"/sys/kernel/config/target/iscsi/*/tpgt_*/{enable,np/*,lun/*,attrib/authentication}",
 		"/sys/kernel/config/target/core/iblock_*/*/info",
+		"/sys/kernel/config/nvmet/ports/*/{addr_traddr,addr_trsvcid,subsystems/*}",
+		"/sys/kernel/config/nvmet/subsystems/*/{attr_allow_any_host,allowed_hosts/*,namespaces/*/enable,namespaces/*/device_path}",
+		"/sys/block/zd*/holders/*/dm/{name,suspended}",
 	}
 	sessionFiles = []string{
 		"/proc/fs/nfsd/clients/*/info", "/sys/kernel/config/target/iscsi/*/tpgt_*/acls/*/info", "/proc/fs/nfsfs/servers",
 		"/sys/class/iscsi_session/*/{targetname,initiatorname,state,recovery_tmo}",
 		"/sys/class/iscsi_connection/*/{address,persistent_address,persistent_port}",
+		"/sys/class/nvme-fabrics/ctl/nvme*/{subsysnqn,address,state,cntlid}",
 	}
 )
 

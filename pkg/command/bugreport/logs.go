@@ -18,7 +18,7 @@ const kernelLogBytes = 1 << 20
 // storageLine matches the lines of syslog(2) that have the kernel as their facility, and that are
 // warnings or worse, or come from a storage driver. The other lines include the kernel's command line
 // and audit records, which can hold passwords.
-var storageLine = regexp.MustCompile(`^<[0-4]>|^<[5-7]>(\[[^]]*\])* *(?i:nfsd?4?:|rpc:|iscsi[ :]|connection\d+:|session\d+:|scsi |sd \d|ext4-fs |xfs \(|zfs:|device-mapper:)`)
+var storageLine = regexp.MustCompile(`^<[0-4]>|^<[5-7]>(\[[^]]*\])* *(?i:nfsd?4?:|rpc:|iscsi[ :]|connection\d+:|session\d+:|nvmet?[ :_]|scsi |sd \d|ext4-fs |xfs \(|zfs:|device-mapper:)`)
 
 func readKernelLog(context.Context) ([]byte, error) {
 	log := make([]byte, kernelLogBytes)

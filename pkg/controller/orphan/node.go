@@ -50,7 +50,7 @@ func (l nodeUsage) orphans(pools *pool.Set, uuids, ids map[string]bool) []Orphan
 	for target, uuid := range l.sessions {
 		if !uuids[uuid] {
 			all = append(all, Orphan{Kind: KindSession, Name: target, Removal: RemovalKept,
-				Why: "an iSCSI session or node record of a volume that does not exist: the node service removes it in its next sweep, unless it is in use"})
+				Why: "a session or node record of a volume that does not exist: the node service removes it in its next sweep, unless it is in use"})
 		}
 	}
 	for path, id := range l.staged {
