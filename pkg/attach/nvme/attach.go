@@ -14,7 +14,7 @@ import (
 func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credentials) (attach.Device, error) {
 	err := a.Ready(ctx)
 	if err == nil && c != nil {
-		err = a.checkAuthentication()
+		err = abandonable(ctx, a.checkAuthentication)
 	}
 	if err != nil {
 		return attach.Device{}, err

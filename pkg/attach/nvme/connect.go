@@ -80,7 +80,7 @@ func (a *Attacher) connect(ctx context.Context, r request) (c controller, err er
 		return c, err
 	}
 	var name string
-	if err := a.locks.hold(ctx, r.portal.String(), func() (err error) {
+	if err := a.hold(ctx, r.portal.String(), func() (err error) {
 		name, err = a.create(ctx, r)
 		return err
 	}); err != nil {

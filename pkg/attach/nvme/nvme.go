@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/blockdev/mapper"
@@ -43,7 +44,7 @@ type Attacher struct {
 	deviceTimeout, busyTimeout time.Duration
 
 	// locks has a lock for the controllers of each NQN, and one for the controller IDs of each portal.
-	locks locks
+	locks lock.Keyed
 	// directories maps an NQN to its last known directory in sysfs.
 	directories sync.Map
 	// pools maps the name of a followed pool to its []netip.AddrPort.

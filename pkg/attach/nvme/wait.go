@@ -45,29 +45,18 @@ func inParallel[T any](items []T, work func(T) error) error {
 	return errors.Join(failures...)
 }
 
-// locks has a lock for each name.
-type locks struct{ held sync.Map }
-
 // hold runs work under a lock.
-func (l *locks) hold(ctx context.Context, name string, work func() error) error {
-	released := make(chan struct{})
-	for ctx.Err() == nil {
-		other, isHeld := l.held.LoadOrStore(name, released)
-		if !isHeld {
-			defer close(released)
-			defer l.held.Delete(name)
-			return work()
-		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
-		}
+func (a *Attacher) hold(ctx context.Context, key string, work func() error) error {
+	release, err := a.locks.Lock(ctx, key)
+	if err != nil {
+		return err
 	}
-	return ctx.Err()
+	defer release()
+	return work()
 }
 
 // change runs work under a subsystem's lock. Work that outlives ctx keeps the lock, so a later Detach
 // cannot miss a controller that the kernel is still creating.
 func (a *Attacher) change(ctx context.Context, nqn string, work func() error) error {
-	return abandonable(ctx, func() error { return a.locks.hold(ctx, nqn, work) })
+	return abandonable(ctx, func() error { return a.hold(ctx, nqn, work) })
 }

@@ -1,4 +1,4 @@
-// Package lock provides the lock files that coordinate the Tarn processes on a host.
+// Package lock provides the locks that coordinate the Tarn processes on a host, and their goroutines.
 package lock
 
 import (
