@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
@@ -40,7 +40,7 @@ type membership struct {
 // openMembership must be called before hostroot.Enter. id can be nil.
 func openMembership(c config.Config, id *member.Identity, k8s *cluster, restart func(), log logrus.FieldLogger) (m membership, err error) {
 	if c.HasPools() {
-		m.keys = member.OpenKeys(c)
+		m.keys = member.OpenKeys(c, ha.KeyFile)
 	}
 	if id == nil {
 		return m, nil
@@ -52,14 +52,19 @@ func openMembership(c config.Config, id *member.Identity, k8s *cluster, restart 
 		return m, err
 	}
 	m.settings = &member.Settings{Identity: id, Running: c, Restart: restart}
-	mayCreate := c.Origin.ListsHosts && (c.Mode == config.Router || c.HasPools() && c.Hosts[0].ID() == m.name)
+	var holder authority.Config
+	if c.Mode != config.Node {
+		if holder, err = authority.ConfigOf(c, id, log); err != nil {
+			return m, err
+		}
+	}
 	switch {
 	case c.KeyService.Dir != "":
 		m.enroller, err = newEnroller(c, m.name, id, log)
-	case id.CA() == nil && !mayCreate:
+	case id.CA() == nil && !holder.MayCreate:
 		err = fault.New(fault.Precondition, "%s has not joined: remove any hosts from its configuration, and run `tarn join` with a token from `tarn machines invite`", m.name)
 	case c.Mode != config.Node:
-		m.holder, err = newHolder(c, authority.Config{Role: c.Role(), Name: m.name, Identity: id, MayCreate: mayCreate, Log: log}, k8s)
+		m.holder, err = newHolder(c, holder, k8s)
 	}
 	return m, err
 }
@@ -69,19 +74,10 @@ func newEnroller(c config.Config, name string, id *member.Identity, log logrus.F
 	if err != nil {
 		return nil, fmt.Errorf("cannot open --key-service-dir: %w", err)
 	}
-	return &keyservice.Enroller{Dir: dir.FS(), Role: c.Role(), Node: name, Log: log, Enroll: func(fetch func([]byte) ([]byte, error)) error {
-		return id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
-			text, err := fetch(publicKey)
-			if err == nil {
-				err = json.Unmarshal(text, &g)
-			}
-			return g, err
-		})
-	}}, nil
+	return &keyservice.Enroller{Dir: dir.FS(), Role: c.Role(), Node: name, Log: log, Enroll: id.EnrollJSON}, nil
 }
 
-func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (_ *authority.Service, err error) {
-	cfg.CA, cfg.MasterKey = store.File(machines.AuthorityFile(c)), store.File(c.MasterKeyFile)
+func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (*authority.Service, error) {
 	if c.CASecret != "" {
 		if k8s == nil || c.MasterKeySecret == "" {
 			return nil, fault.New(fault.Precondition, "caSecret needs masterKeySecret and the Kubernetes API: mount the pod's service account, or set --kubeconfig")
@@ -92,10 +88,7 @@ func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (_ *authorit
 			cfg.NodeKeys = store.Secret{API: k8s.client, Name: name}
 		}
 	}
-	if c.Origin.ListsHosts {
-		cfg.Settings, err = c.SharedText()
-	}
-	return authority.New(cfg), err
+	return authority.New(cfg), nil
 }
 
 // startMembership starts the loops that keep this machine and the others current.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,9 +22,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
 	"github.com/tarn-csi/tarn/pkg/machines/store"
@@ -131,11 +130,7 @@ func (m *machine) start() *machine {
 		return m
 	}
 	var err error
-	if c.SharedCertificates && m.read("certs/host/"+certs.CertFile) != "" {
-		m.tls, err = certs.Open(c.Directory.CertDir, quiet.Logger())
-		s.must(err)
-	}
-	m.id, err = member.Open(c, m.tls)
+	m.tls, m.id, err = assemble.Identity(c, quiet.Logger())
 	s.must(err)
 	if m.id.CA() == nil && !c.Origin.ListsHosts {
 		s.Fatalf("%s has the shared settings, but no certificate", m.name)
@@ -158,12 +153,7 @@ func (m *machine) start() *machine {
 func (m *machine) serve(ctx context.Context, settings *member.Settings) {
 	routers, directory := link.NewServer(m.tls.RouterServer(), quiet.Logger()), server.New(quiet.Logger())
 	directory.Roster = func() any { return settings.Identity.Roster() }
-	keys := member.OpenKeys(config.Config{KMS: m.config.KMS, KMSKeyFile: m.config.KMSKeyFile})
-	member.Host{Settings: settings, Publisher: m, Keys: func() (machines.Secrets, error) {
-		k, err := keys()
-		k.PairKey = []byte(m.read(pairKey))
-		return k, err
-	}}.Handle(routers)
+	member.Host{Settings: settings, Publisher: m, Keys: member.OpenKeys(m.config, m.path(pairKey))}.Handle(routers)
 	for port, serve := range map[string]func(net.Listener) error{
 		"9802": routers.Serve,
 		"9806": func(l net.Listener) error { return directory.Serve(ctx, l, m.tls.Server()) },
@@ -176,20 +166,12 @@ func (m *machine) serve(ctx context.Context, settings *member.Settings) {
 }
 
 func (m *machine) hold(ctx context.Context) {
-	open := func(name string) store.Store {
-		if m.s.api != nil && m.role == certs.Router {
-			return store.Secret{API: m.s.api, Name: name, Entry: name}
-		}
-		return store.File(m.path(name))
-	}
-	cfg := authority.Config{
-		Role: m.role, Name: strings.ToLower(m.name), Identity: m.id, MayCreate: m.config.Origin.ListsHosts, Log: quiet.Logger(),
-		CA: open("authority.json"), MasterKey: open("master.key"), NodeKeys: open("node-keys"), DialOptions: m.s.network(),
-	}
-	if cfg.MayCreate {
-		var err error
-		cfg.Settings, err = m.config.SharedText()
-		m.s.must(err)
+	cfg, err := authority.ConfigOf(m.config, m.id, quiet.Logger())
+	m.s.must(err)
+	cfg.NodeKeys, cfg.DialOptions = store.File(m.path("node-keys")), m.s.network()
+	if m.s.api != nil && m.role == certs.Router {
+		secret := func(name string) store.Store { return store.Secret{API: m.s.api, Name: name, Entry: name} }
+		cfg.CA, cfg.MasterKey, cfg.NodeKeys = secret("authority.json"), secret("master.key"), secret("node-keys")
 	}
 	m.Service = authority.New(cfg)
 	m.loops.Go(func() { m.Run(ctx) })
@@ -215,12 +197,8 @@ func (m *machine) CheckPublicationsKnown() error {
 
 // enroll fetches the certificate of a pod.
 func (m *machine) enroll(router *machine) error {
-	return m.id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
-		text, err := router.Pods().Issue(m.s.Context(), m.role, m.name, publicKey)
-		if err == nil {
-			err = json.Unmarshal(text, &g)
-		}
-		return g, err
+	return m.id.EnrollJSON(func(publicKey []byte) ([]byte, error) {
+		return router.Pods().Issue(m.s.Context(), m.role, m.name, publicKey)
 	})
 }
 

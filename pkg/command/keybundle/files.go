@@ -14,7 +14,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/secrets"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
@@ -31,7 +30,9 @@ const (
 func (m Machine) restoreFiles(ctx context.Context, h machines.Secrets) error {
 	err := m.mergeKMSFile(ctx, h.KMSKeys)
 	if own, _ := m.cfg.Hosts.Find(m.cfg.HostName); own.Failover.IsSet() {
-		err = errors.Join(err, m.createFile(ha.KeyFile, h.PairKey))
+		err = errors.Join(err, m.createFile(m.pairKeyFile, h.PairKey))
+	} else if h.PairKey != nil {
+		m.printf("skipped the pair's key: this host has no failover in hosts")
 	}
 	for _, t := range h.Targets {
 		err = errors.Join(err, m.restoreTargetFiles(t))

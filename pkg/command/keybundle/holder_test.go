@@ -1,7 +1,6 @@
 package keybundle
 
 import (
-	"encoding/json"
 	"net"
 	"testing"
 
@@ -32,15 +31,12 @@ func newInstallation(t *testing.T) (router, host *site, id *member.Identity) {
 	id, err = member.Open(host.Config, &source)
 	check(t, err)
 	server := link.NewServer(source.RouterServer(), quiet.Logger())
-	member.Host{Settings: &member.Settings{Identity: id}, Keys: member.OpenKeys(host.Config)}.Handle(server)
+	member.Host{Settings: &member.Settings{Identity: id}, Keys: member.OpenKeys(host.Config, "")}.Handle(server)
 	go server.Serve(l)
 	t.Cleanup(server.Stop)
 	router = newRouter(t, host.Hosts).withKeys("1")
-	check(t, id.Enroll(func(publicKey []byte) (g machines.Grant, _ error) {
-		text, err := router.serve().Pods().Issue(t.Context(), certs.Host, "a", publicKey)
-		check(t, err)
-		err = json.Unmarshal(text, &g)
-		return g, err
+	check(t, id.EnrollJSON(func(publicKey []byte) ([]byte, error) {
+		return router.serve().Pods().Issue(t.Context(), certs.Host, "a", publicKey)
 	}))
 	return router, host, id
 }

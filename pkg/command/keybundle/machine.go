@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
 	"github.com/tarn-csi/tarn/pkg/machines"
@@ -27,11 +28,13 @@ type Machine struct {
 	// cluster is nil unless the master key is in a Secret.
 	cluster *kube.Client
 	printf  func(format string, args ...any)
+	// pairKeyFile is ha.KeyFile outside tests.
+	pairKeyFile string
 }
 
 // Open returns the machine with a configuration. report gets each line for the user, and never a secret.
 func Open(c config.Config, report func(...any)) (Machine, error) {
-	m := Machine{cfg: c, printf: func(format string, args ...any) { report(fmt.Sprintf(format, args...)) }}
+	m := Machine{cfg: c, pairKeyFile: ha.KeyFile, printf: func(format string, args ...any) { report(fmt.Sprintf(format, args...)) }}
 	if c.Mode == config.Node {
 		return m, errors.New("a node has no keys for a recovery: run the command on a router or a storage host")
 	}
@@ -92,7 +95,7 @@ func (m Machine) ownSecrets() (machines.Secrets, error) {
 	for i, t := range c.Backup.Targets {
 		c.Backup.Targets[i].Secrets = m.locate(t.Secrets)
 	}
-	return member.OpenKeys(c)()
+	return member.OpenKeys(c, m.pairKeyFile)()
 }
 
 // locate returns the host's file for a path that the container lacks.

@@ -22,8 +22,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Options are the arguments of a restore.
@@ -160,18 +158,14 @@ func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) 
 }
 
 // restoreCAFile does the work of a daemon that is not running.
-func (m Machine) restoreCAFile(ctx context.Context, saved []byte) (err error) {
-	holder := authority.Config{Role: m.cfg.Role(), CA: store.File(machines.AuthorityFile(m.cfg)), Log: quiet.Logger()}
-	if holder.Name, err = volume.NodeName(m.cfg.HostName); err != nil {
+func (m Machine) restoreCAFile(ctx context.Context, saved []byte) error {
+	id, err := member.Open(m.cfg, &certs.Source{})
+	if err != nil {
 		return err
 	}
-	if holder.Identity, err = member.Open(m.cfg, &certs.Source{}); err != nil {
+	holder, err := authority.ConfigOf(m.cfg, id, quiet.Logger())
+	if err != nil {
 		return err
-	}
-	if m.cfg.Origin.ListsHosts {
-		if holder.Settings, err = m.cfg.SharedText(); err != nil {
-			return err
-		}
 	}
 	return authority.New(holder).Restore(ctx, saved)
 }

@@ -26,6 +26,31 @@ func TestReinstalledHostGetsItsFiles(t *testing.T) {
 	}
 }
 
+func TestReinstalledHalfOfAPairGetsItsKey(t *testing.T) {
+	const key = "\n\x00\xff binary\r\n"
+	old, fresh := newHost(t).withKeys("1"), newHost(t)
+	old.HostName, old.Hosts = "a", config.Hosts{{Name: "a", Failover: config.Failover{SharedDisks: true}}}
+	old.write(pairKey, key)
+	b := old.save()
+	if check(t, fresh.restore(b)); fresh.read(pairKey) != "" {
+		t.Error("a host without failover has the key")
+	}
+	mentions(t, fresh.output, "skipped the pair's key")
+
+	fresh.HostName, fresh.Hosts = old.HostName, old.Hosts
+	for range 2 {
+		check(t, fresh.restore(b))
+		info, err := os.Stat(filepath.Join(fresh.StateDir, pairKey))
+		if check(t, err); fresh.read(pairKey) != key || info.Mode() != 0o600 {
+			t.Errorf("the key has mode %v and %q", info.Mode(), fresh.read(pairKey))
+		}
+	}
+	fresh.write(pairKey, "in use")
+	if mentions(t, fresh.restore(b), "authkey differs"); fresh.read(pairKey) != "in use" {
+		t.Error("another key was replaced")
+	}
+}
+
 func TestHostKeepsOtherKeys(t *testing.T) {
 	old, host := newHost(t).withKeys("1"), newHost(t).withKeys("2")
 	check(t, os.Remove(host.StateDir+"/far/RCLONE_CONFIG"))

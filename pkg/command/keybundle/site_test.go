@@ -20,11 +20,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 )
 
-const passphrase = "correct horse battery"
+const (
+	passphrase = "correct horse battery"
+	pairKey    = "corosync/authkey"
+)
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -126,6 +128,7 @@ func (s *site) open() Machine {
 	s.output = ""
 	m, err := Open(s.Config, func(line ...any) { s.output += fmt.Sprintln(line...) })
 	check(s.t, err)
+	m.pairKeyFile = filepath.Join(s.StateDir, pairKey)
 	return m
 }
 
@@ -146,11 +149,11 @@ func (s *site) restore(b Bundle) error { return s.open().Restore(s.t.Context(), 
 func (s *site) serve() *authority.Service {
 	id, err := member.Open(s.Config, &certs.Source{})
 	check(s.t, err)
-	settings, err := s.SharedText()
+	cfg, err := authority.ConfigOf(s.Config, id, quiet.Logger())
 	check(s.t, err)
 	ca, err := certs.NewAuthority()
 	check(s.t, err)
-	holder := authority.New(authority.Config{Role: s.Role(), Name: s.HostName, Identity: id, Settings: settings, CA: store.File(machines.AuthorityFile(s.Config)), Log: quiet.Logger()})
+	holder := authority.New(cfg)
 	text, err := json.Marshal(ledger{ca, machines.Roster{}})
 	check(s.t, err)
 	check(s.t, holder.Restore(s.t.Context(), text))

@@ -17,9 +17,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
 	"github.com/tarn-csi/tarn/pkg/machines/store"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const (
@@ -44,6 +46,17 @@ type Config struct {
 	Log      logrus.FieldLogger
 	// DialOptions lets a test replace the network.
 	DialOptions []grpc.DialOption
+}
+
+// ConfigOf returns the Config of a host or router with a list of hosts. The keys are in its files.
+func ConfigOf(c config.Config, id *member.Identity, log logrus.FieldLogger) (cfg Config, err error) {
+	cfg = Config{Role: c.Role(), Identity: id, CA: store.File(machines.AuthorityFile(c)), MasterKey: store.File(c.MasterKeyFile), Log: log}
+	if cfg.Name, err = volume.NodeName(c.HostName); err != nil || !c.Origin.ListsHosts {
+		return cfg, err
+	}
+	cfg.MayCreate = c.Mode == config.Router || c.Hosts[0].ID() == cfg.Name
+	cfg.Settings, err = c.SharedText()
+	return cfg, err
 }
 
 // Service is a holder of the CA. It is safe for concurrent use.

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -128,6 +129,17 @@ func (id *Identity) Enroll(issue func(publicKey []byte) (machines.Grant, error))
 		return err
 	}
 	return id.Install(key, g)
+}
+
+// EnrollJSON is like Enroll for the response of the key service.
+func (id *Identity) EnrollJSON(fetch func(publicKey []byte) ([]byte, error)) error {
+	return id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
+		text, err := fetch(publicKey)
+		if err == nil {
+			err = json.Unmarshal(text, &g)
+		}
+		return g, err
+	})
 }
 
 // Install stores a certificate. The removals stay, even if the CA is another one.

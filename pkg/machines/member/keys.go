@@ -10,12 +10,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/backup/secrets"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
 
 // OpenKeys returns a function that reads the keys of a host. In a container, call OpenKeys before the chroot.
-func OpenKeys(c config.Config) func() (machines.Secrets, error) {
+func OpenKeys(c config.Config, pairKeyFile string) func() (machines.Secrets, error) {
 	folder := os.DirFS(filepath.Dir(c.KMSKeyFile))
 	if c.HostRoot != "" {
 		if mounted, err := os.OpenRoot(filepath.Dir(c.KMSKeyFile)); err == nil { // otherwise the path is on the host
@@ -32,7 +31,7 @@ func OpenKeys(c config.Config) func() (machines.Secrets, error) {
 			k.KMSKeys, err = unlessMissing(fs.ReadFile(folder, filepath.Base(c.KMSKeyFile)))
 		}
 		if h, _ := c.Hosts.Find(c.HostName); err == nil && h.Failover.IsSet() {
-			k.PairKey, err = unlessMissing(os.ReadFile(ha.KeyFile))
+			k.PairKey, err = unlessMissing(os.ReadFile(pairKeyFile))
 		}
 		return k, err
 	}
