@@ -19,10 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-const (
-	maxValidity    = 7 * 24 * time.Hour
-	maxInvitations = 200
-)
+const maxValidity = 7 * 24 * time.Hour
 
 // invitation is what a holder stores about a token.
 type invitation struct {
@@ -63,6 +60,9 @@ func (a *Service) Invite(ctx context.Context, g Guest) (text string, err error) 
 	_, err = a.ledger.change(ctx, func(s *state) error {
 		address, err := s.addressOf(g)
 		if err := cmp.Or(err, s.Roster.Admit(s.Roster.Subject(g.Role, g.Name))); err != nil {
+			return err
+		}
+		if err := s.checkRoomFor(g.Name); err != nil && s.Roster.Machine(g.Role, g.Name) == nil {
 			return err
 		}
 		maps.DeleteFunc(s.Invitations, func(_ string, i invitation) bool { return i.Role == g.Role && i.Name == g.Name })

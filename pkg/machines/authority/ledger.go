@@ -96,7 +96,7 @@ func (l *ledger) try(ctx context.Context, edit func(*state) error) (*state, erro
 	if err := edit(s); err != nil {
 		return nil, err
 	}
-	if data, err = json.Marshal(s); err == nil && !bytes.Equal(data, stored) {
+	if data, err = s.encode(); err == nil && !bytes.Equal(data, stored) {
 		if s, err = parseState(data); err == nil {
 			err = l.store.Save(ctx, data, version)
 		}

@@ -70,4 +70,31 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	if _, err := a.Remove(ctx, Target{Name: "new"}); !strings.Contains(fmt.Sprint(err), "the limit") {
 		t.Errorf("a further removal: %v", err)
 	}
+
+	must(a.Allow(ctx, name("r", 0)))
+	_, err = a.ledger.change(ctx, func(s *state) error {
+		for i := range 300 {
+			_, err := s.enter(machines.Machine{Subject: s.Roster.Subject(certs.Node, name("t", i)), WasInvited: true}, key.Public)
+			must(err)
+		}
+		for i := range 200 {
+			must(s.put(machines.Record{Removal: &machines.Removal{Name: name("l", i), IsLifted: true}}))
+		}
+		delete(s.Invitations, name("id", 0))
+		delete(s.Invitations, name("id", 1))
+		return nil
+	})
+	must(err)
+	_, err = a.Invite(ctx, Guest{certs.Node, "further", "192.0.2.1", time.Hour})
+	if all := errors.Join(err, a.Allow(ctx, name("r", 1))); strings.Count(fmt.Sprint(all), "replace-ca") != 2 {
+		t.Errorf("further names: %v", all)
+	}
+	_, err = a.Invite(ctx, Guest{certs.Node, name("t", 0), "192.0.2.1", time.Hour})
+	must(err)
+	_, err = a.Remove(ctx, Target{Name: name("h", 0)})
+	must(errors.Join(err, a.Allow(ctx, name("h", 0))))
+	if data, _, err := file.Load(ctx); err != nil || len(data) > 1<<20 {
+		t.Errorf("the full state has %d bytes: %v", len(data), err)
+	}
+	must(errors.Join(a.ReplaceCA(ctx), a.Allow(ctx, name("r", 1))))
 }

@@ -1,20 +1,14 @@
 package authority
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
-
-// maxNodePods keeps the state within a Secret's 1 MiB. Further nodes work, but displace the oldest from the list.
-const maxNodePods = 1000
 
 // Pods is the part of a Service for the key service. It implements keyservice.Authority.
 type Pods struct{ ledger *ledger }
@@ -35,9 +29,6 @@ func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte) ([
 		}
 		if known := s.Roster.Machine(role, node); known != nil && known.Subject == subject {
 			return nil
-		}
-		if pods := s.Roster.Select(machines.Record.IsNodePod); len(pods) >= maxNodePods {
-			delete(s.Roster, slices.MinFunc(slices.Collect(maps.Keys(pods)), func(a, b string) int { return cmp.Compare(pods[a].Serial, pods[b].Serial) }))
 		}
 		return s.put(machines.Record{Machine: &machines.Machine{Subject: subject}})
 	})

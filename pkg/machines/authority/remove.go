@@ -13,9 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// maxRemovals keeps the state within a Secret's 1 MiB.
-const maxRemovals = 1000
-
 // Outcome lists what a removal has not achieved.
 type Outcome struct {
 	// Open describes the access that the machine keeps, and Missed the hosts that have not confirmed the removal.
@@ -88,6 +85,9 @@ func (s *state) secretsOf(name string) (list []string) {
 	if _, isListed := s.shared.Hosts.Find(name); isListed || host != nil || router != nil {
 		list = append(list, name+" had the master key, and possibly the KMS keys and backup passwords: unless you erase it, rotate them")
 	}
+	if h, _ := s.shared.Hosts.Find(name); h.Failover.IsSet() {
+		list = append(list, name+" had its pair's key: unless you erase it, keep it from the networks of corosync and DRBD")
+	}
 	if host != nil && host.HoldsCA || router != nil && router.HoldsCA {
 		list = append(list, name+" had the CA, and can issue certificates: unless you erase it, run `tarn machines replace-ca`")
 	}
@@ -112,6 +112,9 @@ func (a *Service) Allow(ctx context.Context, name string) error {
 		// A host also keeps the removals of an earlier CA.
 		if !s.Roster.IsRemoved(name) && !slices.ContainsFunc(visits, func(v visit) bool { return v.Roster.IsRemoved(name) }) {
 			return fault.New(fault.NotFound, "%s is not removed: see `tarn machines list`", name)
+		}
+		if err := s.checkRoomFor(name); err != nil {
+			return err
 		}
 		return s.put(machines.Record{Removal: &machines.Removal{Name: name, IsLifted: true}})
 	})
