@@ -70,6 +70,8 @@ type Checker struct {
 	host host
 	// locations records which host serves each pool. Directories sets it.
 	locations directory.Locations
+	// sameHostID describes any two hosts with one ID that Directories has found.
+	sameHostID string
 	// added holds the probes of AddBackup.
 	added []probe
 

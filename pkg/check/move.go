@@ -54,11 +54,17 @@ func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 	return list
 }
 
+const hostIDAdvice = "run `zgenhostid -f` on the host that does not have the pool, and remove any spl_hostid option there"
+
+// mayHaveOwnDisks reports whether a host replicates, which needs no host ID. Such a host does not compare its parent.
+func mayHaveOwnDisks(r directory.Report) bool { return r.Identity["parent"] == "" && !r.HasFailover }
+
 // sameHosts checks that a pool can move between the hosts that report it. There must be at
 // least two hosts, with equal settings and different host IDs. Only one may serve the pool.
 func (c *Checker) sameHosts(pool string, reports []directory.Report) Finding {
 	what := "hosts of pool " + pool
 	var differences, names []string
+	var sameID string
 	first := map[string]directory.Report{} // the first report that has each setting
 	for _, r := range reports {
 		if l := c.locations[r.Key]; l.Status == directory.Conflict {
@@ -66,8 +72,10 @@ func (c *Checker) sameHosts(pool string, reports []directory.Report) Finding {
 		}
 		for _, other := range reports {
 			if r.HostID != "" && len(r.Addresses) > 0 && r.HostID == other.HostID && r.Key == other.Key && !r.SameHost(other) {
-				return fail(what, "run `zgenhostid -f` on the host that does not have the pool, and remove any spl_hostid option there",
-					"%s and %s have the same hostid %s, so ZFS cannot stop them from importing the pool at the same time", r.Host, other.Host, r.HostID)
+				sameID = fmt.Sprintf("%s and %s have the same hostid %s, so ZFS cannot stop them from importing the pool at the same time", r.Host, other.Host, r.HostID)
+				if c.sameHostID = sameID; !mayHaveOwnDisks(r) || !mayHaveOwnDisks(other) {
+					return fail(what, hostIDAdvice, "%s", sameID)
+				}
 			}
 		}
 		if len(r.Addresses) > 0 {
@@ -85,6 +93,8 @@ func (c *Checker) sameHosts(pool string, reports []directory.Report) Finding {
 	switch {
 	case len(differences) > 0:
 		return fail(what, "copy the settings, the master key and the KMS keys of the host that has the pool to the other hosts, and restart Tarn there", "%s", strings.Join(unique(differences), "; "))
+	case sameID != "":
+		return warn(what, "if both can reach the same disks, "+hostIDAdvice, "%s", sameID)
 	case c.isAloneBehindRouter():
 		return ok(what, "`tarn check` in the router compares the hosts")
 	case len(unique(names)) < 2:
@@ -132,6 +142,8 @@ func (c *Checker) movable(ctx context.Context, client *zfs.Client, p config.Pool
 		add(ok(what, "%s, which is safe unless another host can reach the same disks", value))
 	case value != "on":
 		add(warn(what, "zpool set multihost=on "+zpoolOf(p), "%s, so two hosts can import the pool at once and destroy it", value))
+	case c.sameHostID != "":
+		add(fail(what, hostIDAdvice, "on, but %s", c.sameHostID))
 	default:
 		add(ok(what, "on"))
 	}

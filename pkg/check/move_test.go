@@ -49,6 +49,30 @@ func TestHostsOfAPoolAreCompared(t *testing.T) {
 	want(t, named(t, c.Directories(both, nil), "hosts of pool tank"), Fail, "zpool export")
 }
 
+func TestHostsThatReplicateNeedTheirOwnIDsOnlyForSharedDisks(t *testing.T) {
+	checkRows(t, []row{
+		{name: "own disks", tools: tools{"zpool get": {out: "off\n"}}, want: OK},
+		{name: "multihost", tools: tools{"zpool get": {out: "on\n"}}, want: Fail, words: []string{"the same hostid"}},
+	}, func(c *Checker) (found Finding) {
+		c.cfg.Directory.Address, c.cfg.Replication.Hosts = ":9806", []string{"a", "b"}
+		var reports []directory.Report
+		for _, host := range c.cfg.Replication.Hosts {
+			reports = append(reports, directory.Report{Host: host, HostID: "1", Addresses: []string{host}, Identity: c.cfg.Identity(c.cfg.Pools[0], nil)})
+		}
+		want(t, c.sameHosts("tank", reports), Warn, "the same hostid", "the same disks")
+		client, err := zfs.New(c.run, commandTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.movable(t.Context(), client, c.cfg.Pools[0], func(f ...Finding) { found = f[0] })
+		reports[1].Identity["instance"] = "other"
+		want(t, c.sameHosts("tank", reports), Fail, "instance is")
+		reports[1].HasFailover = true
+		want(t, c.sameHosts("tank", reports), Fail, "the same hostid")
+		return found
+	})
+}
+
 func TestMultihostAndHostID(t *testing.T) {
 	checkRows(t, []row{
 		{name: "on", tools: tools{"zpool get": {out: "on\n"}}, want: OK},
