@@ -45,7 +45,7 @@ func (h Host) keyFiles(ctx context.Context, c config.Config, master chap.Key) (_
 func (h Host) checkKeyUnused(ctx context.Context, c config.Config) error {
 	volumes, err := h.Volumes(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w: make the pool available as `tarn check` advises, or join the host that has the pool and copy its key to %s", err, c.MasterKeyFile)
+		return fmt.Errorf("%w: make the pool available as `tarn check` advises, or join the host that has the pool, and then rename %s here", err, c.MasterKeyFile)
 	}
 	for _, v := range volumes {
 		derives := func(p config.Pool) bool { return p.CHAP == volume.CHAPDerived && strings.HasPrefix(v.ID, p.Name+"/") }
