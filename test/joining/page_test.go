@@ -50,9 +50,9 @@ func (o *operator) follow(heading string, actions map[string]func()) {
 	}
 }
 
-// settle waits for a delivery and a poll, and restarts the daemons whose settings have changed.
+// settle waits for a delivery or poll, and restarts the daemons whose settings have changed.
 func (s *site) settle() {
-	s.pass(2 * round)
+	s.pass(round)
 	for _, m := range s.machines {
 		if m.restarts.Swap(0) > 0 && m.cancel != nil {
 			m.start()

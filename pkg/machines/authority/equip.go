@@ -29,11 +29,12 @@ func (a *Service) awaitPods(ctx context.Context, s *state, i invitation) error {
 	return nil
 }
 
-// peersOf returns the hosts that share a pool with h, and the first host, because classes name their KMS.
+// peersOf returns the hosts that share a pool with h, and the first host that is not removed, because classes name their KMS.
 func (s *state) peersOf(h config.Host) config.Hosts {
-	return slices.DeleteFunc(s.hosts(), func(p config.Host) bool {
+	hosts := s.hosts()
+	return slices.DeleteFunc(slices.Clone(hosts), func(p config.Host) bool {
 		_, shares := s.shared.Hosts.Around(h).Find(p.Name)
-		return p.ID() == h.ID() || !shares && p.ID() != s.shared.Hosts[0].ID()
+		return p.ID() == h.ID() || !shares && p.ID() != hosts[0].ID()
 	})
 }
 
