@@ -71,8 +71,11 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 		t.Errorf("a further removal: %v", err)
 	}
 
-	must(a.Allow(ctx, name("r", 0)))
 	_, err = a.ledger.change(ctx, func(s *state) error {
+		s.shared.Hosts = s.shared.Hosts[:1] // each delivery is slow
+		settings, err := s.shared.SharedText()
+		must(errors.Join(err, s.put(machines.Record{Settings: settings})))
+		delete(s.Roster, "removal/"+name("r", 0))
 		for i := range 300 {
 			_, err := s.enter(machines.Machine{Subject: s.Roster.Subject(certs.Node, name("t", i)), WasInvited: true}, key.Public)
 			must(err)
@@ -96,5 +99,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	if data, _, err := file.Load(ctx); err != nil || len(data) > 1<<20 {
 		t.Errorf("the full state has %d bytes: %v", len(data), err)
 	}
-	must(errors.Join(a.ReplaceCA(ctx), a.Allow(ctx, name("r", 1))))
+	s, err = a.ledger.change(ctx, (*state).replaceCA)
+	must(err)
+	must(s.checkRoomFor("further"))
 }
