@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -90,17 +91,28 @@ func (q request) encode(room int) (buf []byte, err error) {
 		if q.table.IsReadOnly {
 			h.Flags |= unix.DM_READONLY_FLAG
 		}
-		spec := unix.DmTargetSpec{Length: q.table.Sectors}
-		copy(spec.Target_type[:len(spec.Target_type)-1], q.table.Target)
-		if buf, err = binary.Append(buf, binary.NativeEndian, spec); err != nil {
+		t, head := q.table, q.table.Sectors-q.table.TailSectors
+		if buf, err = appendTarget(buf, 0, head, t.Target, t.Params); err == nil && t.TailSectors > 0 {
+			h.Target_count++
+			buf, err = appendTarget(buf, head, t.TailSectors, t.Target, t.TailParams)
+		}
+		if err != nil {
 			return nil, err
 		}
-		buf = append(buf, q.table.Params...)
 	}
 	buf = append(buf, make([]byte, room)...)
 	h.Data_size = uint32(len(buf))
 	_, err = binary.Encode(buf, binary.NativeEndian, h)
 	return buf, err
+}
+
+func appendTarget(buf []byte, start, sectors uint64, target, params string) ([]byte, error) {
+	const alignment = 8
+	params += strings.Repeat("\x00", alignment-len(params)%alignment)
+	spec := unix.DmTargetSpec{Sector_start: start, Length: sectors, Next: uint32(unix.SizeofDmTargetSpec + len(params))}
+	copy(spec.Target_type[:len(spec.Target_type)-1], target)
+	buf, err := binary.Append(buf, binary.NativeEndian, spec)
+	return append(buf, params...), err
 }
 
 func parseReply(buf []byte) (r reply, err error) {
@@ -123,17 +135,30 @@ func (r reply) device() (Device, error) {
 	if h.Target_count == 0 {
 		return d, nil
 	}
-	if h.Target_count > 1 {
+	head, next, err := parseTarget(r.data, 0)
+	tail := Table{Target: head.Target}
+	if err == nil && h.Target_count > 1 {
+		tail, _, err = parseTarget(r.data, next)
+	}
+	if err != nil {
+		return Device{}, err
+	}
+	if h.Target_count > 2 || tail.Target != head.Target {
 		return Device{}, fmt.Errorf("its table has %d targets instead of one", h.Target_count)
 	}
-	var spec unix.DmTargetSpec
-	n, err := binary.Decode(r.data, binary.NativeEndian, &spec)
-	if err != nil {
-		return Device{}, errTruncated
-	}
-	d.Table = Table{Sectors: spec.Length, Target: unix.ByteSliceToString(spec.Target_type[:]), Params: unix.ByteSliceToString(r.data[n:])}
+	d.Table = Table{Sectors: head.Sectors + tail.Sectors, Target: head.Target, Params: head.Params, TailSectors: tail.Sectors, TailParams: tail.Params}
 	d.Table.IsReadOnly = h.Flags&unix.DM_READONLY_FLAG != 0
 	return d, nil
+}
+
+func parseTarget(data []byte, offset uint32) (_ Table, next uint32, err error) {
+	var spec unix.DmTargetSpec
+	data = data[min(int64(offset), int64(len(data))):]
+	n, err := binary.Decode(data, binary.NativeEndian, &spec)
+	if err != nil {
+		return Table{}, 0, errTruncated
+	}
+	return Table{Sectors: spec.Length, Target: unix.ByteSliceToString(spec.Target_type[:]), Params: unix.ByteSliceToString(data[n:])}, spec.Next, nil
 }
 
 // parseNames reads a chain of struct dm_name_list. An empty list has no data, or the device number zero.

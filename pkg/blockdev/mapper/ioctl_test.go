@@ -15,6 +15,9 @@ func TestTablesSurviveEncoding(t *testing.T) {
 	text := func(limit int) string { return strings.Repeat("x", random.IntN(limit)) }
 	for range 500 {
 		want := Device{Name: text(128), UUID: text(129), Table: Table{Sectors: random.Uint64(), Target: text(16), Params: text(5000), IsReadOnly: random.IntN(2) == 0}}
+		if random.IntN(2) == 0 {
+			want.Table.TailSectors, want.Table.TailParams = 1+random.Uint64N(2048), text(50)
+		}
 		buf, err1 := request{name: want.Name, uuid: want.UUID, table: &want.Table}.encode(1)
 		r, err2 := parseReply(buf)
 		got, err3 := r.device()

@@ -1,4 +1,4 @@
-// Package mapper manages device-mapper devices that have one target. It needs neither dmsetup nor
+// Package mapper manages device-mapper devices that have one type of target. It needs neither dmsetup nor
 // udev, and it tells udev not to scan the devices. In a container, use it after hostroot.Enter.
 package mapper
 
@@ -24,6 +24,9 @@ type Table struct {
 	Params string
 	// IsReadOnly write-protects the device.
 	IsReadOnly bool
+	// TailSectors is the number of sectors at the end that have TailParams instead. It is usually zero.
+	TailSectors uint64
+	TailParams  string
 }
 
 // Device is the state of a mapped device.

@@ -34,11 +34,18 @@ var busyBackoff = retry.Backoff{First: time.Millisecond, Max: 200 * time.Millise
 
 // limitedTable maps a zvol unchanged, but replaces its optimal I/O size of 32 MiB with the chunk size.
 // Linux 6.12 sends requests of the optimal size, and the target refuses more than 4 MiB (nvmet_tcp_map_data).
-// The chunk size must divide the length (stripe_ctr).
+// The chunk size must divide the length (stripe_ctr), so a last partial chunk has its own target.
 func limitedTable(d zvol.Device) mapper.Table {
 	sectors := uint64(d.SizeBytes / mapper.SectorBytes)
-	chunk := min(sectors&-sectors, maxChunkSectors)
-	return mapper.Table{Sectors: sectors, Target: "striped", Params: fmt.Sprintf("1 %d %d:%d 0", chunk, d.Major, d.Minor)}
+	params := func(start, length uint64) string {
+		return fmt.Sprintf("1 %d %d:%d %d", min(length&-length, maxChunkSectors), d.Major, d.Minor, start)
+	}
+	t := mapper.Table{Sectors: sectors, Target: "striped"}
+	if tail := sectors % maxChunkSectors; tail > 0 && tail < sectors {
+		t.TailSectors, t.TailParams = tail, params(sectors-tail, tail)
+	}
+	t.Params = params(0, sectors-t.TailSectors)
+	return t
 }
 
 // zvolNumber returns the MAJOR:MINOR in a limitedTable, or "".

@@ -40,7 +40,7 @@ func (m devices) Reload(name string, t mapper.Table) error {
 			return unix.ENXIO
 		}
 		var chunk uint64
-		if _, err := fmt.Sscanf(t.Params, "1 %d", &chunk); t.Target == "striped" && (err != nil || t.Sectors%chunk != 0) {
+		if _, err := fmt.Sscanf(t.Params, "1 %d", &chunk); t.Target == "striped" && (err != nil || (t.Sectors-t.TailSectors)%chunk != 0) {
 			return unix.EINVAL
 		}
 		d.Table = t
