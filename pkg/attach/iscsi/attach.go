@@ -47,7 +47,7 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 	if err != nil {
 		return attach.Device{}, err
 	}
-	unlock, err := a.lockPaths(ctx, t)
+	unlock, err := a.targets.Lock(ctx, t.IQN)
 	if err != nil {
 		return attach.Device{}, err
 	}

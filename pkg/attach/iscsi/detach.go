@@ -25,7 +25,7 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 	if err := checkName("target", t.IQN); err != nil {
 		return err
 	}
-	unlock, err := a.lockPaths(ctx, t)
+	unlock, err := a.targets.Lock(ctx, t.IQN)
 	if err != nil {
 		return err
 	}

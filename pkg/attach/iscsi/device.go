@@ -197,7 +197,7 @@ func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
 		return err
 	}
 	if a.hasMapSettings(t) {
-		unlock, err := a.lockPaths(ctx, t)
+		unlock, err := a.targets.Lock(ctx, t.IQN)
 		if err != nil {
 			return err
 		}

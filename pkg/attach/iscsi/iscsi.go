@@ -10,11 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
@@ -54,8 +54,8 @@ type Attacher struct {
 	endless bool
 	// isPath gives new sessions the settings for one of several paths.
 	isPath bool
-	// pathLocks maps the IQN of each locked target to a channel that is closed at the unlock.
-	pathLocks *sync.Map
+	// targets keeps RestorePaths and the other calls for one IQN apart.
+	targets *lock.Keyed
 	// multipathDir is /etc/multipath, except in tests.
 	multipathDir string
 	// responds reports whether a portal accepts connections.
@@ -105,7 +105,7 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		number:     blockdev.Number,
 		isClaimed:  blockdev.IsClaimed,
 		sys:        "/sys", dev: "/dev", udev: "/run/udev", proc: "/proc",
-		pathLocks:       &sync.Map{},
+		targets:         &lock.Keyed{},
 		multipathDir:    "/etc/multipath",
 		responds:        acceptsConnection,
 		root:            os.DirFS("/"),

@@ -27,30 +27,6 @@ func (a *Attacher) forPaths() *Attacher {
 	return &path
 }
 
-// lockPaths keeps RestorePaths and the other calls for one target apart.
-func (a *Attacher) lockPaths(ctx context.Context, t attach.Target) (unlock func(), err error) {
-	for {
-		unlock, released := a.tryLockPaths(t)
-		if unlock != nil {
-			return unlock, nil
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// tryLockPaths returns a nil function if another call holds the lock.
-func (a *Attacher) tryLockPaths(t attach.Target) (unlock func(), released chan struct{}) {
-	released = make(chan struct{})
-	if other, isHeld := a.pathLocks.LoadOrStore(t.IQN, released); isHeld {
-		return nil, other.(chan struct{})
-	}
-	return func() { a.pathLocks.Delete(t.IQN); close(released) }, released
-}
-
 // connectPaths logs in at each portal, and returns the map. One working portal is enough.
 func (a *Attacher) connectPaths(ctx context.Context, t attach.Target, portals []portal, c *chap.Credentials) (attach.Device, error) {
 	if !volume.ValidUUID(t.Serial) {
@@ -101,7 +77,8 @@ func (a *Attacher) buildMap(ctx context.Context, t attach.Target, retries int) (
 	}
 	var m multipath
 	var refusal error
-	err := poll(ctx, a.deviceTimeout, func() (bool, error) {
+	timeout := 2 * a.deviceTimeout // for the disks, and for the map
+	err := poll(ctx, timeout, func() (bool, error) {
 		paths, err := a.paths(t)
 		if err != nil {
 			return false, err
@@ -119,7 +96,7 @@ func (a *Attacher) buildMap(ctx context.Context, t attach.Target, retries int) (
 	})
 	if errors.Is(err, errPollTimeout) {
 		if a.sectors(m.dm) == 0 {
-			return attach.Device{}, errors.Join(fault.New(fault.Unavailable, "multipathd created no map for %s within %s: see its log", t.IQN, a.deviceTimeout), refusal)
+			return attach.Device{}, errors.Join(fault.New(fault.Unavailable, "multipathd created no map for %s within %s: see its log and that of udev", t.IQN, timeout), refusal)
 		}
 	} else if err != nil {
 		return attach.Device{}, err

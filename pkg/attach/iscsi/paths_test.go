@@ -205,6 +205,16 @@ func TestFindSkipsAPathOutsideTheMap(t *testing.T) {
 	})
 }
 
+func TestPathWithoutASizeIsRescanned(t *testing.T) {
+	withTwoLinks(t, func(t *testing.T, l twoLinks) {
+		l.wantAttach("dm-3", 2)
+		l.set("sys/block/sdbb/size", "0\n")
+		if must(l.RestorePaths(ctx, l.target)); len(l.calls("/rescan")) != 1 {
+			t.Error(l.calls("write"))
+		}
+	})
+}
+
 func TestDetachWaitsForARestore(t *testing.T) {
 	withTwoLinks(t, func(t *testing.T, l twoLinks) {
 		l.connectOnly(testPortal)

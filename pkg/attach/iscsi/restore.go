@@ -85,8 +85,8 @@ func (a *Attacher) surveyPaths(t attach.Target, routes []route) ([]path, error) 
 }
 
 func (a *Attacher) restorePaths(ctx context.Context, t attach.Target, routes []route) error {
-	unlock, _ := a.tryLockPaths(t)
-	if unlock == nil {
+	unlock, ok := a.targets.TryLock(t.IQN)
+	if !ok {
 		return nil // another call is changing the paths
 	}
 	defer unlock()
@@ -100,6 +100,10 @@ func (a *Attacher) restorePaths(ctx context.Context, t attach.Target, routes []r
 	}
 	for _, p := range paths {
 		err = errors.Join(err, p.shortenTimeout(pathTimeout))
+		// A rescan that loses its link leaves the size at zero (read_capacity_error in drivers/scsi/sd.c).
+		if p.works() && a.sectors(p.device.name) == 0 {
+			err = errors.Join(err, a.rescan(ctx, p.device))
+		}
 		if !p.isPending() {
 			continue
 		}
