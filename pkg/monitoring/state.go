@@ -65,7 +65,7 @@ var (
 	sweepsRemoved = desc("tarn_sweep_removed_total", "Orphaned iSCSI targets whose sessions or records a sweep removed.")
 	sweepEnd      = desc("tarn_sweep_end_timestamp_seconds", "End time of the last sweep, or 0 before the first.")
 	staged        = desc("tarn_node_volumes_staged", "Volumes that are staged on this node.", "protocol")
-	nodeSessions  = desc("tarn_node_sessions", "iSCSI sessions of this node with targets of this instance, by state: up, lost.", "state")
+	nodeSessions  = desc("tarn_node_sessions", "iSCSI and NVMe sessions of this node with targets of this instance, by state: up, lost.", "state")
 	direct        = desc("tarn_node_volumes_direct", "Staged volumes that cannot follow their pool to another host.", "pool")
 	location      = desc("tarn_node_pool_location", "1 for the status of the pool's location: located, nowhere, unknown, conflict.", "pool", "protocol", "status")
 	orphans       = desc("tarn_node_orphans", "iSCSI targets without a stage record in the last sweep.")

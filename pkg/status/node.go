@@ -61,7 +61,7 @@ func (n *Node) examine() (l Results) {
 	}
 	l = append(l, n.Isolation.examine()...)
 	l = append(l, n.examinePaths())
-	sessions := count(n.LostSessions, "iSCSI session")
+	sessions := count(n.LostSessions, "disk session")
 	return append(l, rule("iscsi sessions", when(n.LostSessions > 0, SessionsLost, sessions+" lost", "%s cannot reach the storage host", sessions)))
 }
 

@@ -149,7 +149,7 @@ var reasons = map[Reason]struct {
 	PoolAtRisk:         {Warning, ""},
 
 	PathsMissing:     {Warning, "check the link to that address, and the log of the node"},
-	SessionsLost:     {Critical, "check the network and `iscsiadm -m session -P 1`"},
+	SessionsLost:     {Critical, "check the network, and for iSCSI `iscsiadm -m session -P 1`"},
 	PoolClaimedTwice: {Critical, "see `tarn directory`"},
 	PoolNotServed:    {Critical, "see `tarn directory`"},
 	PoolNotReported:  {Warning, "see `tarn directory`"},

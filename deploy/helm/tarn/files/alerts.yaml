@@ -176,8 +176,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} iSCSI sessions of node {{ $labels.instance }} are down'
-          description: I/O on the affected volumes hangs until the storage host is reachable. Check the network and `iscsiadm -m session -P 1`.
+          summary: '{{ $value }} disk sessions of node {{ $labels.instance }} are down'
+          description: I/O on the affected volumes hangs until the storage host is reachable. Check the network, and for iSCSI `iscsiadm -m session -P 1`.
       - alert: TarnPathsMissing
         expr: tarn_problems{reason="PathsMissing"} > 0
         for: 5m
