@@ -1,0 +1,174 @@
+//go:build guest && long
+
+package iscsi
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+// impatient has settings that Tarn must override. Without a path, I/O would fail at once.
+const impatient = `defaults {
+ find_multipaths greedy
+ user_friendly_names yes
+ polling_interval 2
+}
+blacklist {
+ devnode "^(vd|zd|loop|ram)"
+}
+overrides {
+ no_path_retry fail
+}
+`
+
+func TestGuestPathsOutlastEachLink(t *testing.T) {
+	withMultipathd(t, "")
+	d := newPathDisk(t)
+	cutOnly(t, linkA)
+	d.attach()
+	d.underIO(func() {
+		for _, link := range []string{linkB, linkA} {
+			cutOnly(t)
+			d.awaitMissing()
+			cutOnly(t, link)
+			if pause := d.awaitIO("the loss of " + link); pause > 20*time.Second {
+				t.Errorf("I/O paused for %s", pause)
+			}
+			d.awaitMissing(link)
+		}
+		d.attach()
+		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+		d.check(d.node.Rescan(t.Context(), d.published))
+		if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
+			t.Errorf("the map has %s bytes", got)
+		}
+		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 3*size), d.zvol) // the returning path is larger than the map
+		cutOnly(t)
+		d.awaitMissing()
+		d.wantLargeRequests()
+		d.awaitIO("the expansion")
+	})
+	cutOnly(t, linkA, linkB)
+	reader := exec.Command("dd", "if="+d.device, "of=/dev/null", "iflag=direct", "count=1") // like udev
+	d.check(reader.Start())
+	d.detach()
+	if reader.Wait() == nil {
+		t.Error("a read without a path has succeeded")
+	}
+}
+
+func TestGuestPathsWaitForTheOutage(t *testing.T) {
+	const outage = 20 * time.Second
+	withMultipathd(t, impatient)
+	d, a := newPathDisk(t), guestAttacher(io.Discard)
+	d.node, a.cfg.ReplacementTimeout = a, outage
+	d.attach()
+	f := d.open()
+	cutOnly(t, linkA, linkB)
+	defer time.AfterFunc(6*outage, func() { t.Error("the write still waits", a.Sever(t.Context(), d.published)) }).Stop()
+	begin := time.Now()
+	err := d.verifyOnce(f)
+	if t.Logf("the write ended after %s: %v", time.Since(begin), err); err == nil || time.Since(begin) < outage {
+		t.Errorf("want an error after %s", outage)
+	}
+}
+
+func TestGuestPathsFollowTheirPool(t *testing.T) {
+	next := []string{"127.0.0.4:3261", "[::1]:3261", "127.0.0.5:3261"}
+	withMultipathd(t, impatient)
+	d := newPathDisk(t)
+	host := &movingVolume{lio: d.lio}
+	host.startDaemon(860)
+	defer func() { host.stopDaemon() }()
+	host.announce(linkA, linkB)
+	d.node, d.published.Pool = host.follower, "tank"
+	cutOnly(t, linkB)
+	d.attach()
+	cutOnly(t)
+	d.underIO(func() {
+		d.awaitMissing()
+		host.stopDaemon()
+		d.down()
+		retry.Sleep(t.Context(), 10*time.Second)
+		other := newPathDisk(t)
+		other.attach() // reconfigures multipathd during the outage
+		other.detach()
+		d.build(next...)
+		d.allow(guestInitiator, &mutual)
+		d.write(d.tpgt()+"/enable", "1")
+		host.startDaemon(861)
+		host.announce(next...)
+		d.node = host.follower
+		d.awaitIO("a move during a restart")
+		d.awaitMissing()
+		cutOnly(t, next[0], next[2])
+		if pause := d.awaitIO("the loss of two links"); pause > 20*time.Second {
+			t.Errorf("I/O paused for %s", pause)
+		}
+		d.awaitMissing(next[0], next[2])
+	})
+	f := d.open()
+	d.check(d.node.Sever(t.Context(), d.published))
+	newPathDisk(t).attach()
+	defer time.AfterFunc(20*time.Second, func() {
+		t.Error("a severed map queues again", exec.Command("dmsetup", "message", wwidOf(d.published), "0", "fail_if_no_path").Run())
+	}).Stop()
+	if d.verifyOnce(f) == nil {
+		t.Error("a severed disk accepts writes")
+	}
+}
+
+func TestGuestPathsStayReadOnlyAndLeaveOtherDisks(t *testing.T) {
+	withMultipathd(t, "defaults {\n find_multipaths yes\n}\n")
+	a, single := guestAttacher(io.Discard), export(t, size, portal4).allow(guestInitiator, nil)
+	bare := single.attachFor(a, single.target(portal4), nil)
+	for _, byTarget := range []bool{true, false} {
+		d := newPathDisk(t)
+		if byTarget {
+			d.write(d.tpgt()+"/acls/"+guestInitiator+"/lun_1/write_protect", "1")
+		}
+		d.published.Portals = []string{linkA}
+		if d.attach(); !byTarget {
+			machine.Sh(t, "blockdev", "--setro", d.device)
+		}
+		d.published.Portals = []string{linkA, linkB}
+		d.awaitMissing()
+		if got := machine.Sh(t, "blockdev", "--getro", d.device); strings.TrimSpace(got) != "1" {
+			t.Errorf("the map is writable (protected by the target: %v)", byTarget)
+		}
+		if claimed, err := os.ReadFile("/etc/multipath/wwids"); !strings.Contains(string(claimed), "/"+wwidOf(d.published)) {
+			t.Errorf("multipathd keeps its WWIDs elsewhere: %v", err)
+		}
+		machine.Sh(t, "udevadm", "settle")
+		if got := a.mappedSessions(d.published); len(got) != 2 {
+			t.Errorf("the shortcut finds %+v", got)
+		}
+		_, err := a.DetachOrphan(t.Context(), d.target())
+		d.check(err)
+	}
+	if now, _, err := a.Find(t.Context(), single.target()); err != nil || now != bare {
+		t.Errorf("%+v has become %+v: %v", bare, now, err)
+	}
+}
+
+func TestGuestPathsNameTheBlacklist(t *testing.T) {
+	for name, entry := range map[string]string{"wwid": `wwid ".*"`, "vendor": "device {\nvendor LIO-ORG\nproduct .*\n}"} {
+		t.Run(name, func(t *testing.T) {
+			withMultipathd(t, "blacklist {\n"+entry+"\n}\n")
+			d := newPathDisk(t)
+			if _, err := d.node.Attach(guestContext(t), d.published, &mutual); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "blacklist") {
+				t.Error(err)
+			}
+			d.nothingLeft("the refusal")
+		})
+	}
+}
