@@ -290,6 +290,14 @@ func (c *cluster) move() {
 	c.settle(c.storage)
 }
 
+// activateFirst gives the pool to the host that has created the CA and has the list.
+func (c *cluster) activateFirst() {
+	c.t.Helper()
+	if c.storage != c.first {
+		c.move()
+	}
+}
+
 func (c *cluster) reboot(g *guest) {
 	c.t.Helper()
 	g.sh(standIns + "reboot")

@@ -68,7 +68,7 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"DeadNode", c.deadNode},
 		{"SplitBrain", c.splitBrain},
 		{"ChangeSetting", c.changeSetting},
-		{"LargerDisks", func() { c.replaceDisks(); c.replaceHost(); c.growPool() }},
+		{"LargerDisks", func() { c.activateFirst(); c.replaceDisks(); c.replaceHost(); c.growPool() }},
 		{"ManyVolumes", func() { c.manyVolumes(published) }},
 		{"Records", c.verifyRecords},
 		{"FullPool", c.fullPool},
@@ -147,9 +147,7 @@ func (c *cluster) plannedMove() {
 // holderLost cuts the power of the active host, and removes a node on the survivor. The other host must learn of that.
 func (c *cluster) holderLost() {
 	const access = "find /sys/kernel/config/target/iscsi -path '*/acls/*stolen' | grep ."
-	if c.storage != c.first {
-		c.move()
-	}
+	c.activateFirst()
 	w := c.joinWorker(c.first, c.node, "stolen")
 	w.sh(w.tarn("directory"))
 	v := c.createFor(w, "iscsi")

@@ -90,9 +90,8 @@ func (c *cluster) replaceDisks() {
 	})
 }
 
-// replaceHost destroys the active host with all its disks.
+// replaceHost destroys the first host with all its disks and the list. That host must be active.
 func (c *cluster) replaceHost() {
-	list := c.first.sh("sed -n '/^nodeNetworks:/,$p' " + configFile)
 	c.holdingLock(func() {
 		c.storage.kill()
 		c.storage, c.standby = c.standby, c.storage
@@ -104,14 +103,13 @@ func (c *cluster) replaceHost() {
 		c.standby.boot()
 		c.standby.sh(installTarn)
 		c.standby.write(configFile, httpSetting)
-		if c.standby == c.first {
-			c.second.sh("echo " + quote(list) + " >>" + configFile + "; systemctl restart tarn")
-		}
+		c.storage.sh("awk '/^[a-z]/ { isList = /^hosts:/ } isList' /var/lib/tarn/shared.yaml | grep . >>" + configFile + "; sync " + configFile + "; systemctl restart tarn")
 		roles := strings.NewReplacer(c.first.name, c.storage.name, c.second.name, c.standby.name)
 		for _, line := range c.lines("replace-a-host", 0) {
 			c.enter(c.storage, roles.Replace(line))
 		}
 	})
+	c.eventually(c.standby, "[ $(tarn machines list | tee /dev/stderr | grep -c 'joined *holder') = 2 ]")
 }
 
 // growPool uses the room of the disks that replaceDisks and replaceHost have added.
