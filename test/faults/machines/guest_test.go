@@ -20,7 +20,7 @@ import (
 
 const (
 	bootTimeout    = 5 * time.Minute
-	commandTimeout = 5 * time.Minute
+	commandTimeout = 10 * time.Minute // a single step of `tarn ha setup` may take five
 	callTimeout    = 2 * time.Minute
 )
 
