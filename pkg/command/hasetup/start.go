@@ -1,11 +1,13 @@
 package hasetup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/ha"
@@ -92,7 +94,7 @@ func (s *setup) join(ctx context.Context) error {
 		return err
 	}
 	if !status.HasPool() && !s.SharedDisks {
-		if err := s.drbdadm(ctx, "adjust", s.resources()); err != nil {
+		if err := s.adjust(ctx); err != nil {
 			return err
 		}
 	}
@@ -116,6 +118,17 @@ func (s *setup) join(ctx context.Context) error {
 		return err
 	}
 	return pacemaker.Client{Runner: s.runner}.Merge(ctx, cib)
+}
+
+// adjust applies DRBD's configuration. It retries after drbdadm's own timeout of five seconds, which a busy host can miss.
+func (s *setup) adjust(ctx context.Context) (err error) {
+	timeoutErr := await(ctx, func() error {
+		if err = s.drbdadm(ctx, "adjust", s.resources()); err != nil && strings.Contains(err.Error(), "did not terminate within") {
+			return err
+		}
+		return nil
+	})
+	return cmp.Or(timeoutErr, err)
 }
 
 func (s *setup) hasBothHosts(status pacemaker.Status) bool {

@@ -86,7 +86,7 @@ func (s *setup) applyOptions(ctx context.Context) error {
 		_, err = fmt.Fprintln(s.out, "A disk or an address has changed, so DRBD's options apply at its next start.")
 		return err
 	}
-	return s.drbdadm(ctx, "adjust", s.resources())
+	return s.adjust(ctx)
 }
 
 func (s *setup) enableTrim(ctx context.Context) error {
