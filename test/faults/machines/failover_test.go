@@ -68,7 +68,7 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"DeadNode", c.deadNode},
 		{"SplitBrain", c.splitBrain},
 		{"ChangeSetting", c.changeSetting},
-		{"LargerDisks", func() { c.activateFirst(); c.replaceDisks(); c.replaceHost(); c.growPool() }},
+		{"LargerDisks", func() { c.activateFirst(); c.replaceHost(); c.move(); c.replaceDisks(); c.growPool() }},
 		{"ManyVolumes", func() { c.manyVolumes(published) }},
 		{"Records", c.verifyRecords},
 		{"FullPool", c.fullPool},
