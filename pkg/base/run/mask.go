@@ -2,6 +2,7 @@ package run
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -74,11 +75,15 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// secretFlag matches a secret that the caller has not passed. drbdadm reads one from its configuration, and
+// prints it with the command line of a failed drbdsetup.
+var secretFlag = regexp.MustCompile(`(--[a-z-]*secret=)[^\s']+`)
+
 // stderrSummary returns the end of the child's stderr, trimmed and with secrets masked.
 func (c Cmd) stderrSummary(t *tail) string {
 	s := string(t.buf)
 	if t.cut {
 		s = c.trimPartialSecret(s)
 	}
-	return c.mask(strings.TrimSpace(s))
+	return secretFlag.ReplaceAllString(c.mask(strings.TrimSpace(s)), "${1}"+masked)
 }
