@@ -37,6 +37,7 @@ type machine struct {
 	isRunning        bool
 	options          Options
 	adjustment       string // the commands that drbdadm would run
+	slowAdjustments  int
 	cacheErr         error
 	sectorBytes      int
 
@@ -109,6 +110,9 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 		m.isRunning = true
 	case strings.HasPrefix(line, "drbdadm create-md"):
 		m.addMetadata(strings.Count(line, "1"))
+	case strings.HasPrefix(line, "drbdadm adjust") && m.slowAdjustments > 0:
+		m.slowAdjustments--
+		return nil, errors.New("exit status 20: Command 'drbdsetup-84 connect tank-0' did not terminate within 5 seconds")
 	case strings.HasPrefix(line, "drbdadm adjust"):
 		m.write("/proc/drbd", fakeha.Proc(m.connected))
 	case strings.HasPrefix(line, "drbdadm new-current-uuid"):
@@ -173,6 +177,18 @@ func secondHost(t *testing.T) (a, b *machine) {
 		b.write(file, a.read(file))
 	}
 	return a, b
+}
+
+func TestOnlyATimeoutOfDRBDIsRetried(t *testing.T) {
+	m := newMachine(t, "a")
+	m.failing = "drbdadm adjust"
+	if _, err := m.setUp(); err == nil {
+		t.Error("the setup ignores a failure of drbdadm")
+	}
+	m.failing, m.slowAdjustments = "", 1
+	if m.mustSetUp(); !m.ran("drbdadm adjust") {
+		t.Errorf("the setup has run %q", m.commands)
+	}
 }
 
 func TestBothHostsGetTheSameCluster(t *testing.T) {
