@@ -281,9 +281,10 @@ compare: build-bench ## [30 min] Benchmark Tarn against the democratic-csi in th
 	hack/compare/run '$(DEMOCRATIC_CSI)' $(BENCH_FLAGS)
 
 .PHONY: bench-io
-bench-io: build ## [2 h] Benchmark the I/O of volumes with fio between two VMs; writes build/bench-io.json (TARN_IMAGE=trixie selects Debian 13)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/benchio
-	bin/benchio $(BENCH_FLAGS)
+bench-io: build ## [20 min] Count the instructions and round trips of I/O in a VM; resumes from build/bench-io-IMAGE.json (BENCH_FLAGS=-h lists the options)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./test/benchio
+	hack/vm/run --emulate --slow-time --cached --cpus 1 --memory 6144 --timeout 10800 --share "$$(hack/vm/postgres)" $(VM_FLAGS) -- \
+		bin/benchio --output "build/bench-io-$${TARN_IMAGE:-bookworm}.json" $(BENCH_FLAGS)
 
 .PHONY: bench-router
 bench-router: build ## [5 min] Measure a router with 100 simulated hosts and 100,000 volumes

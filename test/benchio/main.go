@@ -1,78 +1,114 @@
-// Command benchio measures the I/O of volumes with fio, between a storage host and a node that are
-// virtual machines. It compares Tarn's volumes with default settings, with hand tuning and with
-// the pool itself. Run it with `make bench-io`. docs/development/testing.md describes the method.
+// Command benchio compares Tarn's volumes with default settings, with hand tuning and with each other.
+// It counts the instructions of one emulated guest, which is both storage host and node, so the load of
+// the real machine does not matter. Run it with `make bench-io`. docs/development/testing.md describes the method.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
-	"path/filepath"
+	"regexp"
 	"slices"
-	"syscall"
-	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 type options struct {
-	protocols []string
-	delays    []time.Duration
-	rounds    int
-	runtime   time.Duration
-	output    string
+	only                    string
+	rounds                  int
+	output                  string
+	repeat, report, profile bool
 }
 
 func main() {
 	var o options
-	pflag.StringSliceVar(&o.protocols, "protocols", []string{"iscsi", "nfs"}, "protocols to measure")
-	pflag.DurationSliceVar(&o.delays, "delays", []time.Duration{0, time.Millisecond}, "delays to add to each round trip")
-	pflag.IntVar(&o.rounds, "rounds", 5, "number of times that each column runs each workload")
-	pflag.DurationVar(&o.runtime, "runtime", 700*time.Millisecond, "time limit of one workload")
-	pflag.StringVar(&o.output, "output", "build/bench-io.json", "file for the results of all rounds")
+	pflag.StringVar(&o.only, "only", "", "regular expression for the figures to measure, such as nvme/tarn/pgbench or staging")
+	pflag.IntVar(&o.rounds, "rounds", 3, "number of measured runs for each figure")
+	pflag.StringVar(&o.output, "output", "build/bench-io.json", "file for the results, from which a run resumes")
+	pflag.BoolVar(&o.repeat, "repeat", false, "replace figures that the file already has")
+	pflag.BoolVar(&o.report, "report", false, "only print the file's tables, which needs no guest")
+	pflag.BoolVar(&o.profile, "profile", false, "print the threads that spend each workload's instructions")
 	pflag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, o)
-	stop()
-	if err != nil {
+	if err := run(context.Background(), o); err != nil {
 		fmt.Fprintln(os.Stderr, "benchio:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, o options) (err error) {
-	if o.rounds < 1 || o.runtime < time.Millisecond || slices.ContainsFunc(o.protocols, func(p string) bool { return handTuning[p].sysfs == nil }) {
-		return errors.New("the protocols must be iscsi or nfs, and the rounds and the runtime must be positive")
-	}
-	p, err := newPair(ctx)
-	defer func() { err = errors.Join(err, p.stop(ctx)) }()
+func run(ctx context.Context, o options) error {
+	b, err := newBench(o)
 	if err != nil {
 		return err
 	}
-	var all results
-	for _, protocol := range o.protocols {
-		columns, err := p.columns(ctx, protocol)
-		if err != nil {
+	if !o.report {
+		if err := b.measureAll(ctx); err != nil {
 			return err
-		}
-		counts, err := count(ctx, protocol, columns)
-		if err != nil {
-			return err
-		}
-		all.Counts = append(all.Counts, counts...)
-		fmt.Println(formatCounts(counts))
-		for _, delay := range o.delays {
-			t, err := p.measure(ctx, o, protocol, delay, columns)
-			if err != nil {
-				return err
-			}
-			all.Tables = append(all.Tables, t)
-			fmt.Println(t.format())
 		}
 	}
-	text, err := json.MarshalIndent(all, "", "  ")
-	return errors.Join(err, os.MkdirAll(filepath.Dir(o.output), 0o755), os.WriteFile(o.output, text, 0o644))
+	fmt.Print(b.results.format())
+	return b.results.checkControls()
+}
+
+// bench is one run. It does not clean up after an error, because its guest is temporary.
+type bench struct {
+	options
+	selected *regexp.Regexp
+	results  results
+	driver   *driver
+}
+
+func newBench(o options) (b *bench, err error) {
+	if o.rounds < 1 {
+		return nil, errors.New("--rounds must be positive")
+	}
+	b = &bench{options: o}
+	if b.selected, err = regexp.Compile(o.only); err != nil {
+		return nil, err
+	}
+	b.results, err = loadResults(o.output)
+	return b, err
+}
+
+// needs reports whether this run must measure any of the rows.
+func (b *bench) needs(protocol, column string, rows ...string) bool {
+	return slices.ContainsFunc(rows, func(row string) bool {
+		name := figureName(protocol, column, row)
+		_, isDone := b.results[name]
+		return b.selected.MatchString(name) && (b.repeat || !isDone)
+	})
+}
+
+func (b *bench) record(name string, f figure) error {
+	fmt.Fprintf(os.Stderr, "%s: %+v\n", name, f)
+	b.results[name] = f
+	return b.results.save(b.output)
+}
+
+func (b *bench) measureAll(ctx context.Context) (err error) {
+	if err := checkClock(); err != nil {
+		return err
+	}
+	if err := do("start"); err != nil {
+		return err
+	}
+	if b.driver, err = startDriver(ctx); err != nil {
+		return err
+	}
+	defer b.driver.daemon.Kill()
+	for _, c := range columns {
+		if err := b.measureColumn(ctx, c); err != nil {
+			return fmt.Errorf("%s/%s: %w", c.protocol, c.name, err)
+		}
+	}
+	for _, measure := range []func(context.Context, string) error{b.measureStaging, b.measureMemory} {
+		for _, protocol := range volume.Disk.Protocols() {
+			if err := measure(ctx, protocol); err != nil {
+				return fmt.Errorf("%s: %w", protocol, err)
+			}
+		}
+	}
+	return nil
 }

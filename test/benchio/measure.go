@@ -2,84 +2,107 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"os"
 	"slices"
-	"time"
+
+	"github.com/tarn-csi/tarn/test/machine"
 )
 
-// measure runs all workloads on each column in turn. Each round starts with another column.
-func (p *pair) measure(ctx context.Context, o options, protocol string, delay time.Duration, columns []column) (t table, err error) {
-	if delay > 0 {
-		columns = slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return c.name == local })
-		if err := p.node.do(ctx, "add_delay", fmt.Sprint(delay.Microseconds(), "us")); err != nil {
-			return t, err
-		}
-		defer func() { err = errors.Join(err, p.node.do(ctx, "remove_delay")) }()
+// measureColumn runs the missing workloads on a new volume. No other volume exists meanwhile.
+func (b *bench) measureColumn(ctx context.Context, c column) error {
+	missing := slices.DeleteFunc(slices.Clone(workloads), func(w workload) bool { return !b.needs(c.protocol, c.name, w.name) })
+	if len(missing) == 0 {
+		return nil
 	}
-	t = table{Protocol: protocol, Delay: delay.String()}
-	var jobs []workload
-	for _, w := range workloads {
-		t.Rows = append(t.Rows, row{Workload: w.name, BytesPerSecond: map[string][]float64{}})
-		jobs = append(jobs, workload{options: fmt.Sprintf("--runtime=%dms %s", o.runtime.Milliseconds(), w.options)})
-	}
-	for round := range o.rounds {
-		for i := range columns {
-			c := columns[(round+i)%len(columns)]
-			if _, err := p.storage.output(ctx, "zpool", "sync"); err != nil {
-				return t, err
-			}
-			transfers, err := c.fio(ctx, jobs...)
-			if err != nil {
-				return t, err
-			}
-			for n, r := range t.Rows {
-				r.BytesPerSecond[c.name] = append(r.BytesPerSecond[c.name], transfers[n].BytesPerSecond)
-			}
-		}
-	}
-	return t, nil
-}
-
-// count returns the commands and round trips for each MiB of the sequential workloads.
-func count(ctx context.Context, protocol string, columns []column) ([]cost, error) {
-	var list []cost
-	for _, w := range workloads {
-		for _, c := range columns {
-			if !w.counted || c.name != byDefault && c.name != tarn {
-				continue
-			}
-			found, err := c.count(ctx, protocol, w)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, found)
-		}
-	}
-	return list, nil
-}
-
-func (c column) count(ctx context.Context, protocol string, w workload) (cost, error) {
-	commands, roundTrips, err := c.counters(ctx, protocol)
+	remove, err := c.mount(ctx, b.driver)
 	if err != nil {
-		return cost{}, err
+		return err
 	}
-	transfers, err := c.fio(ctx, w)
-	if err != nil {
-		return cost{}, err
+	if err := show("prepare_volume", c.protocol); err != nil {
+		return err
 	}
-	commandsAfter, roundTripsAfter, err := c.counters(ctx, protocol)
-	mib := transfers[0].Bytes / (1 << 20)
-	return cost{
-		Protocol: protocol, Workload: w.name, Column: c.name,
-		Commands: (commandsAfter - commands) / mib, RoundTrips: (roundTripsAfter - roundTrips) / mib,
-	}, err
+	if err := fill(ctx); err != nil {
+		return err
+	}
+	for _, w := range missing {
+		f, err := b.measureWorkload(ctx, c.protocol, w)
+		if err != nil {
+			return fmt.Errorf("%s: %w", w.name, err)
+		}
+		if err := b.record(figureName(c.protocol, c.name, w.name), f); err != nil {
+			return err
+		}
+	}
+	return remove()
 }
 
-func (c column) counters(ctx context.Context, protocol string) (commands, roundTrips float64, err error) {
-	out, err := c.guest.step(ctx, "count_"+protocol, c.volume)
+// measureWorkload counts the traffic in an extra first round, which also warms the storage host's cache.
+func (b *bench) measureWorkload(ctx context.Context, protocol string, w workload) (f figure, err error) {
+	rounds := []func(work func() error) error{func(work func() error) error { return f.countTraffic(protocol, work) }}
+	for range b.rounds {
+		rounds = append(rounds, f.addRound)
+	}
+	if b.profile {
+		rounds = append(rounds, profile)
+	}
+	for _, measure := range rounds {
+		work, err := w.prepare(ctx)
+		if err != nil {
+			return f, err
+		}
+		if err := flush(); err != nil {
+			return f, err
+		}
+		if err := measure(work); err != nil {
+			return f, err
+		}
+	}
+	return f, nil
+}
+
+// flush stores earlier writes, which would otherwise be stored during a measurement.
+func flush() error {
+	if err := machine.Run("sync", "--file-system", mountPoint); err != nil {
+		return err
+	}
+	return machine.Run("zpool", "sync")
+}
+
+func (f *figure) addRound(work func() error) error {
+	n, err := countInstructions(work)
+	f.Instructions = append(f.Instructions, n)
+	return err
+}
+
+func (f *figure) countTraffic(protocol string, work func() error) error {
+	out, err := observe("traffic", work, protocol)
 	if err == nil {
-		_, err = fmt.Sscan(out, &commands, &roundTrips)
+		_, err = fmt.Sscan(out, &f.Commands, &f.RoundTrips, &f.Bytes)
 	}
-	return commands, roundTrips, err
+	return err
+}
+
+func profile(work func() error) error {
+	out, err := observe("profile", work)
+	fmt.Fprintln(os.Stderr, out)
+	return err
+}
+
+// observe runs work between the steps begin_SUBJECT and end_SUBJECT, and returns the output of the last.
+func observe(subject string, work func() error, args ...string) (string, error) {
+	if err := do("begin_"+subject, args...); err != nil {
+		return "", err
+	}
+	if err := work(); err != nil {
+		return "", err
+	}
+	return step("end_"+subject, args...)
+}
+
+// show logs the output of a step.
+func show(name string, args ...string) error {
+	out, err := step(name, args...)
+	fmt.Fprintln(os.Stderr, out)
+	return err
 }

@@ -2,80 +2,80 @@ package main
 
 import (
 	"fmt"
-	"slices"
+	"math"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// results is the content of the output file.
-type results struct {
-	Counts []cost  `json:"counts"`
-	Tables []table `json:"tables"`
+// format returns the tables as Markdown.
+func (r results) format() string {
+	return strings.Join([]string{r.formatInstructions(), r.formatTraffic(), r.formatStaging(), r.formatMemory()}, "\n")
 }
 
-// cost is the traffic for one MiB.
-type cost struct {
-	Protocol   string  `json:"protocol"`
-	Workload   string  `json:"workload"`
-	Column     string  `json:"column"`
-	Commands   float64 `json:"commands"`
-	RoundTrips float64 `json:"roundTrips"`
+func line(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+func header(cells ...string) string {
+	return line(cells...) + strings.Repeat("|---", len(cells)) + "|\n"
 }
 
-type table struct {
-	Protocol string `json:"protocol"`
-	Delay    string `json:"delay"`
-	Rows     []row  `json:"rows"`
-}
-
-type row struct {
-	Workload string `json:"workload"`
-	// BytesPerSecond holds the result of each round, by column.
-	BytesPerSecond map[string][]float64 `json:"bytesPerSecond"`
-}
-
-func median(values []float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-}
-
-// ratio returns a column's median throughput, relative to default settings.
-func (r row) ratio(column string) float64 {
-	return median(r.BytesPerSecond[column]) / median(r.BytesPerSecond[byDefault])
-}
-
-// spread returns the median factor by which the two identical columns differ within a round.
-func (r row) spread() float64 {
-	var factors []float64
-	for round, a := range r.BytesPerSecond[byDefault] {
-		b := r.BytesPerSecond[again][round]
-		factors = append(factors, max(a/b, b/a))
+func ratio(a, b float64) string {
+	if math.IsNaN(a / b) {
+		return "-"
 	}
-	return median(factors)
+	return fmt.Sprintf("%.2f", a/b)
 }
 
-// format returns the table as Markdown.
-func (t table) format() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "| %s, delay %s | Default (KiB/s) | Default again | Tarn | By hand | Local | Spread |\n|---|---|---|---|---|---|---|\n", t.Protocol, t.Delay)
-	for _, r := range t.Rows {
-		fmt.Fprintf(&b, "| %s | %.0f |", r.Workload, median(r.BytesPerSecond[byDefault])/1024)
-		for _, column := range columnNames[1:] {
-			if len(r.BytesPerSecond[column]) == 0 {
-				b.WriteString(" - |")
-				continue
+func (r results) formatInstructions() string {
+	text := header("Instructions", "Tarn, relative to iSCSI", "Control", "Default", "Small", "Large")
+	for _, protocol := range volume.Protocols() {
+		for _, w := range workloads {
+			own := r.instructions(protocol, tarn, w.name)
+			cells := []string{protocol + " " + w.name, ratio(own, r.instructions(volume.ISCSI, tarn, w.name))}
+			for _, column := range []string{control, byDefault, small, large} {
+				cells = append(cells, ratio(r.instructions(protocol, column, w.name), own))
 			}
-			fmt.Fprintf(&b, " %.2f |", r.ratio(column))
+			text += line(cells...)
 		}
-		fmt.Fprintf(&b, " %.2f |\n", r.spread())
 	}
-	return b.String()
+	return text
 }
 
-func formatCounts(list []cost) string {
-	var b strings.Builder
-	b.WriteString("| Protocol | Workload | Column | Commands per MiB | Round trips per MiB |\n|---|---|---|---|---|\n")
-	for _, c := range list {
-		fmt.Fprintf(&b, "| %s | %s | %s | %.1f | %.1f |\n", c.Protocol, c.Workload, c.Column, c.Commands, c.RoundTrips)
+func (r results) formatTraffic() string {
+	text := header("Commands, round trips, MiB", "Tarn", "Default", "Small", "Large")
+	for _, protocol := range volume.Protocols() {
+		for _, w := range workloads {
+			cells := []string{protocol + " " + w.name}
+			for _, column := range []string{tarn, byDefault, small, large} {
+				cell := "-"
+				if f, ok := r[figureName(protocol, column, w.name)]; ok {
+					cell = fmt.Sprintf("%d, %d, %.1f", f.Commands, f.RoundTrips, float64(f.Bytes)/(1<<20))
+				}
+				cells = append(cells, cell)
+			}
+			text += line(cells...)
+		}
 	}
-	return b.String()
+	return text
+}
+
+func (r results) formatStaging() string {
+	text := header("NVMe, relative to iSCSI", "Instructions", "Time")
+	for _, row := range stagingRows {
+		nvme, iscsi := r[figureName(volume.NVMe, staging, row)], r[figureName(volume.ISCSI, staging, row)]
+		text += line(row, ratio(median(nvme.Instructions), median(iscsi.Instructions)), ratio(median(nvme.Milliseconds), median(iscsi.Milliseconds)))
+	}
+	return text
+}
+
+func (r results) formatMemory() string {
+	text := header(fmt.Sprint(memoryVolumes, " volumes"), "Memory (MiB)")
+	for _, protocol := range volume.Disk.Protocols() {
+		for _, row := range memoryRows {
+			if f, ok := r[figureName(protocol, memory, row)]; ok {
+				text += line(protocol+" "+row, fmt.Sprint(f.Bytes>>20))
+			}
+		}
+	}
+	return text
 }

@@ -1,38 +1,48 @@
 package main
 
 import (
-	"slices"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
-func TestTableShowsMediansRelativeToTheDefault(t *testing.T) {
-	got := table{Protocol: "nfs", Delay: "1ms", Rows: []row{{Workload: "read", BytesPerSecond: map[string][]float64{
-		byDefault: {1024, 2048, 9000},
-		again:     {2048, 1024, 9000},
-		tarn:      {1, 6144, 90000},
-		byHand:    {1024, 1024, 1024},
-	}}}}.format()
-	if want := "| read | 2 | 1.00 | 3.00 | 0.50 | - | 2.00 |\n"; !strings.HasSuffix(got, want) {
-		t.Errorf("got %q, want the row %q", got, want)
+func rounds(instructions ...int64) figure { return figure{Instructions: instructions} }
+
+func TestTableShowsMediansRelativeToTarn(t *testing.T) {
+	got := results{
+		"iscsi/tarn/read":   rounds(400),
+		"nvme/tarn/read":    rounds(900, 100, 200),
+		"nvme/control/read": rounds(900, 1, 220, 200),
+		"nvme/large/read":   rounds(50),
+	}.format()
+	if want := "| nvme read | 0.50 | 1.05 | - | - | 0.25 |\n"; !strings.Contains(got, want) {
+		t.Errorf("want the row %q in\n%s", want, got)
 	}
 }
 
-func TestMedianOfAnEvenNumberOfRounds(t *testing.T) {
-	if got := median([]float64{9, 1, 4, 2}); got != 3 {
-		t.Errorf("got %v", got)
+func TestIdenticalVolumesMustAgree(t *testing.T) {
+	for instructions, want := range map[int64]bool{90: false, 91: true, 109: true, 111: false} {
+		err := results{"nfs/tarn/sync": rounds(100), "nfs/control/sync": rounds(instructions)}.checkControls()
+		if (err == nil) != want {
+			t.Errorf("%d against 100: got %v", instructions, err)
+		}
 	}
 }
 
-func TestParseFio(t *testing.T) {
-	const moved = `"read":{"io_bytes":1,"bw_bytes":10},"write":{"io_bytes":2,"bw_bytes":20}`
-	got, err := parseFio(`note: queue depth is capped`+"\n"+`{"jobs":[{"error":0,`+moved+`}]}`, 1)
-	if want := []transfer{{3, 30}}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("got %v, %v", got, err)
+func TestRunResumesWithTheMissingFigures(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "build", "results.json")
+	if err := (results{"nfs/tarn/read": rounds(1)}).save(file); err != nil {
+		t.Fatal(err)
 	}
-	for _, out := range []string{"", "fio: failed", `{"jobs":[]}`, `{"jobs":[{}]}`, `{"jobs":[{"error":5,` + moved + `}]}`} {
-		if got, err := parseFio(out, 1); err == nil {
-			t.Errorf("%q gave %v", out, got)
+	for _, repeat := range []bool{false, true} {
+		b, err := newBench(options{only: "read|sync", rounds: 1, output: file, repeat: repeat})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for row, want := range map[string]bool{"read": repeat, "sync": true, "write": false} {
+			if got := b.needs("nfs", tarn, row); got != want {
+				t.Errorf("repeat is %v: %s is needed: %v", repeat, row, got)
+			}
 		}
 	}
 }

@@ -269,7 +269,7 @@ func socketPair(name string) (ours, theirs *os.File, err error) {
 }
 
 func (g *guest) start() (err error) {
-	kvm := kvmWorks(g.setup, g.dir)
+	kvm := !g.emulate && kvmWorks(g.setup, g.dir)
 	var agentSocket, monitorSocket *os.File
 	if g.port, agentSocket, err = socketPair("agent"); err != nil {
 		return err

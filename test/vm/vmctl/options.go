@@ -30,6 +30,7 @@ type options struct {
 	cached   bool
 	slowTime bool
 	coarse   bool
+	emulate  bool
 	command  []string
 
 	mediumDelayMS int // the time that a persistent data disk takes to write 64 KiB
@@ -94,6 +95,7 @@ func parseRun(args []string) (*options, error) {
 		"--tty":         func() { o.tty = true },
 		"--slow-time":   func() { o.slowTime = true },
 		"--coarse-time": func() { o.coarse = true },
+		"--emulate":     func() { o.emulate = true },
 		"--cached":      func() { o.cached = true },
 	}
 	values := map[string]func(string) error{
