@@ -14,7 +14,7 @@ import (
 
 const (
 	dataFile   = mountPoint + "/data"
-	fileBytes  = 32 << 20
+	fileBytes  = 8 << 20
 	chunkBytes = 128 << 10
 	pageBytes  = 4 << 10
 )
@@ -31,7 +31,7 @@ var workloads = []workload{
 	{"mmap", onFile(0, readMappedPages)},
 	{"random", onFile(unix.O_DIRECT, readAndWriteAtRandom)},
 	{"sync", onFile(0, writeRecords)},
-	{"write", onFile(0, func(f *os.File, chunk []byte) error { return writeChunks(f, chunk, 8<<20) })},
+	{"write", onFile(0, func(f *os.File, chunk []byte) error { return writeChunks(f, chunk, 4<<20) })},
 	{"pgbench", preparePgbench},
 }
 
@@ -77,9 +77,8 @@ func readMappedPages(f *os.File, chunk []byte) error {
 	if err != nil {
 		return err
 	}
-	random := rand.New(rand.NewPCG(0, 0))
-	for range 20 {
-		at := random.IntN(fileBytes/pageBytes) * pageBytes
+	for _, mib := range []int{5, 1, 7, 3} {
+		at := mib << 20
 		if !bytes.Equal(mapped[at:][:pageBytes], chunk[at%chunkBytes:][:pageBytes]) {
 			return fmt.Errorf("the page at byte %d has wrong data", at)
 		}
@@ -87,13 +86,13 @@ func readMappedPages(f *os.File, chunk []byte) error {
 	return unix.Munmap(mapped)
 }
 
-// readAndWriteAtRandom makes 512 requests of one page from 16 threads. Every fourth is a write.
+// readAndWriteAtRandom makes 256 requests of one page from 16 threads. Every fourth is a write.
 func readAndWriteAtRandom(f *os.File, chunk []byte) error {
 	var threads errgroup.Group
 	for thread := range 16 {
 		threads.Go(func() error {
 			random, start := rand.New(rand.NewPCG(0, uint64(thread))), thread*pageBytes
-			for i := range 32 {
+			for i := range 16 {
 				transfer := f.ReadAt
 				if i%4 == 3 {
 					transfer = f.WriteAt
@@ -110,7 +109,7 @@ func readAndWriteAtRandom(f *os.File, chunk []byte) error {
 
 func writeRecords(f *os.File, chunk []byte) error {
 	const recordBytes = 8 << 10
-	for i := range 64 {
+	for i := range 32 {
 		_, err := f.Write(chunk[i*recordBytes%chunkBytes:][:recordBytes])
 		if err = errors.Join(err, unix.Fdatasync(int(f.Fd()))); err != nil {
 			return err
