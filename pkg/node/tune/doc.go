@@ -1,5 +1,5 @@
-// Package tune raises the kernel's I/O settings of staged volumes where their defaults are slow: the
-// request size of a disk, and the readahead of an NFS mount.
+// Package tune changes the kernel's I/O settings of staged volumes where their defaults are slow: the
+// request size of a disk, and the readahead of a disk or an NFS mount.
 //
 // It replaces only a value that the kernel has chosen. Any other value is the user's and stays. No
 // setting affects durability, so a failure is logged and never fails a call.

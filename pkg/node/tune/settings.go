@@ -15,12 +15,14 @@ const (
 	// kernelReadaheadKiB is VM_READAHEAD_PAGES. nfsrahead(5) sets the same value by default.
 	kernelReadaheadKiB = 128
 	// readaheadKiB is a compromise, because a page fault in a mapped file also reads this much
-	// (do_sync_mmap_readahead in mm/filemap.c). Disks gain too little to be worth that.
+	// (do_sync_mmap_readahead in mm/filemap.c).
 	readaheadKiB = 512
 )
 
 // sysfs is the directory at which sysfs is mounted.
 type sysfs string
+
+func (s sysfs) diskDir(d Device) string { return filepath.Join(string(s), "dev/block", d.number()) }
 
 func (s sysfs) readaheadFile(d Device) string {
 	return filepath.Join(string(s), "class/bdi", d.number(), "read_ahead_kb")
@@ -39,13 +41,36 @@ func (s sysfs) raiseReadahead(d Device) error {
 	return writeNumber(s.readaheadFile(d), readaheadKiB)
 }
 
+// tuneDisk sets the readahead last, because newer kernels recompute it when a limit changes.
+func (s sysfs) tuneDisk(d Device) error {
+	if err := s.raiseRequestSize(d); err != nil {
+		return err
+	}
+	return s.setDiskReadahead(d)
+}
+
+// setDiskReadahead replaces the value that the kernel derives from the optimal request size
+// (blk_apply_bdi_limits in block/blk-settings.c). That is 128 KiB over iSCSI, and 2 MiB over NVMe.
+// Small buffered reads never send a larger command (ractl_max_pages in mm/readahead.c).
+func (s sysfs) setDiskReadahead(d Device) error {
+	optimalBytes, err := readNumber(filepath.Join(s.diskDir(d), "queue/optimal_io_size"))
+	if err != nil {
+		return err
+	}
+	kib, err := readNumber(s.readaheadFile(d))
+	if err != nil || kib != max(kernelReadaheadKiB, 2*optimalBytes/1024) {
+		return err
+	}
+	return writeNumber(s.readaheadFile(d), readaheadKiB)
+}
+
 // raiseRequestSize undoes a limit that older kernels derive from the disk's optimal transfer length
 // (sd_revalidate_disk in drivers/scsi/sd.c). OpenZFS 2.1 reports the zvol's block size as that length.
 //
 // A multipath map must never exceed the limit of one of its paths, because a path fails larger
 // requests (blk_insert_cloned_request in block/blk-mq.c). The paths are therefore raised first.
 func (s sysfs) raiseRequestSize(d Device) error {
-	disk := filepath.Join(string(s), "dev/block", d.number())
+	disk := s.diskDir(d)
 	paths, err := os.ReadDir(filepath.Join(disk, "slaves"))
 	if err != nil {
 		return err

@@ -72,11 +72,11 @@ func (t *Tuner) Tune(d Device) {
 
 // apply reports whether it has succeeded.
 func (t *Tuner) apply(d Device) bool {
-	raise := t.sys.raiseReadahead
+	set := t.sys.raiseReadahead
 	if d.Kind == volume.Disk {
-		raise = t.sys.raiseRequestSize
+		set = t.sys.tuneDisk
 	}
-	err := raise(d)
+	err := set(d)
 	if !errors.Is(err, fs.ErrNotExist) && t.logOnce.IsNewError(d.number(), err) { // a missing device was just detached
 		t.log.WithError(err).WithField("volume", d.VolumeID).Warn("cannot tune volume")
 	}

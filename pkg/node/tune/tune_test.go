@@ -146,6 +146,24 @@ func TestOnlyTheKernelsReadaheadIsRaised(t *testing.T) {
 	}
 }
 
+func TestOnlyTheKernelsReadaheadOfADiskIsReplaced(t *testing.T) {
+	const file = "class/bdi/8:0/read_ahead_kb"
+	for name, c := range map[string]struct{ optimalKiB, before, want int }{
+		"no optimal size":        {0, 128, 512},
+		"a small optimal size":   {16, 128, 512},
+		"a large optimal size":   {1024, 2048, 512},
+		"the user's large value": {16, 2048, 2048},
+		"the user's small value": {1024, 128, 128},
+	} {
+		n := newNode(t)
+		n.addDisk(diskDir, 1280)
+		n.set(diskDir+"/queue/optimal_io_size", c.optimalKiB<<10)
+		n.set(file, c.before)
+		New(n.dir, quiet.Logger()).Tune(disk)
+		n.want(file, c.want, name)
+	}
+}
+
 func TestStagedVolumesAreTunedAtTheStartAndAtEachInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, disk, share)
