@@ -25,6 +25,9 @@ func checkClock() error {
 // countInstructions returns the instructions of all processes and kernel threads for work,
 // including the readahead that is still running when it returns.
 func countInstructions(work func() error) (int64, error) {
+	if err := checkClock(); err != nil {
+		return 0, err
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	before, err := busyNanoseconds()
 	if err != nil {

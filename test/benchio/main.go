@@ -18,7 +18,7 @@ import (
 
 type options struct {
 	only                    string
-	rounds                  int
+	rounds, volumes         int
 	output                  string
 	repeat, report, profile bool
 }
@@ -27,6 +27,7 @@ func main() {
 	var o options
 	pflag.StringVar(&o.only, "only", "", "regular expression for the figures to measure, such as nvme/tarn/pgbench or staging")
 	pflag.IntVar(&o.rounds, "rounds", 3, "number of measured runs for each figure")
+	pflag.IntVar(&o.volumes, "volumes", 100, "number of volumes whose memory is measured")
 	pflag.StringVar(&o.output, "output", "build/bench-io.json", "file for the results, from which a run resumes")
 	pflag.BoolVar(&o.repeat, "repeat", false, "replace figures that the file already has")
 	pflag.BoolVar(&o.report, "report", false, "only print the file's tables, which needs no guest")
@@ -61,8 +62,8 @@ type bench struct {
 }
 
 func newBench(o options) (b *bench, err error) {
-	if o.rounds < 1 {
-		return nil, errors.New("--rounds must be positive")
+	if o.rounds < 1 || o.volumes < 1 {
+		return nil, errors.New("--rounds and --volumes must be positive")
 	}
 	b = &bench{options: o}
 	if b.selected, err = regexp.Compile(o.only); err != nil {
@@ -88,8 +89,8 @@ func (b *bench) record(name string, f figure) error {
 }
 
 func (b *bench) measureAll(ctx context.Context) (err error) {
-	if err := checkClock(); err != nil {
-		return err
+	if os.Getenv("TARN_GUEST") != "1" {
+		return errors.New("this machine is not a guest: use `make bench-io`")
 	}
 	if err := do("start"); err != nil {
 		return err

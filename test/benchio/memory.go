@@ -5,20 +5,17 @@ import (
 	"fmt"
 )
 
-const (
-	memory        = "memory"
-	memoryVolumes = 100
-)
+const memory = "memory"
 
 var memoryRows = []string{"publish", "stage"}
 
-// measureMemory records how much memory each call adds for raw block volumes. The volumes stay staged, so it must run last.
+// measureMemory records how much memory each call adds for one raw block volume. The volumes stay staged, so it must run last.
 func (b *bench) measureMemory(ctx context.Context, protocol string) error {
 	if !b.needs(protocol, memory, memoryRows...) {
 		return nil
 	}
 	var claims []*claim
-	for i := range memoryVolumes {
+	for i := range b.volumes {
 		claims = append(claims, b.driver.rawBlock(protocol, fmt.Sprint(memory, i)))
 	}
 	var usedKiB [3]int64
@@ -37,7 +34,7 @@ func (b *bench) measureMemory(ctx context.Context, protocol string) error {
 		}
 	}
 	for i, row := range memoryRows {
-		if err := b.record(figureName(protocol, memory, row), figure{Bytes: (usedKiB[i+1] - usedKiB[i]) << 10}); err != nil {
+		if err := b.record(figureName(protocol, memory, row), figure{Bytes: (usedKiB[i+1] - usedKiB[i]) << 10 / int64(b.volumes)}); err != nil {
 			return err
 		}
 	}

@@ -69,11 +69,11 @@ func (r results) formatStaging() string {
 }
 
 func (r results) formatMemory() string {
-	text := header(fmt.Sprint(memoryVolumes, " volumes"), "Memory (MiB)")
+	text := header("100 volumes", "Memory (MiB)")
 	for _, protocol := range volume.Disk.Protocols() {
 		for _, row := range memoryRows {
 			if f, ok := r[figureName(protocol, memory, row)]; ok {
-				text += line(protocol+" "+row, fmt.Sprint(f.Bytes>>20))
+				text += line(protocol+" "+row, fmt.Sprint(100*f.Bytes>>20))
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func TestRunResumesWithTheMissingFigures(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, repeat := range []bool{false, true} {
-		b, err := newBench(options{only: "read|sync", rounds: 1, output: file, repeat: repeat})
+		b, err := newBench(options{only: "read|sync", rounds: 1, volumes: 1, output: file, repeat: repeat})
 		if err != nil {
 			t.Fatal(err)
 		}

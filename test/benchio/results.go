@@ -23,7 +23,7 @@ type figure struct {
 	Milliseconds []int64 `json:"milliseconds,omitempty"`
 	Commands     int64   `json:"commands,omitempty"`
 	RoundTrips   int64   `json:"roundTrips,omitempty"`
-	// Bytes is the traffic of a workload, or an amount of memory.
+	// Bytes is the traffic of a workload, or the memory of one volume.
 	Bytes int64 `json:"bytes,omitempty"`
 }
 

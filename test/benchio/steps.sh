@@ -13,6 +13,7 @@ tracing=/sys/kernel/tracing
 
 # start creates a pool in memory, so that the guest never waits for the real machine. No timer starts a transaction group.
 start() {
+  [ ! -d /tmp/tarn ] || return 0 # an earlier run in this guest
   modprobe -a nvmet_tcp nvme_tcp
   mountpoint -q $tracing || mount -t tracefs tracefs $tracing
   echo 3600 >/sys/module/zfs/parameters/zfs_txg_timeout
@@ -46,7 +47,7 @@ format_and_mount() {
 export_iscsi() {
   create_zvol
   mkdir -p $backstore $group/{lun/lun_0,np/$address:3260}
-  put $backstore control=udev_path=$zvol enable=1
+  put $backstore control=udev_path=$zvol enable=1 wwn/vpd_unit_serial=1 # without a serial number, LIO reports no limits
   ln -s $backstore $group/lun/lun_0/disk
   put $group/attrib authentication=0 generate_node_acls=1 demo_mode_write_protect=0
   put $group/param AuthMethod=None "$@"
