@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
@@ -51,7 +52,7 @@ func (h *host) create(name, kind string, sizeBytes int64, parameters ...string) 
 func (h *host) createFrom(source *csi.VolumeContentSource, name, kind string, sizeBytes int64, parameters ...string) *claim {
 	h.Helper()
 	c := &claim{host: h, name: name, kind: kind}
-	class := map[string]string{"protocol": "iscsi", "backup": "offsite", "backups": "last=100,yearly=1",
+	class := map[string]string{"protocol": harness.DiskProtocol(), "backup": "offsite", "backups": "last=100,yearly=1",
 		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": name, "csi.storage.k8s.io/pv/name": "pvc-" + name}
 	if kind == "nfs" {
 		class["protocol"] = kind
@@ -101,7 +102,7 @@ func (c *claim) publish() map[string]string {
 	return r.GetPublishContext()
 }
 
-// startPod mounts the volume over NFS or iSCSI, and returns the pod's path.
+// startPod mounts the volume, and returns the pod's path.
 func (c *claim) startPod() string {
 	c.Helper()
 	dir, published := filepath.Join(c.pool.Dir, "pods", c.name), c.publish()

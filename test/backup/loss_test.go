@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/harness"
 )
 
 // commands returns the commands below a heading of the manual.
@@ -89,7 +90,7 @@ func TestLostHost(t *testing.T) {
 	h.wantClean()
 
 	h, manifests := h.replace()
-	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: tarn-iscsi")
+	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: tarn-"+harness.DiskProtocol())
 	for c, content := range want {
 		h.wantText(manifests, "volumeHandle: "+c.id)
 		h.wantContent(c.on(h).path(), content)

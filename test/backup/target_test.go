@@ -11,6 +11,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/machine"
 )
 
@@ -98,6 +99,7 @@ const secrets = "RESTIC_PASSWORD=" + password + "\nAWS_ACCESS_KEY_ID=" + accessK
 // configure writes the secrets and the configuration into dir, and returns the path of the latter.
 func (s *target) configure(dir string) string {
 	text := fmt.Sprintf("backup: {restic: %s/restic, targets: [{name: offsite, repository: %q, secrets: %s/offsite.env, %s}]}\n", tools(s.t), s.repository(), dir, s.settings)
+	text += harness.SettingsFor(harness.DiskProtocol())
 	check(s.t, os.WriteFile(dir+"/offsite.env", []byte(secrets), 0o600), os.WriteFile(dir+"/tarn.yaml", []byte(text), 0o600))
 	return dir + "/tarn.yaml"
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -54,7 +55,7 @@ func filesystemBytes(t *testing.T, path string) int64 {
 // shows that size. Both outlive the source, and deleting the last one cleans up everything.
 func TestC40ClonesBesideTheirSource(t *testing.T) {
 	for _, k := range kinds {
-		if testing.Short() && k.protocol() == "iscsi" && k.fsType != "xfs" {
+		if testing.Short() && k.protocol() == diskProtocol && k.fsType != "xfs" {
 			continue // only xfs refuses to mount a duplicate UUID
 		}
 		t.Run(k.name, func(t *testing.T) {
@@ -102,41 +103,49 @@ func TestC38ExpandInUse(t *testing.T) {
 			l := create(t, k, "grow-"+k.word())
 			l.up()
 			writeFile(t, l.data(), "kept")
-			sessions, err := filepath.Glob("/sys/class/iscsi_session/session*")
-			if err != nil {
-				t.Fatal(err)
-			}
-			size := 2 * k.sizeBytes
-			answer := must[*csi.ControllerExpandVolumeResponse](t, "ControllerExpandVolume")(controllerV1().ControllerExpandVolume(deadline(t),
-				&csi.ControllerExpandVolumeRequest{VolumeId: l.id, CapacityRange: &csi.CapacityRange{RequiredBytes: size}, VolumeCapability: k.capabilityV1()}))
-			if answer.GetCapacityBytes() != size {
-				t.Errorf("%d bytes, want %d", answer.GetCapacityBytes(), size)
-			}
-			for range 2 { // the call is idempotent
-				if answer.GetNodeExpansionRequired() {
-					must[*csi.NodeExpandVolumeResponse](t, "NodeExpandVolume")(nodeV1().NodeExpandVolume(deadline(t), &csi.NodeExpandVolumeRequest{
-						VolumeId: l.id, VolumePath: l.target(), StagingTargetPath: l.staging(), VolumeCapability: k.capabilityV1(),
-						CapacityRange: &csi.CapacityRange{RequiredBytes: size}}))
-				}
-			}
-			if k.block {
-				f, err := os.Open(l.data())
-				if err != nil {
-					t.Fatal(err)
-				}
-				end, err := f.Seek(0, io.SeekEnd)
-				if err = errors.Join(err, f.Close()); err != nil || end != size {
-					t.Errorf("the device has %d bytes, %v, want %d", end, err, size)
-				}
-			} else if is := filesystemBytes(t, l.target()); is < size*8/10 {
-				t.Errorf("the filesystem has %d bytes of %d", is, size)
-			}
-			after, err := filepath.Glob("/sys/class/iscsi_session/session*")
-			if err != nil || len(after) != len(sessions) || len(after) > 0 && after[0] != sessions[0] {
-				t.Errorf("sessions were %q and are %q, %v", sessions, after, err)
-			}
+			l.doubleInUse()
 			wantFile(t, l.data(), "kept")
 			l.down()
 		})
 	}
+}
+
+// doubleInUse expands a volume that is up, and checks the size that its pod gets.
+func (l *testVolume) doubleInUse() {
+	t, k := l.t, l.kind
+	before := connections(t)
+	size := 2 * k.sizeBytes
+	answer := must[*csi.ControllerExpandVolumeResponse](t, "ControllerExpandVolume")(controllerV1().ControllerExpandVolume(deadline(t),
+		&csi.ControllerExpandVolumeRequest{VolumeId: l.id, CapacityRange: &csi.CapacityRange{RequiredBytes: size}, VolumeCapability: k.capabilityV1()}))
+	if answer.GetCapacityBytes() != size {
+		t.Errorf("%d bytes, want %d", answer.GetCapacityBytes(), size)
+	}
+	for range 2 { // the call is idempotent
+		if answer.GetNodeExpansionRequired() {
+			must[*csi.NodeExpandVolumeResponse](t, "NodeExpandVolume")(nodeV1().NodeExpandVolume(deadline(t), &csi.NodeExpandVolumeRequest{
+				VolumeId: l.id, VolumePath: l.target(), StagingTargetPath: l.staging(), VolumeCapability: k.capabilityV1(),
+				CapacityRange: &csi.CapacityRange{RequiredBytes: size}}))
+		}
+	}
+	if k.block {
+		f, err := os.Open(l.data())
+		if err != nil {
+			t.Fatal(err)
+		}
+		end, err := f.Seek(0, io.SeekEnd)
+		if err = errors.Join(err, f.Close()); err != nil || end != size {
+			t.Errorf("the device has %d bytes, %v, want %d", end, err, size)
+		}
+	} else if is := filesystemBytes(t, l.target()); is < size*8/10 {
+		t.Errorf("the filesystem has %d bytes of %d", is, size)
+	}
+	if after := connections(t); !slices.Equal(after, before) {
+		t.Errorf("the connections were %q and are %q", before, after)
+	}
+}
+
+// connections lists the node's iSCSI sessions and NVMe controllers.
+func connections(t *testing.T) []string {
+	list := must[[]string](t, "list the connections")
+	return append(list(filepath.Glob("/sys/class/iscsi_session/*")), list(filepath.Glob("/sys/class/nvme/*"))...)
 }

@@ -21,7 +21,7 @@ import (
 )
 
 func diskKind(fsType string) kind {
-	k := kind{name: "iscsi " + fsType, parameters: map[string]string{"protocol": "iscsi"}, fsType: fsType, sizeBytes: 64 << 20}
+	k := kind{name: diskProtocol + " " + fsType, parameters: map[string]string{"protocol": diskProtocol}, fsType: fsType, sizeBytes: 64 << 20}
 	if fsType == "xfs" {
 		k.sizeBytes = 321 << 20
 	}

@@ -43,7 +43,7 @@ func startMovable(t *testing.T, args ...string) harness.Pool {
 			t.Error(err)
 		}
 	})
-	if err := errors.Join(pool.Up(t.Context()), certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Start(t.Context())); err != nil {
+	if err := errors.Join(pool.Up(t.Context()), certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	return pool

@@ -42,10 +42,13 @@ func (k kind) withKey() kind {
 	return k
 }
 
-// suiteKinds returns the kinds for the conformance suites. A long run adds encrypted volumes.
+// suiteKinds returns the kinds for the conformance suites. A long run adds encrypted volumes, or has only the disks of NVMe.
 func suiteKinds(t *testing.T) []kind {
 	if testing.Short() {
 		return kinds
+	}
+	if diskProtocol == "nvme" {
+		return kinds[1:]
 	}
 	startPlugins(t)
 	return append(slices.Clone(kinds), kinds[0].withKey(), kinds[1].withKey())

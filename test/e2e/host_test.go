@@ -1,6 +1,6 @@
 //go:build guest
 
-// Package e2e tests the built daemon on real ZFS, NFS and iSCSI. The tests share one daemon
+// Package e2e tests the built daemon on real ZFS, NFS, iSCSI and NVMe. The tests share one daemon
 // and one pool.
 package e2e
 
@@ -32,12 +32,14 @@ type kind struct {
 	sizeBytes  int64
 }
 
+var diskProtocol = harness.DiskProtocol()
+
 // The suite also requests half of each size, and xfs needs at least 300 MiB.
 var kinds = []kind{
 	{name: "nfs", parameters: map[string]string{"protocol": "nfs"}, multiNode: true, sizeBytes: 64 << 20},
-	{name: "iscsi ext4", parameters: map[string]string{"protocol": "iscsi"}, fsType: "ext4", sizeBytes: 64 << 20},
-	{name: "iscsi xfs", parameters: map[string]string{"protocol": "iscsi", "fsType": "xfs"}, fsType: "xfs", sizeBytes: 640 << 20},
-	{name: "iscsi block", parameters: map[string]string{"protocol": "iscsi"}, block: true, multiNode: true, sizeBytes: 64 << 20},
+	{name: diskProtocol + " ext4", parameters: map[string]string{"protocol": diskProtocol}, fsType: "ext4", sizeBytes: 64 << 20},
+	{name: diskProtocol + " xfs", parameters: map[string]string{"protocol": diskProtocol, "fsType": "xfs"}, fsType: "xfs", sizeBytes: 640 << 20},
+	{name: diskProtocol + " block", parameters: map[string]string{"protocol": diskProtocol}, block: true, multiNode: true, sizeBytes: 64 << 20},
 }
 
 func (k kind) protocol() string { return k.parameters["protocol"] }

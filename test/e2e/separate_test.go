@@ -40,7 +40,7 @@ func startSeparate(t *testing.T) (controller, node *harness.Daemon) {
 	}
 	for _, d := range []*harness.Daemon{controller, node} {
 		t.Cleanup(d.Kill)
-		if err := d.Start(t.Context()); err != nil {
+		if err := errors.Join(d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
 			t.Fatalf("%v\n%s", err, d.Log())
 		}
 	}

@@ -32,7 +32,7 @@ func TestSanityV1(t *testing.T) {
 			Mutable: map[string]string{"zfs.compression": "lz4"},
 			Skips:   sanityv1.NeverRun,
 		}
-		if k.protocol() == "iscsi" && k.fsType != "ext4" && testing.Short() {
+		if k.protocol() == diskProtocol && k.fsType != "ext4" && testing.Short() {
 			kind.Only, kind.Why = "Node Service should", "the storage host makes no difference between what is on a zvol: see ext4"
 		}
 		list = append(list, kind)
@@ -41,7 +41,7 @@ func TestSanityV1(t *testing.T) {
 	for _, kind := range list[:2] {
 		kind.Name += " in separate processes"
 		kind.Address, kind.ControllerAddress = node.Endpoint(), controller.Endpoint()
-		if testing.Short() {
+		if testing.Short() || diskProtocol == "nvme" {
 			kind.Only, kind.Why = "Node Service should", "the other specs call only one of the processes"
 		}
 		list = append(list, kind)

@@ -14,7 +14,7 @@ import (
 )
 
 // State lists the resources that volumes occupy on this host: datasets below the pool's
-// parent, exports, targets, backstores, sessions, node records, and mounts below dir.
+// parent, exports, targets, backstores, subsystems, sessions, node records, and mounts below dir.
 func State(p Pool, dir string) ([]string, error) {
 	var list []string
 	out, err := exec.Command("zfs", "list", "-H", "-o", "name", "-t", "all", "-r", p.Parent()).Output()
@@ -31,6 +31,10 @@ func State(p Pool, dir string) ([]string, error) {
 		"target":        "/sys/kernel/config/target/iscsi/iqn*",
 		"backstore":     "/sys/kernel/config/target/core/iblock_*",
 		"session":       "/sys/class/iscsi_session/*",
+		"subsystem":     "/sys/kernel/config/nvmet/subsystems/*",
+		"NVMe host":     "/sys/kernel/config/nvmet/hosts/*",
+		"NVMe port":     "/sys/kernel/config/nvmet/ports/*",
+		"NVMe path":     "/sys/class/nvme/*",
 		"node record":   machine.ISCSIDatabase() + "/nodes/*",
 		"stage record":  filepath.Join(dir, "state/node/*.json"),
 		"kept CHAP":     filepath.Join(dir, "state/chap/*"),

@@ -50,6 +50,9 @@ func (s *Shared) runAll(pool string, run func() int) (code int, err error) {
 	s.Daemon = &Daemon{Dir: dir, Pool: "p=" + s.Pool.Parent(), Env: []string{"PATH=" + s.Tools + ":" + os.Getenv("PATH")},
 		// Periodic reconciles would distort the tests' counts.
 		Args: []string{"--reconcile-interval", "12h"}}
+	if err := s.Daemon.Enable(DiskProtocol()); err != nil {
+		return 1, err
+	}
 	if err := s.Daemon.Start(ctx); err != nil {
 		return 1, fmt.Errorf("%w\n%s", err, s.Daemon.Log())
 	}
