@@ -198,7 +198,7 @@ func (c *cluster) install() {
 // setUp follows the page's steps without Kubernetes. The second host gets its KMS from the join.
 func (c *cluster) setUp() {
 	c.first.sh(startKMS)
-	c.first.write(configFile, "mode: controller", kmsSetting, httpSetting, c.list())
+	c.first.write(configFile, "mode: controller", kmsSetting, httpSetting, diskSettings+c.list())
 	c.second.write(configFile, httpSetting)
 	c.follow(c.first, "set-up-without-kubernetes", 0)
 }
@@ -257,8 +257,18 @@ func (c *cluster) keepGuests() {
 // eventually repeats a script until it succeeds, and returns its output.
 func (c *cluster) eventually(g *guest, script string) string {
 	c.t.Helper()
-	var out string
-	poll.Within(patience).Every(5*time.Second).Retry(c.t, g.name+": "+script, func() (err error) {
+	return c.repeat(poll.Within(patience).Every(5*time.Second), g, script)
+}
+
+// soon is like eventually, for an event that takes seconds.
+func (c *cluster) soon(g *guest, script string) string {
+	c.t.Helper()
+	return c.repeat(poll.Within(callTimeout).Every(2*time.Second), g, script)
+}
+
+func (c *cluster) repeat(poller poll.Poller, g *guest, script string) (out string) {
+	c.t.Helper()
+	poller.Retry(c.t, g.name+": "+script, func() (err error) {
 		if out, err = g.try(script); err == nil || vm.IsGone(err) {
 			return poll.Stop(err)
 		}

@@ -118,7 +118,7 @@ func (c *cluster) holdingLock(event func()) {
 // callsWork creates, attaches, expands, snapshots and deletes a volume of each protocol.
 func (c *cluster) callsWork() {
 	c.t.Helper()
-	for _, protocol := range []string{"nfs", "iscsi"} {
+	for _, protocol := range []string{"nfs", diskProtocol} {
 		v := c.create("new-"+protocol, protocol)
 		c.up(v)
 		c.storage.call("csi.v1.Controller/ControllerExpandVolume", fmt.Sprintf(`{"volume_id":%q,"capacity_range":{"required_bytes":%d}}`, v.id, 96<<20))

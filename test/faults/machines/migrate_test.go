@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/harness"
 )
 
 const (
@@ -87,7 +88,7 @@ directory: {address: "9806", servers: [%s, %s], certDir: /mnt/setup/certs/host}
 pools:
 - {name: tank, parent: %s/csi, addresses: [%s]}
 %s`, storageAddress, secondAddress, c.zpoolOf(g), c.addressOf(g), strings.Join(lines, "\n"))
-	g.sh("mkdir -p /etc/tarn; echo " + quote(text) + " >/etc/tarn/tarn.yaml")
+	g.sh("mkdir -p /etc/tarn; echo " + quote(diskSettings+text) + " >/etc/tarn/tarn.yaml")
 }
 
 // restart restarts the daemon of a host with some lines added to its configuration.
@@ -140,11 +141,15 @@ func (c *copies) useCopiedVolumes() {
 func (c *copies) setUp() {
 	c.prepareHosts()
 	c.configure(c.first)
-	startProgram(c.first, releasedTarn)
+	program, flags := releasedTarn, followingNode
+	if diskProtocol == "nvme" { // the released version lacks it
+		program, flags = "bin/tarn", flags+" --protocols "+harness.AllProtocols
+	}
+	startProgram(c.first, program)
 	startDaemon(c.second)
 	c.prepareNode()
 	c.startMultipath()
-	startProgram(c.node, releasedTarn, strings.Fields(followingNode)...)
+	startProgram(c.node, program, strings.Fields(flags)...)
 	waitReady(c.t, c.first, "")
 	c.useCopiedVolumes()
 	c.restart(c.first, c.released("replication", 0)...)
@@ -201,7 +206,7 @@ func (c *copies) hasMoved() {
 // These are scripts for a host.
 const (
 	cutReplication = "nft 'table inet cut { chain o { type filter hook output priority 0; tcp dport 9803 drop; }; }'"
-	exportsNothing = "! { ls /etc/exports.d /sys/kernel/config/target/iscsi; cat /proc/mounts; } | grep -E 'tarn-.*exports|^iqn|/tank/csi' >&2"
+	exportsNothing = "! { ls /etc/exports.d /sys/kernel/config/{target/iscsi,nvmet/subsystems}; cat /proc/mounts; } | grep -E 'tarn-.*exports|^[in]qn|/tank/csi' >&2"
 )
 
 // thereAndBack changes the pool before each migration. Afterwards, it uses what the other host has created.
@@ -236,7 +241,8 @@ func (c *copies) thereAndBack(trips int) {
 func (c *copies) restore(of usedVolume, size string) usedVolume {
 	name := "restored-" + of.name
 	v := usedVolume{&volume{on: c.storage, name: name, id: "tank/" + name}, of.capability, strings.Replace(of.path, of.name, name, 1)}
-	parameters := cmp.Or(map[string]string{"nfs": `"protocol":"nfs"`, "encrypted": `"protocol":"iscsi","encryption":"on"`}[of.name], `"protocol":"iscsi"`)
+	disk := fmt.Sprintf(`"protocol":%q`, diskProtocol)
+	parameters := cmp.Or(map[string]string{"nfs": `"protocol":"nfs"`, "encrypted": disk + `,"encryption":"on"`}[of.name], disk)
 	c.storage.call("csi.v1.Controller/CreateVolume", fmt.Sprintf(
 		`{"name":%q,%s,"volume_capabilities":[%s],"parameters":{%s},"volume_content_source":{"snapshot":{"snapshot_id":"%s@s"}}}`, name, size, v.capability, parameters, of.id))
 	c.attach(v)

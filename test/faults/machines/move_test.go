@@ -97,7 +97,7 @@ func (m *moveTest) bootStandby() {
 
 // mountsAndDisks returns the mount IDs, devices and options of the volumes, and their sessions.
 func (m *moveTest) mountsAndDisks() string {
-	return m.node.sh("grep -E ' /mnt/(nfs|ext4|xfs|block|encrypted)/' /proc/self/mountinfo; echo /sys/class/iscsi_session/*/device/target*/*/block/*")
+	return m.node.sh("grep -E ' /mnt/(nfs|ext4|xfs|block|encrypted|direct)[-/]' /proc/self/mountinfo; echo /sys/class/iscsi_session/*/device/target*/*/block/* /sys/class/nvme-subsystem/*/nvme*n*")
 }
 
 // undisturbed expects that all writers continue on the same mounts and disks.

@@ -251,14 +251,14 @@ func (p *pair) exportsOf(volumes ...*volume) string {
 func (p *pair) leftNothing() {
 	p.t.Helper()
 	p.leftNothingOnStorage()
-	if left := p.node.sh("ls /sys/class/iscsi_session /etc/iscsi/nodes /var/lib/iscsi/nodes 2>/dev/null | grep -v : | grep . || true; grep -E ' /mnt/[a-z]' /proc/mounts || true"); left != "" {
+	if left := p.node.sh("ls /sys/class/{iscsi_session,nvme} /etc/iscsi/nodes /var/lib/iscsi/nodes 2>/dev/null | grep -v : | grep . || true; grep -E ' /mnt/[a-z]' /proc/mounts || true"); left != "" {
 		p.t.Errorf("left on the node:\n%s", left)
 	}
 }
 
 func (p *pair) leftNothingOnStorage() {
 	p.t.Helper()
-	if left := p.storage.sh("zfs list -H -o name -t all -r tank/csi | awk 'NR > 1 && $1 != \"tank/csi/.tombstones\" && $1 != \"tank/csi/.incoming\"'; ls /etc/exports.d; ls /sys/kernel/config/target/iscsi | grep iqn || true; cat /var/lib/nfs/etab"); left != "" {
+	if left := p.storage.sh("zfs list -H -o name -t all -r tank/csi | awk 'NR > 1 && $1 != \"tank/csi/.tombstones\" && $1 != \"tank/csi/.incoming\"'; ls /etc/exports.d; ls /sys/kernel/config/{target/iscsi,nvmet/*} | grep '^[in]qn' || true; cat /var/lib/nfs/etab"); left != "" {
 		p.t.Errorf("left on the storage host:\n%s", left)
 	}
 }

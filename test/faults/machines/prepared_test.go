@@ -63,7 +63,7 @@ func (c *cluster) setUpOrReuse() {
 func (c *cluster) fingerprint() string {
 	packages, err := filepath.Glob(filepath.Join(c.node.root, packageFile))
 	c.node.must(err)
-	inputs := fmt.Appendln(nil, c.emptyRoot, c.installer, c.list())
+	inputs := fmt.Appendln(nil, c.emptyRoot, c.installer, diskSettings+c.list())
 	for _, file := range append(packages, filepath.Join(c.node.root, failoverPage)) {
 		content, err := os.ReadFile(file)
 		c.node.must(err)

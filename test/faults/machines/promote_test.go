@@ -25,7 +25,9 @@ func (c *copies) promotion() {
 		c.follow(c.second, "the-way-back", 0)
 		c.storage, c.standby = c.first, c.second
 	}
-	c.node.sh("dmsetup table | grep queue_if_no_path")
+	if diskProtocol == "iscsi" {
+		c.node.sh("dmsetup table | grep queue_if_no_path")
+	}
 	for _, v := range c.volumes {
 		c.node.sh(stamp(v, "copied"))
 	}
@@ -69,7 +71,7 @@ func (c *copies) promotion() {
 		c.wantStamp(v, "copied")
 		c.node.sh(stamp(v, "promoted"))
 	}
-	c.first.sh("! ss -Htn state established '( sport = 2049 or sport = 3260 )' | grep . >&2")
+	c.first.sh("! ss -Htn state established '( sport = 2049 or sport = 3260 or sport = 4420 )' | grep . >&2")
 }
 
 // wayBack migrates to the old host, and adopts one of its diverged datasets.

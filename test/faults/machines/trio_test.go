@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/harness"
 )
 
 const secondAddress = "192.0.2.3"
@@ -20,9 +22,17 @@ const secondAddress = "192.0.2.3"
 // jumboFrames is a script that saves the emulated machines most of their work per byte.
 const jumboFrames = "ip link set eth0 mtu 9000\n"
 
+const directorySetting = `directory: {address: "9806", servers: [` + storageAddress + `, ` + secondAddress + `], certDir: /mnt/setup/certs/host}`
+
+// diskProtocol is the protocol of the writers' disks in TestMigrate and in the failover tests. diskSettings enables it on a host.
+var (
+	diskProtocol = harness.DiskProtocol()
+	diskSettings = harness.SettingsFor(diskProtocol)
+)
+
 // hostConfig is the configuration of both storage hosts. The pool tank is on the shared disk.
 const hostConfig = `mode: controller
-directory: {address: "9806", servers: [` + storageAddress + `, ` + secondAddress + `], certDir: /mnt/setup/certs/host}
+` + directorySetting + `
 pools:
 - {name: tank, parent: tank/csi, addresses: [` + storageAddress + `, ` + secondAddress + `]}
 - {name: left, parent: left/csi, addresses: [` + storageAddress + `, ` + secondAddress + `]}
@@ -138,6 +148,9 @@ const (
 
 func (m *trio) startNode(flags string) {
 	m.t.Helper()
+	if diskProtocol == "nvme" {
+		flags += " --protocols " + harness.AllProtocols
+	}
 	startDaemon(m.node, strings.Fields(flags)...)
 }
 
@@ -188,8 +201,23 @@ type usedVolume struct {
 // "block", "encrypted" or a filesystem type.
 func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 	m.t.Helper()
+	v := m.provide(on, pool, name, kind, diskProtocol)
+	m.ask("start", v.path)
+	return v
+}
+
+func (m *trio) startWriters(volumes []usedVolume) {
+	m.t.Helper()
+	for _, v := range volumes {
+		m.ask("start", v.path)
+	}
+}
+
+// provide is like use, but takes the protocol of a disk and starts no writer.
+func (m *trio) provide(on *guest, pool, name, kind, protocol string) usedVolume {
+	m.t.Helper()
 	v := usedVolume{volume: &volume{on: on, name: name, id: pool + "/" + name}, capability: capability, path: "/mnt/" + name + "/target/log"}
-	protocol, more := "iscsi", ""
+	more := ""
 	switch kind {
 	case "encrypted":
 		more = `,"encryption":"on"`
@@ -209,7 +237,6 @@ func (m *trio) use(on *guest, pool, name, kind string) usedVolume {
 TEST_DIR=1 TEST_DEV=1 QA_CHECK_FS=1 mkfs.xfs -q -K -m rmapbt=0 -l size=16m $disk`)
 	}
 	m.attach(v)
-	m.ask("start", v.path)
 	return v
 }
 
