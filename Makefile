@@ -109,7 +109,7 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [7 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [9 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(PIECES)
 
 .PHONY: qualify-table
@@ -195,6 +195,27 @@ backup: build ## [1 h] Back up and restore with restic and rclone's servers, als
 .PHONY: backup-hosts
 backup-hosts: build-tools bin/tarn-0.3.0 ## [15 min] Back up with a router, a standby, the systemd unit and a downgrade (HOSTS=TwoHosts or Systemd selects)
 	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/faults/machines
+
+NVME_SCENARIOS := Life Sanity Backup Links Reboot Migration Failover
+NVME_LIFE := LifeOfAnNVMeVolume|C40Clones|ReadersSee|AZeroedHeader|KilledMkfs|EncryptedVolumesSurvive|TrashRestores|RollbackProcedure|DrainExport
+
+.PHONY: nvme $(NVME_SCENARIOS:%=nvme-%)
+nvme: ## [75 min] Test NVMe volumes, and cut the links of iSCSI and NVMe disks (SCENARIOS='Life|Links' selects)
+	$(MAKE) -j 1 $(addprefix nvme-,$(or $(subst |, ,$(SCENARIOS)),$(NVME_SCENARIOS)))
+
+nvme-Life nvme-Sanity nvme-Backup nvme-Migration nvme-Failover: export TARN_DISK_PROTOCOL := nvme
+nvme-Life: build
+	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=^Test($(NVME_LIFE))' hack/guest-tests --long ./test/e2e
+nvme-Sanity: build
+	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=^Test(ConformanceV0|SanityV1)$$' hack/guest-tests --long ./test/e2e
+nvme-Backup: build
+	TARN_TEST_FLAGS=-test.v hack/guest-tests ./test/backup
+nvme-Links nvme-Reboot: nvme-%: build-tools
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test$*' ./test/faults/machines
+nvme-Migration:
+	$(MAKE) migrate SCENARIOS='ThereAndBack|Promotion' TARN_MOVES=1
+nvme-Failover:
+	$(MAKE) failover DISKS=SharedDisks SCENARIOS='PlannedMove|PowerLoss'
 
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move

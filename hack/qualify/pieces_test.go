@@ -24,7 +24,6 @@ var leftOut = map[string]string{
 	"TestFailoverWithDRBD/WriteLatency":   "it is a measurement",
 	"TestFailoverWithDRBD/ManyVolumes":    "it is a measurement",
 	"TestMigrate/Throughput":              "it is a measurement",
-	"TestLostHost":                        "make guest runs it",
 	"TestBoot":                            "it is a part of TestPowerCuts",
 	"TestProcesses":                       "it is a measurement",
 	"TestMemory":                          "it is a measurement",
@@ -98,7 +97,7 @@ func TestPlanFitsTheLimits(t *testing.T) {
 			t.Errorf("%s has no margin for a slow machine: split it", p.name)
 		}
 	}
-	if total > 8*time.Hour {
+	if total > 9*time.Hour {
 		t.Errorf("the pieces take %s", total)
 	}
 }
