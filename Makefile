@@ -302,7 +302,7 @@ compare: build-bench ## [30 min] Benchmark Tarn against the democratic-csi in th
 	hack/compare/run '$(DEMOCRATIC_CSI)' $(BENCH_FLAGS)
 
 .PHONY: bench-io
-bench-io: build ## [20 min] Count the instructions and round trips of I/O in a VM; resumes from build/bench-io-IMAGE.json (BENCH_FLAGS=-h lists the options)
+bench-io: build ## [40 min] Count the instructions and round trips of I/O in a VM; resumes from build/bench-io-IMAGE.json (BENCH_FLAGS=-h lists the options)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./test/benchio
 	hack/vm/run --emulate --slow-time --cached --cpus 1 --memory 6144 --timeout 10800 --share "$$(hack/vm/postgres)" $(VM_FLAGS) -- \
 		bin/benchio --output "build/bench-io-$${TARN_IMAGE:-bookworm}.json" $(BENCH_FLAGS)
