@@ -22,13 +22,13 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 	var isReused bool
 	err = a.change(ctx, t.NQN, func() error {
 		at, err := a.attachment(t)
-		if isReused = at.isGuarded && at.work(); err != nil || isReused {
+		if isReused = at.isGuarded && at.work() && at.guard.Table.IsReadOnly == t.ReadOnly; err != nil || isReused {
 			return err
 		}
 		return a.replace(ctx, t, at, keysFor(c))
 	})
 	if err == nil && isReused {
-		err = a.refresh(ctx, t, func(attachment) bool { return t.ReadOnly })
+		err = a.Rescan(ctx, t)
 	}
 	if err != nil {
 		return attach.Device{}, err
@@ -40,12 +40,12 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 	return d, err
 }
 
-// replace removes a lost or incomplete attachment, and creates a new one. It never puts a new disk under
+// replace removes an unusable attachment, and creates a new one. It never puts a new disk under
 // an old guard, because the guard's users have missed writes.
 func (a *Attacher) replace(ctx context.Context, t attach.Target, old attachment, k keys) error {
 	if len(old.controllers) > 0 || old.guard.Name != "" {
 		if err := errors.Join(a.removeLogicalVolumes(ctx, a.devices(old)), a.checkUnused(ctx, old)); err != nil {
-			return fault.New(fault.Unavailable, "cannot replace the lost connection: %v, or wait for the target to respond", err)
+			return fault.New(fault.Unavailable, "cannot replace the earlier connection: %v, or wait for the target to respond", err)
 		}
 		if err := a.remove(ctx, t, old); err != nil {
 			return err
@@ -73,7 +73,7 @@ func (a *Attacher) build(ctx context.Context, t attach.Target, k keys) error {
 	if err != nil {
 		return err
 	}
-	return a.checkGuard(at)
+	return errors.Join(a.checkGuard(at), a.dropReadOnlyFlushes(at))
 }
 
 // Find implements attach.Attacher. It sends no I/O to the disk.

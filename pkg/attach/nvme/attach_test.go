@@ -37,8 +37,9 @@ func TestParseAcceptsOnlyThisNodesContext(t *testing.T) {
 
 func TestARepeatedAttachOnlyRefreshesTheGuard(t *testing.T) {
 	w := newWorld(t, portalA, portalB)
+	w.target.ReadOnly = true
 	first := w.attach(nil)
-	w.sectors, w.target.ReadOnly = 4096, true
+	w.sectors = 4096
 	if again := w.attach(nil); again != first || len(w.options) != 2 {
 		t.Fatalf("got %v after %d connects, want %v", again, len(w.options), first)
 	}
@@ -47,6 +48,10 @@ func TestARepeatedAttachOnlyRefreshesTheGuard(t *testing.T) {
 	must(t, w.a.Rescan(t.Context(), recovered))
 	if got := w.guards[guardName(w.target)].Table; got != (mapper.Table{Sectors: 8192, Target: "delay", Params: "259:1 0 0", IsReadOnly: true}) {
 		t.Errorf("the guard's table is %+v", got)
+	}
+	w.target.ReadOnly = false
+	if w.attach(nil); w.disks != 2 {
+		t.Error("a guard that drops flushes was reused for writing")
 	}
 }
 
@@ -141,5 +146,13 @@ func TestOrphansAreOnlyThisNodes(t *testing.T) {
 	}
 	if removed := value(w.a.DetachOrphan(t.Context(), want[0].Target)); len(removed) != 2 || len(w.guards) != 1 {
 		t.Errorf("removed %v, kept %v", removed, w.guards)
+	}
+}
+
+func TestARejectedKeyIsTriedOnce(t *testing.T) {
+	w, tries := newWorld(t, portalA), 0
+	w.requiresKey, w.onConnect = true, func() error { tries++; return unix.EIO }
+	if w.wantRefusal(credentials, fault.Precondition, "cannot authenticate"); tries != 1 {
+		t.Errorf("the key was tried %d times", tries)
 	}
 }

@@ -103,13 +103,14 @@ func (a *Attacher) create(ctx context.Context, r request) (name string, err erro
 			return r.explain(err)
 		}
 		hasLost := len(all.where(controller.isLive)) < len(all)
-		if try > 0 || hasLost || len(r.keys) > 0 && !r.isSpare {
+		isProbed := try > 0 || hasLost || len(r.keys) > 0 && !r.isSpare
+		if isProbed {
 			err = a.withUnusedID(ctx, r, all, connect)
 		} else {
 			err = connect()
 		}
-		// EINVAL is a duplicate ID. EIO is any refusal, whose reason the next try reports.
-		if !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EIO) {
+		// EINVAL is a duplicate ID. EIO is any refusal, whose reason a probe reports.
+		if !errors.Is(err, unix.EINVAL) && (isProbed || !errors.Is(err, unix.EIO)) {
 			break
 		}
 	}
@@ -176,7 +177,8 @@ func (r request) explain(err error) error {
 		return nil
 	case is(unix.ECONNREFUSED, unix.ECONNRESET, unix.ETIMEDOUT, unix.EHOSTUNREACH, unix.ENETUNREACH):
 		return r.silent(err)
-	case is(unix.ENOKEY, unix.EKEYREJECTED):
+	case is(unix.ENOKEY, unix.EKEYREJECTED), is(unix.EIO) && len(r.keys) > 0:
+		// The target can disconnect before it has sent its rejection. The kernel then returns EIO after a minute.
 		return fault.New(fault.Precondition, "cannot authenticate to %s at %s: %w: check the node's key, or the volume's secret", r.NQN, r.portal, err)
 	case is(handshake.ErrUnknownSubsystem, handshake.ErrUnknownHost):
 		return fault.New(fault.Precondition, "cannot connect to %s at %s: %w: publish the volume to this node", r.NQN, r.portal, err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -118,6 +119,15 @@ func (a *Attacher) checkGuard(at attachment) error {
 		return fault.New(fault.Precondition, "this node's kernel cannot zero the blocks of NVMe disks reliably: use iSCSI")
 	}
 	return err
+}
+
+// dropReadOnlyFlushes lets fsync succeed on a read-only guard, whose target fails each flush. Such a
+// guard never becomes writable. A reload can undo the setting.
+func (a *Attacher) dropReadOnlyFlushes(at attachment) error {
+	if !at.guard.Table.IsReadOnly {
+		return nil
+	}
+	return os.WriteFile(filepath.Join(a.blockDir(at.guardDevice()), "queue/write_cache"), []byte("write through"), 0o600)
 }
 
 func (a *Attacher) removeGuard(ctx context.Context, at attachment) error {

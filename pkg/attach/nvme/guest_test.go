@@ -57,6 +57,10 @@ func TestGuestTheGuardPassesAllButZeroing(t *testing.T) {
 	if s.startWrite(d.Path)() == nil {
 		t.Error("a read-only target accepts writes")
 	}
+	before = flushes()
+	if must(t, s.a.driver.flush(d.Path)); flushes() != before {
+		t.Error("a read-only guard passes flushes")
+	}
 }
 
 // Other drivers lose their disks when the storage host restarts (democratic-csi/democratic-csi#496).
@@ -111,11 +115,13 @@ func TestGuestKeysAreUsedOrRefused(t *testing.T) {
 	s.wantRefusal(credentials, fault.Precondition, "does not use the keys")
 	host, target := credentials.NVMeKeys()
 	must(t, errors.Join(os.WriteFile(s.host+"/dhchap_key", []byte(host), 0), os.WriteFile(s.host+"/dhchap_ctrl_key", []byte(target), 0)))
-	wrongNode, wrongHost := *credentials, *credentials
-	wrongNode.Password, wrongHost.MutualPassword = "wrong", "wrong"
 	s.wantRefusal(nil, fault.Precondition, "cannot authenticate")
-	s.wantRefusal(&wrongNode, fault.Precondition, "cannot authenticate")
-	s.wantRefusal(&wrongHost, fault.Precondition, "cannot authenticate")
+	if !testing.Short() { // each can take a minute
+		wrongNode, wrongHost := *credentials, *credentials
+		wrongNode.Password, wrongHost.MutualPassword = "wrong", "wrong"
+		s.wantRefusal(&wrongNode, fault.Precondition, "cannot authenticate")
+		s.wantRefusal(&wrongHost, fault.Precondition, "cannot authenticate")
+	}
 	s.wantNothingLeft()
 
 	d := s.attach(credentials)

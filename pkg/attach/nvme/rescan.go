@@ -9,14 +9,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/blockdev/mapper"
 )
 
-// Rescan implements attach.Attacher.
+// Rescan implements attach.Attacher. It does not take the subsystem's lock, because a reload of the
+// guard waits for I/O, which can wait for RestorePaths.
 func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
-	return a.refresh(ctx, t, func(at attachment) bool { return at.guard.Table.IsReadOnly })
-}
-
-// refresh updates the guard's size and write protection. It does not take the subsystem's lock, because
-// a reload waits for I/O, which can wait for RestorePaths.
-func (a *Attacher) refresh(ctx context.Context, t attach.Target, isReadOnly func(attachment) bool) error {
 	return abandonable(ctx, func() error {
 		at, err := a.working(t)
 		if err != nil {
@@ -25,11 +20,14 @@ func (a *Attacher) refresh(ctx context.Context, t attach.Target, isReadOnly func
 		if err := a.rescanDisk(ctx, at.where(controller.works)); err != nil {
 			return fault.New(fault.Unavailable, "cannot read the size of %s: %w", t.NQN, err)
 		}
-		table, err := a.tableFor(at.disk(), isReadOnly(at))
-		if err := errors.Join(err, ctx.Err()); err != nil || table == at.guard.Table && !at.guard.IsSuspended {
+		table, err := a.tableFor(at.disk(), at.guard.Table.IsReadOnly)
+		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
-		return a.mapper.Reload(at.guard.Name, table)
+		if table != at.guard.Table || at.guard.IsSuspended {
+			err = a.mapper.Reload(at.guard.Name, table)
+		}
+		return errors.Join(err, a.dropReadOnlyFlushes(at))
 	})
 }
 
