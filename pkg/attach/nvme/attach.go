@@ -44,7 +44,7 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 // an old guard, because the guard's users have missed writes.
 func (a *Attacher) replace(ctx context.Context, t attach.Target, old attachment, k keys) error {
 	if len(old.controllers) > 0 || old.guard.Name != "" {
-		if err := errors.Join(a.removeLogicalVolumes(ctx, a.devices(old)), a.checkUnused(ctx, old)); err != nil {
+		if err := errors.Join(a.removeLogicalVolumes(ctx, old), a.checkUnused(ctx, old)); err != nil {
 			return fault.New(fault.Unavailable, "cannot replace the earlier connection: %v, or wait for the target to respond", err)
 		}
 		if err := a.remove(ctx, t, old); err != nil {
@@ -66,7 +66,7 @@ func (a *Attacher) build(ctx context.Context, t attach.Target, k keys) error {
 	if err := r.run(ctx, true); err != nil || !r.spares.work() {
 		return cmp.Or(err, ctx.Err(), r.refusals, r.silences, fault.New(fault.Unavailable, "no host serves %s", t.NQN))
 	}
-	if err := a.createGuard(ctx, t, r.paths.disk()); err != nil {
+	if err := a.createGuard(ctx, t, r.paths); err != nil {
 		return err
 	}
 	at, err := a.attachment(t)

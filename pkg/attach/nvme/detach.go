@@ -19,7 +19,7 @@ func (a *Attacher) detach(ctx context.Context, t attach.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := a.removeLogicalVolumes(ctx, a.devices(at)); err != nil {
+	if err := a.removeLogicalVolumes(ctx, at); err != nil {
 		return err
 	}
 	if err := a.checkUnmounted(ctx, at); err != nil {

@@ -94,15 +94,16 @@ func (a *Attacher) checkSerial(t attach.Target, disk string) error {
 }
 
 // createGuard claims the disk. It retries, because sysfs lists a disk before it can be opened, and
-// because udev can activate a tenant's logical volumes first.
-func (a *Attacher) createGuard(ctx context.Context, t attach.Target, disk string) error {
+// because udev can activate a tenant's logical volumes on a partition first.
+func (a *Attacher) createGuard(ctx context.Context, t attach.Target, paths controllers) error {
+	disk := paths.disk()
 	return await(ctx, a.deviceTimeout, func() error {
 		table, err := a.tableFor(disk, t.ReadOnly)
 		if err == nil {
 			_, err = a.mapper.Create(guardName(t), "", table)
 		}
 		if errors.Is(err, unix.EBUSY) {
-			err = errors.Join(err, a.removeLogicalVolumes(ctx, a.withPartitions(disk)))
+			err = errors.Join(err, a.removeLogicalVolumes(ctx, attachment{controllers: paths}))
 		}
 		if err != nil {
 			return fault.New(fault.Unavailable, "cannot claim disk %s: %w", disk, err)

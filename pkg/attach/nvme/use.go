@@ -28,7 +28,12 @@ func (a *Attacher) withPartitions(disk string) []string {
 	return names
 }
 
-func (a *Attacher) removeLogicalVolumes(ctx context.Context, devices []string) error {
+// removeLogicalVolumes includes a guarded disk, because all mapped devices share one claim.
+func (a *Attacher) removeLogicalVolumes(ctx context.Context, at attachment) error {
+	devices := a.devices(at)
+	if at.isGuarded {
+		devices = append(devices, at.disk())
+	}
 	for _, name := range devices {
 		if err := a.host.RemoveLogicalVolumes(ctx, name); err != nil {
 			return fault.New(fault.Precondition, "disk %s is still in use: %w", name, err)
