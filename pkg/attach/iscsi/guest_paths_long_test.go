@@ -85,7 +85,7 @@ func TestGuestPathsWaitForTheOutage(t *testing.T) {
 func TestGuestPathsFollowTheirPool(t *testing.T) {
 	next := []string{"127.0.0.4:3261", "[::1]:3261", "127.0.0.5:3261"}
 	withMultipathd(t, impatient)
-	d := newPathDisk(t)
+	d, other := newPathDisk(t), newPathDisk(t) // creating a disk waits for udev, which an outage can block
 	host := &movingVolume{lio: d.lio}
 	host.startDaemon(860)
 	defer func() { host.stopDaemon() }()
@@ -99,7 +99,6 @@ func TestGuestPathsFollowTheirPool(t *testing.T) {
 		host.stopDaemon()
 		d.down()
 		retry.Sleep(t.Context(), 10*time.Second)
-		other := newPathDisk(t)
 		other.attach() // reconfigures multipathd during the outage
 		other.detach()
 		d.build(next...)
@@ -118,7 +117,7 @@ func TestGuestPathsFollowTheirPool(t *testing.T) {
 	})
 	f := d.open()
 	d.check(d.node.Sever(t.Context(), d.published))
-	newPathDisk(t).attach()
+	other.attach()
 	defer time.AfterFunc(20*time.Second, func() {
 		t.Error("a severed map queues again", exec.Command("dmsetup", "message", wwidOf(d.published), "0", "fail_if_no_path").Run())
 	}).Stop()
