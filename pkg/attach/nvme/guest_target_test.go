@@ -57,6 +57,8 @@ func serve(t *testing.T, portals ...string) *served {
 	s.create(s.host)
 	s.create(s.subsystem)
 	s.create(s.subsystem+"/namespaces/1", "device_path", s.loop, "device_uuid", u[:8]+"-"+u[8:12]+"-"+u[12:16]+"-"+u[16:20]+"-"+u[20:], "enable", "1")
+	// The kernel can release a removed namespace late, and warns if it is still enabled (nvmet_subsys_free).
+	t.Cleanup(func() { must(t, os.WriteFile(s.subsystem+"/namespaces/1/enable", []byte("0"), 0)) })
 	s.link(s.host, s.subsystem+"/allowed_hosts/"+s.target.Initiator)
 	for _, portal := range portals {
 		s.open(portal)
