@@ -28,6 +28,7 @@ type links struct{ cluster }
 // TestLinks cuts links under iSCSI and NVMe disks. TARN_CUTS is the number of cuts of each link.
 func TestLinks(t *testing.T) {
 	l, cuts := &links{clusterOf(describeTrio(t))}, numberFrom(t, "TARN_CUTS", "10")
+	l.losesPaths = true
 	l.playScenarios(l.setUp, []scenario{
 		{"EachLink", func() { l.cutInTurn(cuts) }},
 		{"LatePath", l.latePath},

@@ -24,6 +24,8 @@ type moveTest struct {
 	moves    int
 	records  int
 	summary  []string
+	// losesPaths permits errors of single paths, below the volumes' device-mapper devices.
+	losesPaths bool
 }
 
 // TestMove moves a pool between two storage hosts while a node writes to it. TARN_MOVES is the
@@ -107,7 +109,11 @@ func (m *moveTest) undisturbed() {
 	if now := m.mountsAndDisks(); now != m.identity {
 		m.t.Fatalf("the mounts or disks have changed\nbefore:\n%s\nafter:\n%s", m.identity, now)
 	}
-	if lines := m.node.sh("dmesg | grep -E 'I/O error|EXT4-fs error|offline device' || true"); lines != "" {
+	pattern := "I/O error|offline device"
+	if m.losesPaths || diskProtocol == "nvme" {
+		pattern = "I/O error.*dm-|dm-.*I/O error"
+	}
+	if lines := m.node.sh("dmesg | grep -E 'EXT4-fs error|" + pattern + "' || true"); lines != "" {
 		m.t.Fatalf("the node's kernel logged:\n%s", lines)
 	}
 }
