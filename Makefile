@@ -109,7 +109,7 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [9 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [8 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(PIECES)
 
 .PHONY: qualify-table

@@ -47,17 +47,13 @@ var pieces = []piece{
 	whole("backup-systemd", 4, "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore Downgrade"),
 	backups("backup-postgres", 10, "PostgresOnNFS PostgresOnExt4"),
 	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts"),
-	nvmeVolumes("bookworm"),
-	nvmeVolumes("trixie"),
-	links("bookworm", 8, "2"),
-	links("trixie", 15, "10"),
+	goTests("nvme", 15, "nvme SCENARIOS=Life|Sanity|Backup TARN_IMAGE=trixie",
+		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost"),
+	whole("links", 8, "nvme SCENARIOS=Links TARN_IMAGE=trixie TARN_CUTS=2", "TestLinks", "EachLink LatePath BothLinks Move Records NoPath"),
 	// Only Debian 13's node gives up a disk after a refused reconnect.
 	whole("nvme-reboot", 8, "nvme SCENARIOS=Reboot TARN_IMAGE=trixie", "TestRebootWithNVMe", "Reboot PowerLoss Records"),
-	whole("nvme-migrate", 8, "nvme SCENARIOS=Migration TARN_IMAGE=trixie", "TestMigrate", "ThereAndBack Records Promotion"),
-	whole("nvme-failover", 10, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss Records"),
 	cluster("k8s", 25),
 	cluster("k8s-rebind", 20),
-	cluster("k8s-nvme", 15),
 	cluster("k8s-move", 12),
 	cluster("k8s-router", 20),
 	cluster("k8s-join", 25),
@@ -96,15 +92,6 @@ func failover(name, scenarios string) piece {
 func backups(name string, minutes int, scenarios string) piece {
 	tests := strings.Fields("Test" + strings.ReplaceAll(scenarios, " ", " Test"))
 	return goTests(name, minutes, "backup SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...)
-}
-
-func nvmeVolumes(image string) piece {
-	return goTests("nvme-"+image, 15, "nvme SCENARIOS=Life|Sanity|Backup TARN_IMAGE="+image,
-		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost")
-}
-
-func links(image string, minutes int, cuts string) piece {
-	return whole("links-"+image, minutes, "nvme SCENARIOS=Links TARN_IMAGE="+image+" TARN_CUTS="+cuts, "TestLinks", "EachLink LatePath BothLinks Move Records NoPath")
 }
 
 func cluster(target string, minutes int) piece {

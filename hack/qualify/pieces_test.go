@@ -97,7 +97,7 @@ func TestPlanFitsTheLimits(t *testing.T) {
 			t.Errorf("%s has no margin for a slow machine: split it", p.name)
 		}
 	}
-	if total > 9*time.Hour {
+	if total > 8*time.Hour {
 		t.Errorf("the pieces take %s", total)
 	}
 }
