@@ -159,6 +159,7 @@ var settings = map[string]forms{
 	"otlpEndpoint: %s":           {`http://collector:4317/|""`, `collector:4317|http://collector|http://a:1/v1|http://u@a:1`},
 	"operationTimeout: %s":       {`30|"30"|1.5|2 Minutes|1m30s|1h|1500ms`, `0|3601|1h1s|999ms|soon|-5s|1 month`},
 	"reconcileInterval: %s":      {`1d|2 hrs 5 mins|0.125w`, `25h|1w`},
+	"nvmeAuthentication: %s":     {`None|required`, `optional`},
 	"iscsiOutage: %s":            {`1.5m`, `1.5`},
 	"trimInterval: %s":           {`0|"0"|1w|90d`, `91d|-1h|weekly`},
 	"tuneVolumes: %s":            booleans,

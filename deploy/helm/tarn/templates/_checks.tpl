@@ -67,7 +67,7 @@
       {{- $at := print (include "tarn.addressBits" .) ":" (get $pool (print $protocol "Port") | default $default) }}
       {{- $user := printf "the pool %s serves %s" $pool.name $protocol }}
       {{- if and (eq $protocol "nvme") (ne $user (dig $at $user $users)) }}
-        {{- fail (printf "the pool %s cannot serve nvme at the port of %s where %s: set another nvmePort" $pool.name . (get $users $at)) }}
+        {{- fail (printf "protocols has nvme, but the pool %s needs the port of %s on which %s: set another nvmePort" $pool.name . (get $users $at)) }}
       {{- end }}
       {{- $_ := set $users $at $user }}
     {{- end }}
