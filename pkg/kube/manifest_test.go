@@ -193,7 +193,7 @@ func TestParseClasses(t *testing.T) {
 		want  kube.Classes // nil: refused
 	}{
 		{"", kube.Classes{}},
-		{"fast", kube.Classes{"nfs": "fast", "iscsi": "fast"}},
+		{"fast", kube.Classes{"nfs": "fast", "iscsi": "fast", "nvme": "fast"}},
 		{"nfs=a iscsi=b.c", kube.Classes{"nfs": "a", "iscsi": "b.c"}},
 		{"iscsi=b", kube.Classes{"iscsi": "b"}},
 		{"a b", nil},

@@ -29,7 +29,7 @@ func TestARemovedNodeLosesItsVolumes(t *testing.T) {
 // A pool can arrive with publications from before the removal, as after a promotion.
 func TestTheExportsOfARemovedNodeAreNotRestored(t *testing.T) {
 	e := rig.New(t)
-	for _, protocol := range volume.Protocols() {
+	for _, protocol := range volume.DefaultProtocols() {
 		e.MustPublish(rig.To(e.MustCreate(rig.Request(protocol, protocol)), rig.NodeA))
 	}
 	e.Publisher().Exclude(func(string) bool { return true })
