@@ -13,7 +13,7 @@ GO := hack/go
 # The tag omits the validators of Envoy's messages, which Tarn never calls.
 .PHONY: build
 build: ## [1 min] Build the static binary bin/tarn
-	CGO_ENABLED=0 $(GO) build -trimpath -tags disable_pgv -ldflags '$(LDFLAGS)' -o bin/tarn ./cmd/tarn
+	CGO_ENABLED=0 $(GO) build -tags disable_pgv -ldflags '$(LDFLAGS)' -o bin/tarn ./cmd/tarn
 
 .PHONY: demo
 demo: build ## [1 min] Provision, mount, write, read and delete volumes on a real pool over NFS and iSCSI
@@ -122,13 +122,13 @@ qualify-start: build-qualify ## [90 min] Run each piece only up to its first tes
 
 .PHONY: build-qualify
 build-qualify:
-	@CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/qualify
+	@CGO_ENABLED=0 $(GO) build -o bin/ ./hack/qualify
 
 ##@ Long tests in VMs
 
 .PHONY: build-tools
 build-tools: build
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./hack/csi-call ./test/faults/machines/writer ./test/faults/machines/burst
+	CGO_ENABLED=0 $(GO) build -o bin/ ./hack/csi-call ./test/faults/machines/writer ./test/faults/machines/burst
 
 .PHONY: test-install
 test-install: test-release ## [25 min] Install, upgrade and remove the last commit's packages in Debian 12 and 13 VMs with systemd
@@ -176,25 +176,25 @@ bin/tarn-0.2.0: COMMIT := 45f0f24
 bin/tarn-0.3.0: COMMIT := b3078b1
 bin/tarn-0.2.0 bin/tarn-0.3.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(COMMIT) | tar -x -C "$$source"; \
-	CGO_ENABLED=0 $(GO) build -C "$$source" -trimpath -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
+	CGO_ENABLED=0 $(GO) build -C "$$source" -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 
 .PHONY: router
 router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts, APair or Tokens, and SCENARIOS select)
-	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
+	CGO_ENABLED=0 $(GO) test -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
 	$(if $(filter TwoHosts,$(HOSTS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/faults/machines
 
 .PHONY: backup
 backup: SCENARIOS ?= .*
 backup: build ## [1 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
-	CGO_ENABLED=0 $(GO) test -trimpath -tags guest,long -c -o bin/backup.test ./test/backup
+	CGO_ENABLED=0 $(GO) test -tags guest,long -c -o bin/backup.test ./test/backup
 	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" $(VM_FLAGS) \
 		-- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
-	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
 .PHONY: backup-hosts
 backup-hosts: build-tools bin/tarn-0.3.0 ## [15 min] Back up with a router, a standby, the systemd unit and a downgrade (HOSTS=TwoHosts or Systemd selects)
-	CGO_ENABLED=0 $(GO) test -trimpath -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/faults/machines
 
 NVME_SCENARIOS := Life Sanity Backup Links Reboot Migration Failover
 NVME_LIFE := LifeOfAnNVMeVolume|C40Clones|ReadersSee|AZeroedHeader|KilledMkfs|EncryptedVolumesSurvive|TrashRestores|RollbackProcedure|DrainExport
@@ -290,7 +290,7 @@ k8s-e2e: build ## [6 h] Run Kubernetes' External Storage suite over NFS and iSCS
 
 .PHONY: build-bench
 build-bench: build
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench ./test/bench
+	CGO_ENABLED=0 $(GO) build -o bin/bench ./test/bench
 
 # Thousands of mounted filesystems take memory. VM_FLAGS='--cpus 2' overrides an option of the VM.
 .PHONY: bench
@@ -303,13 +303,13 @@ compare: build-bench ## [30 min] Benchmark Tarn against the democratic-csi in th
 
 .PHONY: bench-io
 bench-io: build ## [40 min] Count the instructions and round trips of I/O in a VM; resumes from build/bench-io-IMAGE.json (BENCH_FLAGS=-h lists the options)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./test/benchio
+	CGO_ENABLED=0 $(GO) build -o bin/ ./test/benchio
 	hack/vm/run --emulate --slow-time --cached --cpus 1 --memory 6144 --timeout 10800 --share "$$(hack/vm/postgres)" $(VM_FLAGS) -- \
 		bin/benchio --output "build/bench-io-$${TARN_IMAGE:-bookworm}.json" $(BENCH_FLAGS)
 
 .PHONY: bench-router
 bench-router: build ## [5 min] Measure a router with 100 simulated hosts and 100,000 volumes
-	CGO_ENABLED=0 $(GO) test -trimpath -tags long -count 1 -v -timeout 30m -run '^TestScale$$' ./test/router
+	CGO_ENABLED=0 $(GO) test -tags long -count 1 -v -timeout 30m -run '^TestScale$$' ./test/router
 
 .PHONY: bench-xds
 bench-xds: ## [1 min] Benchmark the directory with 5,000 resources and 500 subscribers

@@ -19,7 +19,7 @@ set-version: bin/release ## [1 min] Write VERSION into the version file, the cha
 
 .PHONY: record-interfaces
 record-interfaces: ## [2 min] Add new commands, flags, settings, fields and metrics to test/released/interfaces.txt
-	CGO_ENABLED=0 hack/go test -trimpath -p 1 -count 1 -run '^TestReleased' ./cmd/tarn ./pkg/monitoring ./pkg/base/run -record
+	CGO_ENABLED=0 hack/go test -p 1 -count 1 -run '^TestReleased' ./cmd/tarn ./pkg/monitoring ./pkg/base/run -record
 
 .PHONY: publish
 publish: bin/release skopeo ## [10 min] Build the tagged commit, and publish it to REGISTRY and RELEASE_API (docs/development/release.md)
@@ -28,11 +28,11 @@ publish: bin/release skopeo ## [10 min] Build the tagged commit, and publish it 
 .PHONY: test-release
 test-release: skopeo ## [5 min] Check a release's version, licenses and manual, and run lintian on its package
 	{ command -v lintian && command -v rpm && command -v groff; } >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends lintian rpm groff-base; }
-	cd hack/release && CGO_ENABLED=0 ../go test -trimpath -count 1 -timeout 30m -skip '^TestPublish$$' .
+	cd hack/release && CGO_ENABLED=0 ../go test -count 1 -timeout 30m -skip '^TestPublish$$' .
 
 .PHONY: test-publish
 test-publish: skopeo $(TEST_REGISTRY) ## [5 min] Run make publish against a registry and a fake release API on loopback
-	cd hack/release && PATH="$(dir $(TEST_REGISTRY)):$$PATH" CGO_ENABLED=0 ../go test -trimpath -count 1 -timeout 30m -run '^TestPublish$$' .
+	cd hack/release && PATH="$(dir $(TEST_REGISTRY)):$$PATH" CGO_ENABLED=0 ../go test -count 1 -timeout 30m -run '^TestPublish$$' .
 
 .PHONY: workflows
 workflows: $(ACTIONLINT) ## [1 min] Check the GitHub workflows with actionlint
@@ -40,14 +40,14 @@ workflows: $(ACTIONLINT) ## [1 min] Check the GitHub workflows with actionlint
 
 .PHONY: bin/release
 bin/release:
-	cd hack/release && CGO_ENABLED=0 ../go build -trimpath -buildvcs=false -o ../../$@ .
+	cd hack/release && CGO_ENABLED=0 ../go build -buildvcs=false -o ../../$@ .
 
 .PHONY: skopeo
 skopeo:
 	command -v skopeo >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends skopeo; }
 
 $(ACTIONLINT):
-	GOBIN=$(@D) CGO_ENABLED=0 hack/go install -trimpath github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
+	GOBIN=$(@D) CGO_ENABLED=0 hack/go install github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 
 # Installing the package would start a registry on all addresses.
 $(TEST_REGISTRY):

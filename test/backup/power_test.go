@@ -32,7 +32,7 @@ func TestPowerCuts(t *testing.T) {
 	}
 	dir := t.TempDir()
 	offsite := filepath.Join(dir, "offsite")
-	run("hack/go", "test", "-c", "-trimpath", "-vet=off", "-tags", "guest,long,power", "-o", offsite+"/backup.test", "./test/backup")
+	run("hack/go", "test", "-c", "-vet=off", "-tags", "guest,long,power", "-o", offsite+"/backup.test", "./test/backup")
 	run("cp", "--sparse=always", run("hack/vm/image")+"/root.ext4", dir+"/root")
 	run("/usr/sbin/tune2fs", "-j", dir+"/root") // the image has no journal, and nothing runs fsck
 	guest := vm.Guest{Tree: tree, Name: fmt.Sprint("backup-", os.Getpid()), Lifetime: 20 * time.Minute}
