@@ -29,7 +29,7 @@ lint: ## [5 min] Run the linters configured in .golangci.yml
 	hack/lint
 
 .PHONY: test
-test: size unit scheduler restic guest machines ## [35 min] Run the unit, scheduler, restic, guest and machines tests
+test: size unit scheduler restic guest-quick machines ## [35 min] Run the unit, scheduler, restic, quick guest and machines tests
 
 ##@ Single checks
 
@@ -58,8 +58,16 @@ restic: ## [1 min] Test the client for backups with real restic and rclone, as r
 	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/backup/restic
 
 .PHONY: guest
-guest: build ## [25 min] Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs
+guest: build ## [30 min] Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs
 	hack/guest-tests
+
+.PHONY: guest-quick
+guest-quick: build ## [20 min] Run the guest tests, except for those in hack/slow-guest-tests
+	hack/guest-tests --quick
+
+.PHONY: guest-slow
+guest-slow: build ## [12 min] Run only the guest tests in hack/slow-guest-tests
+	hack/guest-tests --slow
 
 .PHONY: machines
 machines: build-tools ## [5 min] Test reboot, power loss and node failure with two VMs
@@ -137,7 +145,7 @@ test-install: test-release ## [25 min] Install, upgrade and remove the last comm
 
 .PHONY: test-trixie
 test-trixie: export TARN_IMAGE := trixie
-test-trixie: guest machines ## [30 min] Run the VM tests on Debian 13 instead of Debian 12
+test-trixie: guest machines ## [35 min] Run the VM tests on Debian 13 instead of Debian 12
 
 .PHONY: move
 move: build-tools ## [30 min] Move a pool between two VMs while a third writes: TARN_MOVES (10) planned moves and as many power losses

@@ -28,7 +28,7 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: .ci/run
+      - run: .ci/run --all
 
   packaging:
     runs-on: ubuntu-24.04
