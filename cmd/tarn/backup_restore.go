@@ -21,7 +21,7 @@ func backupRestoreCommand() *cobra.Command {
 PersistentVolume and claim. A restore never overwrites a volume. Repeat the command
 after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 		Example: `  tarn backup restore shop/data --at 2d --as data-restored --storage-class tarn-nfs
-  tarn backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-iscsi
+  tarn backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-ext4
   tarn backup restore shop/data --path reports/may.pdf --to /var/tmp/restored`,
 	}
 	var req backup.RestoreRequest

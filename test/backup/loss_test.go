@@ -90,7 +90,8 @@ func TestLostHost(t *testing.T) {
 	h.wantClean()
 
 	h, manifests := h.replace()
-	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: tarn-"+harness.DiskProtocol())
+	diskClass := map[string]string{"iscsi": "tarn-ext4", "nvme": "tarn-nvme"}[harness.DiskProtocol()]
+	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: "+diskClass)
 	for c, content := range want {
 		h.wantText(manifests, "volumeHandle: "+c.id)
 		h.wantContent(c.on(h).path(), content)
