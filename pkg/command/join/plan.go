@@ -134,7 +134,7 @@ func (h Host) reviewKey(ctx context.Context, p *plan, fingerprint string) (chap.
 	case err != nil || old.Fingerprint() == fingerprint:
 		return nil, err
 	case !p.after.HasPools():
-		return nil, fmt.Errorf("%s is from another master key: stop the workloads with iSCSI volumes, and delete that file", p.keyFile())
+		return nil, fmt.Errorf("%s is from another master key: stop the workloads with iSCSI or NVMe volumes, and delete that file", p.keyFile())
 	case fingerprint == "":
 		return old, nil
 	}

@@ -50,7 +50,7 @@ func (h Host) checkKeyUnused(ctx context.Context, c config.Config) error {
 	for _, v := range volumes {
 		derives := func(p config.Pool) bool { return p.CHAP == volume.CHAPDerived && strings.HasPrefix(v.ID, p.Name+"/") }
 		if inUse(v) && volume.ProtocolNamed(v.Protocol).Credentials && slices.ContainsFunc(c.Pools, derives) {
-			return fmt.Errorf("volume %s is in use with this host's key: stop the pods with iSCSI volumes, or create the Secret from %s if this is the first host", v.ID, c.MasterKeyFile)
+			return fmt.Errorf("volume %s is in use with this host's key: stop the pods with iSCSI or NVMe volumes, or create the Secret from %s if this is the first host", v.ID, c.MasterKeyFile)
 		}
 	}
 	return nil

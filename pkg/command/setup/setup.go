@@ -258,7 +258,7 @@ func (s *setup) keySteps(ctx context.Context, cfg config.Config) ([]step, error)
 			return nil, fmt.Errorf("cannot create a master key: pool %s is on another host, and all hosts of a pool need the same key: copy the master key of that host to %s", p.Name, cfg.MasterKeyFile)
 		}
 		if p.CHAP == volume.CHAPDerived && strings.Contains("\n"+zvols, "\n"+p.Parent+"/") {
-			return nil, fmt.Errorf("%s has iSCSI volumes, but the master key %s is missing: restore the file, or run `tarn key --create --master-key-file %[2]s` and give every node a new key", p.Parent, cfg.MasterKeyFile)
+			return nil, fmt.Errorf("%s has iSCSI or NVMe volumes, but the master key %s is missing: restore the file, or run `tarn key --create --master-key-file %[2]s` and give every node a new key", p.Parent, cfg.MasterKeyFile)
 		}
 	}
 	return []step{{"Create the master key " + cfg.MasterKeyFile + ". Back up this file.", func(context.Context) error {

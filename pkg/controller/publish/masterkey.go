@@ -113,7 +113,7 @@ func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent
 			return err
 		}
 		if used {
-			return fault.New(fault.Precondition, "the iSCSI volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
+			return fault.New(fault.Precondition, "the iSCSI or NVMe volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
 		}
 	}
 	if err := pb.cfg.ZFS.Set(ctx, p.Parent, record.FingerprintSetting(fingerprint)); err != nil {
