@@ -127,6 +127,7 @@ func TestJoinRouterRefusesWithoutAChange(t *testing.T) {
 		"remove kubeconfig":        {settings: twoPools + "kubeconfig: /a"},
 		"set router.port to 9802":  {settings: twoPools + "router: {port: 0}"},
 		"vault/a is in use with":   {settings: twoPools, volume: published("vault/a", "iscsi")},
+		"vault/b is in use with":   {settings: twoPools, volume: published("vault/b", "nvme")},
 		"vault/bad is in use with": {settings: twoPools, volume: report.Entry{ID: "vault/bad", Protocol: "iscsi", Export: report.ExportUnknown}},
 		"absent: make the pool":    {settings: twoPools, unreadable: errors.New("absent")},
 		"may be in use: suspended": {settings: twoPools + "directory: {address: 9806}", unreadable: errors.New("suspended")},
