@@ -112,6 +112,25 @@ func TestMigrationIsCalledOff(t *testing.T) {
 	}
 }
 
+func TestFinalRoundEndsAtTheMaximumPause(t *testing.T) {
+	const maxPause = 2 * time.Second
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.whileDrained = func() {
+		a.write("share", "last")
+		a.onSend = func(ctx context.Context) {
+			select {
+			case <-ctx.Done():
+			case <-time.After(10 * maxPause):
+			}
+		}
+	}
+	if wantError(t, a.migrate(t.Context(), maxPause), "exceeded --max-pause"); !a.serves() || b.serves() {
+		t.Error("the pool has moved")
+	}
+	a.wantData("share", "last")
+}
+
 func TestRoundsThatDoNotShrinkNeverDrain(t *testing.T) {
 	a, _ := newFakeHosts(t)
 	a.create("share")
