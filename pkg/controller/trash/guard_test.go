@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
@@ -80,6 +81,32 @@ func TestTrashKeepsACloneWhoseOriginHasAHold(t *testing.T) {
 	_, err = e.Create(t.Context(), thickRequest("claim", volume.NFS, 300*rig.MiB))
 	rig.WantKind(t, err, fault.Exhausted)
 	e.WantTrash("a", "b")
+}
+
+func TestOnlyAHoldLetsAScheduledSnapshotPreventAnEviction(t *testing.T) {
+	e := rig.New(t)
+	limitParent(e, 400*rig.MiB)
+	e.Fill(rig.KeptFor7d(rig.Request("a", volume.NFS)), 200*rig.MiB)
+	var snapshots []string
+	for _, hour := range []int64{1, 2} {
+		name := "@" + record.ScheduledName(time.Unix(hour*3600, 0))
+		rig.Must(t, e.Pool.TakeSnapshot(rig.Parent+"/a"+name))
+		snapshots = append(snapshots, name)
+	}
+	e.DeleteAll("a")
+	tombstone := e.Trashed("a").Dataset
+	release, err := e.Pool.HoldSnapshot(tombstone + snapshots[1])
+	rig.Must(t, err)
+	claim := thickRequest("claim", volume.NFS, 300*rig.MiB)
+	_, err = e.Create(t.Context(), claim)
+	rig.WantKind(t, err, fault.Exhausted)
+	for _, name := range snapshots {
+		_, err := e.Pool.Get(t.Context(), tombstone+name)
+		rig.Must(t, err)
+	}
+	release()
+	e.MustCreate(claim)
+	e.WantTrash()
 }
 
 func TestTrashKeepsTheOriginIfItsCloneIsEnough(t *testing.T) {
