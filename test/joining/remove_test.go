@@ -65,6 +65,16 @@ func TestARemovalNamesWhatStaysOpen(t *testing.T) {
 	})
 }
 
+func TestARemovalNamesNVMeWithoutKeys(t *testing.T) {
+	for protocols, isOpen := range map[string]bool{"iscsi, nvme": true, "iscsi": false} {
+		simulate(t, func(s *site) {
+			a := s.firstHost(oneHost + "nvmeAuthentication: none\nprotocols: [" + protocols + "]\n")
+			a.add(s.node("n"))
+			s.equal("NVMe stays open", strings.Contains(strings.Join(a.remove("n").Open, "\n"), "a has `nvmeAuthentication: none`"), isOpen)
+		})
+	}
+}
+
 func TestOlderKeysUndoNoRemoval(t *testing.T) {
 	simulate(t, func(s *site) {
 		r := s.router(oneHost)

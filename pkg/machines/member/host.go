@@ -64,6 +64,9 @@ func (h Host) sharedCredentials() (list []string) {
 			list = append(list, fmt.Sprintf("has `chap: %s` for pool %s, so nodes lack passwords of their own: use `chap: derived`", p.CHAP, p.Name))
 		}
 	}
+	if h.Running.Serves(volume.NVMe) && !h.Running.AuthenticatesNVMe() {
+		list = append(list, "has `nvmeAuthentication: none`, so a node can connect under another node's name: use `required`, or iSCSI")
+	}
 	return list
 }
 
