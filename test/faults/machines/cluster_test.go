@@ -130,7 +130,7 @@ const awaitBoot = "systemctl is-system-running --wait || true\n"
 // packageFile matches the package that `make failover` has built.
 const packageFile = "build/failover/tarn_*.deb"
 
-const installPackage = "dpkg --no-triggers --install " + packageFile
+const installPackage = "dpkg --no-triggers --force-confold --install " + packageFile
 
 // installTarn is a script that prepares a new machine.
 const installTarn = awaitBoot + installPackage + `
