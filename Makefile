@@ -172,6 +172,13 @@ join: build-tools ## [12 min] Join a host and nodes by token while a node writes
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/faults/machines
 
+# Debian 12's OpenZFS must not send the encrypted volume.
+.PHONY: years
+years: export TARN_IMAGE := trixie
+years: build-tools build/failover-0.3.0 ## [15 min] Take a database under load from 0.3.0 through a migration, a promotion and a restore, by the manual
+	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestYears$$' ./test/faults/machines
+
 .PHONY: histories
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
@@ -223,7 +230,7 @@ nvme-Links nvme-Reboot: nvme-%: build-tools
 nvme-Migration:
 	$(MAKE) migrate SCENARIOS='ThereAndBack|Promotion' TARN_MOVES=1
 nvme-Failover:
-	$(MAKE) failover DISKS=SharedDisks SCENARIOS='PlannedMove|PowerLoss'
+	$(MAKE) failover DISKS=SharedDisks SCENARIOS='PlannedMove|PowerLoss|UnsyncedWrite'
 
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move

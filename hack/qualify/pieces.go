@@ -29,13 +29,14 @@ var pieces = []piece{
 	whole("move", 10, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records"),
 	failover("failover-mistakes", "PausedHost PacemakerStops CorosyncRestarts PeerLostDuringImport ShellInPool Administration Typos BrokenUnit UnfitStandby Records"),
 	failover("failover-disks", "HungPool ExportsFail SwitchReboot CacheReturns EachLink Verify BareImport Barriers StandbyPowerLoss Records"),
-	failover("failover-outages", "ActivePowerLoss SitePowerLoss HolderLost LinkCut StaleHostAlone WitnessLost DaemonRestart ServerStops DiskFails IdleNode RollingReboot SourceLostDuringResync Records"),
+	failover("failover-outages", "ActivePowerLoss UnsyncedWrite SitePowerLoss HolderLost LinkCut StaleHostAlone WitnessLost DaemonRestart ServerStops DiskFails IdleNode RollingReboot SourceLostDuringResync Records"),
 	failover("failover-repairs", "FrozenHost DaemonHangs DeadNode SplitBrain ChangeSetting LargerDisks Records FullPool StaleCopy Undo"),
-	whole("failover-shared", 10, "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss NetworkLoss Records"),
+	whole("failover-shared", 10, "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records"),
 	whole("failover-upgrade", 18, "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records"),
 	// Debian 12's OpenZFS must not send encrypted volumes.
 	selected("migrate", 10, "migrate TARN_MOVES=1 TARN_IMAGE=trixie", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion"),
 	whole("join", 12, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA"),
+	whole("years", 15, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Damaged NewDisks Reinstalled"),
 	whole("router-hosts", 15, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion"),
 	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems"),
@@ -86,7 +87,7 @@ func selected(name string, minutes int, target, test, scenarios string) piece {
 }
 
 func failover(name, scenarios string) piece {
-	return selected(name, 30, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios)
+	return selected(name, 26, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios)
 }
 
 func backups(name string, minutes int, scenarios string) piece {

@@ -25,6 +25,8 @@ type fakeZFS struct {
 	restored map[*storage.Disk]string
 	// opened is the dataset that was last mounted or opened.
 	opened string
+	// syncOfDevice is the property sync of the last opened zvol, at that moment.
+	syncOfDevice string
 	// extra counts the calls of the pool that stand for a part of a command.
 	extra int
 }
@@ -146,6 +148,12 @@ func (z *fakeZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.Fi
 	if err := errors.Join(z.MountAt(ctx, zvol, ""), os.WriteFile(file, []byte(z.read(zvol)), 0o600)); err != nil {
 		return nil, err
 	}
+	d, err := z.Lookup(ctx, zvol)
+	if err != nil {
+		return nil, err
+	}
+	z.extra++
+	z.syncOfDevice, _ = d.Value("sync")
 	z.restored[z.host.Disk(zfs.DevicePath(zvol))] = file
 	return os.OpenFile(file, flag, 0)
 }

@@ -56,6 +56,16 @@ func TestEmptyHostGetsTheVolumeBack(t *testing.T) {
 	})
 }
 
+func TestARestoredDiskSyncsOnlyOnceItIsWritten(t *testing.T) {
+	h := newHost(t)
+	h.create("a", iscsi, "zfs.sync", "always")
+	h.run().ok()
+	h = h.replacement()
+	h.wantRestored(h.restore(RestoreRequest{}), "a1")
+	wantEqual(t, "sync during the restore", h.zfs.syncOfDevice, "standard")
+	wantEqual(t, "sync afterwards", h.OwnProperties("a", "sync")["sync"], "always")
+}
+
 func TestRestoreNeverOverwrites(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)

@@ -19,6 +19,8 @@ func (w *world) lookupSamples() []string {
 	received := w.fs("received", "tarn:name=received", "canmount=off", "mountpoint=none")
 	large := w.fs("large", "a:1="+long, "a:2="+long, "a:3="+long)
 	zvol := w.zvol("zvol", 1<<20, "volblocksize=32768")
+	w.fs("fast", "sync=disabled")
+	synced := []string{w.zvol("always", 1<<20, "sync=always"), w.zvol("standard", 1<<20, "sync=standard"), w.zvol("fast/zvol", 1<<20)}
 	w.must(w.admin.Receive(received), w.admin.TakeSnapshot(zvol+"@s"),
 		w.Snapshot(ctx, zfs.SnapshotSpec{Names: []string{plain + "@s"}, Properties: settings("tarn:size=1")}),
 		w.Clone(ctx, plain+"@s", zfs.Spec{Name: w.at("clone")}),
@@ -27,7 +29,7 @@ func (w *world) lookupSamples() []string {
 	release, err := w.admin.HoldSnapshot(zvol + "@s")
 	w.must(err)
 	w.Cleanup(release)
-	return []string{plain, plain + "@s", tuned, w.fs("tuned/child"), received, large, zvol, zvol + "@s", w.at("clone"), w.at("open"), w.at("locked"), w.at("locked@s")}
+	return append(synced, plain, plain+"@s", tuned, w.fs("tuned/child"), received, large, zvol, zvol+"@s", w.at("clone"), w.at("open"), w.at("locked"), w.at("locked@s"))
 }
 
 // sameAsGet expects that Lookup and Get agree about a dataset.

@@ -30,9 +30,9 @@ put() {
   for setting in "${@:2}"; do echo "${setting#*=}" >"$1/${setting%%=*}"; done
 }
 
-# create_zvol uses the block size of Tarn's volumes.
+# create_zvol uses the block size and the durability of Tarn's volumes.
 create_zvol() {
-  zfs create -s -V 1G -b 16k $dataset
+  zfs create -s -V 1G -b 16k -o sync=always $dataset
   udevadm wait --timeout 60 $zvol
 }
 

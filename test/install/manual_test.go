@@ -101,6 +101,9 @@ func TestEveryCommandOfTheUpgradeHasATest(t *testing.T) {
 	for _, call := range regexp.MustCompile(`\bfollow\([\w.]+, "(.+?)"`).FindAllStringSubmatch(read(t, "../faults/machines/upgrade_test.go"), -1) {
 		delete(untested, call[1])
 	}
+	for _, call := range regexp.MustCompile(`"upgrade\.md#(.+?)"`).FindAllStringSubmatch(read(t, "../faults/machines/years_test.go"), -1) {
+		delete(untested, call[1])
+	}
 	wantTested(t, upgrade, "upgradePage", untested)
 }
 

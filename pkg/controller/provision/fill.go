@@ -73,8 +73,8 @@ func (c creation) beginFill(ctx context.Context, p *pool.Pool, req FillRequest) 
 	if err != nil {
 		return err
 	}
-	// The files of a full volume may need more than its quota.
-	spec.Properties = slices.DeleteFunc(spec.Properties, func(s zfs.Setting) bool { return s.Name == "refquota" })
+	// The files of a full volume may need more than its quota. With sync=always, each page would wait for the intent log.
+	spec.Properties = slices.DeleteFunc(spec.Properties, func(s zfs.Setting) bool { return s.Name == "refquota" || s.Name == "sync" })
 	spec.Name = req.Dataset
 	if err := c.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir)); err != nil {
 		return err
@@ -87,6 +87,9 @@ func (c creation) beginFill(ctx context.Context, p *pool.Pool, req FillRequest) 
 
 func (c creation) finishFill(ctx context.Context, p *pool.Pool, dataset string, isBlank bool) error {
 	settings, err := c.finalSettings(ctx, dataset, isBlank)
+	if value, ok := c.Properties["sync"]; ok {
+		settings = append(settings, zfs.Setting{Name: "sync", Value: value})
+	}
 	if err == nil && len(settings) > 0 {
 		err = c.cfg.ZFS.SetAll(ctx, dataset, settings)
 	}

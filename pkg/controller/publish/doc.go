@@ -6,7 +6,7 @@
 //   - [DesiredExport] is the export that a volume should have, for commands that only read.
 //   - [SecretStore] keeps the CHAP credentials that the orchestrator has sent.
 //
-// The package writes the publications and the content property of volumes, and the master key's
+// The package writes the publications and the content and sync properties of volumes, and the master key's
 // fingerprint on each parent. It keeps the cache of publications current. In memory, one mutex protects
 // the CHAP master key and the result of its comparison with each pool's fingerprint.
 //

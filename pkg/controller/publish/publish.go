@@ -126,7 +126,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		if err != nil {
 			return nil, err
 		}
-		if err := pb.storePublication(ctx, rec, setting, learned); err != nil {
+		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, syncSettings(rec, wanted))); err != nil {
 			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted

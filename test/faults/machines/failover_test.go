@@ -49,6 +49,7 @@ func TestFailoverWithDRBD(t *testing.T) {
 		{"Barriers", func() { c.barriers(numberFrom(t, "TARN_LOAD", "10")) }},
 		{"StandbyPowerLoss", func() { c.standbyPowerLosses(losses) }},
 		{"ActivePowerLoss", func() { c.activePowerLosses((losses + 1) / 2) }},
+		{"UnsyncedWrite", c.unsyncedWrite},
 		{"SitePowerLoss", func() { c.sitePowerLosses(min(losses, 3)) }},
 		{"TimedPowerLoss", func() { c.powerLosses(losses) }},
 		{"HolderLost", c.holderLost},
@@ -91,6 +92,7 @@ func TestFailoverWithSharedDisks(t *testing.T) {
 	}, []scenario{
 		{"PlannedMove", c.plannedMove},
 		{"PowerLoss", func() { c.powerLoss() }},
+		{"UnsyncedWrite", c.unsyncedWrite},
 		{"NetworkLoss", c.networkLoss},
 		{"Records", c.verifyRecords},
 	})

@@ -41,7 +41,7 @@ func TestRebootWithNVMe(t *testing.T) {
 		c.undisturbed()
 	}, []scenario{
 		{"Reboot", func() { c.storage.stop(); comeBack() }},
-		{"PowerLoss", func() { c.storage.kill(); comeBack() }},
+		{"PowerLoss", func() { c.survivesUnsynced("nvme", func() { c.storage.kill(); comeBack() }) }},
 		{"Records", func() {
 			for _, v := range c.volumes {
 				c.verify(v)

@@ -113,6 +113,7 @@ func TestPair(t *testing.T) {
 	}{
 		{"Reboot", (*pair).reboot},
 		{"PowerLoss", (*pair).powerLoss},
+		{"UnsyncedWrite", (*pair).unsyncedWrite},
 		{"TwoReaders", (*pair).twoReaders},
 		{"ZeroedAfterReboot", (*pair).zeroedAfterReboot},
 		{"EncryptedReboot", (*pair).encryptedReboot},

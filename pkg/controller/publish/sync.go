@@ -1,0 +1,24 @@
+package publish
+
+import (
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// syncSettings returns sync=always for a disk that gets a writer, unless someone has chosen a value.
+//
+// With sync=standard, a zvol confirms a write from memory (zvol_write in module/os/linux/zfs/zvol_os.c).
+// A node outlives a crash of this host, keeps its mount, and repeats no confirmed write. Its next flush
+// succeeds, so fsync(2) would hide the loss. NFS clients do repeat their writes (RFC 8881, section 18.3.4),
+// and the pod of an ephemeral volume ends with this host.
+func syncSettings(r *record.Volume, publication record.Publication) []zfs.Setting {
+	if r.Params.Kind() != volume.Disk || r.Params.Ephemeral || publication.IsReadOnly() {
+		return nil
+	}
+	value, _ := r.Dataset.Value("sync")
+	if _, isChosen := r.Dataset.Own("sync"); isChosen || value != "standard" {
+		return nil
+	}
+	return []zfs.Setting{{Name: "sync", Value: "always"}}
+}
