@@ -63,7 +63,7 @@ func (r results) formatStaging() string {
 	text := header("NVMe, relative to iSCSI", "Instructions", "Time")
 	for _, row := range stagingRows {
 		nvme, iscsi := r[figureName(volume.NVMe, staging, row)], r[figureName(volume.ISCSI, staging, row)]
-		text += line(row, ratio(median(nvme.Instructions), median(iscsi.Instructions)), ratio(median(nvme.Milliseconds), median(iscsi.Milliseconds)))
+		text += line(row, ratio(fewest(nvme.Instructions), fewest(iscsi.Instructions)), ratio(median(nvme.Milliseconds), median(iscsi.Milliseconds)))
 	}
 	return text
 }

@@ -8,11 +8,11 @@ import (
 
 func rounds(instructions ...int64) figure { return figure{Instructions: instructions} }
 
-func TestTableShowsMediansRelativeToTarn(t *testing.T) {
+func TestTableShowsTheCheapestRoundsRelativeToTarn(t *testing.T) {
 	got := results{
 		"iscsi/tarn/read":   rounds(400),
-		"nvme/tarn/read":    rounds(900, 100, 200),
-		"nvme/control/read": rounds(900, 1, 220, 200),
+		"nvme/tarn/read":    rounds(900, 200, 300),
+		"nvme/control/read": rounds(900, 400, 220, 210),
 		"nvme/large/read":   rounds(50),
 	}.format()
 	if want := "| nvme read | 0.50 | 1.05 | - | - | 0.25 |\n"; !strings.Contains(got, want) {

@@ -70,8 +70,16 @@ func median(values []int64) float64 {
 	return float64(sorted[(len(sorted)-1)/2]+sorted[len(sorted)/2]) / 2
 }
 
+// fewest returns the instructions of the cheapest round, because unrelated work can only add some. It returns NaN for a missing figure.
+func fewest(instructions []int64) float64 {
+	if len(instructions) == 0 {
+		return math.NaN()
+	}
+	return float64(slices.Min(instructions))
+}
+
 func (r results) instructions(protocol, column, row string) float64 {
-	return median(r[figureName(protocol, column, row)].Instructions)
+	return fewest(r[figureName(protocol, column, row)].Instructions)
 }
 
 // checkControls fails if the noise is too large to tell settings apart.

@@ -17,7 +17,7 @@ start() {
   modprobe -a nvmet_tcp nvme_tcp
   mountpoint -q $tracing || mount -t tracefs tracefs $tracing
   echo 3600 >/sys/module/zfs/parameters/zfs_txg_timeout
-  truncate -s 256G /tmp/pool
+  dd if=/dev/zero of=/tmp/pool bs=1M count=1024 status=none # in a sparse file, the first use of a page would cost more
   zpool create -o cachefile=none -o ashift=12 -O mountpoint=/tank -O compression=off tank /tmp/pool
   zfs create tank/csi
   mkdir /tmp/tarn
