@@ -91,7 +91,8 @@ remove() {
   local end=$((SECONDS + 60))
   umount $mnt
   "remove_$1"
-  until zfs destroy $dataset; do ((SECONDS < end)); done # the servers release it in the background
+  # The servers release it in the background. Each try flushes the export cache, and faster ones would push its clock ahead forever.
+  until zfs destroy $dataset; do ((SECONDS < end)); sleep 2; done
 }
 
 remove_iscsi() {
