@@ -135,7 +135,7 @@ func (l *links) latePath() {
 	late := l.provideEach("tank", "late", "ext4")
 	l.startWriters(late)
 	all := len(l.volumes) + len(late)
-	l.shows(l.node, "tank/late-", fmt.Sprintf(`tarn_problems{reason="PathsMissing",severity="warning"} %d`, all))
+	l.shows(l.node, fmt.Sprint(all, " volumes with a missing path"), `tarn_problems{reason="PathsMissing",severity="warning"} 1`)
 	l.wantPathsMissing(late, true)
 	l.repair()
 	l.awaitPaths(2 * all)
