@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"path"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,6 +58,8 @@ func (s *site) intercept(t tap) { s.tap.Store(&t) }
 
 // simulate runs a test whose clock starts in the year 2000.
 func simulate(t *testing.T, test func(*site)) {
+	// All timers of a bubble share one context of the race detector, which can crash if two threads run them (go.dev/issue/78156).
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{T: t}
 		defer s.pass(time.Minute) // refused connections linger
