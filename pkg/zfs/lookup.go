@@ -42,7 +42,7 @@ var lookupProperties = map[string]nativeProperty{
 	"canmount":             {on: onFilesystem, words: []string{"off", "on", "noauto"}, unset: "on"},
 	"mountpoint":           {on: onFilesystem},
 	"refquota":             {on: onFilesystem, localIfNoSource: true},
-	"sync":                 {on: onZvol, words: []string{"standard", "always", "disabled"}, unset: "standard"},
+	"sync":                 {on: onDataset, words: []string{"standard", "always", "disabled"}, unset: "standard"},
 	"volblocksize":         {on: onZvol},
 	"volsize":              {on: onZvol | onSnapshot, localIfNoSource: true},
 	"available":            {on: onDataset},
