@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,6 +54,7 @@ func newHost(t *testing.T, to *target, kms ...string) *host {
 	dir, err := os.MkdirTemp("", "tank")
 	check(t, err)
 	h := hostAt(t, dir, to)
+	firstHost.Do(func() { h.sh("dmesg", "--clear") }) // other packages have used this guest
 	check(t, h.pool.Up(t.Context()))
 	t.Cleanup(h.destroy)
 	for _, name := range kms {
@@ -91,6 +93,8 @@ func (h *host) destroy() {
 	}()
 	h.stopPods()
 }
+
+var firstHost sync.Once
 
 var kernelTrouble = regexp.MustCompile(`.*(BUG:|WARNING:|PANIC|VERIFY|Oops|Call Trace|blocked for more than|Out of memory|EXT4-fs error|Corruption).*`)
 
