@@ -234,5 +234,5 @@ func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
 	if err != nil || !ok {
 		return err
 	}
-	return a.resizeMap(ctx, m)
+	return a.resizeMap(ctx, m, a.sectors(paths[0].name))
 }

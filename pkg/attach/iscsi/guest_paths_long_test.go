@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/test/machine"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // impatient has settings that Tarn must override. Without a path, I/O would fail at once.
@@ -64,6 +65,21 @@ func TestGuestPathsOutlastEachLink(t *testing.T) {
 	if reader.Wait() == nil {
 		t.Error("a read without a path has succeeded")
 	}
+}
+
+// The kubelet retries an expansion throughout an outage. The slow checks leave a returned path inactive for a while.
+func TestGuestPathsGrowRightAfterAnOutage(t *testing.T) {
+	withMultipathd(t, "defaults {\n polling_interval 25\n}\n")
+	d := newPathDisk(t)
+	d.attach()
+	d.underIO(func() {
+		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+		cutOnly(t, linkA, linkB)
+		testpoll.Until(t, "two failed paths", func() bool { return strings.Count(machine.Sh(t, "dmsetup", "status", wwidOf(d.published)), " F ") == 2 })
+		cutOnly(t)
+		testpoll.Within(3*time.Minute).Every(100*time.Millisecond).Retry(t, "the expansion", func() error { return d.node.Rescan(t.Context(), d.published) })
+		d.awaitIO("the expansion")
+	})
 }
 
 func TestGuestPathsWaitForTheOutage(t *testing.T) {

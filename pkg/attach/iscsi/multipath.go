@@ -199,8 +199,20 @@ func (a *Attacher) flushMap(ctx context.Context, m multipath) error {
 	return fault.New(fault.Unavailable, "cannot remove multipath map %s: %w", m.name, last)
 }
 
-// resizeMap resizes a multipath map to match the disks in the map.
-func (a *Attacher) resizeMap(ctx context.Context, m multipath) error {
+// resizeMap gives a multipath map the size of its disks, which is sectors.
+//
+// A resize flushes the map, which fails the queued I/O unless a path is active (multipath_presuspend in
+// drivers/md/dm-mpath.c). A session that has returned stays inactive until multipathd's next check.
+func (a *Attacher) resizeMap(ctx context.Context, m multipath, sectors int64) error {
+	if a.sectors(m.dm) != sectors {
+		states, err := a.askMultipathd(ctx, "show", "paths", "raw", "format", "%m %t")
+		if err != nil {
+			return err
+		}
+		if lines := strings.Split(states, "\n"); slices.Contains(lines, m.name+" failed") && !slices.Contains(lines, m.name+" active") {
+			return fault.New(fault.Unavailable, "cannot resize multipath map %s before multipathd has reinstated a path", m.name)
+		}
+	}
 	return a.changeMap(ctx, m, "resize", "resize")
 }
 

@@ -161,7 +161,7 @@ func (a *Attacher) resizePaths(ctx context.Context, t attach.Target) error {
 	var refusal error
 	err = poll(ctx, a.busyTimeout, func() (bool, error) {
 		if a.sectors(m.dm) < size {
-			refusal = a.resizeMap(ctx, m)
+			refusal = a.resizeMap(ctx, m, size)
 		}
 		return a.sectors(m.dm) >= size, nil
 	})
@@ -175,7 +175,7 @@ func (a *Attacher) resizePaths(ctx context.Context, t attach.Target) error {
 // unused. Its last close has flushed it, and the paths cache nothing.
 func (a *Attacher) closePaths(ctx context.Context, t attach.Target) error {
 	if err := a.removeMapOf(ctx, t); err != nil {
-		return err
+		return errors.Join(err, a.resumeQueueing(ctx, t))
 	}
 	sessions, err := a.sessions(t.IQN)
 	for _, s := range sessions {
@@ -189,6 +189,16 @@ func (a *Attacher) closePaths(ctx context.Context, t attach.Target) error {
 		return err
 	}
 	return a.removeMapSettings(ctx, t)
+}
+
+// resumeQueueing protects the users of a map that could not be removed. Without a working path, their I/O must
+// keep failing, or they would never close the map.
+func (a *Attacher) resumeQueueing(ctx context.Context, t attach.Target) error {
+	paths, err := a.paths(t)
+	if err != nil || !slices.ContainsFunc(paths, path.works) {
+		return err
+	}
+	return a.changeMap(ctx, mapOf(paths), "restorequeueing", "resume the queueing of")
 }
 
 func (a *Attacher) removeMapOf(ctx context.Context, t attach.Target) error {

@@ -31,6 +31,8 @@ func (w world) answerForPaths(args []string) string {
 		w.set("loaded", cmp.Or(w.mode("config_dir"), w.get(settingsFile)))
 	case args[1] == "config":
 		return "defaults {\n\tmax_polling_interval 40\n\tpolling_interval 10\n}\n" + w.get("loaded")
+	case args[len(args)-1] == "%m %t":
+		return cmp.Or(w.get("states"), "map active")
 	case args[0] == "add" && w.mode("add") != "":
 		return w.mode("add")
 	case args[0] == "add":
@@ -191,6 +193,61 @@ func TestSeveredMapGetsNoPathWhileItIsOpen(t *testing.T) {
 		l.wantMissingAfterRestore(testPortal, otherPortal)
 		if _, err := l.Attach(ctx, l.target, credentials); fault.Kind(err) != fault.Precondition || len(l.calls("--login")) > 0 {
 			t.Errorf("%v after %q", err, l.calls("--login"))
+		}
+	})
+}
+
+func TestSeverRepeatsAFailedEndOfQueueing(t *testing.T) {
+	withTwoLinks(t, func(t *testing.T, l twoLinks) {
+		l.wantAttach("dm-3", 2)
+		l.set("multipathd.mode", "fail")
+		if l.Sever(ctx, l.target) == nil {
+			t.Fatal("the failure is not reported")
+		}
+		l.set("multipathd.mode", "")
+		l.remove("calls")
+		if must(l.Sever(ctx, l.target)); len(l.calls("disablequeueing")) != 1 {
+			t.Errorf("the map still queues after %q", l.calls(""))
+		}
+	})
+}
+
+func TestRefusedDetachKeepsTheQueueOfAWorkingMap(t *testing.T) {
+	for state, want := range map[string]int{loggedIn: 1, "FREE": 0} {
+		withTwoLinks(t, func(t *testing.T, l twoLinks) {
+			l.connectOnly(testPortal)
+			l.wantAttach("dm-3", 1)
+			l.set("multipath.mode", "in use")
+			l.set("sys/class/iscsi_session/session1/state", state)
+			if err := l.Detach(ctx, l.target); fault.Kind(err) != fault.Precondition || len(l.calls("restorequeueing")) != want {
+				t.Errorf("%s: %v after %q", state, err, l.calls("queueing"))
+			}
+		})
+	}
+}
+
+func TestMapIsResizedOnlyWithAnActivePath(t *testing.T) {
+	for states, want := range map[string]bool{"map failed\nother active\nmap failed": false, "map failed\nmap active": true} {
+		withTwoLinks(t, func(t *testing.T, l twoLinks) {
+			l.wantAttach("dm-3", 2)
+			l.set("sys/block/dm-3/size", "1\n")
+			l.set("states", states)
+			// The fake map never grows.
+			if err := l.Rescan(ctx, l.target); fault.Kind(err) != fault.Unavailable || (len(l.calls("resize map")) > 0) != want {
+				t.Errorf("%q: %v after %q", states, err, l.calls("resize map"))
+			}
+		})
+	}
+}
+
+func TestPathOutsideTheMapDoesNotMakeADiskReachable(t *testing.T) {
+	withTwoLinks(t, func(t *testing.T, l twoLinks) {
+		l.wantAttach("dm-3", 2)
+		l.remove("sys/block/sdbb/holders/dm-3")
+		must(l.Reachable(ctx, l.target))
+		l.set("sys/class/iscsi_session/session2/state", "FREE")
+		if err := l.Reachable(ctx, l.target); fault.Kind(err) != fault.Unavailable {
+			t.Error(err)
 		}
 	})
 }

@@ -41,10 +41,17 @@ func (a *Attacher) Reachable(_ context.Context, t attach.Target) error {
 			last = fault.New(fault.Unavailable, "disk %s of %s vanished: %w", d.name, t.IQN, err)
 			continue
 		}
-		if state == running {
+		if state != running {
+			last = fault.New(fault.Unavailable, "disk %s of %s does not accept commands (%s)", d.name, t.IQN, state)
+			continue
+		}
+		if !t.Multipath || !a.hasMapSettings(t) {
 			return nil
 		}
-		last = fault.New(fault.Unavailable, "disk %s of %s does not accept commands (%s)", d.name, t.IQN, state)
+		if _, isMapped, err := a.multipathOf(d.name); err != nil || isMapped {
+			return err
+		}
+		last = fault.New(fault.Unavailable, "disk %s of %s is not part of its multipath map", d.name, t.IQN)
 	}
 	return last
 }

@@ -108,7 +108,8 @@ func (a *Attacher) restorePaths(ctx context.Context, t attach.Target, routes []r
 			continue
 		}
 		if size := a.sectors(p.device.name); size > 0 && size != a.sectors(m.dm) {
-			return errors.Join(err, a.resizePaths(ctx, t)) // multipathd would refuse the path
+			err = errors.Join(err, a.resizePaths(ctx, t)) // multipathd would refuse the path
+			break
 		}
 		err = errors.Join(err, a.joinMap(ctx, t, p))
 	}

@@ -15,6 +15,14 @@ var _ attach.Severer = (*Attacher)(nil)
 // keeps each block volume open through a loop device.
 func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 	sessions, err := a.sessions(t.IQN)
+	if err == nil && len(sessions) == 0 {
+		// An earlier call can have logged out while multipathd did not answer.
+		m, err := a.findMap(t)
+		if err != nil || m.dm == "" {
+			return err
+		}
+		return a.disableQueueing(ctx, m)
+	}
 	for _, s := range sessions {
 		// Log out even if a map keeps its queue, because the old host must get no further write.
 		err = errors.Join(err, a.stopQueueing(ctx, s), a.logout(ctx, s))
