@@ -102,6 +102,8 @@ func (c *Config) derivePools(h Host) error {
 			c.Pools = append(c.Pools, Pool{p.Name, cmp.Or(p.Parent, p.Name+"/csi"), slices.Clone(h.portals(p)), p.ISCSIPort, chap, p.NVMePort, p.Multipath})
 		case contradict(old.Parent, p.Parent) || contradict(cmp.Or(old.CHAP, volume.CHAPDerived), chap):
 			return fault.New(fault.Invalid, "pool %q has another parent or chap in hosts than in this host's pools: correct one of them", p.Name)
+		case p.Multipath && !old.Multipath:
+			c.warn("pool %q has multipath in hosts, but this host's pools take precedence: delete the pool there", p.Name)
 		}
 	}
 	return nil

@@ -79,11 +79,23 @@ func (c *Config) keepOwnAddresses(interfaces func() ([]net.Addr, error)) error {
 				c.Directory.AllHosts = append(c.Directory.AllHosts, a)
 			}
 		}
-		if kept := slices.DeleteFunc(slices.Clone(p.Addresses), isForeign); len(kept) > 0 {
-			c.Pools[i].Addresses = kept
+		kept := slices.DeleteFunc(slices.Clone(p.Addresses), isForeign)
+		if len(kept) == 0 || c.HasListedPaths(p) {
+			continue
+		}
+		if c.Pools[i].Addresses = kept; p.Multipath && len(kept) == 1 && len(p.Addresses) > 1 {
+			c.warn("pool %q has multipath, but this host has only the address %s: restore the other links and restart Tarn, or describe the pool in hosts", p.Name, kept[0])
 		}
 	}
 	return nil
+}
+
+// HasListedPaths reports whether a pool has multipath, and the list of hosts gives all its addresses to this host.
+// An address that the host lacks then belongs to a link that is down, and nodes must keep trying it.
+func (c Config) HasListedPaths(p Pool) bool {
+	h, _ := c.Hosts.Find(c.HostName)
+	listed, _ := h.pool(p.Name)
+	return p.Multipath && !slices.ContainsFunc(p.Addresses, func(a string) bool { return !slices.Contains(listed.Addresses, a) })
 }
 
 func hasAddress(interfaces []net.Addr, address string) bool {

@@ -65,7 +65,7 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 		return nil, err
 	}
 	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
-	if d.late, err = newLateAddresses(c.Pools, check.InterfaceAddresses); err != nil {
+	if d.late, err = newLateAddresses(c, check.InterfaceAddresses); err != nil {
 		return nil, err
 	}
 	if d.listener, err = net.Listen("tcp", c.Directory.Address); err != nil {

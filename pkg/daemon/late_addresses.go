@@ -14,17 +14,23 @@ import (
 // keep the addresses of all hosts, and nodes would send their NFS traffic to the first one.
 type lateAddresses struct {
 	own func() ([]netip.Addr, error)
-	// pools had none of their several addresses on this host at the start.
-	pools []string
+	// keys holds the reports with several addresses, of which this host lacked some at the start.
+	keys []directory.Key
 }
 
-func newLateAddresses(pools []config.Pool, own func() ([]netip.Addr, error)) (lateAddresses, error) {
+func newLateAddresses(c config.Config, own func() ([]netip.Addr, error)) (lateAddresses, error) {
 	l := lateAddresses{own: own}
 	now, err := own()
-	for _, p := range pools {
+	for _, p := range c.Pools {
 		// The configuration has already dropped the other hosts' addresses if it found one of this host.
-		if len(p.Addresses) > 1 && slices.ContainsFunc(p.Addresses, func(a string) bool { return !isAmong(now, a) }) {
-			l.pools = append(l.pools, p.Name)
+		if len(p.Addresses) == 1 || !slices.ContainsFunc(p.Addresses, func(a string) bool { return !isAmong(now, a) }) {
+			continue
+		}
+		for _, protocol := range c.Protocols {
+			// NFS has one path, which must work.
+			if protocol == volume.NFS || !c.HasListedPaths(p) {
+				l.keys = append(l.keys, directory.Key{Pool: p.Name, Protocol: protocol})
+			}
 		}
 	}
 	return l, err
@@ -32,7 +38,7 @@ func newLateAddresses(pools []config.Pool, own func() ([]netip.Addr, error)) (la
 
 // narrow removes the addresses of other hosts from each report, once this host has one of them.
 func (l lateAddresses) narrow(reports []directory.Report) error {
-	if len(l.pools) == 0 {
+	if len(l.keys) == 0 {
 		return nil
 	}
 	now, err := l.own()
@@ -41,7 +47,7 @@ func (l lateAddresses) narrow(reports []directory.Report) error {
 			host, _, err := net.SplitHostPort(endpoint)
 			return err != nil || !isAmong(now, host)
 		})
-		if len(kept) > 0 && slices.Contains(l.pools, r.Pool) {
+		if len(kept) > 0 && slices.Contains(l.keys, r.Key) {
 			reports[i].Addresses = kept
 		}
 	}

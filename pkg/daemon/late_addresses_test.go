@@ -22,11 +22,26 @@ func TestAHostThatGetsItsAddressLateAnnouncesOnlyThat(t *testing.T) {
 		"one of two links fails": {[]netip.Addr{first, second}, []netip.Addr{second}, both},
 	} {
 		own := c.atStart
-		l, err := newLateAddresses([]config.Pool{{Name: "tank", Addresses: []string{"192.0.2.1", "192.0.2.3"}}}, func() ([]netip.Addr, error) { return own, nil })
+		host := config.Config{Protocols: []string{"nfs"}, Pools: []config.Pool{{Name: "tank", Addresses: []string{"192.0.2.1", "192.0.2.3"}}}}
+		l, err := newLateAddresses(host, func() ([]netip.Addr, error) { return own, nil })
 		own = c.later
-		reports := []directory.Report{{Key: directory.Key{Pool: "tank"}, Addresses: strings.Fields(both)}}
+		reports := []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: "nfs"}, Addresses: strings.Fields(both)}}
 		if err := errors.Join(err, l.narrow(reports)); err != nil || strings.Join(reports[0].Addresses, " ") != c.want {
 			t.Errorf("%s: got %q, %v", name, reports[0].Addresses, err)
+		}
+	}
+}
+
+func TestOnlyDisksAreOfferedAListedLinkThatIsDown(t *testing.T) {
+	links := []string{"192.0.2.1", "198.51.100.1"}
+	l, err := newLateAddresses(config.Config{
+		Protocols: []string{"nfs", "iscsi"}, Pools: []config.Pool{{Name: "tank", Addresses: links, Multipath: true}},
+		HostName: "a", Hosts: config.Hosts{{Name: "a", Pools: []config.HostPool{{Name: "tank", Addresses: links}}}},
+	}, func() ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr(links[1])}, nil })
+	for protocol, want := range map[string]int{"nfs": 1, "iscsi": 2} {
+		reports := []directory.Report{{Key: directory.Key{Pool: "tank", Protocol: protocol}, Addresses: []string{links[0] + ":1", links[1] + ":1"}}}
+		if err := errors.Join(err, l.narrow(reports)); err != nil || len(reports[0].Addresses) != want {
+			t.Errorf("%s: got %q, %v", protocol, reports[0].Addresses, err)
 		}
 	}
 }
