@@ -43,6 +43,14 @@ func compareCPU(ctx context.Context, op string, volumes, turns int, ours, theirs
 // clockTick is the unit of the times in /proc/PID/stat: USER_HZ is 100 (proc(5)).
 const clockTick = 10 * time.Millisecond
 
+func cpuTime(pid int) (time.Duration, error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0, err
+	}
+	return parseCPUTime(string(stat))
+}
+
 // parseCPUTime returns the user and system time of a process and of its finished children.
 func parseCPUTime(stat string) (total time.Duration, err error) {
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the name can contain spaces
@@ -124,11 +132,7 @@ func (c *controller) awaitRound(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.PID()))
-	if err != nil {
-		return err
-	}
-	c.timedCPU, err = parseCPUTime(string(stat))
+	c.timedCPU, err = cpuTime(c.PID())
 	return err
 }
 

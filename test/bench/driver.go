@@ -129,6 +129,21 @@ func (c *claim) nodePublish(ctx context.Context) error {
 	return err
 }
 
+func (c *claim) stats(ctx context.Context) error {
+	_, err := call(ctx, c.node.NodeGetVolumeStats, &csi.NodeGetVolumeStatsRequest{VolumeId: c.volume.GetVolumeId(), VolumePath: c.targetPath()})
+	return err
+}
+
+func (c *claim) list(ctx context.Context) error {
+	_, err := call(ctx, c.controller.ListVolumes, &csi.ListVolumesRequest{})
+	return err
+}
+
+func (c *claim) capacity(ctx context.Context) error {
+	_, err := call(ctx, c.controller.GetCapacity, &csi.GetCapacityRequest{Parameters: map[string]string{"protocol": c.protocol}})
+	return err
+}
+
 func (c *claim) nodeUnpublish(ctx context.Context) error {
 	_, err := call(ctx, c.node.NodeUnpublishVolume, &csi.NodeUnpublishVolumeRequest{VolumeId: c.volume.GetVolumeId(), TargetPath: c.targetPath()})
 	return err

@@ -1,6 +1,6 @@
 // Command bench times the driver's RPCs against equivalent bare commands and prints the ratios.
-// With -compare, it times them against democratic-csi instead. It runs as root, in a guest or on
-// a host with ZFS, the NFS and iSCSI servers and the iSCSI initiator.
+// With -compare, it times them against democratic-csi instead, and with -beside against an earlier Tarn.
+// It runs as root, in a guest or on a host with ZFS, the NFS and iSCSI servers and the iSCSI initiator.
 package main
 
 import (
@@ -56,17 +56,22 @@ type config struct {
 	idle                   idleConfig
 	// other is the directory of democratic-csi, or empty for a run against bare commands.
 	other string
-	lives int
-	out   string
+	// earlier is the path of an earlier Tarn that replaces the bare commands, or empty.
+	earlier string
+	lives   int
+	out     string
 }
 
 func main() {
 	c, err := parseFlags(flag.CommandLine, os.Args[1:])
 	if err == nil {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-		if c.other != "" {
+		switch {
+		case c.other != "":
 			err = compare(ctx, c)
-		} else {
+		case c.earlier != "":
+			err = beside(ctx, c)
+		default:
 			err = run(ctx, c)
 		}
 		stop()
@@ -105,7 +110,8 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.BoolVar(&c.idle.filesystems, "idle-filesystems", false, "make all unpublished volumes of the idle controller filesystems, instead of half of them")
 	set.StringVar(&c.idle.parent, "idle-parent", "", "an existing dataset that keeps the volumes of the rows in idle for the next run (default: a temporary one)")
 	set.StringVar(&c.other, "compare", "", "directory of an installed democratic-csi, which replaces the bare commands")
-	set.IntVar(&c.lives, "lives", 10, "with -compare: lives of a volume for each driver and protocol, after one warm-up")
+	set.StringVar(&c.earlier, "beside", "", "path of an earlier tarn, which replaces the bare commands; fails if a call or an idle minute costs more now")
+	set.IntVar(&c.lives, "lives", 10, "with -compare or -beside: lives of a volume for each driver and protocol, after one warm-up")
 	set.StringVar(&c.out, "out", "", "where the result goes (default build/bench.json, or build/compare.json with -compare)")
 	if err := set.Parse(args); err != nil {
 		return c, err

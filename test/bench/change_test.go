@@ -1,0 +1,25 @@
+package main
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestRegressions(t *testing.T) {
+	noisy := change{"noisy", median{100, 1}, median{100, 1}, median{110, 1}}
+	for _, test := range []struct {
+		current []cost
+		want    string
+	}{
+		{[]cost{{109 * time.Millisecond, 2}}, "<nil>"},
+		{[]cost{{time.Minute, 9}, {time.Millisecond, 1}, {time.Millisecond, 2}}, "<nil>"},
+		{[]cost{{112 * time.Millisecond, 2}}, "call takes 1.12 times as long, and the spread is 1.10"},
+		{[]cost{{time.Millisecond, 3}}, "call starts 3 processes instead of 2"},
+	} {
+		earlier := []cost{{100 * time.Millisecond, 2}}
+		if got := fmt.Sprint(regressions([]change{changeOf("call", [3][]cost{test.current, earlier, earlier}), noisy})); got != test.want {
+			t.Errorf("%v gives %q, want %q", test.current, got, test.want)
+		}
+	}
+}
