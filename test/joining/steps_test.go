@@ -87,6 +87,10 @@ func eachStep(t *testing.T, name string, powerCuts []bool, test func(*site, *fau
 func (f *fault) join(m *machine, r join.Request) {
 	var err error
 	if f.during(m.s, func(ctx context.Context) { err = m.joinUntil(ctx, r) }); err != nil {
+		if !f.isPowerCut { // nobody reads the error of a machine without power
+			m.s.has(err, "cannot write "+m.dir)
+			m.s.has(err, failpoint.ErrInjected.Error())
+		}
 		m.s.must(m.join(r))
 	}
 }
