@@ -1,0 +1,126 @@
+//go:build guest
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/machine"
+)
+
+// foreignBackstore is where `targetcli /backstores/block create` puts a disk.
+const foreignBackstore = "/sys/kernel/config/target/core/iblock_7/pvc-1"
+
+// takeover runs the host's commands of docs/migrating.md for one volume of another driver.
+type takeover struct {
+	t       *testing.T
+	kind    kind
+	dataset string
+}
+
+func TestTakeoverFromAnotherDriver(t *testing.T) {
+	for _, k := range kinds[:2] {
+		t.Run(k.name, func(t *testing.T) {
+			o := takeover{t, k, host.Pool.Name + "/k8s/pvc-1"}
+			o.provision()
+			o.follow("prepare")
+			if out, err := host.Daemon.Command(deadline(t), "adopt", o.dataset, "--protocol", k.protocol()); err == nil {
+				t.Fatalf("the volume was adopted while the other driver exports it: %s", out)
+			}
+			o.follow("take-over-a-volume")
+
+			l := newTestVolume(t, k, "pvc-1", "p/pvc-1", map[string]string{"protocol": k.protocol()})
+			l.up()
+			o.wantFiles(l.target(), "kept")
+			writeFile(t, l.data(), "data")
+			l.stopPod()
+
+			o.follow("roll-back")
+			if _, isListed := inventory(t)[l.id]; isListed {
+				t.Error("Tarn still lists the volume")
+			}
+			l.remove() // a late deletion must not reach the dataset
+			o.whileMounted(func(dir string) { o.wantFiles(dir, "data", "kept") })
+			machine.Sh(t, "zfs", "rollback", o.dataset+"@before-tarn")
+			o.whileMounted(func(dir string) { o.wantFiles(dir, "kept") })
+		})
+	}
+}
+
+func (o takeover) isDisk() bool { return o.kind.protocol() != "nfs" }
+
+// provision creates and exports the volume as democratic-csi does.
+func (o takeover) provision() {
+	t := o.t
+	t.Cleanup(func() { machine.Unmounting(t, "zfs", "destroy", "-r", filepath.Dir(o.dataset)) })
+	if o.isDisk() {
+		machine.Sh(t, "zfs", "create", "-ps", "-V", "64M", o.dataset)
+		machine.Sh(t, "mkfs.ext4", "-q", machine.Device(t, o.dataset))
+	} else {
+		machine.Sh(t, "zfs", "create", "-p", "-o", "refquota=64M", "-o", "sharenfs=on", o.dataset)
+	}
+	o.whileMounted(func(dir string) { keep(t, dir) })
+	if o.isDisk() {
+		machine.Sh(t, "mkdir", "-p", foreignBackstore)
+		for _, setting := range [][2]string{{"control", "udev_path=" + machine.Device(t, o.dataset)}, {"enable", "1"}} {
+			if err := os.WriteFile(filepath.Join(foreignBackstore, setting[0]), []byte(setting[1]), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// follow omits kubectl, and the block for the other protocol. Guests lack targetcli, so it removes the backstore itself.
+func (o takeover) follow(heading string) {
+	t := o.t
+	text := string(must[[]byte](t, "read the page")(os.ReadFile("../../docs/migrating.md")))
+	page := markdown.Parse(strings.NewReplacer("tank/", host.Pool.Name+"/", "--protocol nfs", "--protocol "+o.kind.protocol()).Replace(text))
+	for _, block := range page.Blocks {
+		if page.Headings[block.Section-1] != heading || block.Language != "console" || o.isDisk() && strings.Contains(block.Text, "sharenfs") {
+			continue
+		}
+		for line := range strings.Lines(block.Text) {
+			switch words := strings.Fields(line); words[0] {
+			case "kubectl":
+			case "targetcli":
+				if o.isDisk() && words[1] == "/backstores/block" {
+					machine.Sh(t, "rmdir", foreignBackstore, filepath.Dir(foreignBackstore))
+				}
+			case "tarn":
+				tarn(t, words[1:]...)
+			default:
+				machine.Unmounting(t, words[0], words[1:]...)
+			}
+		}
+	}
+}
+
+func (o takeover) whileMounted(use func(dir string)) {
+	if !o.isDisk() {
+		use(strings.TrimSpace(machine.Sh(o.t, "zfs", "get", "-Ho", "value", "mountpoint", o.dataset)))
+		return
+	}
+	dir := o.t.TempDir()
+	machine.Sh(o.t, "mount", machine.Device(o.t, o.dataset), dir)
+	defer machine.Sh(o.t, "umount", dir)
+	use(dir)
+}
+
+// wantFiles expects exactly the given files, each of which holds its name.
+func (o takeover) wantFiles(dir string, want ...string) {
+	o.t.Helper()
+	var got []string
+	for _, entry := range must[[]os.DirEntry](o.t, "list the volume")(os.ReadDir(dir)) {
+		if !entry.IsDir() {
+			got = append(got, string(must[[]byte](o.t, "read")(os.ReadFile(filepath.Join(dir, entry.Name())))))
+		}
+	}
+	if !slices.Equal(got, want) {
+		o.t.Errorf("the files hold %q, want %q", got, want)
+	}
+}
