@@ -135,6 +135,7 @@ func (y *years) configureTarget(g *guest) {
 
 func (y *years) protect() {
 	y.configureTarget(y.first)
+	waitReady(y.t, y.first, "")
 	y.follow(y.first, "backups.md#set-up-a-target", 0)
 	y.enter(y.first, y.lines("snapshots.md#scheduled-snapshots", 1)[0]+" --backup offsite")
 	y.follow(y.first, "backups.md#set-up-a-target", 2)
@@ -162,7 +163,7 @@ func (y *years) addHost() {
 
 // restartOnce restarts the database, because a disk that was staged without the list cannot follow its pool.
 func (y *years) restartOnce() {
-	y.refuses(y.first, y.migration()+" --dry-run", y.disk.id)
+	y.cluster.refuses(y.first, y.migration()+" --dry-run", y.disk.id)
 	before := y.db.committed()
 	y.stopDatabase()
 	y.startDatabase(before)
@@ -190,6 +191,7 @@ func (y *years) promote() {
 	y.storage, y.standby = y.first, y.second
 	y.eventually(y.node, "! systemctl is-active pgbench")
 	y.stopDatabase()
+	y.node.sh("dmesg --clear") // the old mount has logged I/O errors
 	y.t.Logf("%d of at least %d transactions have survived", y.startDatabase(y.saved).count, last.count)
 }
 
@@ -203,6 +205,7 @@ func (y *years) backUp() {
 
 // restoreEverything keeps only the repository and its secrets. The new host has other keys.
 func (y *years) restoreEverything() {
+	y.node.sh("sync --file-system /mnt/setup")
 	y.first.kill(y.node)
 	for _, g := range []*guest{y.first, y.second} {
 		g.must(os.Remove(y.diskFile(g, 0)))
