@@ -40,6 +40,7 @@ func TestStandby(t *testing.T) {
 	}, []scenario{
 		{"Upgrade", c.upgrade},
 		{"Vanished", c.vanished},
+		{"Downgrade", c.downgrade},
 		{"Damaged", c.damaged},
 		{"NewDisks", c.newDisks},
 		{"Reinstalled", c.reinstalled},
@@ -123,6 +124,22 @@ func (c *repairs) vanished() {
 	c.wantData(c.first, "/tank/csi")
 	c.withoutFullStream(func() { c.first.sh(changeAndSync) })
 	c.onEach(hasNoProblem, c.first, c.second)
+}
+
+// downgrade checks the warning of docs/upgrade.md that version 0.3.0 destroys a vanished volume.
+func (c *repairs) downgrade() {
+	c.create("lost", "nfs")
+	c.unpublish(c.first, "lost")
+	c.first.sh("tarn pool sync tank; zfs destroy -r tank/csi/lost; tarn pool sync tank")
+	c.second.sh("zfs list vault/csi/lost")
+	c.withoutFullStream(func() {
+		for _, program := range []string{previousTarn, "bin/tarn"} {
+			c.switchTo(c.second, program)
+			c.switchTo(c.first, program)
+			c.first.sh(changeAndSync)
+			c.second.sh("! zfs list | grep lost >&2")
+		}
+	})
 }
 
 func (c *repairs) damaged() {

@@ -64,8 +64,16 @@ func (c unitHost) downgrade() {
 	c.eventually(g, hasScheduled("tank/csi/data", 1)+"; "+hasScheduled("tank/csi/db", 1))
 	g.call("csi.v1.Controller/CreateSnapshot", `{"source_volume_id":"tank/data","name":"good"}`)
 	g.sh("echo second >/tank/csi/data/text; tarn backup run; " + backdate("tank/csi/data", 2001))
+	for _, name := range []string{"trashed", "destroyed"} {
+		g.call("csi.v1.Controller/CreateVolume", `{"name":"`+name+`","volume_capabilities":[`+capability+`],"parameters":{"protocol":"nfs",
+"csi.storage.k8s.io/pvc/namespace":"lasting","csi.storage.k8s.io/pvc/name":"`+name+`"}}`)
+	}
+	g.sh("tarn protect --namespace lasting --rebind")
+	c.remove("trashed")
 	c.refuses(g, previousTarn+" volumes", "backup")
 	c.install(previousTarn, "")
+	c.remove("destroyed")
+	g.sh("zfs list | grep trashed; ! zfs list | grep destroyed >&2")
 	for _, name := range []string{"data", "db"} {
 		g.call("csi.v1.Controller/ControllerPublishVolume", `{"volume_id":"tank/`+name+`","node_id":"`+c.nodeID+`","volume_capability":`+capability+`}`)
 		g.call("csi.v1.Controller/ControllerUnpublishVolume", `{"volume_id":"tank/`+name+`"}`)
