@@ -37,7 +37,7 @@ var pieces = []piece{
 	selected("migrate", 10, "migrate TARN_MOVES=1 TARN_IMAGE=trixie", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion"),
 	whole("join", 12, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA"),
 	whole("years", 15, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore"),
-	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Damaged NewDisks Reinstalled"),
+	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled"),
 	whole("router-hosts", 15, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion"),
 	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems"),
 	whole("router-tokens", 10, "router HOSTS=Tokens", "TestRouterWithTokens", "PowerLoss Records"),
@@ -50,7 +50,7 @@ var pieces = []piece{
 	backups("backup-faults", 15, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts"),
 	goTests("nvme", 15, "nvme SCENARIOS=Life|Sanity|Backup TARN_IMAGE=trixie",
 		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost"),
-	whole("links", 8, "nvme SCENARIOS=Links TARN_IMAGE=trixie TARN_CUTS=2", "TestLinks", "EachLink LatePath BothLinks Move Records NoPath"),
+	whole("links", 8, "nvme SCENARIOS=Links TARN_IMAGE=trixie TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath"),
 	// Only Debian 13's node gives up a disk after a refused reconnect.
 	whole("nvme-reboot", 8, "nvme SCENARIOS=Reboot TARN_IMAGE=trixie", "TestRebootWithNVMe", "Reboot PowerLoss Records"),
 	cluster("k8s", 25),

@@ -32,6 +32,7 @@ func TestLinks(t *testing.T) {
 	l.playScenarios(l.setUp, []scenario{
 		{"EachLink", func() { l.cutInTurn(cuts) }},
 		{"LatePath", l.latePath},
+		{"Expansion", l.expandOnOneLink},
 		{"BothLinks", l.bothLinks},
 		{"Move", l.moveToOtherLinks},
 		{"Records", l.verifyAll},
@@ -45,8 +46,8 @@ func addSecondLink(g *guest, firstAddress string) {
 	g.sh("ip address add " + strings.Replace(firstAddress, networks[0], networks[1], 1) + "/24 dev eth0")
 }
 
-func serveOnBothLinks(g *guest, firstAddress string) {
-	addSecondLink(g, firstAddress)
+func serveOnBothLinks(g *guest) {
+	addSecondLink(g, storageAddress)
 	pool := "multipath: true, addresses: [192.0.2.1, 198.51.100.1, 192.0.2.3, 198.51.100.3]"
 	g.write(configFile, "mode: controller", directorySetting, harness.SettingsFor("nvme"), "pools:",
 		"- {name: tank, parent: tank/csi, "+pool+"}", "- {name: left, parent: left/csi, nvmePort: 4421, "+pool+"}")
@@ -61,7 +62,7 @@ func (l *links) setUp() {
 	}
 	l.bootAll(l.storage, l.node)
 	l.prepareFirstHost()
-	serveOnBothLinks(l.storage, storageAddress)
+	serveOnBothLinks(l.storage)
 	l.prepareNode()
 	addSecondLink(l.node, nodeAddress)
 	l.node.sh("hack/vm/services start multipath")
@@ -163,6 +164,29 @@ func (l *links) wantPathsMissing(volumes []usedVolume, want bool) {
 	}
 }
 
+// expandOnOneLink grows the volumes while the first link is down. The raw disks must then reach their new end over that link alone.
+func (l *links) expandOnOneLink() {
+	const sizeMiB = 448
+	size := fmt.Sprintf(`"capacity_range":{"required_bytes":%d}`, sizeMiB<<20)
+	l.cut(networks[0])
+	l.awaitPaths(len(l.volumes))
+	for _, v := range l.volumes {
+		l.storage.call("csi.v1.Controller/ControllerExpandVolume", fmt.Sprintf(`{"volume_id":%q,%s}`, v.id, size))
+		l.node.call("csi.v1.Node/NodeExpandVolume", fmt.Sprintf(`{"volume_id":%q,%s,"volume_path":"/mnt/%s/target"}`, v.id, size, v.name))
+	}
+	l.repair()
+	l.awaitPaths(2 * len(l.volumes))
+	l.cut(networks[1])
+	l.awaitPaths(len(l.volumes))
+	for _, protocol := range diskProtocols {
+		l.node.sh(fmt.Sprintf("timeout 60 dd if=/dev/zero of=/mnt/block-%s/target bs=1M seek=%d count=1 oflag=direct conv=nocreat", protocol, sizeMiB-1))
+	}
+	l.repair()
+	l.awaitPaths(2 * len(l.volumes))
+	l.identity = l.mountsAndDisks() // iSCSI has replaced the lost sessions
+	l.undisturbed()
+}
+
 // bothLinks cuts all paths for longer than any timer of a path.
 func (l *links) bothLinks() {
 	l.underFio(l.volumes, func() {
@@ -175,7 +199,8 @@ func (l *links) bothLinks() {
 	})
 }
 
-// moveToOtherLinks moves the pool. The volumes must get both paths to the new host.
+// moveToOtherLinks moves the pool to a host that has started without its second address, as with a pulled cable.
+// The volumes must get both paths to it.
 func (l *links) moveToOtherLinks() {
 	for _, v := range l.volumes[:len(diskProtocols)] {
 		l.finish(v)
@@ -184,11 +209,16 @@ func (l *links) moveToOtherLinks() {
 	l.identity = l.mountsAndDisks()
 	l.standby.boot()
 	prepareHost(l.standby)
-	serveOnBothLinks(l.standby, secondAddress)
+	l.standby.write(configFile, "mode: controller", directorySetting, harness.SettingsFor("nvme"), "hostName: b",
+		"hosts: [{name: b, address: 192.0.2.3, pools: [{name: tank, multipath: true, addresses: [192.0.2.3, 198.51.100.3]}]}]")
+	startDaemon(l.standby, "--reconcile-interval", "20s")
 	l.soon(l.standby, "bin/tarn directory | grep node-1")
 	l.underFio(l.volumes, func() {
 		l.drain()
 		l.takeOver("")
+		l.awaitPaths(len(l.volumes))
+		l.wantPathsMissing(l.volumes, true)
+		addSecondLink(l.storage, secondAddress)
 		l.awaitPaths(2 * len(l.volumes))
 		l.undisturbed()
 	})
