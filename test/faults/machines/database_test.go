@@ -10,6 +10,10 @@ import (
 // postgres starts a script line that runs a program from hack/vm/postgres.
 const postgres = "env PGHOST=/tmp PGDATABASE=postgres TZ=UTC0 /mnt/postgres/postgres "
 
+// accounts replaces pgbench's minimum of 100,000 rows. An emulated host encrypts in software, at a high priority,
+// so the checkpoint of a larger table stalls all its commands.
+const accounts = "10000"
+
 // database is a PostgreSQL server and its pgbench, which run on the node of a cluster.
 type database struct {
 	*cluster
@@ -31,8 +35,9 @@ func (d database) query(sql string) string {
 func (d database) create() {
 	d.node.sh(postgres + "initdb --data-checksums --wal-segsize=1 --no-locale --no-sync " + d.dir + "; sync --file-system " + d.dir)
 	d.start()
-	d.node.sh(postgres + "pgbench --initialize --init-steps=dtGp")
-	d.query("alter table pgbench_history add id bigserial; create extension amcheck")
+	d.node.sh(postgres + "pgbench --initialize --init-steps=dtp")
+	d.query(`insert into pgbench_branches values (1, 0); insert into pgbench_tellers select generate_series(1, 10), 1, 0;
+insert into pgbench_accounts select generate_series(1, ` + accounts + `), 1, 0, ''; alter table pgbench_history add id bigserial; create extension amcheck`)
 	d.startLoad()
 }
 
@@ -47,7 +52,8 @@ func (d database) start() {
 
 // startLoad starts pgbench, which exits after any failed transaction.
 func (d database) startLoad() {
-	d.node.sh("systemd-run --collect --unit pgbench " + postgres + "pgbench --no-vacuum --time=86400 --rate=2")
+	d.node.sh(postgres + "pgbench --show-script=tpcb-like 2>&1 | sed '1d; s/100000/" + accounts + "/' >/run/load.sql")
+	d.node.sh("systemd-run --collect --unit pgbench " + postgres + "pgbench --no-vacuum --time=86400 --rate=1 --file=/run/load.sql")
 }
 
 // stop also accepts units that have failed.
