@@ -24,6 +24,7 @@ type takeover struct {
 }
 
 func TestTakeoverFromAnotherDriver(t *testing.T) {
+	t.Cleanup(func() { machine.Sh(t, "rm", "-f", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock") }) // from sharenfs
 	for _, k := range kinds[:2] {
 		t.Run(k.name, func(t *testing.T) {
 			o := takeover{t, k, host.Pool.Name + "/k8s/pvc-1"}
