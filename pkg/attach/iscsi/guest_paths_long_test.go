@@ -68,8 +68,9 @@ func TestGuestPathsOutlastEachLink(t *testing.T) {
 }
 
 // The kubelet retries an expansion throughout an outage. The slow checks leave a returned path inactive for a while.
+// In the default queue mode, an early resize would only rarely meet a request.
 func TestGuestPathsGrowRightAfterAnOutage(t *testing.T) {
-	withMultipathd(t, "defaults {\n polling_interval 25\n}\n")
+	withMultipathd(t, "defaults {\n polling_interval 25\n}\noverrides {\n features \"2 queue_mode bio\"\n}\n")
 	d := newPathDisk(t)
 	d.attach()
 	d.underIO(func() {

@@ -201,7 +201,7 @@ func (a *Attacher) flushMap(ctx context.Context, m multipath) error {
 
 // resizeMap gives a multipath map the size of its disks, which is sectors.
 //
-// A resize flushes the map, which fails the queued I/O unless a path is active (multipath_presuspend in
+// A resize flushes the map, which can fail the queued I/O unless a path is active (multipath_presuspend in
 // drivers/md/dm-mpath.c). A session that has returned stays inactive until multipathd's next check.
 func (a *Attacher) resizeMap(ctx context.Context, m multipath, sectors int64) error {
 	if a.sectors(m.dm) != sectors {
