@@ -76,7 +76,9 @@ func TestGuestPathsGrowRightAfterAnOutage(t *testing.T) {
 	d.underIO(func() {
 		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
 		cutOnly(t, linkA, linkB)
-		testpoll.Until(t, "two failed paths", func() bool { return strings.Count(machine.Sh(t, "dmsetup", "status", wwidOf(d.published)), " F ") == 2 })
+		testpoll.Until(t, "two failed paths", func() bool {
+			return strings.Count(machine.Sh(t, "multipathd", "show", "paths", "raw", "format", "%t %T"), "failed faulty") == 2
+		})
 		cutOnly(t)
 		testpoll.Within(3*time.Minute).Every(100*time.Millisecond).Retry(t, "the expansion", func() error { return d.node.Rescan(t.Context(), d.published) })
 		d.awaitIO("the expansion")

@@ -202,14 +202,15 @@ func (a *Attacher) flushMap(ctx context.Context, m multipath) error {
 // resizeMap gives a multipath map the size of its disks, which is sectors.
 //
 // A resize flushes the map, which can fail the queued I/O unless a path is active (multipath_presuspend in
-// drivers/md/dm-mpath.c). A session that has returned stays inactive until multipathd's next check.
+// drivers/md/dm-mpath.c). A session that has returned stays inactive until multipathd's next check. A reload
+// makes it look active, but multipathd fails it again unless its last check found it ready (sync_map_state).
 func (a *Attacher) resizeMap(ctx context.Context, m multipath, sectors int64) error {
 	if a.sectors(m.dm) != sectors {
-		states, err := a.askMultipathd(ctx, "show", "paths", "raw", "format", "%m %t")
+		states, err := a.askMultipathd(ctx, "show", "paths", "raw", "format", "%m %t %T")
 		if err != nil {
 			return err
 		}
-		if lines := strings.Split(states, "\n"); slices.Contains(lines, m.name+" failed") && !slices.Contains(lines, m.name+" active") {
+		if !slices.Contains(strings.Split(states, "\n"), m.name+" active ready") {
 			return fault.New(fault.Unavailable, "cannot resize multipath map %s before multipathd has reinstated a path", m.name)
 		}
 	}

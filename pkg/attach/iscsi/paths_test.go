@@ -31,8 +31,8 @@ func (w world) answerForPaths(args []string) string {
 		w.set("loaded", cmp.Or(w.mode("config_dir"), w.get(settingsFile)))
 	case args[1] == "config":
 		return "defaults {\n\tmax_polling_interval 40\n\tpolling_interval 10\n}\n" + w.get("loaded")
-	case args[len(args)-1] == "%m %t":
-		return cmp.Or(w.get("states"), "map active")
+	case args[len(args)-1] == "%m %t %T":
+		return cmp.Or(w.get("states"), "map active ready\nmpatha active ready")
 	case args[0] == "add" && w.mode("add") != "":
 		return w.mode("add")
 	case args[0] == "add":
@@ -227,7 +227,7 @@ func TestRefusedDetachKeepsTheQueueOfAWorkingMap(t *testing.T) {
 }
 
 func TestMapIsResizedOnlyWithAnActivePath(t *testing.T) {
-	for states, want := range map[string]bool{"map failed\nother active\nmap failed": false, "map failed\nmap active": true} {
+	for states, want := range map[string]bool{"map failed ready\nother active ready\nmap active faulty": false, "map failed faulty\nmap active ready": true} {
 		withTwoLinks(t, func(t *testing.T, l twoLinks) {
 			l.wantAttach("dm-3", 2)
 			l.set("sys/block/dm-3/size", "1\n")
