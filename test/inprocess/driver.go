@@ -141,6 +141,11 @@ func (d *Driver) parts() Parts {
 // master is the key from which every CHAP password derives.
 var master = chap.Key("0123456789abcdef0123456789abcdef")
 
+type backgroundKey struct{}
+
+// IsBackground reports whether ctx belongs to one of the controller's loops instead of a call.
+func IsBackground(ctx context.Context) bool { return ctx.Value(backgroundKey{}) != nil }
+
 func (d *Driver) start() {
 	d.t.Helper()
 	p := d.parts()
@@ -181,7 +186,7 @@ func (d *Driver) start() {
 	server := grpc.NewServer(grpc.ChainUnaryInterceptor(append(p.Before, csi.Interceptor(d.log, time.Minute))...))
 	p.Register(server, identity, &csi.Controller{Volumes: volumes}, &csi.Node{Node: n, Ephemeral: pods})
 
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), backgroundKey{}, true))
 	worked, served := make(chan struct{}), make(chan error, 1)
 	go func() { volumes.Run(ctx); close(worked) }()
 	// An injected fault may keep the driver from ever becoming ready.

@@ -39,6 +39,8 @@ var (
 type fakes struct {
 	*inprocess.Driver
 	conn *grpc.ClientConn
+	// rotateKey gives the KMS a new key, and its client the new status.
+	rotateKey func()
 
 	mu     sync.Mutex
 	active bool
@@ -57,7 +59,15 @@ func newFakes(t *testing.T, u Use) *fakes {
 	w := &fakes{}
 	var plugins kms.Clients
 	if u.encrypted() {
-		plugins = kms.Clients{fakekms.Start(t).Client(t, "local", time.Minute)}
+		plugin := fakekms.Start(t)
+		plugins = kms.Clients{plugin.Client(t, "local", time.Minute)}
+		w.rotateKey = func() {
+			plugin.Rotate()
+			if _, err := plugins[0].Refresh(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.rotateKey() // a status that arrived after the first reconcile would start another
 	}
 	w.Driver = inprocess.Start(t, func(p *inprocess.Parts) {
 		p.Before = []grpc.UnaryServerInterceptor{w.serve}
@@ -111,7 +121,7 @@ func (w *fakes) begin(ctx context.Context, kind failpoint.Kind, name string) (fu
 	switch {
 	case w.dead:
 		return nil, errKilled
-	case !w.active:
+	case !w.active, inprocess.IsBackground(ctx):
 		return func() {}, nil
 	}
 	w.steps = append(w.steps, Normalize(string(kind)+" "+name))
@@ -234,6 +244,20 @@ func (w *fakes) Write(path string, block bool, data []byte) error {
 
 func (w *fakes) Read(path string, block bool, size int) ([]byte, error) {
 	return w.Driver.Node.Read(path, block, size)
+}
+
+// On a slow machine, the controller's timers fire in the middle of a tour.
+func TestStepsOfTheReconcileDoNotCount(t *testing.T) {
+	w := newFakes(t, Use{Parameters: map[string]string{"encryption": "on"}})
+	before := w.Volumes.Reconciler().Last().Rounds
+	if err := w.Plan(Count, 0); err != nil {
+		t.Fatal(err)
+	}
+	w.rotateKey()
+	poll.Until(t, "a reconcile", func() bool { return w.Volumes.Reconciler().Last().Rounds > before })
+	if o, err := w.End(t.Context()); err != nil || len(o.Steps) > 0 {
+		t.Errorf("got the steps %q: %v", o.Steps, err)
+	}
 }
 
 // Each call of a lifecycle is killed, fails and hangs at each of its steps.
