@@ -103,7 +103,7 @@ func (c *Config) derivePools(h Host) error {
 		case contradict(old.Parent, p.Parent) || contradict(cmp.Or(old.CHAP, volume.CHAPDerived), chap):
 			return fault.New(fault.Invalid, "pool %q has another parent or chap in hosts than in this host's pools: correct one of them", p.Name)
 		case p.Multipath && !old.Multipath:
-			c.warn("pool %q has multipath in hosts, but this host's pools take precedence: delete the pool there", p.Name)
+			c.warn("pool %q has multipath in hosts, but its entry in the setting pools takes precedence: set multipath and the addresses there too", p.Name)
 		}
 	}
 	return nil
