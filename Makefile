@@ -172,6 +172,11 @@ join: build-tools ## [12 min] Join a host and nodes by token while a node writes
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/faults/machines
 
+.PHONY: switch
+switch: build-tools build/failover-0.3.0 ## [8 min] Upgrade a router, a host and its standby from 0.3.0, and switch them to the list of hosts while a node writes
+	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestSwitch$$' ./test/faults/machines
+
 # Debian 12's OpenZFS must not send the encrypted volume.
 .PHONY: years
 years: export TARN_IMAGE := trixie
@@ -225,6 +230,7 @@ nvme-Sanity: build
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=^Test(ConformanceV0|SanityV1)$$' hack/guest-tests --long ./test/e2e
 nvme-Backup: build
 	TARN_TEST_FLAGS=-test.v hack/guest-tests ./test/backup
+nvme-Reboot: bin/tarn-0.3.0
 nvme-Links nvme-Reboot: nvme-%: build-tools
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test$*' ./test/faults/machines
 nvme-Migration:

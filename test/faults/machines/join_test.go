@@ -26,15 +26,22 @@ func TestJoin(t *testing.T) {
 	})
 }
 
-func (c listed) setUp() {
-	c.emptyRoot, c.installer = c.node.cached("systemd-root"), installTarn
+// installWithPools boots all machines with systemd, runs the installer, and creates an empty ZFS pool on each host.
+func (c *copies) installWithPools() {
+	c.emptyRoot = c.node.cached("systemd-root")
 	for _, g := range c.guests() {
 		c.writeRoot(g, "")
 		g.flags = append(g.flags, "--root", c.rootFile(g))
 	}
 	c.install()
-	c.first.sh("modprobe zfs; zpool create tank /dev/disk/by-id/virtio-disk0; " + startKMS)
+	c.first.sh("modprobe zfs; zpool create tank /dev/disk/by-id/virtio-disk0")
 	c.second.sh("modprobe zfs; zpool create vault /dev/disk/by-id/virtio-disk0")
+}
+
+func (c listed) setUp() {
+	c.installer = installTarn
+	c.installWithPools()
+	c.first.sh(startKMS)
 	c.canEncrypt = !strings.HasPrefix(c.first.sh("cat /sys/module/zfs/version"), "2.1.")
 	lines := c.lines("machines.md#set-up-the-first-host", 0)
 	c.first.write(configFile, append(lines[:len(lines)-1], kmsSetting)...)

@@ -4,6 +4,7 @@ package machines
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/harness"
@@ -31,6 +32,7 @@ func TestRebootWithNVMe(t *testing.T) {
 		c.storage.sh("zpool set multihost=off tank")
 		serve()
 		c.prepareNode()
+		c.olderNodeRefusesNVMe()
 		c.startNode(directNode + " --protocols nvme --iscsi-outage " + outage.String())
 		for i := range volumes {
 			kind := []string{"ext4", "block"}[i%2]
@@ -49,4 +51,15 @@ func TestRebootWithNVMe(t *testing.T) {
 			fmt.Printf("reboot: %d records verified, none lost, no I/O error, no remount\n", c.records)
 		}},
 	})
+}
+
+// olderNodeRefusesNVMe expects the message that docs/nvme.md quotes for version 0.3.0.
+func (c *cluster) olderNodeRefusesNVMe() {
+	startProgram(c.node, previousTarn, strings.Fields(directNode)...)
+	v := c.create("refused", "nvme")
+	method, request := v.stage()
+	c.node.sh("mkdir -p /mnt/refused/staging")
+	c.refuses(c.node, "bin/csi-call "+method+" "+quote(request), `key "protocol" of the publish context has the invalid value "nvme"`)
+	c.remove(v)
+	stopDaemon(c.node, "TERM")
 }

@@ -2,6 +2,14 @@
 
 package machines
 
+import "strings"
+
+// installReleasedTarn is like installTarn, for version 0.3.0.
+var installReleasedTarn = strings.Replace(installTarn, "build/failover/", "build/failover-0.3.0/", 1)
+
+// joinReleasedRouter is a script that gives a host the Secrets of a router with shared certificates.
+const joinReleasedRouter = `{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`
+
 // sharedPage precedes the sections with the setups that copy their keys and certificates.
 const sharedPage = "shared-certificates.md#"
 
@@ -27,4 +35,20 @@ func (c *cluster) setUpReleased() {
 	c.first.sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync -f /mnt/setup")
 	c.node.sh("systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
 	c.startWorkload()
+}
+
+// upgradePackage follows the manual, and expects that the daemon then runs the new version.
+func (c *cluster) upgradePackage(g *guest) {
+	const running = "/proc/$(systemctl show --value -p MainPID tarn)/exe version"
+	old := g.sh(running)
+	c.follow(g, "upgrade.md#upgrade-a-storage-host", 0)
+	if g.sh(running) == old {
+		c.t.Fatalf("%s still runs %s", g.name, old)
+	}
+}
+
+// withSharedCertificate returns a command for the node that succeeds while the hosts accept the nodes' shared certificate.
+func (c *cluster) withSharedCertificate() string {
+	c.node.write("/run/old.yaml", "mode: node", "stateDir: /run/old", "portalHints: "+hostsOfTank, "directory: {certDir: /mnt/setup/certs/node, servers: "+hostsOfTank+"}")
+	return "tarn directory --config /run/old.yaml"
 }

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	routerEndpoint = "unix:///run/router/csi.sock"
-	routerSettings = "mode: router\nstateDir: /run/router\nrunDir: /run/router\nendpoint: " + routerEndpoint
+	routerEndpoint  = "unix:///run/router/csi.sock"
+	routerSettings  = "mode: router\nstateDir: /run/router\nrunDir: /run/router\nendpoint: " + routerEndpoint
+	startRouterUnit = "systemd-run --unit router --uid 65534 tarn serve --config /run/router.yaml"
 	// inRouter starts a command with the router's settings.
 	inRouter    = "TARN_CONFIG=/run/router.yaml bin/tarn "
 	hostsOfTank = "[" + storageAddress + ", " + secondAddress + "]"
@@ -69,12 +70,12 @@ func TestRouterWithTokens(t *testing.T) {
 		for _, line := range c.lines("set-up", 2) {
 			if strings.HasPrefix(line, "helm ") {
 				c.node.write("/run/router.yaml", routerSettings, "httpAddress: 9815", c.list())
-				line = "install -d -m 700 -o 65534 /run/router; systemd-run --unit router --uid 65534 tarn serve --config /run/router.yaml"
+				line = "install -d -m 700 -o 65534 /run/router; " + startRouterUnit
 			}
 			c.enter(c.node, line)
 		}
 		c.settle(c.first)
-		c.enter(c.node, "TARN_CONFIG=/run/router.yaml "+c.lines("machines.md#invite-a-node", 0)[0])
+		c.inviteNodeToRouter()
 		c.first.router, c.second.router = c.node, c.node
 		c.startWorkload()
 		c.createVolumes()
@@ -82,6 +83,10 @@ func TestRouterWithTokens(t *testing.T) {
 		{"PowerLoss", c.powerLossWithoutCA},
 		{"Records", c.verifyRecords},
 	})
+}
+
+func (c *cluster) inviteNodeToRouter() {
+	c.enter(c.node, "TARN_CONFIG=/run/router.yaml "+c.lines("machines.md#invite-a-node", 0)[0])
 }
 
 func (c *cluster) powerLossWithoutCA() {
@@ -138,7 +143,7 @@ pools: [{name: tank, parent: tank/csi, addresses: [`+nodeAddress+`]}]`))
 
 func (c *cluster) joinRouter() {
 	for _, g := range []*guest{c.storage, c.standby} {
-		c.t.Log(g.sh(`{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`))
+		c.t.Log(g.sh(joinReleasedRouter))
 	}
 	c.startRouter()
 	c.volumes = append(c.volumes, c.use(c.storage, "tank", "encrypted", "encrypted"))

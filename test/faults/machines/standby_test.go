@@ -13,7 +13,7 @@ import (
 
 const (
 	repairPage = "docs/standby-repair.md"
-	// previousTarn is version 0.3.0, which `make standby` builds.
+	// previousTarn is version 0.3.0, which the Makefile builds.
 	previousTarn = "bin/tarn-0.3.0"
 )
 

@@ -2,16 +2,13 @@
 
 package machines
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 // TestFailoverWithUpgrade sets a cluster up with Tarn 0.3.0, and follows the page on upgrades while a node
 // writes. The standby's copy is damaged before, as a power loss could do in that version.
 func TestFailoverWithUpgrade(t *testing.T) {
 	c := describeCluster(t, disksPerHost)
-	c.installer = strings.Replace(installTarn, "build/failover/", "build/failover-0.3.0/", 1)
+	c.installer = installReleasedTarn
 	follow := func(g *guest, section string, n int) { c.follow(g, "upgrade.md#"+section, n) }
 	c.playScenarios(func() {
 		c.setUpReleased()
@@ -53,11 +50,9 @@ func TestFailoverWithUpgrade(t *testing.T) {
 
 // switchToList replaces the shared certificates. The pool must stay, and the pair must keep its settings.
 func (c *cluster) switchToList() {
-	const oldNode = "tarn directory --config /run/old.yaml"
-	active := c.storage
+	active, oldNode := c.storage, c.withSharedCertificate()
 	c.holdingLock(func() {
 		c.node.sh(installPackage)
-		c.node.write("/run/old.yaml", "mode: node", "stateDir: /run/old", "portalHints: "+hostsOfTank, "directory: {certDir: /mnt/setup/certs/node, servers: "+hostsOfTank+"}")
 		c.first.sh("echo " + quote(c.list()) + " >>" + configFile + "; systemctl restart tarn")
 		c.follow(c.first, "machines.md#invite-a-host", 0)
 		c.undisturbed()

@@ -53,7 +53,7 @@ func (y *years) underLoad(step func()) {
 }
 
 func (y *years) installReleased() {
-	y.emptyRoot, y.installer = y.node.cached("systemd-root"), strings.Replace(installTarn, "build/failover/", "build/failover-0.3.0/", 1)
+	y.emptyRoot, y.installer = y.node.cached("systemd-root"), installReleasedTarn
 	y.node.flags = append(y.node.flags, "--share", y.node.cached("postgres"))
 	for _, g := range y.guests() {
 		g.shareBackupTools()
@@ -114,14 +114,8 @@ func (y *years) startDatabase(promised history) history {
 }
 
 func (y *years) upgrade() {
-	for _, g := range []*guest{y.first, y.node} {
-		const running = "/proc/$(systemctl show --value -p MainPID tarn)/exe version"
-		old := g.sh(running)
-		y.follow(g, "upgrade.md#upgrade-a-storage-host", 0)
-		if g.sh(running) == old {
-			y.t.Fatalf("%s still runs %s", g.name, old)
-		}
-	}
+	y.upgradePackage(y.first)
+	y.upgradePackage(y.node)
 	y.follow(y.first, "upgrade.md#protect-the-attached-disks", 0)
 	y.first.sh("zfs get -Ho value sync tank/csi/encrypted | grep -x always")
 	y.installer = installTarn
