@@ -272,6 +272,20 @@ func TestPathWithoutASizeIsRescanned(t *testing.T) {
 	})
 }
 
+func TestFailedResizeDoesNotPreventALogin(t *testing.T) {
+	withTwoLinks(t, func(t *testing.T, l twoLinks) {
+		const thirdPortal = "203.0.113.10:3260"
+		l.target.Portals = append(l.target.Portals, thirdPortal)
+		l.wantAttach("dm-3", 2)
+		l.remove("sys/block/sdbb/holders/dm-3")
+		l.set("sys/block/dm-3/size", "1\n")
+		l.connectOnly(l.target.Portals...)
+		if err := l.RestorePaths(ctx, l.target); !errors.Is(err, fault.Unavailable) || len(l.sessionsLeft()) != 3 {
+			t.Errorf("%v with %d sessions", err, len(l.sessionsLeft()))
+		}
+	})
+}
+
 func TestDetachWaitsForARestore(t *testing.T) {
 	withTwoLinks(t, func(t *testing.T, l twoLinks) {
 		l.connectOnly(testPortal)
