@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -70,6 +71,9 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 		connect = a.connectPaths
 	}
 	d, err := connect(ctx, t, portals, c)
+	if err == nil {
+		err = a.zeroByWrites(ctx, filepath.Base(d.Path))
+	}
 	if err != nil {
 		return attach.Device{}, errors.Join(err, a.rollBack(ctx, t, errors.Is(err, errLoginInterrupted)))
 	}

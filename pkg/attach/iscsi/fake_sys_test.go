@@ -211,7 +211,7 @@ func fakeMultipathd(w world, args []string) int {
 		fmt.Print(w.get("paths"))
 		return 0
 	}
-	if len(args) != 3 || args[0] != "resize" && args[0] != "disablequeueing" || args[1] != "map" {
+	if len(args) != 3 || args[0] != "resize" && args[0] != "reload" && args[0] != "disablequeueing" || args[1] != "map" {
 		return complain(1, "multipathd: bad usage")
 	}
 	if w.mode("multipathd") != "" {

@@ -66,6 +66,7 @@ func TestGuestMultipath(t *testing.T) {
 	if !strings.HasPrefix(filepath.Base(d.Path), "dm-") {
 		t.Fatalf("attached %s: %s", d.Path, machine.Sh(t, "multipath", "-ll"))
 	}
+	wantNoWriteSame(t, d.Path)
 	found, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
 	if !ok || found.IQN != l.iqn || found.LUN != 1 {
 		t.Errorf("TargetOfDevice: %+v, %v", found, ok)

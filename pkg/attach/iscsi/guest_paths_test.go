@@ -190,6 +190,7 @@ func TestGuestLatePathTakesOver(t *testing.T) {
 		d.mkdir(d.tpgt() + "/np/" + linkA)
 		d.awaitMissing()
 		d.wantLargeRequests()
+		wantNoWriteSame(t, d.device)
 		cutOnly(t, linkB)
 		d.awaitMissing(linkB)
 		d.awaitIO("the loss of the first path")

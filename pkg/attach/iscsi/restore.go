@@ -100,6 +100,10 @@ func (a *Attacher) restorePaths(ctx context.Context, t attach.Target, routes []r
 	}
 	for _, p := range paths {
 		err = errors.Join(err, p.shortenTimeout(pathTimeout))
+		// The map would use the command again once only later paths are left.
+		if p.works() && a.usesWriteSame(p.device.name) && !a.usesWriteSame(m.dm) {
+			err = errors.Join(err, a.disableWriteSame(p.device.name))
+		}
 		// A rescan that loses its link leaves the size at zero (read_capacity_error in drivers/scsi/sd.c).
 		if p.works() && a.sectors(p.device.name) == 0 {
 			err = errors.Join(err, a.rescan(ctx, p.device))

@@ -231,8 +231,7 @@ func (m *trio) provide(on *guest, pool, name, kind, protocol string) usedVolume 
 	on.call("csi.v1.Controller/CreateVolume", fmt.Sprintf(
 		`{"name":%q,"capacity_range":{"required_bytes":%d},"volume_capabilities":[%s],"parameters":{"protocol":%q,"pool":%q%s}}`, name, 384<<20, v.capability, protocol, pool, more))
 	if kind == "xfs" {
-		// The default log has 64 MiB. A starved host that zeroes so much misses the initiator's
-		// pings, and the node starts over forever. The variables permit a smaller log.
+		// The default log has 64 MiB, which emulated machines zero slowly. The variables permit a smaller log.
 		on.sh("disk=/dev/zvol/" + pool + "/csi/" + name + `; until [ -e $disk ]; do sleep 0.2; done
 TEST_DIR=1 TEST_DEV=1 QA_CHECK_FS=1 mkfs.xfs -q -K -m rmapbt=0 -l size=16m $disk`)
 	}
