@@ -48,8 +48,9 @@ type Finding struct {
 // probeTimeout limits a whole probe. commandTimeout and dialTimeout limit a single command
 // or connection. probeGrace is the extra time to wait for a probe that has timed out. After
 // that, the probe is abandoned, because its child process may be unkillable.
+// Listings of volumes take long on a busy host, so only probeTimeout limits them.
 const (
-	probeTimeout   = 30 * time.Second
+	probeTimeout   = time.Minute
 	commandTimeout = 10 * time.Second
 	probeGrace     = 5 * time.Second
 	dialTimeout    = 3 * time.Second

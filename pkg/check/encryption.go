@@ -69,7 +69,6 @@ func (c *Checker) keysLoaded(ctx context.Context, client *zfs.Client, p config.P
 	if d.KeyMissing() {
 		return fail(what, "zfs load-key "+p.Parent, "its key is not loaded")
 	}
-	// Two listings and the KMS need more than the time of one command, so only probeTimeout limits them.
 	missing, err := client.KeysMissing(ctx, p.Parent)
 	var datasets []zfs.Dataset
 	if err == nil && len(missing)+len(c.cfg.KMS) > 0 {

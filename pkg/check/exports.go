@@ -86,8 +86,6 @@ func (s *comparison) intersectMissing(before comparison) {
 }
 
 func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool, base string) (comparison, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
 	naming, err := c.cfg.Naming()
 	if err != nil {
 		return comparison{}, err
