@@ -18,6 +18,7 @@ var leftOut = map[string]string{
 	"TestVolatileDisks":                   "make machines runs it",
 	"TestStartSidecarsInGuest":            "it is a part of TestVolatileDisks",
 	"TestDeadServer":                      "make faults runs it",
+	"TestSwitch":                          "failover-upgrade and k8s-join make the same switch in other layouts",
 	"TestFailoverWithDRBD/PlannedMove":    "router-pair has the same move",
 	"TestFailoverWithDRBD/TimedPowerLoss": "router-pair has the same power loss",
 	"TestFailoverWithDRBD/NetworkLoss":    "failover-shared has the same event",
