@@ -22,7 +22,7 @@ func TestSwitch(t *testing.T) {
 		{"FirstHost", func() { c.keepsWorking(func() { c.join(c.first) }) }},
 		{"OtherMachines", func() { c.keepsWorking(c.joinOthers) }},
 		{"End", func() { c.keepsWorking(c.end) }},
-		{"Migration", func() { c.follow(c.first, "migrate", 0); c.hasMoved(); c.second.sh("tarn pool sync tank") }},
+		{"Migration", func() { c.follow(c.first, "migrate", 0); c.hasMoved(); c.soon(c.second, "tarn pool sync tank") }},
 		{"Records", c.verifyFilesystems},
 	})
 }
