@@ -20,12 +20,16 @@ import (
 // A call waits for a zvol's device and reports an error if it does not appear. The retry
 // uses the same zvol.
 func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
+	letGo := func() { machine.Sh(t, "udevadm", "control", "--start-exec-queue") }
 	hold := func() {
 		// A running worker could still link the new zvol, which may reuse a device number.
-		machine.Sh(t, "udevadm", "settle")
-		machine.Sh(t, "udevadm", "control", "--stop-exec-queue")
+		poll.Until(t, "a stop of udev without a running event", func() bool {
+			letGo()
+			machine.Sh(t, "udevadm", "settle")
+			machine.Sh(t, "udevadm", "control", "--stop-exec-queue")
+			return !exists("/run/udev/queue")
+		})
 	}
-	letGo := func() { machine.Sh(t, "udevadm", "control", "--start-exec-queue") }
 	t.Cleanup(letGo)
 	for k, p := range []plugin{oldAPI(), newAPI()} {
 		hold()
