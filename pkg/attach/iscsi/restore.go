@@ -100,7 +100,7 @@ func (a *Attacher) restorePaths(ctx context.Context, t attach.Target, routes []r
 	}
 	for _, p := range paths {
 		err = errors.Join(err, p.shortenTimeout(pathTimeout))
-		// The map would use the command again once only later paths are left.
+		// A new path has WRITE SAME on. The map would inherit that after losing its older paths.
 		if p.works() && a.usesWriteSame(p.device.name) && !a.usesWriteSame(m.dm) {
 			err = errors.Join(err, a.disableWriteSame(p.device.name))
 		}
