@@ -160,7 +160,7 @@ failover: build-tools ## [4 h] Set up two hosts with DRBD or shared disks, and b
 
 build/failover-0.3.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
-	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mv "$$source/build/failover" $@
+	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mkdir -p $(@D); mv "$$source/build/failover" $@
 
 .PHONY: migrate
 migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
