@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -42,7 +43,7 @@ type parents struct {
 }
 
 // examine returns the obstacle to using a dataset, which need not exist, as a new parent. A
-// dataset that the driver has marked is always accepted, because it may hold volumes.
+// dataset that the driver has marked is always accepted, because it may hold volumes or their standby.
 func (p parents) examine(ctx context.Context, name, driver string) (obstacle, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -56,7 +57,7 @@ func (p parents) examine(ctx context.Context, name, driver string) (obstacle, er
 	owner, marked := d.Own(volume.PropDriver)
 	_, isVolume := d.Own(volume.PropName)
 	switch {
-	case marked && owner == driver:
+	case marked && strings.TrimPrefix(owner, record.StandbyPrefix) == driver:
 		return obstacle{}, nil
 	case marked:
 		return obstacle{reason: fmt.Sprintf("belongs to driver %q", owner), near: path.Dir(name)}, nil

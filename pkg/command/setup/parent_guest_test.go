@@ -47,6 +47,9 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 		"create -o tarn:driver=ours P/marked", "create -u -o tarn:driver=other P/taken",
 		"create P/restored", "create -o tarn:name=a P/restored/a", "create -o mountpoint=none P/restored/.tombstones",
 		"create -u -o encryption=on -o keyformat=raw -o keylocation=file://"+touch(t, "key")+" P/locked", "unload-key P/locked")
+	for _, driver := range []string{"ours", "other"} {
+		machine.Sh(t, "zfs", "create", "-u", "-o", "tarn:driver=standby of "+driver, pool.Name+"/copy-"+driver)
+	}
 	for _, name := range []string{"files/.hidden", "unmounted/a", "marked/a", "directory/a"} {
 		touch(t, name)
 	}
@@ -67,7 +70,7 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 	s := &setup{execute: runner.Run}
 	s.examine = parents{client, s.output}.examine
 	for name, want := range map[string]struct{ reason, offer string }{
-		"empty": {}, "off": {}, "marked": {}, "restored": {}, "new": {}, "new/deep": {},
+		"empty": {}, "off": {}, "marked": {}, "copy-ours": {}, "restored": {}, "new": {}, "new/deep": {},
 		"files":         {".hidden", "files/csi"},
 		"unmounted":     {"contains files", "unmounted/csi"},
 		"past":          {"snapshots", "past/csi"},
@@ -75,6 +78,7 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 		"locked":        {"is locked", "locked/csi"},
 		"zvol":          {"is a zvol", "csi"},
 		"taken":         {`"other"`, "csi"},
+		"copy-other":    {"standby of other", "csi"},
 		"restored/a":    {"is a volume", ""},
 		"directory":     {"would hide", "csi"},
 		"directory/csi": {"would hide", "csi"},
