@@ -25,6 +25,9 @@ func TestFailoverWithUpgrade(t *testing.T) {
 				c.standby.sh("tarn ha status 2>&1 | grep 'warning.*cannot report'")
 				follow(active, "turn-off-the-caches-and-verify", 0)
 				follow(active, "turn-off-the-caches-and-verify", 1)
+				c.soon(active, "tarn ha status 2>&1 | grep 'has repaired a copy'")
+				c.follow(active, "verify-the-copies", 0)
+				c.soon(active, "tarn ha status &>/run/status; ! grep 'has repaired a copy' /run/status")
 			})
 			c.onEach("[ $(cat /sys/block/vd[ab]/cache_type | grep -c through) = 2 ]; drbdsetup show tank | grep 'max-buffers.*32768'", c.first, c.second)
 			if c.storage != active {
