@@ -36,7 +36,7 @@ func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	conn, info, err := t.TransportCredentials.ServerHandshake(lingering)
 	if err != nil {
 		if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // A TCP health check ends with EOF.
-			t.warn("cannot complete a TLS handshake; if the error is about a certificate, give both sides certificates from the same CA", raw, err)
+			t.warn("cannot complete a TLS handshake; if errors about a certificate continue, finish the join or give both sides certificates from the same CA", raw, err)
 		}
 		return nil, nil, err
 	}
