@@ -338,7 +338,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	log.WithFields(logrus.Fields{"endpoint": c.Endpoint, "mode": c.Mode, "driver": c.DriverName, "version": version.Version}).Info("serving")
 
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(listener) }()
+	go func() { served <- serveGRPC(server, listener) }()
 	select {
 	case err = <-served:
 		d.stopServers()
@@ -354,6 +354,14 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 // callOptions returns the options of a server for CSI calls.
 func (d *daemon) callOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{d.tracer.Server(), grpc.ChainUnaryInterceptor(d.mon.metrics.Unary, d.tracer.Unary, csi.Interceptor(d.log, d.cfg.OperationTimeout))}
+}
+
+// serveGRPC serves until the server is stopped. A stop that comes before the start is no error.
+func serveGRPC(server *grpc.Server, listener net.Listener) error {
+	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
 }
 
 func (d *daemon) stopServers() {

@@ -2,10 +2,8 @@ package daemon
 
 import (
 	"context"
-	"errors"
 
 	"github.com/sirupsen/logrus"
-	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -28,8 +26,5 @@ func RunProvider(ctx context.Context, endpoint, keyFile string, log logrus.Field
 	}
 	log.WithFields(logrus.Fields{"endpoint": endpoint, "key_file": keyFile, "version": version.Version}).Info("serving")
 	defer context.AfterFunc(ctx, func() { stopServer(server) })()
-	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
-		return err
-	}
-	return nil
+	return serveGRPC(server, listener)
 }

@@ -3,6 +3,7 @@ package trace_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -57,7 +58,7 @@ func serve(t *testing.T, register func(*grpc.Server), options ...grpc.ServerOpti
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {
 		s.Stop()
-		if err := <-served; err != nil {
+		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) { // the stop can precede Serve
 			t.Error(err)
 		}
 	})
