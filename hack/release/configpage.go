@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,9 +15,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// samples are the source of tarn.yaml(5). A test in pkg/config ensures that they explain every key,
-// and that the first one has the defaults. The first comment of a key wins.
-var samples = []string{
+// allSamples are the source of tarn.yaml(5). A test in pkg/config ensures that they explain every key.
+const allSamples = "deploy/samples/*.yaml"
+
+// firstSamples are read before the others, because the first comment of a key wins. The first file has the defaults.
+var firstSamples = []string{
 	"deploy/samples/single.yaml", "deploy/samples/two-pools.yaml", "deploy/samples/node.yaml", "deploy/samples/appliance.yaml", "deploy/samples/router.yaml",
 }
 
@@ -65,9 +68,13 @@ type setting struct {
 }
 
 // configPage returns tarn.yaml(5), which it builds from the comments of sample files.
-func configPage(files []string, version string, date time.Time) ([]byte, error) {
+func configPage(version string, date time.Time) ([]byte, error) {
+	files, err := filepath.Glob(allSamples)
+	if err != nil {
+		return nil, err
+	}
 	var settings []setting
-	for i, file := range files {
+	for i, file := range slices.Concat(firstSamples, files) {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
@@ -118,8 +125,9 @@ func explained(mapping *yaml.Node, prefix string) []setting {
 			s.value = flow(value)
 		}
 		if s.comment != "" {
-			list = append(append(list, s), nested...)
+			list = append(list, s)
 		}
+		list = append(list, nested...)
 	}
 	return list
 }

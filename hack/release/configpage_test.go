@@ -4,7 +4,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,10 +11,11 @@ import (
 
 func TestConfigPage(t *testing.T) {
 	t.Chdir("../..")
-	if all, err := filepath.Glob("deploy/samples/*.yaml"); err != nil || !slices.Equal(all, slices.Sorted(slices.Values(samples))) {
-		t.Fatalf("the page is built from %q, but the samples are %q: %v", samples, all, err)
+	samples, err := filepath.Glob(allSamples)
+	if err != nil {
+		t.Fatal(err)
 	}
-	page, err := configPage(samples, testVersion, time.Unix(0, 0))
+	page, err := configPage(testVersion, time.Unix(0, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,8 +28,9 @@ func TestConfigPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"operationTimeout The timeout of a call that changes a pool or kernel state: 1s to 1h. Default: 2m ",
-		"pools[].name The name used in volume IDs", "Example: tank pools[].parent", "Default: 3260 pools[].chap",
+		"pools[].name The name used in volume IDs", "Example: tank pools[].parent", "Default: 3260 pools[].",
 		`Default: "" ephemeral.defaultBytes`, "Example: {topology.tarn-csi.github.io/zone: z1} ", "Example: /host ",
+		"hosts[].failover.witness The third vote.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)

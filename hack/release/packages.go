@@ -93,7 +93,7 @@ func (r *release) packageFiles(f format) (files, error) {
 	if _, err := output("env", "TZ=UTC", fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix()), tarn, "man", r.work); err != nil {
 		return nil, err
 	}
-	page, err := configPage(samples, r.version, r.time)
+	page, err := configPage(r.version, r.time)
 	if err != nil {
 		return nil, err
 	}
