@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,8 +35,10 @@ func (h *host) query(sql string) string { return h.runPostgres("psql", "-Atc", s
 func (h *host) startPostgres(args ...string) {
 	cmd := h.postgres(args...)
 	cmd.Stderr = os.Stderr
+	// The context ends before the cleanup. After the default SIGKILL, the server's children would keep the mount busy.
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(unix.SIGQUIT) }, time.Minute
 	check(h, cmd.Start())
-	h.unpublish = append(h.unpublish, func() { cmd.Process.Signal(unix.SIGQUIT); cmd.Wait() })
+	h.unpublish = append(h.unpublish, func() { cmd.Cancel(); cmd.Wait() })
 }
 
 func (h *host) startDatabase(dir string) {
