@@ -107,6 +107,7 @@ image: ## [2 min] Build and smoke-test the container image with buildah, without
 
 .PHONY: generate
 generate: ## [1 min] Regenerate the protobuf code and fail if it changes
+	command -v protoc >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends protobuf-compiler libprotobuf-dev; }
 	hack/generate.sh
 	git diff --exit-code -- proto test/interop/xds/discoveryv2
 
