@@ -21,6 +21,7 @@ func kmsPlugin(ctx context.Context, k config.KMS) Finding {
 		return fail(name, "correct its endpoint", "%v", err)
 	}
 	defer client.Close() //nolint:errcheck // all calls have returned
+	awaitPlugin(ctx, client)
 	wrapped, err := client.Wrap(ctx, zfs.NewKey())
 	if err != nil {
 		return fail(name, "start the plugin, or read its log", "%v", err)
@@ -34,6 +35,18 @@ func newKMSClient(k config.KMS) (*kms.Client, error) {
 		return nil, err
 	}
 	return kms.New(kms.Config{Name: k.Name, Socket: socket, Timeout: k.Timeout})
+}
+
+// awaitPlugin gives a plugin time to start, as after an upgrade. The caller's next call gets any lasting error.
+func awaitPlugin(ctx context.Context, client *kms.Client) {
+	const tries = 2
+	ctx, cancel := context.WithTimeout(ctx, tries*kms.DefaultTimeout)
+	defer cancel()
+	for range tries {
+		if _, err := client.Refresh(ctx); err == nil {
+			return
+		}
+	}
 }
 
 // refusedKeys returns the datasets whose key ID a healthy plugin refuses, and one of its errors.
@@ -50,6 +63,7 @@ func refusedKeys(ctx context.Context, plugin config.KMS, keys []keyring.ManagedK
 		wrapped = append(wrapped, k.Wrapped)
 	}
 	if len(wrapped) > 0 {
+		awaitPlugin(ctx, client)
 		_, _ = client.Refresh(ctx) // Probe skips an unhealthy plugin
 		client.Probe(ctx, wrapped)
 	}

@@ -3,11 +3,14 @@ package check
 import (
 	"encoding/json"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestKMSPlugin(t *testing.T) {
@@ -19,6 +22,31 @@ func TestKMSPlugin(t *testing.T) {
 			t.Errorf("%s: %+v", text, f)
 		}
 	}
+}
+
+func TestAPluginMayMissItsFirstCall(t *testing.T) {
+	plugin := fakekms.Start(t)
+	w, err := plugin.Client(t, "local", time.Minute).Wrap(t.Context(), []byte("key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plugin.Replace()
+	plugin.Set(fakekms.Behavior{Hang: true})
+	k, calls := config.KMS{Name: "local", Endpoint: plugin.Endpoint()}, plugin.Calls("Status")
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	probes.Go(func() {
+		if f := kmsPlugin(t.Context(), k); f.Status != OK {
+			t.Errorf("got %+v", f)
+		}
+	})
+	probes.Go(func() {
+		if refused, _ := refusedKeys(t.Context(), k, []keyring.ManagedKey{{KMS: "local", Wrapped: w}}); len(refused) != 1 {
+			t.Error("the lost key is not reported")
+		}
+	})
+	poll.Until(t, "the first call of each probe", func() bool { return plugin.Calls("Status") >= calls+2 })
+	plugin.Set(fakekms.Behavior{})
 }
 
 func TestWrappedKeys(t *testing.T) {
