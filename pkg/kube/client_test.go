@@ -8,10 +8,11 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/tarn-csi/tarn/test/bubble"
 )
 
 // lossyConn discards its writes while isSilent is set.
@@ -53,7 +54,7 @@ func inMemory(t *testing.T, handler http.HandlerFunc) (c *Client, isSilent *atom
 }
 
 func TestASilentConnectionIsReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c, isSilent := inMemory(t, func(http.ResponseWriter, *http.Request) {})
 		must(t, c.Get(t.Context(), "/", nil))
 		isSilent.Store(true)
@@ -67,7 +68,7 @@ func TestASilentConnectionIsReplaced(t *testing.T) {
 
 func TestOnlyAReadIsRepeatedAfterItsConnectionIsLost(t *testing.T) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			c, isSilent := inMemory(t, func(http.ResponseWriter, *http.Request) {})
 			must(t, c.Get(t.Context(), "/", nil))
 			isSilent.Store(true)
@@ -96,7 +97,7 @@ func TestAThrottledRequestIsRepeated(t *testing.T) {
 		{429, "25", 99, 429, 50}, // a third pause would pass the deadline
 		{429, "3600", 1, 429, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var calls atomic.Int32
 			api, _ := inMemory(t, func(w http.ResponseWriter, r *http.Request) {
 				if body, err := io.ReadAll(r.Body); string(body) != "12" {

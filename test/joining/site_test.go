@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"path"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/test/bubble"
 )
 
 // Lists of hosts.
@@ -58,9 +58,7 @@ func (s *site) intercept(t tap) { s.tap.Store(&t) }
 
 // simulate runs a test whose clock starts in the year 2000.
 func simulate(t *testing.T, test func(*site)) {
-	// All timers of a bubble share one context of the race detector, which can crash if two threads run them (go.dev/issue/78156).
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &site{T: t}
 		defer s.pass(time.Minute) // refused connections linger
 		defer s.stop()

@@ -7,12 +7,13 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	logtest "github.com/sirupsen/logrus/hooks/test"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/tarn-csi/tarn/test/bubble"
 )
 
 // client is a connection from the address 192.0.2.N.
@@ -93,7 +94,7 @@ func TestConnections(t *testing.T) {
 }
 
 func TestSocketClosesASilentConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, server := bufconn.Listen(1<<10), grpc.NewServer(SocketOptions()...)
 		go server.Serve(l)
 		defer server.Stop()

@@ -27,6 +27,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/test/bubble"
 )
 
 var tank = directory.Key{Pool: "tank", Protocol: "nfs"}
@@ -50,7 +51,7 @@ type site struct {
 }
 
 func inSite(t *testing.T, test func(*testing.T, *site)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		log, logs := logtest.NewNullLogger()
 		s := &site{t: t, logs: logs, applied: make(chan directory.Location, 100)}
 		s.Options = Options{Servers: []string{"a:1", "b:1"}, Node: "n1", Log: log, dial: s.dialHost}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/test/bubble"
 )
 
 // The kinds of resources, as the last parts of their names in v3.
@@ -110,7 +111,7 @@ type fixture struct {
 func each(t *testing.T, variants []variant, test func(*testing.T, *fixture, *rawStream)) {
 	for _, v := range variants {
 		t.Run(v.api+v.method, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := start(t, v)
 				f.publish("a b")
 				test(t, f, f.open("n1"))
