@@ -28,7 +28,7 @@ func TestConfigPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"operationTimeout The timeout of a call that changes a pool or kernel state: 1s to 1h. Default: 2m ",
-		"pools[].name The name used in volume IDs", "Example: tank pools[].parent", "Default: 3260 pools[].",
+		"pools[].name The name used in volume IDs", "Example: tank pools[].parent", "Default: 3260 pools[].nvmePort",
 		`Default: "" ephemeral.defaultBytes`, "Example: {topology.tarn-csi.github.io/zone: z1} ", "Example: /host ",
 		"hosts[].failover.witness The third vote.",
 	} {
