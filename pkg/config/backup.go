@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -52,9 +52,9 @@ func (b Backup) Names() (names []string) {
 const secretWord = `([\w-]*[-_])?(pass|password|secret|token|key|sig)`
 
 var (
-	repositoryPattern = regexp.MustCompile(`^((local:)?/|(s3|rest|sftp|b2|azure|gs|swift|rclone):\S)\PC*$`)
-	optionPattern     = regexp.MustCompile(`^[a-z0-9]+\.[a-z0-9-]+=\PC*$`)
-	passwordPattern   = regexp.MustCompile(`(?i)` + strings.Join([]string{
+	repositoryPattern = lazy.Regexp(`^((local:)?/|(s3|rest|sftp|b2|azure|gs|swift|rclone):\S)\PC*$`)
+	optionPattern     = lazy.Regexp(`^[a-z0-9]+\.[a-z0-9-]+=\PC*$`)
+	passwordPattern   = lazy.Regexp(`(?i)` + strings.Join([]string{
 		`(https?://|^s3:(//)?)[^/\s]*:([^/\s]|/[^/\s])+@`, // USER:PASSWORD@HOST; the keys of S3 can contain slashes
 		`(://|^\w+:)[^/\s]*:[^/]*@`,
 		`(^|[.,?&])` + secretWord + `=`, // an option, a query or a connection string of rclone
@@ -92,9 +92,9 @@ func (t *BackupTarget) complete() error {
 	const exposed = "contains a password, which logs and the process list would show: remove it, and add it to the target's secrets"
 	t.Repository, t.Secrets, t.Timeout = strings.TrimSpace(t.Repository), strings.TrimSpace(t.Secrets), cmp.Or(t.Timeout, 10*time.Minute)
 	switch {
-	case passwordPattern.MatchString(t.Repository):
+	case passwordPattern().MatchString(t.Repository):
 		return fault.New(fault.Invalid, "repository %s, such as RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", exposed)
-	case !repositoryPattern.MatchString(t.Repository):
+	case !repositoryPattern().MatchString(t.Repository):
 		return fault.New(fault.Invalid, "repository must be an absolute path, or start with s3:, rest:, sftp:, b2:, azure:, gs:, swift: or rclone:, such as s3:https://s3.example.com/bucket")
 	case !filepath.IsAbs(t.Secrets):
 		return fault.New(fault.Invalid, "secrets must be the absolute path of a file or directory with RESTIC_PASSWORD, such as /etc/tarn/%s.env", t.Name)
@@ -105,9 +105,9 @@ func (t *BackupTarget) complete() error {
 	}
 	for i, option := range t.Options {
 		switch t.Options[i] = strings.TrimSpace(option); {
-		case passwordPattern.MatchString(t.Options[i]):
+		case passwordPattern().MatchString(t.Options[i]):
 			return fault.New(fault.Invalid, "option %d %s as a variable", i+1, exposed)
-		case !optionPattern.MatchString(t.Options[i]):
+		case !optionPattern().MatchString(t.Options[i]):
 			return fault.New(fault.Invalid, "option %d must be KEY=VALUE with a key from `restic options`, such as s3.region=eu-west-1", i+1)
 		}
 	}

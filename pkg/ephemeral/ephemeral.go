@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -92,12 +92,12 @@ func New(cfg Config) (*Service, error) {
 // handlePattern matches a handle, which is the ID that the orchestrator gives to an
 // ephemeral volume. The pattern never matches the driver's own volume IDs, because they
 // contain a slash.
-var handlePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
+var handlePattern = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 
 // VolumeID translates the orchestrator's ID of an ephemeral volume into the driver's volume
 // ID. It returns any other ID unchanged.
 func (s *Service) VolumeID(id string) (string, error) {
-	if !handlePattern.MatchString(id) {
+	if !handlePattern().MatchString(id) {
 		return id, nil
 	}
 	r, err := s.records.read(id)

@@ -96,7 +96,7 @@ func normalize(given map[string]string) (map[string]string, error) {
 }
 
 func (r *Request) check() error {
-	if !handlePattern.MatchString(r.Handle) {
+	if !handlePattern().MatchString(r.Handle) {
 		return fault.New(fault.Invalid, "%q cannot be the ID of an ephemeral volume: use at most 100 letters, digits, '.', '_' and '-'", volume.Printable(r.Handle))
 	}
 	if err := node.CheckPath("target path", r.TargetPath); err != nil {

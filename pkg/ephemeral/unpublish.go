@@ -18,7 +18,7 @@ import (
 // passes on the controller's errors, and returns fault.Unavailable if the controller is
 // unreachable.
 func (s *Service) Unpublish(ctx context.Context, handle, targetPath string) (ours bool, err error) {
-	if !handlePattern.MatchString(handle) {
+	if !handlePattern().MatchString(handle) {
 		return false, nil
 	}
 	found := make(chan bool, 1) // a channel, because the callback can still run after withLock times out

@@ -11,13 +11,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -105,9 +105,9 @@ func Parse(text string) (*Cluster, error) {
 }
 
 var (
-	poolName   = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,49}$`)
-	hostName   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,63}$`)
-	devicePath = regexp.MustCompile(`^/dev/[A-Za-z0-9_.:+=/-]{1,120}$`) // DRBD's limit is 128 bytes
+	poolName   = lazy.Regexp(`^[A-Za-z][A-Za-z0-9_-]{0,49}$`)
+	hostName   = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9.-]{0,63}$`)
+	devicePath = lazy.Regexp(`^/dev/[A-Za-z0-9_.:+=/-]{1,120}$`) // DRBD's limit is 128 bytes
 )
 
 func invalid(setting, value, want string) error {
@@ -118,11 +118,11 @@ func (c *Cluster) complete() error {
 	c.Pool, c.Watchdog = strings.TrimSpace(c.Pool), strings.TrimSpace(c.Watchdog)
 	if word := input.Word(c.Watchdog); word == Softdog || word == NoWatchdog {
 		c.Watchdog = word
-	} else if !devicePath.MatchString(c.Watchdog) {
+	} else if !devicePath().MatchString(c.Watchdog) {
 		return invalid("watchdog", c.Watchdog, "a device such as /dev/watchdog, softdog, or none if Pacemaker has your own fence device")
 	}
 	switch {
-	case !poolName.MatchString(c.Pool):
+	case !poolName().MatchString(c.Pool):
 		return invalid("pool", c.Pool, "the name of a ZFS pool: a letter, and up to 49 letters, digits, '-' and '_'")
 	case c.Timeout < minTimeout || c.Timeout > maxTimeout || c.Timeout%time.Second != 0:
 		return invalid("timeout", c.Timeout.String(), fmt.Sprintf("whole seconds, from %s to %s", minTimeout, maxTimeout))
@@ -136,12 +136,12 @@ func (c *Cluster) complete() error {
 }
 
 func (h *Host) complete() error {
-	if h.Name = strings.TrimSpace(h.Name); !hostName.MatchString(h.Name) {
+	if h.Name = strings.TrimSpace(h.Name); !hostName().MatchString(h.Name) {
 		return invalid("hosts.name", h.Name, "the output of `uname -n` on that host")
 	}
 	for i, disk := range h.Disks {
 		disk = filepath.Clean(strings.TrimSpace(disk))
-		if !devicePath.MatchString(disk) || filepath.Dir(disk) == "/dev" {
+		if !devicePath().MatchString(disk) || filepath.Dir(disk) == "/dev" {
 			return invalid("hosts.disks", h.Disks[i], "a name that stays the same after a reboot, such as one in /dev/disk/by-id")
 		}
 		if slices.Contains(h.Disks[:i], disk) {

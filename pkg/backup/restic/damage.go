@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 )
 
 const (
@@ -22,7 +24,7 @@ const (
 
 var (
 	corruptionPattern   = regexp.MustCompile(corruption)
-	packPattern         = regexp.MustCompile(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
+	packPattern         = lazy.Regexp(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
 	snapshotFilePattern = regexp.MustCompile(`^error: .*<snapshot/([0-9a-f]+)>`)
 	snapshotPattern     = regexp.MustCompile(`^snapshot ([0-9a-f]{8})`)
 )
@@ -49,7 +51,7 @@ func (f *findings) read(line string) {
 		f.isBlind = f.isBlind || strings.HasPrefix(line, "List(") && m[2] == "failed:"
 		return
 	}
-	switch m := packPattern.FindStringSubmatch(line); {
+	switch m := packPattern().FindStringSubmatch(line); {
 	case f.isBlind, strings.Contains(line, "download error: "):
 	case m != nil:
 		state := "corrupt"

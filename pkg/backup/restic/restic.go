@@ -9,9 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
@@ -81,12 +81,12 @@ func (r *Repository) Init(ctx context.Context) error {
 	return err
 }
 
-var idPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var idPattern = lazy.Regexp(`^[0-9a-f]{64}$`)
 
 // checkIDs refuses text that restic would take as a flag, a prefix or "latest".
 func checkIDs(ids ...string) error {
 	for _, id := range ids {
-		if !idPattern.MatchString(id) {
+		if !idPattern().MatchString(id) {
 			return fmt.Errorf("%q is not the full ID of a snapshot", id)
 		}
 	}

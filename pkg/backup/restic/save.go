@@ -61,7 +61,7 @@ func (r *Repository) save(ctx context.Context, c command, tags []string) (status
 	if out.firstFile != "" {
 		return status{}, out.unreadable(out.firstFile)
 	}
-	if !idPattern.MatchString(out.summary.SnapshotID) {
+	if !idPattern().MatchString(out.summary.SnapshotID) {
 		return status{}, errors.New("restic reported no snapshot: retry the backup")
 	}
 	return out.summary, nil

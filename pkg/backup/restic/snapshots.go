@@ -7,10 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 )
 
 // maxArguments keeps a list of IDs well below the kernel's limit for a command line.
@@ -54,7 +55,7 @@ func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
 	c := command{args: []string{"snapshots", "--json"}, isRead: true, data: to, onStderr: func(line string) {
 		if isOmission(line) {
 			omitted = line
-		} else if m := ignoredPattern.FindStringSubmatch(line); m != nil {
+		} else if m := ignoredPattern().FindStringSubmatch(line); m != nil {
 			corrupt = append(corrupt, Snapshot{ID: m[1], IsCorrupt: true})
 		}
 	}}
@@ -72,7 +73,7 @@ func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
 	return append(list, corrupt...), nil
 }
 
-var ignoredPattern = regexp.MustCompile(`^Ignoring "([0-9a-f]{64})"`)
+var ignoredPattern = lazy.Regexp(`^Ignoring "([0-9a-f]{64})"`)
 
 // isOmission recognizes the warnings with which restic skips sound snapshots and still exits with 0.
 func isOmission(line string) bool {

@@ -15,7 +15,7 @@ func TestNamesOfRounds(t *testing.T) {
 	}
 	before := time.Now().Truncate(time.Second)
 	name := NewRound(prefix)
-	if !roundPattern.MatchString(name) || prefixOf(name) != prefix || name == NewRound(prefix) {
+	if !roundPattern().MatchString(name) || prefixOf(name) != prefix || name == NewRound(prefix) {
 		t.Errorf("%s is invalid or not unique", name)
 	}
 	if at, err := TimeOf(name); err != nil || at.Before(before) || at.After(time.Now()) {

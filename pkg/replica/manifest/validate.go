@@ -3,18 +3,18 @@ package manifest
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 var (
-	guidPattern     = regexp.MustCompile(`^[1-9][0-9]{0,19}$`)
-	roundPattern    = regexp.MustCompile(`^\.round\.[0-9a-f]{8}\.[0-9a-z-]{1,40}$`)
-	snapshotPattern = regexp.MustCompile(`^[A-Za-z0-9_.: -]{1,200}$`)
+	guidPattern     = lazy.Regexp(`^[1-9][0-9]{0,19}$`)
+	roundPattern    = lazy.Regexp(`^\.round\.[0-9a-f]{8}\.[0-9a-z-]{1,40}$`)
+	snapshotPattern = lazy.Regexp(`^[A-Za-z0-9_.: -]{1,200}$`)
 )
 
 // IsVolumeName reports whether a name below the parent is that of a volume or a tombstone.
@@ -33,7 +33,7 @@ func (m Manifest) Validate() error {
 }
 
 func (m Manifest) validate() error {
-	if !roundPattern.MatchString(m.Round) || m.Taken.IsZero() || m.Volumes == nil {
+	if !roundPattern().MatchString(m.Round) || m.Taken.IsZero() || m.Volumes == nil {
 		return errors.New("it lacks the round or the list of volumes")
 	}
 	if err := errors.Join(checkProperties(m.Parent, isParentProperty), checkProperties(m.Notes, IsNote)); err != nil {
@@ -62,7 +62,7 @@ func (v Volume) validate(round string, isNew func(key string) bool) error {
 		return errors.New("lacks the snapshot of the round")
 	}
 	for _, s := range v.Snapshots {
-		if !guidPattern.MatchString(s.GUID) || !snapshotPattern.MatchString(s.Name) || !isNew(v.UUID+"@"+s.Name) || !isNew(v.UUID+"#"+s.GUID) {
+		if !guidPattern().MatchString(s.GUID) || !snapshotPattern().MatchString(s.Name) || !isNew(v.UUID+"@"+s.Name) || !isNew(v.UUID+"#"+s.GUID) {
 			return fmt.Errorf("has the invalid or repeated snapshot %q", volume.Printable(s.Name))
 		}
 		if err := checkProperties(s.Properties, isUserProperty); err != nil {
