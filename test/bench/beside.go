@@ -114,9 +114,9 @@ func (all contenders) timeCalls(ctx context.Context, protocol string, lives int)
 		fmt.Printf("%s: %d of %d lives\n", protocol, life, lives)
 	}
 	for n, call := range besideCalls {
-		rows = append(rows, changeOf(protocol+" "+call.name, costs[n]))
+		rows = append(rows, changeOf(protocol+" "+call.name, costs[n], fastest))
 	}
-	return rows, nil
+	return append(rows, changeOf(protocol+" whole life", wholeLives(costs), mean)), nil
 }
 
 func (c *contender) timeCall(ctx context.Context, call lifeCall, volume *claim) (cost, error) {
@@ -147,7 +147,9 @@ func (all contenders) timeIdling(ctx context.Context, idle idleConfig) (row chan
 	var costs [len(all)][]cost
 	var before [len(all)]time.Duration
 	const warmUp = 2 // these reconciles list the new volumes
-	for minute := range warmUp + idle.minutes {
+	// An idle Go program collects garbage every two minutes (forcegcperiod in runtime/proc.go), so the number must be even.
+	minutes := idle.minutes + idle.minutes%2
+	for minute := range warmUp + minutes {
 		select {
 		case <-time.After(idle.minute):
 		case <-ctx.Done():
@@ -165,5 +167,5 @@ func (all contenders) timeIdling(ctx context.Context, idle idleConfig) (row chan
 			before[i] = total
 		}
 	}
-	return changeOf("idle minute", costs), nil
+	return changeOf("idle minute", costs, mean), nil
 }

@@ -14,32 +14,61 @@ type cost struct {
 	processes int
 }
 
-// median holds the median costs of one daemon.
-type median struct {
-	Millis    float64 `json:"p50_ms"`
+// summary holds the costs of one daemon. Processes is the median.
+type summary struct {
+	Millis    float64 `json:"ms"`
 	Processes int     `json:"processes"`
 }
 
 // change compares this program with an earlier one. Control is a second daemon of the earlier program.
 type change struct {
-	Name    string `json:"name"`
-	Current median `json:"current"`
-	Earlier median `json:"earlier"`
-	Control median `json:"control"`
+	Name    string  `json:"name"`
+	Current summary `json:"current"`
+	Earlier summary `json:"earlier"`
+	Control summary `json:"control"`
 }
 
-func changeOf(name string, costs [3][]cost) change {
-	return change{name, medianOf(costs[0]), medianOf(costs[1]), medianOf(costs[2])}
+// statistic reduces the samples of a row to one duration.
+type statistic func([]time.Duration) time.Duration
+
+// fastest suits a single call. A garbage collection delays some of its samples, so their median jumps between two values.
+func fastest(times []time.Duration) time.Duration { return slices.Min(times) }
+
+// mean suits a whole life or minute, and includes the occasional costs that fastest leaves out.
+func mean(times []time.Duration) time.Duration {
+	var sum time.Duration
+	for _, took := range times {
+		sum += took
+	}
+	return sum / time.Duration(len(times))
 }
 
-func medianOf(costs []cost) median {
+func changeOf(name string, costs [3][]cost, reduce statistic) change {
+	return change{name, summarize(costs[0], reduce), summarize(costs[1], reduce), summarize(costs[2], reduce)}
+}
+
+func summarize(costs []cost, reduce statistic) summary {
 	var times []time.Duration
 	var counts []int
 	for _, c := range costs {
 		times, counts = append(times, c.took), append(counts, c.processes)
 	}
 	slices.Sort(counts)
-	return median{percentile(times, 50), counts[(len(counts)-1)/2]}
+	return summary{float64(reduce(times)) / float64(time.Millisecond), counts[(len(counts)-1)/2]}
+}
+
+// wholeLives adds up the calls of each life. The indexes of calls are the call, the daemon and the life.
+func wholeLives(calls [][3][]cost) (lives [3][]cost) {
+	for daemon := range lives {
+		lives[daemon] = make([]cost, len(calls[0][daemon]))
+		for _, call := range calls {
+			for life, c := range call[daemon] {
+				lives[daemon][life].took += c.took
+				lives[daemon][life].processes += c.processes
+			}
+		}
+	}
+	return lives
 }
 
 // ratio relates this program's time to the mean of the two others.
