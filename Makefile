@@ -320,7 +320,7 @@ bench: build-bench ## [2 h] Benchmark RPCs against bare commands in a VM; writes
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 10800 $(VM_FLAGS) -- bin/bench $(BENCH_FLAGS)
 
 .PHONY: bench-beside
-bench-beside: bin/tarn-0.3.0 ## [20 min] Fail if a call or an idle minute costs more than with version 0.3.0; writes build/bench-beside.json
+bench-beside: bin/tarn-0.3.0 ## [35 min] Fail if a call or an idle minute costs more than with version 0.3.0; writes build/bench-beside.json
 	$(MAKE) bench VM_FLAGS='--emulate --slow-time $(VM_FLAGS)' BENCH_FLAGS='-beside $< -out build/bench-beside.json $(BENCH_FLAGS)'
 
 .PHONY: compare

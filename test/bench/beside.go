@@ -41,15 +41,13 @@ func beside(ctx context.Context, c config) error {
 	if err := inPool(ctx, c, func(b *bench, first *harness.Daemon) error {
 		first.Kill() // it has created the master key
 		for _, protocol := range c.protocols {
-			if err := b.withContenders(ctx, c.reconcile, func(all contenders) error {
-				calls, err := all.timeCalls(ctx, protocol, c.lives)
-				rows = append(rows, calls...)
-				return err
-			}); err != nil {
+			calls, err := b.compareCalls(ctx, protocol)
+			if err != nil {
 				return fmt.Errorf("%s: %w", protocol, err)
 			}
+			rows = append(rows, calls...)
 		}
-		return b.withContenders(ctx, c.idle.minute, func(all contenders) error {
+		return b.withContenders(ctx, c.idle.minute, nil, func(all contenders) error {
 			idle, err := all.timeIdling(ctx, c.idle)
 			rows = append(rows, idle)
 			return err
@@ -61,11 +59,31 @@ func beside(ctx context.Context, c config) error {
 	return errors.Join(writeJSON(c.out, rows), regressions(rows))
 }
 
-func (b *bench) withContenders(ctx context.Context, reconcile time.Duration, use func(contenders) error) (err error) {
+// compareCalls times single calls without Go's garbage collector, and then whole lives with it.
+// Every life allocates the same amount, so a collection can hit the same call of one program each time.
+func (b *bench) compareCalls(ctx context.Context, protocol string) (rows []change, err error) {
+	var costs [][3][]cost
+	measure := func(all contenders) (err error) {
+		costs, err = all.timeCalls(ctx, protocol, b.lives)
+		return err
+	}
+	if err := b.withContenders(ctx, b.reconcile, []string{"GOGC=off"}, measure); err != nil {
+		return nil, err
+	}
+	for n, call := range besideCalls {
+		rows = append(rows, changeOf(protocol+" "+call.name, costs[n], fastest))
+	}
+	if err := b.withContenders(ctx, b.reconcile, nil, measure); err != nil {
+		return nil, err
+	}
+	return append(rows, changeOf(protocol+" whole life", wholeLives(costs), mean)), nil
+}
+
+func (b *bench) withContenders(ctx context.Context, reconcile time.Duration, env []string, use func(contenders) error) (err error) {
 	var all contenders
 	for i, program := range []string{"", b.earlier, b.earlier} {
 		name := fmt.Sprint("side-", i)
-		c := &contender{name: name, Daemon: &harness.Daemon{Binary: program, Dir: filepath.Join(b.dir, name), Pool: "p=" + b.parent + "-" + name,
+		c := &contender{name: name, Daemon: &harness.Daemon{Binary: program, Env: env, Dir: filepath.Join(b.dir, name), Pool: "p=" + b.parent + "-" + name,
 			Args: []string{"--instance", name, "--log-level", "info", "--reconcile-interval", reconcile.String(),
 				"--master-key-file", filepath.Join(b.dir, "state", "master.key")}}}
 		if err := zfs(ctx, "create", "-p", b.parent+"-"+name); err != nil {
@@ -95,7 +113,7 @@ func (c *contender) started(ctx context.Context) (int, error) {
 }
 
 // timeCalls lets the daemons take turns of one life, in changing order. The first life only warms up.
-func (all contenders) timeCalls(ctx context.Context, protocol string, lives int) (rows []change, err error) {
+func (all contenders) timeCalls(ctx context.Context, protocol string, lives int) ([][3][]cost, error) {
 	costs := make([][len(all)][]cost, len(besideCalls))
 	for life := range lives + 1 {
 		for turn := range all {
@@ -113,10 +131,7 @@ func (all contenders) timeCalls(ctx context.Context, protocol string, lives int)
 		}
 		fmt.Printf("%s: %d of %d lives\n", protocol, life, lives)
 	}
-	for n, call := range besideCalls {
-		rows = append(rows, changeOf(protocol+" "+call.name, costs[n], fastest))
-	}
-	return append(rows, changeOf(protocol+" whole life", wholeLives(costs), mean)), nil
+	return costs, nil
 }
 
 func (c *contender) timeCall(ctx context.Context, call lifeCall, volume *claim) (cost, error) {

@@ -31,7 +31,7 @@ type change struct {
 // statistic reduces the samples of a row to one duration.
 type statistic func([]time.Duration) time.Duration
 
-// fastest suits a single call. A garbage collection delays some of its samples, so their median jumps between two values.
+// fastest suits a single call, because other work in the guest can only add to its time.
 func fastest(times []time.Duration) time.Duration { return slices.Min(times) }
 
 // mean suits a whole life or minute, and includes the occasional costs that fastest leaves out.
