@@ -119,7 +119,7 @@ size: build ## [1 min] Print the size of bin/tarn
 
 .PHONY: qualify
 qualify: build-qualify ## [8 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
-	@bin/qualify $(PIECES)
+	@bin/qualify $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(PIECES)
 
 .PHONY: qualify-table
 qualify-table: build-qualify ## [5 s] List the pieces, with their results for this commit

@@ -13,24 +13,29 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 )
 
 func main() {
 	startOnly := flag.Bool("start", false, "stop each piece at its first test, and store no result")
 	tableOnly := flag.Bool("table", false, "print the table, and run nothing")
+	limit := flag.Duration("limit", pieceLimit, "the time after which a piece fails")
 	flag.Parse()
-	if err := run(*startOnly, *tableOnly, flag.Args()); err != nil {
+	if err := run(*startOnly, *tableOnly, *limit, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "qualify:", err)
 		os.Exit(1)
 	}
 }
 
-func run(startOnly, tableOnly bool, names []string) error {
+func run(startOnly, tableOnly bool, limit time.Duration, names []string) error {
+	if limit <= 0 {
+		return errors.New("the limit must be above zero, such as 90m")
+	}
 	cache, err := cacheDir()
 	if err != nil {
 		return err
 	}
-	q := qualifier{pieces: pieces, limit: pieceLimit, tree: ".", dir: filepath.Join(cache, "qualify"), out: os.Stdout, startOnly: startOnly}
+	q := qualifier{pieces: pieces, limit: limit, tree: ".", dir: filepath.Join(cache, "qualify"), out: os.Stdout, startOnly: startOnly}
 	if q.commit, err = git(q.tree, "rev-parse", "HEAD"); err != nil {
 		return err
 	}
