@@ -90,8 +90,12 @@ func (g *guest) tryBoot() error {
 	return nil
 }
 
-// stop shuts the guest down.
-func (g *guest) stop() { g.end(g.machine().Stop) }
+// stop shuts the guest down. It fails the test if the shutdown ends in a power loss.
+func (g *guest) stop() {
+	if err := g.end(g.machine().Stop); err != nil {
+		g.t.Errorf("%s has not shut down: %v", g.name, err)
+	}
+}
 
 // kill cuts the power of the guest and the others at the same moment.
 func (g *guest) kill(others ...*guest) {
@@ -99,20 +103,22 @@ func (g *guest) kill(others ...*guest) {
 	for _, other := range others {
 		machines = append(machines, other.machine())
 	}
-	g.end(func(ctx context.Context) error { return g.machine().Kill(ctx, machines...) })
-}
-
-func (g *guest) end(request func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
-	defer cancel()
+	err := g.end(func(ctx context.Context) error { return g.machine().Kill(ctx, machines...) })
 	// The guest may be down already, or end during the request.
-	if err := request(ctx); err != nil && !vm.IsGone(err) {
+	if err != nil && !vm.IsGone(err) {
 		g.owner.Logf("%s: %v", g.name, err)
 	}
+}
+
+func (g *guest) end(request func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
+	defer cancel()
+	err := request(ctx)
 	for _, c := range g.background {
 		_ = c.Wait()
 	}
 	g.background = nil
+	return err
 }
 
 // try runs a shell script in the guest.

@@ -18,15 +18,20 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
-const (
-	recordBytes = 4096
-	// pace leaves processor time for the emulated machines.
-	pace = 2 * time.Second
-)
+const recordBytes = 4096
+
+var runningWriters atomic.Int64
+
+// pace returns a writer's rest between two records. All writers together sync at most four records per second.
+// On an emulated host, more can starve every program, because the threads of ZFS and nvmet have the highest priority.
+func pace() time.Duration {
+	return max(2*time.Second, time.Duration(runningWriters.Load())*time.Second/4)
+}
 
 type writer struct {
 	file    *os.File
@@ -58,6 +63,8 @@ func write(f *os.File, n int64) error {
 }
 
 func (w *writer) run() {
+	runningWriters.Add(1)
+	defer runningWriters.Add(-1)
 	for {
 		began := time.Now()
 		check(write(w.file, w.records))
@@ -68,7 +75,7 @@ func (w *writer) run() {
 		case <-w.quit:
 			return
 		case w.written <- struct{}{}:
-		case <-time.After(pace):
+		case <-time.After(pace()):
 		}
 	}
 }
