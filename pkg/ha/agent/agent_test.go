@@ -98,6 +98,9 @@ func (h *host) execute(ctx context.Context, c run.Cmd) ([]byte, error) {
 	case verb == "create" && h.isUnmounted:
 		return nil, errors.New("dataset already exists")
 	case c.Tool == "systemd-run":
+		if h.steps[len(h.steps)-1] != "stop" {
+			return nil, errors.New("the transaction is destructive, because tarn.service has a restart job")
+		}
 		if h.runsAlone {
 			h.downFor = 0
 		}
@@ -148,6 +151,7 @@ func TestActions(t *testing.T) {
 		stopNFS    = "systemctl stop .* nfs-server.service;systemctl stop .* nfsdcld.service"
 		export     = ";zpool export -f tank"
 		restart    = "kill;start"
+		spare      = restart + ";stop"
 		dead       = time.Hour
 	)
 	cause := errors.New("the cause")
@@ -164,30 +168,30 @@ func TestActions(t *testing.T) {
 		"start repeats no import":                {"start", host{imported: true}, ocf.Success, "systemctl start [^;]*", 0},
 		"start tolerates one pending protocol":   {"start", host{service: move.Service{Pending: []string{"tank.iscsi"}}}, ocf.Success, start, defaultGrace},
 		"start fails before its timeout":         {"start", host{restoreTime: dead}, ocf.Failed, start, 570 * time.Second},
-		"start imports nothing without Tarn":     {"start", host{downFor: dead}, ocf.Failed, restart, defaultGrace},
+		"start imports nothing without Tarn":     {"start", host{downFor: dead}, ocf.Failed, spare, defaultGrace},
 		"start starts no server without a pool":  {"start", host{failing: "zpool"}, ocf.Failed, "", 0},
 		"validate a broken configuration":        {"validate-all", host{configErr: cause}, ocf.NotInstalled, "", 0},
 		"monitor on the standby host":            {"monitor", host{downFor: dead, configErr: cause}, ocf.NotRunning, "", 0},
 		"monitor outlasts a restart":             {"monitor", host{imported: true, downFor: 100 * time.Second}, ocf.Success, "", 100 * time.Second},
-		"monitor with a dead daemon":             {"monitor", host{imported: true, downFor: dead}, ocf.Failed, restart, 180 * time.Second},
+		"monitor with a dead daemon":             {"monitor", host{imported: true, downFor: dead}, ocf.Failed, spare, 180 * time.Second},
 		"monitor with lost exports":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}}, ocf.Failed, "", defaultGrace},
 		"monitor ignores a typo":                 {"monitor", host{imported: true, configErr: cause}, ocf.Success, "", 0},
 		"stop ends NFS before the drain":         {"stop", host{imported: true}, ocf.Success, stopNFS + ";drain" + export, 0},
 		"stop waits for a restart":               {"stop", host{imported: true, downFor: 20 * time.Second}, ocf.Success, stopNFS + ";patient drain;drain" + export, 20 * time.Second},
 		"stop on the standby host":               {"stop", host{downFor: dead, configErr: cause}, ocf.Success, stopNFS, 0},
-		"stop with a dead daemon":                {"stop", host{imported: true, downFor: dead}, ocf.Failed, restart + ";" + stopNFS, 270 * time.Second},
+		"stop with a dead daemon":                {"stop", host{imported: true, downFor: dead}, ocf.Failed, spare + ";" + stopNFS, 270 * time.Second},
 		"stop exports no pool that is in use":    {"stop", host{imported: true, drainErr: cause, service: move.Service{HasExports: true}}, ocf.Failed, stopNFS, defaultGrace},
 		"stop exports an unserved pool":          {"stop", host{imported: true, drainErr: cause}, ocf.Success, stopNFS + export, 0},
 		"stop reports a busy pool":               {"stop", host{imported: true, failing: "zpool"}, ocf.Failed, stopNFS + ";drain", defaultGrace},
 		"start mounts the dataset for NFS":       {"start", host{isUnmounted: true}, ocf.Success, importPool + ";zfs set canmount=on .*;zfs mount .*;systemctl start .*", 0},
 		"start serves the disks without NFS":     {"start", host{failing: "systemctl", service: move.Service{Problem: "down", Pending: []string{"tank.nfs"}}}, ocf.Success, importPool, defaultGrace},
 		"start restarts a stopped daemon":        {"start", host{downFor: dead, restarts: true}, ocf.Success, restart + ";" + start, 30 * time.Second},
-		"start needs no working unit":            {"start", host{downFor: dead, runsAlone: true}, ocf.Success, restart + ";" + start, 75 * time.Second},
+		"start needs no working unit":            {"start", host{downFor: dead, runsAlone: true}, ocf.Success, spare + ";" + start, 75 * time.Second},
 		"start imports no half of a mirror":      {"start", host{drbd: fakeha.CutOff}, ocf.Failed, "", 0},
 		"start refuses a bare import":            {"start", host{imported: true, drbd: fakeha.CutOff}, ocf.Failed, "", 0},
 		"monitor ignores a bare import":          {"monitor", host{imported: true, drbd: fakeha.CutOff}, ocf.NotRunning, "", 0},
 		"monitor restarts the daemon in place":   {"monitor", host{imported: true, downFor: dead, restarts: true}, ocf.Success, restart, defaultGrace},
-		"monitor keeps the only usable host":     {"monitor", host{imported: true, downFor: dead, stays: cause}, ocf.Success, restart, 180 * time.Second},
+		"monitor keeps the only usable host":     {"monitor", host{imported: true, downFor: dead, stays: cause}, ocf.Success, spare, 180 * time.Second},
 		"monitor restarts NFS in place":          {"monitor", host{imported: true, service: move.Service{Problem: "down"}, stays: cause}, ocf.Success, "systemctl start nfs.*", defaultGrace},
 		"monitor keeps a full pool":              {"monitor", host{imported: true, service: move.Service{Problem: "lost"}, isFull: true}, ocf.Success, "systemctl start nfs.*", defaultGrace},
 		"monitor with a hung pool":               {"monitor", host{imported: true, syncTime: dead}, ocf.Failed, "", defaultGrace},
@@ -195,7 +199,7 @@ func TestActions(t *testing.T) {
 		"monitor waits for DRBD":                 {"monitor", host{imported: true, syncTime: dead, downFor: dead, drbd: fakeha.Suspended}, ocf.Success, "", defaultGrace},
 		"stop ignores a typo":                    {"stop", host{imported: true, configErr: cause}, ocf.Success, stopNFS + ";drain" + export, 0},
 		"stop ends a shell in the pool":          {"stop", host{imported: true, hasShell: true}, ocf.Success, stopNFS + ";drain" + export, 0},
-		"stop needs no working unit":             {"stop", host{imported: true, downFor: dead, runsAlone: true}, ocf.Success, restart + ";" + stopNFS + ";patient drain;drain" + export, time.Minute},
+		"stop needs no working unit":             {"stop", host{imported: true, downFor: dead, runsAlone: true}, ocf.Success, spare + ";" + stopNFS + ";patient drain;drain" + export, time.Minute},
 		"stop gives up a hung pool early":        {"stop", host{imported: true, syncTime: dead, wasHung: true}, ocf.Failed, "", 30 * time.Second},
 		"stop exports a pool that has recovered": {"stop", host{imported: true, wasHung: true}, ocf.Success, stopNFS + ";drain" + export, 0},
 		"validate-all":                           {"validate-all", host{}, ocf.Success, "", 0},

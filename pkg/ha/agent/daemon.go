@@ -29,6 +29,8 @@ func (a Agent) revive(ctx context.Context, limit time.Duration) error {
 	if err != nil {
 		return err
 	}
+	// systemd-run uses the job mode "fail", so it would refuse while a restart of the broken unit is queued.
+	a.warn(a.do(ctx, "systemctl", "stop", "--no-block", daemonUnit))
 	a.warn(a.do(ctx, "systemd-run", append([]string{
 		"--unit=" + spareUnit, "--collect", "--no-block", "--property=Conflicts=" + daemonUnit, "--property=KillMode=mixed",
 		"--property=After=network-online.target " + daemonUnit, "--property=Before=pacemaker.service", "--property=LimitCORE=0",
