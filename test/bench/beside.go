@@ -63,17 +63,20 @@ func beside(ctx context.Context, c config) error {
 // Every life allocates the same amount, so a collection can hit the same call of one program each time.
 func (b *bench) compareCalls(ctx context.Context, protocol string) (rows []change, err error) {
 	var costs [][3][]cost
-	measure := func(all contenders) (err error) {
-		costs, err = all.timeCalls(ctx, protocol, b.lives)
-		return err
+	measure := func(repeats map[string]int, env ...string) error {
+		return b.withContenders(ctx, b.reconcile, env, func(all contenders) (err error) {
+			costs, err = all.timeCalls(ctx, protocol, b.lives, repeats)
+			return err
+		})
 	}
-	if err := b.withContenders(ctx, b.reconcile, []string{"GOGC=off"}, measure); err != nil {
+	// The statistics take so little time that a busy host can delay their only sample in each life.
+	if err := measure(map[string]int{"NodeGetVolumeStats": 10}, "GOGC=off"); err != nil {
 		return nil, err
 	}
 	for n, call := range besideCalls {
 		rows = append(rows, changeOf(protocol+" "+call.name, costs[n], fastest))
 	}
-	if err := b.withContenders(ctx, b.reconcile, nil, measure); err != nil {
+	if err := measure(nil); err != nil {
 		return nil, err
 	}
 	return append(rows, changeOf(protocol+" whole life", wholeLives(costs), mean)), nil
@@ -113,19 +116,22 @@ func (c *contender) started(ctx context.Context) (int, error) {
 }
 
 // timeCalls lets the daemons take turns of one life, in changing order. The first life only warms up.
-func (all contenders) timeCalls(ctx context.Context, protocol string, lives int) ([][3][]cost, error) {
+// repeats holds the number of additional samples of a call.
+func (all contenders) timeCalls(ctx context.Context, protocol string, lives int, repeats map[string]int) ([][3][]cost, error) {
 	costs := make([][len(all)][]cost, len(besideCalls))
 	for life := range lives + 1 {
 		for turn := range all {
 			i := (life + turn) % len(all)
 			volume := all[i].claim(protocol, life)
 			for n, call := range besideCalls {
-				took, err := all[i].timeCall(ctx, call, volume)
-				if err != nil {
-					return nil, fmt.Errorf("%s of %s: %w", call.name, volume.name, err)
-				}
-				if life > 0 {
-					costs[n][i] = append(costs[n][i], took)
+				for range 1 + repeats[call.name] {
+					took, err := all[i].timeCall(ctx, call, volume)
+					if err != nil {
+						return nil, fmt.Errorf("%s of %s: %w", call.name, volume.name, err)
+					}
+					if life > 0 {
+						costs[n][i] = append(costs[n][i], took)
+					}
 				}
 			}
 		}
