@@ -69,7 +69,7 @@ func (b *bench) compareCalls(ctx context.Context, protocol string) (rows []chang
 			return err
 		})
 	}
-	// The statistics take so little time that a busy host can delay their only sample in each life.
+	// NodeGetVolumeStats is so short that noise from the host distorts it, so it needs more samples.
 	if err := measure(map[string]int{"NodeGetVolumeStats": 10}, "GOGC=off"); err != nil {
 		return nil, err
 	}

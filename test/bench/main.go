@@ -105,7 +105,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.IntVar(&c.idle.rounds, "foreign-rounds", 10, "how many reconciles are timed with and without these snapshots")
 	set.IntVar(&c.idle.poolVolumes, "idle-volumes", 2000, "how many volumes the idle controller has")
 	set.IntVar(&c.idle.published, "idle-published", 100, "how many of these volumes are published")
-	set.IntVar(&c.idle.minutes, "idle-minutes", 3, "how many idle minutes are timed")
+	set.IntVar(&c.idle.minutes, "idle-minutes", 3, "how many idle minutes are timed; -beside rounds it up to an even number")
 	set.DurationVar(&c.idle.minute, "idle-interval", time.Minute, "the length of an idle minute, which has one reconcile")
 	set.BoolVar(&c.idle.filesystems, "idle-filesystems", false, "make all unpublished volumes of the idle controller filesystems, instead of half of them")
 	set.StringVar(&c.idle.parent, "idle-parent", "", "an existing dataset that keeps the volumes of the rows in idle for the next run (default: a temporary one)")

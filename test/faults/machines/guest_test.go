@@ -90,7 +90,7 @@ func (g *guest) tryBoot() error {
 	return nil
 }
 
-// stop shuts the guest down. It fails the test if the shutdown ends in a power loss.
+// stop shuts the guest down. A shutdown that hangs fails the test.
 func (g *guest) stop() {
 	if err := g.end(g.machine().Stop); err != nil {
 		g.t.Errorf("%s has not shut down: %v", g.name, err)

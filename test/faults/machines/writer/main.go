@@ -27,7 +27,7 @@ const recordBytes = 4096
 
 var runningWriters atomic.Int64
 
-// pace returns a writer's rest between two records. All writers together sync at most four records per second.
+// pace returns a writer's pause between two records. It limits all writers together to about four records per second.
 // On an emulated host, more can starve every program, because the threads of ZFS and nvmet have the highest priority.
 func pace() time.Duration {
 	return max(2*time.Second, time.Duration(runningWriters.Load())*time.Second/4)
