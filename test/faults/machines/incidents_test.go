@@ -172,7 +172,8 @@ func (c *cluster) hungPool() {
 	c.takesOver()
 	c.standby.kill() // after the reset, QEMU waits for the hung disks
 	c.rejoin(c.standby)
-	c.t.Log(c.storage.sh("journalctl -q -b -u pacemaker | grep 'has stored nothing'"))
+	// The survivor always logs the failed stop. It logs the failed monitor only if it was the designated controller.
+	c.t.Log(c.storage.sh("journalctl -q -b -u pacemaker | grep 'because it hangs'"))
 }
 
 // exportsFail fills the disk with the export files, first on the new host and then on both.
