@@ -224,6 +224,7 @@ func (c *cluster) playScenarios(setUp func(), scenarios []scenario) {
 		if t.Failed() {
 			c.diagnose()
 			c.keepGuests()
+			c.logLastBoots()
 		}
 	}
 	func() {
@@ -239,19 +240,6 @@ func (c *cluster) playScenarios(setUp func(), scenarios []scenario) {
 			return // later scenarios would inherit the failure
 		}
 	}
-}
-
-func (c *cluster) keepGuests() {
-	if os.Getenv("TARN_KEEP") == "" {
-		return
-	}
-	mark := filepath.Join(c.dir, "keep")
-	c.node.must(os.WriteFile(mark, nil, 0o600))
-	fmt.Printf("the guests keep running for an hour, or until you remove %s\n", mark)
-	poll.Within(time.Hour).Until(c.t, "the removal of "+mark, func() bool {
-		_, err := os.Stat(mark)
-		return err != nil
-	})
 }
 
 // eventually repeats a script until it succeeds, and returns its output.
@@ -340,12 +328,4 @@ func (c *cluster) rejoin(g *guest) {
 	g.boot()
 	c.settle(other)
 	c.undisturbed()
-}
-
-// diagnose logs the state of all machines after a failure.
-func (c *cluster) diagnose() {
-	for _, g := range c.guests() {
-		out, err := g.try("set +e; cat /proc/drbd; crm_mon -1rf; journalctl --no-pager -n 80; [ -d /run/systemd/system ] || dmesg | tail -n 30; true")
-		c.t.Logf("--- %s: %v\n%s", g.name, err, out)
-	}
 }
