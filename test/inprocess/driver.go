@@ -53,7 +53,7 @@ type Parts struct {
 	// CHAP is the mode of the pools.
 	CHAP volume.CHAPMode
 	KMS  kms.Clients
-	// Operation is the timeout of the controller's calls. The default is ten seconds.
+	// Operation is the timeout of the controller's calls. The default is one minute.
 	Operation time.Duration
 
 	Attachers   map[string]attach.Attacher
@@ -71,6 +71,8 @@ type Parts struct {
 	// Register puts the services on the server.
 	Register func(*grpc.Server, *csi.Identity, *csi.Controller, *csi.Node)
 }
+
+func (p Parts) timeout() time.Duration { return cmp.Or(p.Operation, time.Minute) }
 
 // Driver is a running driver with its fake storage host and node.
 type Driver struct {
@@ -158,7 +160,7 @@ func (d *Driver) start() {
 		Driver: DriverName, Pools: pools,
 		MasterKey: master, Exporters: p.Exporters,
 		KMS: p.KMS, ZFS: p.ZFS, Host: p.Host, Secrets: chap.Store{Dir: d.Storage.Dir("chap")},
-		Operation: cmp.Or(p.Operation, time.Minute), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
+		Operation: p.timeout(), ReconcileInterval: time.Minute, LockDir: d.Storage.Dir("run"), Log: d.log,
 	})
 	if err != nil {
 		d.t.Fatal(err)
@@ -183,7 +185,7 @@ func (d *Driver) start() {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.ChainUnaryInterceptor(append(p.Before, csi.Interceptor(d.log, time.Minute))...))
+	server := grpc.NewServer(grpc.ChainUnaryInterceptor(append(p.Before, csi.Interceptor(d.log, p.timeout()))...))
 	p.Register(server, identity, &csi.Controller{Volumes: volumes}, &csi.Node{Node: n, Ephemeral: pods})
 
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), backgroundKey{}, true))
