@@ -238,6 +238,8 @@ the-empty-pool-is-retired() {
 
 the-chart-is-uninstalled() {
   helm uninstall tarn --namespace tarn --cascade foreground --wait --timeout 15m >&2
+  # Helm 4 counts an object that its watch has not reported yet as deleted (pkg/kube/statuswait.go).
+  kubectl -n tarn wait --for=delete daemonsets,deployments,statefulsets --selector app.kubernetes.io/instance=tarn --timeout 15m >&2
   kubectl -n tarn delete secret tarn-master-key --ignore-not-found >&2
 }
 
