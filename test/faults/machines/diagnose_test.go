@@ -37,7 +37,7 @@ func (c *cluster) keepGuests() {
 	})
 }
 
-// logLastBoots boots each ended machine that has a root disk, and logs the journal of its previous boot.
+// logLastBoots boots each machine that is down and has a root disk, and logs the journal of its previous boot.
 // That changes the cluster, so it comes after any other inspection.
 func (c *cluster) logLastBoots() {
 	for _, g := range c.guests() {
@@ -50,6 +50,6 @@ func (c *cluster) logLastBoots() {
 		if err == nil {
 			out, err = g.try(endOfJournal + " --boot -1")
 		}
-		c.t.Logf("--- %s, before it ended: %v\n%s", g.name, err, out)
+		c.t.Logf("--- %s, previous boot: %v\n%s", g.name, err, out)
 	}
 }
