@@ -214,7 +214,7 @@ func TestKeys(t *testing.T) {
 			}
 			f := named(t, c.Keys(), keyLine)
 			want(t, f, r.want, r.word)
-			for _, secret := range []string{"0011", "abc"} {
+			for _, secret := range []string{key[:16], "abc"} {
 				if strings.Contains(f.Found+f.Advice, secret) {
 					t.Errorf("%+v shows the key", f)
 				}

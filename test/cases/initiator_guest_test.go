@@ -28,10 +28,10 @@ func wantLoggedOut(t *testing.T, iqn string) {
 // Unstaging logs out of the staged target, even after a restart or without a stage record.
 // It fails until the logout has succeeded.
 func TestC25UnstageLogsOutOfWhatWasStaged(t *testing.T) {
-	v := newExt4(t, newAPI(), "c25")
+	v := newExt4(t, newAPI(), "c25-ext4") // "c25" alone can occur among the IQN's random hex digits.
 	v.publish()
 	iqn := v.info["iqn"]
-	if strings.Contains(iqn, "c25") {
+	if strings.Contains(iqn, v.word) {
 		t.Fatalf("%s is made from the volume's id", iqn)
 	}
 	for _, how := range []string{"restart", "without the record", "the logout fails"} {

@@ -106,7 +106,7 @@ func TestC43SnapshotsOutliveTheirVolume(t *testing.T) {
 	last.down()
 	a.remove() // again
 	below := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "all", "-r", host.Pool.Parent())
-	if strings.Contains(below, "c43") {
+	if strings.Contains(below, "c43-") {
 		t.Errorf("left after the last dependent: %s", below)
 	}
 }
