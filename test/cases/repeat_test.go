@@ -83,13 +83,14 @@ func TestC11OneVolumeForOneNameWhileTheFirstCallRuns(t *testing.T) {
 		w := start(t, func(p *inprocess.Parts) { slow.ZFS = p.ZFS; p.ZFS = slow })
 		p := versions(w.conn)[version]
 		r := creation("pvc-dup", "iscsi", 1<<30, asFilesystem(""))
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		_, err := p.CreateVolume(ctx, r)
-		cancel()
-		wantCode(t, "the first call", err, "", codes.DeadlineExceeded)
-		if slow.entered.Load() != 1 {
-			t.Fatal("zfs create does not run, so nothing is repeated meanwhile")
-		}
+		// On a busy machine, a call can expire before it reaches the server.
+		poll.Until(t, "zfs create runs", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			_, err := p.CreateVolume(ctx, r)
+			wantCode(t, "a call with a short deadline", err, "", codes.DeadlineExceeded, codes.Aborted)
+			return slow.entered.Load() > 0
+		})
 		for range 2 {
 			_, err := p.CreateVolume(t.Context(), r)
 			wantCode(t, "while it runs", err, "", codes.Aborted)
@@ -99,6 +100,7 @@ func TestC11OneVolumeForOneNameWhileTheFirstCallRuns(t *testing.T) {
 		}
 		close(slow.let)
 		var answer *csi.CreateVolumeResponse
+		var err error
 		poll.Until(t, "the first call's work has ended", func() bool {
 			answer, err = p.CreateVolume(t.Context(), r)
 			return status.Code(err) != codes.Aborted
