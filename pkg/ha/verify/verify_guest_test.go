@@ -84,8 +84,11 @@ func newPair(t *testing.T, resources ...[]int) *pair {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			lines := strings.Split(p.command("dmesg"), "\n")
-			t.Log(p.command("cat /proc/drbd"), p.command("zpool status -v"), strings.Join(lines[max(0, len(lines)-60):], "\n"))
+			// A reconnection logs so much that its cause is not among the last lines.
+			for _, command := range []string{"dmesg --level=err,warn", "cat /proc/drbd", "zpool status -v", "dmesg"} {
+				lines := strings.Split(p.command("%s", command), "\n")
+				t.Log(strings.Join(lines[max(0, len(lines)-40):], "\n"))
+			}
 		}
 		p.down()
 	})
@@ -226,40 +229,65 @@ func (p *pair) want(result Result, damagedBlocks int64) Record {
 	return r
 }
 
-func TestOneResourceIsRepairedUnderAWriter(t *testing.T) {
-	p := newPair(t, []int{0, 1})
-	_, err := p.Run(t.Context())
-	wantError(t, err, "lacks verify-alg")
-	p.configure(0, "verify-alg crc32c;")
-	p.drbdadm(0, "adjust end0-0")
-
-	// With several volumes in a resource, flushes can make DRBD drop its connection, which ends a run.
-	for minor := range 2 {
-		must(t, os.WriteFile(fmt.Sprintf("/sys/block/drbd%d/queue/write_cache", minor), []byte("write through"), 0))
+// repairUnderAWriter damages a file on the standby, and returns nil if a run has repaired it.
+func (p *pair) repairUnderAWriter(file storedFile) error {
+	p.damage(file, p.disks[1][:]...)
+	ctx, stop := context.WithCancel(p.t.Context())
+	ended := make(chan error)
+	go func() {
+		ended <- wait{"the test", 100 * time.Millisecond, time.Hour}.until(ctx, func() (bool, error) { return false, p.write("log", []byte(rand.Text())) })
+	}()
+	r, err := p.Run(ctx)
+	stop()
+	wantError(p.t, <-ended, "canceled")
+	p.wantIntact(file, 0)
+	if err != nil {
+		return err
 	}
+	// An intent log that changes while zdb reads it can add to the damaged blocks.
+	if r.Result != Repaired || r.DamagedBytes+r.UnknownBytes < 2*blockBytes {
+		p.t.Fatalf("got %+v, want the repair of two blocks", r)
+	}
+	p.wantIntact(file, 1)
+	return nil
+}
+
+func TestStandbyIsRepairedUnderAWriter(t *testing.T) {
+	p := newPair(t, []int{0}, []int{1})
 	file := p.store("file")
 	must(t, p.write("log", garbage[:100])) // leaves an unwritten block in the intent log
 	p.command("zpool sync verified")
 	if r := p.want(Clean, 0); r.UnusedBytes == 0 {
 		t.Fatal("no unused block differed")
 	}
+	must(t, p.repairUnderAWriter(file))
+}
 
-	p.damage(file, p.disks[1][:]...)
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() {
-		ended <- wait{"the test", 100 * time.Millisecond, time.Hour}.until(ctx, func() (bool, error) { return false, p.write("log", []byte(rand.Text())) })
-	}()
-	defer func() {
-		stop()
-		wantError(t, <-ended, "canceled")
-	}()
-	// An intent log that changes while zdb reads it can add to the damaged blocks.
-	if r, err := p.Run(ctx); err != nil || r.Result != Repaired || r.DamagedBytes+r.UnknownBytes < 2*blockBytes {
-		t.Fatalf("got %+v, %v", r, err)
+// DRBD can drop the connection of this layout at any write (see drbd.Layout), which ends a run.
+// The test then repeats the run, as docs/upgrade.md says, but only if the kernel names that cause.
+func TestOneResourceIsRepairedUnderAWriter(t *testing.T) {
+	p := newPair(t, []int{0, 1})
+	// Without flushes, such drops are rare.
+	for minor := range 2 {
+		must(t, os.WriteFile(fmt.Sprintf("/sys/block/drbd%d/queue/write_cache", minor), []byte("write through"), 0))
 	}
-	p.wantIntact(file, 0)
-	p.wantIntact(file, 1)
+	p.await(drbd.Resource.IsRedundant)
+	_, err := p.Run(t.Context())
+	wantError(t, err, "lacks verify-alg")
+	p.configure(0, "verify-alg crc32c;")
+	p.drbdadm(0, "adjust end0-0")
+
+	file := p.store("file")
+	drops := func() int { return strings.Count(p.command("dmesg"), "BAD! BarrierAck") }
+	for range 3 {
+		before := drops()
+		p.await(drbd.Resource.IsRedundant)
+		if err = p.repairUnderAWriter(file); err == nil || drops() == before {
+			break
+		}
+		t.Logf("DRBD confirmed barriers out of order: %v", err)
+	}
+	must(t, err)
 }
 
 func TestDamagedActiveCopyIsRepairedFromTheOtherHost(t *testing.T) {
