@@ -13,8 +13,8 @@ import (
 
 var (
 	// shortHash matches the form of an abbreviated commit.
-	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7}\b`)
-	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7}|v[\d.]+) \|$`)
+	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7,8}\b`)
+	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7,8}|v[\d.]+) \|$`)
 )
 
 // Only the changelog's table of versions names commits.
