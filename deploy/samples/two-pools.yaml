@@ -63,6 +63,9 @@ backup:
       # file for each variable. It has RESTIC_PASSWORD and the server's credentials,
       # such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Changes need no restart.
       secrets: /etc/tarn/offsite.env
+      # A name for this cluster's backups, if other clusters share the repository.
+      # Give all hosts of a cluster the same name, and keep it when you rebuild them.
+      installation: production
       # The limit in bytes per second. The default of 0 means no limit.
       bandwidthBytes: 50Mi
       # Set this if the server refuses deletions. Another machine must then remove

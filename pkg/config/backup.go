@@ -39,12 +39,25 @@ type BackupTarget struct {
 	Timeout time.Duration `yaml:"timeout"`
 	// Options are the values of restic's flag -o.
 	Options []string `yaml:"options"`
+	// Installation separates these backups from those of other clusters in the repository. It can be empty.
+	Installation string `yaml:"installation"`
 }
 
 // Names returns the names of the targets.
 func (b Backup) Names() (names []string) {
 	for _, t := range b.Targets {
 		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Installations returns the installation of each target that has one, by the target's name.
+func (b Backup) Installations() map[string]string {
+	names := map[string]string{}
+	for _, t := range b.Targets {
+		if t.Installation != "" {
+			names[t.Name] = t.Installation
+		}
 	}
 	return names
 }
@@ -80,9 +93,20 @@ func (c *Config) completeBackup() error {
 		if slices.Contains(b.Names()[:i], t.Name) {
 			return fault.New(fault.Invalid, "backup.targets.name %q is given twice: give each target its own name", t.Name)
 		}
-		if err := t.complete(); err != nil {
+		if err := cmp.Or(t.complete(), t.completeInstallation()); err != nil {
 			return fmt.Errorf("backup target %q: %w", t.Name, err)
 		}
+	}
+	return nil
+}
+
+// completeInstallation refuses the words that could mean "without a name". Commands use "all" for every installation.
+func (t *BackupTarget) completeInstallation() error {
+	if t.Installation = input.Word(t.Installation); t.Installation == "" {
+		return nil
+	}
+	if _, isBool := input.Bool(t.Installation); isBool || t.Installation == "none" || t.Installation == "all" || !volume.ValidPool(t.Installation) {
+		return invalidSetting("installation", t.Installation, fmt.Sprintf("a name such as production, of at most %d letters, digits, '-' and '_', other than all, none, on or off", volume.MaxPoolName))
 	}
 	return nil
 }

@@ -12,17 +12,32 @@ func withTarget(fields string) string {
 }
 
 func TestBackupIsValidInEveryMode(t *testing.T) {
-	want := []BackupTarget{{"offsite", "/r", "/s", 50 << 20, true, 10 * time.Minute, []string{"s3.region=a"}}}
+	want := []BackupTarget{{"offsite", "/r", "/s", 50 << 20, true, 10 * time.Minute, []string{"s3.region=a"}, "production"}}
 	for _, sample := range []string{"single", "appliance", "node", "router"} {
 		c, err := load(t, "--config", samples+"/"+sample+".yaml")
 		if err == nil {
-			err = c.Parse("", "backup: {targets: {name: ' Offsite', repository: '/r ', secrets: ' /s', bandwidthBytes: 50Mi, appendOnly: yes, options: s3.region=a}}")
+			err = c.Parse("", "backup: {targets: {name: ' Offsite', repository: '/r ', secrets: ' /s', bandwidthBytes: 50Mi, appendOnly: yes, options: s3.region=a, installation: ' Production'}}")
 		}
 		if err == nil {
 			err = c.Complete()
 		}
 		if err != nil || !reflect.DeepEqual(c.Backup.Targets, want) {
 			t.Errorf("%s: got %v, %v", sample, c.Backup, err)
+		}
+	}
+}
+
+func TestOnlyAnInstallationChangesTheDigestOfATarget(t *testing.T) {
+	released := struct {
+		Name, Repository, Secrets string
+		BandwidthBytes            int64
+		AppendOnly                bool
+		Timeout                   time.Duration
+		Options                   []string
+	}{Name: "a"}
+	for installation, want := range map[string]bool{"": true, "production": false} {
+		if got := digest(reflect.ValueOf(BackupTarget{Name: "a", Installation: installation})) == digest(reflect.ValueOf(released)); got != want {
+			t.Errorf("%q: the digest equals that of version 0.4.0: %t", installation, got)
 		}
 	}
 }
@@ -54,13 +69,17 @@ func TestBackupMistakesAreRefusedWithoutTheSecret(t *testing.T) {
 		},
 		"start with s3:":   {withTarget("repository: 'https://example.com/hunter2'"), withTarget("repository: ''")},
 		"option 1 must be": {withTarget("repository: /r, options: hunter2")},
-		"at least 64Ki":    {withTarget("repository: /r, bandwidthBytes: 50")},
-		"from 1s to 24h":   {withTarget("repository: /r, timeout: 2d")},
-		"secrets must be":  {"backup: {targets: {name: a, repository: /r, secrets: RESTIC_PASSWORD=hunter2}}"},
-		"given twice":      {"backup: {targets: [{name: a, repository: /r, secrets: /s}, {name: A}]}"},
-		"targets.name":     {"backup: {targets: {name: none}}", "backup: {targets: {name: off}}", "backup: {targets: {repository: /r}}"},
-		"backup.restic":    {"backup: {restic: bin/restic}"},
-		"KEY: VALUE":       {"backup: {targets: ['rest:https://me:hunter2@example.com']}", "backup: rest:https://me:hunter2@example.com"},
+		"such as production": {
+			withTarget("repository: /r, installation: All"), withTarget("repository: /r, installation: none"),
+			withTarget("repository: /r, installation: false"), withTarget("repository: /r, installation: '${CLUSTER}'"),
+		},
+		"at least 64Ki":   {withTarget("repository: /r, bandwidthBytes: 50")},
+		"from 1s to 24h":  {withTarget("repository: /r, timeout: 2d")},
+		"secrets must be": {"backup: {targets: {name: a, repository: /r, secrets: RESTIC_PASSWORD=hunter2}}"},
+		"given twice":     {"backup: {targets: [{name: a, repository: /r, secrets: /s}, {name: A}]}"},
+		"targets.name":    {"backup: {targets: {name: none}}", "backup: {targets: {name: off}}", "backup: {targets: {repository: /r}}"},
+		"backup.restic":   {"backup: {restic: bin/restic}"},
+		"KEY: VALUE":      {"backup: {targets: ['rest:https://me:hunter2@example.com']}", "backup: rest:https://me:hunter2@example.com"},
 	} {
 		for _, text := range texts {
 			if _, err := loadText(t, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {

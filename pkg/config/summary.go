@@ -102,7 +102,12 @@ func (c *Config) digests() map[string]string {
 }
 
 func digest(v reflect.Value) string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", v.Interface())))
+	text := fmt.Sprintf("%q", v.Interface())
+	// Version 0.4.0 lacks this last field, and its daemon must match a newer command with the same file.
+	if t, isTarget := v.Interface().(BackupTarget); isTarget && t.Installation == "" {
+		text = strings.TrimSuffix(text, ` ""}`) + "}"
+	}
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 }
 
 // changedKeys returns the keys of after whose digests differ from those in before.

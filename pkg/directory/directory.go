@@ -125,4 +125,6 @@ type Fitness struct {
 	SectorBytes []int `json:"sectorBytes,omitempty"`
 	// BackupTargets names the configured targets.
 	BackupTargets []string `json:"backupTargets,omitempty"`
+	// BackupInstallations has the installation of each target that has one.
+	BackupInstallations map[string]string `json:"backupInstallations,omitempty"`
 }

@@ -123,6 +123,11 @@ common:
   never: '(?i)(https?://|^s3:(//)?)[^/\s]*:([^/\s]|/[^/\s])+@|(://|^\w+:)[^/\s]*:[^/]*@|(^|[.,?&])([\w-]*[-_])?(pass|password|secret|token|key|sig)=|--([\w-]*[-_])?(pass|password|secret|token|key|sig)[= ]|sshpass +-p'
 - &backupTarget
   name: {<<: *kmsName, never: '(?i)^(none|true|yes|on|false|no|off|[tyfn01])$', want: 'a name such as offsite, of at most 30 letters, digits, "-" and "_"'}
+  installation:
+    <<: *kmsName
+    optional: true
+    never: '(?i)^(all|none|true|yes|on|false|no|off|[tyfn01])$'
+    want: 'a name such as production, of at most 30 letters, digits, "-" and "_", other than all, none, on or off'
   repository:
     <<: *withoutPassword
     match: '((local:)?/|(s3|rest|sftp|b2|azure|gs|swift|rclone):\S)\PC*'

@@ -51,6 +51,7 @@ func (m Machine) Restore(ctx context.Context, b Bundle, o Options) error {
 	err = m.restoreMaster(ctx, b.MasterKey)
 	for _, h := range hosts {
 		err = errors.Join(err, m.restoreSharedCA(h.SharedCA))
+		m.compareInstallations(h.Targets)
 		if !m.isPod() {
 			err = errors.Join(err, m.restoreFiles(ctx, h))
 		}
@@ -63,6 +64,17 @@ func (m Machine) Restore(ctx context.Context, b Bundle, o Options) error {
 		return fmt.Errorf("some keys are not restored: keep the file, and repeat the command after you have corrected this:\n%w", err)
 	}
 	return nil
+}
+
+// compareInstallations only warns, because a trial cluster has another name on purpose. A router has no
+// targets, so it cannot compare the names.
+func (m Machine) compareInstallations(saved []machines.Target) {
+	own := m.cfg.Backup.Installations()
+	for _, t := range saved {
+		if t.Installation != "" && t.Installation != own[t.Name] {
+			m.printf("warning: the saved backup target %s has `installation: %s`: a host that replaces the saved one needs that setting to find its backups", t.Name, t.Installation)
+		}
+	}
 }
 
 // hostIDs returns the hosts whose keys this machine can store. All controller pods share their Secrets.

@@ -114,6 +114,19 @@ func TestContainerReadsTheFilesOfItsHost(t *testing.T) {
 	}
 }
 
+func TestRestoreNamesTheSavedInstallation(t *testing.T) {
+	old := newHost(t).withKeys("1")
+	old.Backup.Targets[0].Installation = "production"
+	for installation, want := range map[string]bool{"": true, "staging": true, "production": false} {
+		s := newHost(t)
+		s.Backup.Targets[0].Installation = installation
+		check(t, s.restore(old.save()))
+		if strings.Contains(s.output, "near has `installation: production`") != want || strings.Contains(s.output, "far has") {
+			t.Errorf("%q: %s", installation, s.output)
+		}
+	}
+}
+
 func TestWrongPlacesAreRefused(t *testing.T) {
 	b, s := newHost(t).withKeys("1").save(), newHost(t)
 	s.Backup.Targets = nil

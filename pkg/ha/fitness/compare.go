@@ -33,6 +33,9 @@ func Of(host string, own, other directory.Answer) (f directory.Fitness) {
 		for _, name := range other.Fitness.BackupTargets {
 			if !slices.Contains(f.BackupTargets, name) {
 				f.Warnings = append(slices.Clip(f.Warnings), fmt.Sprintf("%s lacks the backup target %s: copy the setting `backup` and its secrets there, and restart Tarn", host, name))
+			} else if ours, theirs := f.BackupInstallations[name], other.Fitness.BackupInstallations[name]; ours != theirs {
+				f.Warnings = append(slices.Clip(f.Warnings), fmt.Sprintf(
+					"the backup target %s has the installation %q on %s, but %q on the other host: set the same name on both, and restart Tarn", name, ours, host, theirs))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/fstest"
 	"testing/synctest"
 
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/verify"
@@ -109,5 +110,17 @@ func TestAMissingBackupTargetIsOnlyAWarning(t *testing.T) {
 	}
 	if f := Of("a", with("near"), with("near", "far")); f.Obstacle != "" || len(f.Warnings) != 1 || !has(f.Warnings[0], "a lacks the backup target far") {
 		t.Errorf("got %+v", f)
+	}
+}
+
+func TestHostsOfAPairNeedTheSameInstallation(t *testing.T) {
+	with := func(installation string) directory.Answer {
+		backup := config.Backup{Targets: []config.BackupTarget{{Name: "far", Installation: installation}}}
+		return directory.Answer{Fitness: &directory.Fitness{BackupTargets: backup.Names(), BackupInstallations: backup.Installations()}}
+	}
+	for other, want := range map[string]string{"production": "", "staging": `"production" on a, but "staging"`, "": `"production" on a, but ""`} {
+		if f := Of("a", with("production"), with(other)); f.Obstacle != "" || !has(strings.Join(f.Warnings, ";"), want) {
+			t.Errorf("%q: got %+v", other, f)
+		}
 	}
 }

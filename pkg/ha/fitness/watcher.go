@@ -154,7 +154,7 @@ func (w *Watcher) Report() *directory.Fitness {
 	if c == nil {
 		return nil
 	}
-	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings(), BackupTargets: w.BackupTargets}
+	f := &directory.Fitness{Obstacle: w.obstacle(c), Warnings: w.upkeep(c, typo).Warnings(), BackupTargets: w.BackupTargets, BackupInstallations: w.Config.Backup.Installations()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.SectorBytes = w.sectors

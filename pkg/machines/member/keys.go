@@ -55,7 +55,7 @@ func readUnshared(c config.Config, sources []*secrets.Source) (k machines.Secret
 
 // ReadTarget returns the secrets of a backup target in a form that works on another host.
 func ReadTarget(t config.BackupTarget, source *secrets.Source) (machines.Target, error) {
-	target := machines.Target{Name: t.Name, Repository: t.Repository, Entries: map[string][]byte{}}
+	target := machines.Target{Name: t.Name, Repository: t.Repository, Installation: t.Installation, Entries: map[string][]byte{}}
 	values, err := source.Read()
 	if err != nil {
 		return target, err

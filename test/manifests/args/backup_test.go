@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
-const offsite = "backup: {resticImage: 'restic/restic:0.18.1', targets: {name: Off_Site, repository: 's3:example.com/a', secret: restic-keys, bandwidthBytes: 50Mi}}\n"
+const offsite = "backup: {resticImage: 'restic/restic:0.18.1', targets: {name: Off_Site, repository: 's3:example.com/a', secret: restic-keys, bandwidthBytes: 50Mi, installation: Production}}\n"
 
 func TestOnlyTheControllerGetsResticAndItsSecret(t *testing.T) {
 	for _, layout := range []string{"", "nameSuffix: -b", "directory: {servers: [192.0.2.10, 192.0.2.11]}", "router: {enabled: true, pools: {name: tank, hosts: 192.0.2.10}}"} {
@@ -31,6 +31,7 @@ func TestOnlyTheControllerGetsResticAndItsSecret(t *testing.T) {
 			{named(t, mounts, "restic")["mountPath"], path.Dir(c.Backup.Restic)},
 			{named(t, items(copier, "volumeMounts"), "restic")["mountPath"], path.Dir(c.Backup.Restic)},
 			{copier["command"], "[cp /usr/bin/restic " + c.Backup.Restic + "]"},
+			{c.Backup.Targets[0].Installation, "production"},
 			{copier["image"], "example.com/restic/restic:0.18.1"},
 			{strings.Count(fmt.Sprintf("%#v", objects), `"restic-keys"`), "1"},
 		} {
