@@ -143,22 +143,6 @@ func printBackups(w io.Writer, r backup.Result) error {
 	return printRows(w, rows)
 }
 
-func backupInitCommand() *cobra.Command {
-	return bindBackup(&cobra.Command{
-		Use:     "init",
-		Short:   "Create the repository of a backup target",
-		Long:    `Create the restic repository of a target. An existing repository stays unchanged.`,
-		Example: `  tarn backup init`,
-		Args:    cobra.NoArgs,
-	}, func(s *backupSession) error {
-		return runBackups(s, api.InitBackups, s.scope, func(w io.Writer, _ backup.Result) error {
-			_, err := fmt.Fprintln(w, "The repository is ready. Keep its address, credentials and password outside this host and cluster.\n"+
-				"Nobody can restore without the password, and it also opens the backups of encrypted volumes.")
-			return err
-		})
-	})
-}
-
 func backupRunCommand() *cobra.Command {
 	return bindBackup(&cobra.Command{
 		Use:   "run [VOLUME...]",

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -31,8 +32,8 @@ var monday = time.Date(2021, 1, 4, 0, 0, 0, 0, time.UTC)
 // host is a storage host with the target "offsite", and a clock that only the test moves.
 type host struct {
 	*rig.Env
-	zfs        *fakeZFS
-	repo       *repository
+	zfs        *fakebackup.ZFS
+	repo       *fakebackup.Repository
 	backups    *Service
 	schedule   *schedule
 	now        time.Time
@@ -42,12 +43,12 @@ type host struct {
 func withTargets(c *controller.Config) { c.BackupTargets = []string{"offsite", "removed"} }
 
 func newHost(t *testing.T, change ...func(*controller.Config)) *host {
-	return hostOn(rig.New(t, append(change, withTargets)...), newRepository(), monday)
+	return hostOn(rig.New(t, append(change, withTargets)...), fakebackup.NewRepository(), monday)
 }
 
-func hostOn(e *rig.Env, repo *repository, now time.Time) *host {
-	h := &host{Env: e, zfs: newFakeZFS(e.Host), repo: repo, now: now}
-	repo.zfs = h.zfs
+func hostOn(e *rig.Env, repo *fakebackup.Repository, now time.Time) *host {
+	h := &host{Env: e, zfs: fakebackup.NewZFS(e.Host), repo: repo, now: now}
+	repo.ZFS = h.zfs
 	h.connect()
 	return h
 }
@@ -107,7 +108,7 @@ func (h *host) create(name, protocol string, pairs ...string) volume.Volume {
 func dataset(name string) string { return rig.Parent + "/" + name }
 
 func (h *host) write(name, text string) {
-	h.zfs.unsynced[dataset(name)] = h.zfs.read(dataset(name))
+	h.zfs.Unsynced[dataset(name)] = h.zfs.Read(dataset(name))
 	if h.Pool.VolumeBytes(dataset(name)) > 0 {
 		h.WriteData(name, iscsi, text)
 	} else {
@@ -220,8 +221,8 @@ func (h *host) saved(names ...string) string {
 	h.T.Helper()
 	var texts []string
 	for _, b := range h.answer(h.machine().List(h.T.Context(), named(names...), silent)).ok().Backups {
-		text := h.repo.snapshots[b.Data].content
-		if _, err := h.repo.read(b.Data); b.Damaged {
+		text := h.repo.Stored[b.Data].Content
+		if _, err := h.repo.Read(b.Data); b.Damaged {
 			text += "!"
 		} else if err != nil {
 			text += "?"
@@ -241,14 +242,14 @@ func (h *host) wantRestored(a answer, want string) {
 	h.T.Helper()
 	var texts []string
 	for _, b := range a.Backups {
-		texts = append(texts, h.zfs.read(dataset(b.Restored.Name)))
+		texts = append(texts, h.zfs.Read(dataset(b.Restored.Name)))
 	}
 	wantEqual(h.T, fmt.Sprint("the restored volumes after the failures ", a.Failures), strings.Join(texts, " "), want)
 }
 
 func (h *host) wantCalls(verb string, want int) {
 	h.T.Helper()
-	wantEqual(h.T, "commands to "+verb, h.repo.calls[verb], want)
+	wantEqual(h.T, "commands to "+verb, h.repo.Calls[verb], want)
 }
 
 func (h *host) wantStatus(failure, retention, damage string) {
@@ -271,5 +272,5 @@ func (h *host) wantTidy() {
 	for _, b := range h.list().ok().warns("").Backups {
 		needed[b.Data] = true
 	}
-	wantEqual(h.T, "snapshots with data", len(h.repo.tagged(catalog.DataTag)), len(needed))
+	wantEqual(h.T, "snapshots with data", len(h.repo.Tagged(catalog.DataTag)), len(needed))
 }

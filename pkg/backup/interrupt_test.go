@@ -91,7 +91,7 @@ func TestInterruptedForget(t *testing.T) {
 		h.wantSaved("b1 b1")
 		h.wantTidy()
 		h.run("b").ok() // its retention removes the remaining receipts
-		wantEqual(h.T, "receipts", len(h.repo.tagged(catalog.ReceiptTag)), 3)
+		wantEqual(h.T, "receipts", len(h.repo.Tagged(catalog.ReceiptTag)), 3)
 	})
 }
 
@@ -101,14 +101,14 @@ func TestInterruptedVerification(t *testing.T) {
 		h.run().ok()
 		h.write("a", "a2")
 		h.run().ok()
-		h.repo.rotten["a2"] = true
+		h.repo.Rotten["a2"] = true
 	}, func(h *host) answer {
 		if len(h.verify().Failures) == 0 {
 			h.T.Fatal("the damage was not reported")
 		}
 		return h.answer(Result{}, nil)
 	}, func(h *host, _ answer) {
-		if h.repo.calls["repair"] > 0 && h.repo.lost["a2"] {
+		if h.repo.Calls["repair"] > 0 && h.repo.Lost["a2"] {
 			h.list().warns("tarn backup verify")
 		}
 		h.step(day)

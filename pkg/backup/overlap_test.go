@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -38,7 +39,7 @@ func atEachOverlap(t *testing.T, create func(h *host, protocol string), call fun
 	eachProtocol(t, func(t *testing.T, protocol string) {
 		synctest.Test(t, func(t *testing.T) {
 			m := rig.NewMovableHost(t, withTargets)
-			h := hostOn(m.Env, newRepository(), monday)
+			h := hostOn(m.Env, fakebackup.NewRepository(), monday)
 			for _, v := range []string{"share", "disk"} {
 				rig.Must(t, h.Unpublish(t.Context(), "tank/"+v, ""))
 				h.DeleteAll(v)
@@ -48,7 +49,7 @@ func atEachOverlap(t *testing.T, create func(h *host, protocol string), call fun
 					if len(h.Datasets()) == 0 {
 						create(h, protocol)
 					}
-					clear(h.repo.snapshots)
+					clear(h.repo.Stored)
 					h.write("a", "a2")
 					haveMet = h.overlap(offset, func() { call(h, m) })
 					rig.Must(t, h.Reconcile(t.Context()))

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,7 +54,7 @@ func rebuilt(t *testing.T) (*host, *claims.Cluster) {
 func (h *host) wantOnly(name, text string) {
 	h.T.Helper()
 	h.WantDatasets(name)
-	wantEqual(h.T, "the text of "+name, h.zfs.read(dataset(name)), text)
+	wantEqual(h.T, "the text of "+name, h.zfs.Read(dataset(name)), text)
 }
 
 func TestClaimGetsItsNewestBackupAfterEachLoss(t *testing.T) {
@@ -70,7 +69,7 @@ func TestClaimGetsItsNewestBackupAfterEachLoss(t *testing.T) {
 			}
 			h.wantOnly(name, text)
 			h.WantKeyLoaded(name, true)
-			clear(h.zfs.restored)
+			clear(h.zfs.Restored)
 			text = name
 			h.write(name, text)
 			h.step(day)
@@ -83,9 +82,9 @@ func TestBackupsContinueAfterARebind(t *testing.T) {
 	c := h.backUpClaim(nfs)
 	h.write("pvc-1", "newer")
 	h.DeleteAll("pvc-1")
-	h.repo.fail("list", restic.ErrStalled)
+	h.repo.Fail("list", restic.ErrStalled)
 	c.Bind(claim("pvc-2", nfs), "from the trash")
-	clear(h.repo.hooks)
+	clear(h.repo.Hooks)
 	h.step(day)
 	wantEqual(t, "the series", h.saved(h.volume("pvc-2").UUID), "orders newer")
 	h.wantTidy()
@@ -96,7 +95,7 @@ func TestRebindInterruptsABackup(t *testing.T) {
 		h := newHost(t)
 		c, result := h.backUpClaim(protocol), make(chan error, 1)
 		h.write("pvc-1", "newer")
-		h.repo.during("read", func(ctx context.Context) error {
+		h.repo.During("read", func(ctx context.Context) error {
 			ctx, cancel := context.WithCancel(ctx)
 			go func() {
 				defer cancel()
@@ -143,11 +142,11 @@ func TestSilentRepositoryGivesNoEmptyVolume(t *testing.T) {
 	for _, cause := range []error{restic.ErrNoRepository, restic.ErrWrongPassword, restic.ErrStalled, fault.New(fault.NotFound, "the Secret is missing")} {
 		for _, verb := range []string{"list", "dump", "restore"} {
 			h.connect() // the service caches receipts
-			h.repo.fail(verb, cause)
+			h.repo.Fail(verb, cause)
 			h.cluster("second").WantPending(claim("pvc-2", nfs), cause.Error())
 			h.cluster("second").WantPending(withoutTarget, cause.Error())
 			h.WantDatasets()
-			clear(h.repo.hooks)
+			clear(h.repo.Hooks)
 		}
 	}
 	c.WantPending(claim("pvc-2", nfs, "backup", "removed"), "no host has the backup target")
@@ -157,7 +156,7 @@ func TestSilentRepositoryGivesNoEmptyVolume(t *testing.T) {
 
 func TestDataWithoutAReceiptGivesNoEmptyVolume(t *testing.T) {
 	h, c := rebuilt(t)
-	rig.Must(t, h.repo.Forget(t.Context(), h.repo.tagged(catalog.ReceiptTag)))
+	rig.Must(t, h.repo.Forget(t.Context(), h.repo.Tagged(catalog.ReceiptTag)))
 	c.WantPending(claim("pvc-2", nfs), "without a receipt")
 	c.Bind(claim("pvc-3", nfs, namespaceKey, "other"), "")
 }
@@ -168,13 +167,13 @@ func TestClaimSkipsDamagedBackups(t *testing.T) {
 	sound := h.now.Format(time.RFC3339)
 	h.write("pvc-1", "newer")
 	h.step(day)
-	h.repo.rotten["newer"] = true
+	h.repo.Rotten["newer"] = true
 	h.verify()
 	h = h.replacement()
 	h.cluster("second").Bind(claim("pvc-2", nfs), fromBackup+" of "+sound)
 	h.wantOnly("pvc-2", "orders")
 	h = h.replacement()
-	h.repo.rotten["orders"] = true
+	h.repo.Rotten["orders"] = true
 	h.verify()
 	h.cluster("third").WantPending(claim("pvc-3", nfs), "are damaged")
 	h.WantDatasets()
@@ -215,27 +214,12 @@ func TestEmptyVolumeLeavesTheEarlierBackups(t *testing.T) {
 	h.wantOnly("pvc-3", "orders")
 }
 
-// stall blocks the next command with a verb until resume is called. began reports whether it has started.
-func (r *repository) stall(verb string) (began func() bool, resume func()) {
-	var hasBegun atomic.Bool
-	gate := make(chan struct{})
-	r.during(verb, func(ctx context.Context) error {
-		hasBegun.Store(true)
-		select {
-		case <-gate:
-		case <-ctx.Done():
-		}
-		return ctx.Err()
-	})
-	return hasBegun.Load, func() { close(gate) }
-}
-
 func TestSearchAndRestoreOutliveTheirCalls(t *testing.T) {
 	for _, restarts := range []int{0, 1} {
 		h, c := rebuilt(t)
 		r, stop := claim("pvc-2", nfs), c.Connect(h.Env, h.backups, time.Millisecond)
-		_, answer := h.repo.stall("list")
-		isRestoring, finish := h.repo.stall("restore")
+		_, answer := h.repo.Stall("list")
+		isRestoring, finish := h.repo.Stall("restore")
 		c.WantPending(r, "has not answered yet")
 		answer()
 		poll.Until(t, "the restore", func() bool {

@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
@@ -23,9 +24,9 @@ func withTwoBackups(t *testing.T, protocol string) *host {
 
 // rotNewestReceipt damages the receipt of the last backup.
 func (h *host) rotNewestReceipt() {
-	for _, s := range h.repo.snapshots {
-		if r, err := catalog.Decode([]byte(s.content)); err == nil && len(r.Backups) > 0 && r.Backups[0].Time.Equal(h.now) {
-			h.repo.rotten[s.content] = true
+	for _, s := range h.repo.Stored {
+		if r, err := catalog.Decode([]byte(s.Content)); err == nil && len(r.Backups) > 0 && r.Backups[0].Time.Equal(h.now) {
+			h.repo.Rotten[s.Content] = true
 		}
 	}
 }
@@ -33,11 +34,11 @@ func (h *host) rotNewestReceipt() {
 func TestOnlyInitCreatesARepository(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
-	h.repo.fail("list", restic.ErrNoRepository)
+	h.repo.Fail("list", restic.ErrNoRepository)
 	h.step(0)
 	h.wantStatus(restic.ErrNoRepository.Error(), "", "")
 	h.wantCalls("init", 0)
-	h.repo.during("list", func(context.Context) error { return restic.ErrWrongPassword })
+	h.repo.During("list", func(context.Context) error { return restic.ErrWrongPassword })
 	h.answer(h.backups.Init(t.Context(), Scope{}, silent)).fails(restic.ErrWrongPassword.Error())
 	h.answer(h.backups.Init(t.Context(), Scope{}, silent)).ok().warns("already existed")
 	h.step(tick)
@@ -49,21 +50,21 @@ func TestCommandsDoNotGuessATarget(t *testing.T) {
 	h.forget(New(Config{}), ForgetRequest{}).fails("no backup target")
 	s := New(Config{Targets: []*target.Target{{Name: "x", Repository: h.repo}, {Name: "y", Repository: h.repo}}, Now: h.backups.cfg.Now, Log: storage.Quiet()})
 	h.forget(s, ForgetRequest{}).fails("--target with one of x, y")
-	h.repo.during("list", func(context.Context) error { return errNetwork })
+	h.repo.During("list", func(context.Context) error { return errNetwork })
 	wantEqual(t, "backups of the other target", len(h.answer(s.List(t.Context(), Scope{}, silent)).fails("target x").Backups), 2)
 }
 
 func TestDamagedVolumeIsReadAgain(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, protocol string) {
 		h := withTwoBackups(t, protocol)
-		h.repo.rotten["a2"] = true
+		h.repo.Rotten["a2"] = true
 		h.verify().fails("lost data")
 		h.wantSaved("a1 a2!")
 		a := h.restore(beside("a")).warns("an older one is used")
 		h.wantRestored(a, "a1")
 		h.DeleteAll(a.Backups[0].Restored.Name)
 
-		h.repo.during("read", func(context.Context) error { return errNetwork })
+		h.repo.During("read", func(context.Context) error { return errNetwork })
 		h.step(tick)
 		h.wantStatus("network", "", "lost data")
 		wantEqual(t, "the mark", h.volume("a").LastBackup(), monday)
@@ -78,9 +79,9 @@ func TestDamagedVolumeIsReadAgain(t *testing.T) {
 func TestIdleVolumeDoesNotReuseDamagedData(t *testing.T) {
 	h := withTwoBackups(t, nfs)
 	h.write("a", "a3")
-	h.repo.during("read", func(context.Context) error { h.Pool.FailNth(2, errNetwork); return nil }) // the bookmark stays
+	h.repo.During("read", func(context.Context) error { h.Pool.FailNth(2, errNetwork); return nil }) // the bookmark stays
 	h.run().ok()
-	h.repo.rotten["a3"] = true
+	h.repo.Rotten["a3"] = true
 	h.verify().fails("lost data")
 	h.write("a", "a2") // like a rollback to the bookmark's state
 	wantEqual(t, "unchanged", h.run().ok().Backups[0].Unchanged, true)
@@ -89,7 +90,7 @@ func TestIdleVolumeDoesNotReuseDamagedData(t *testing.T) {
 
 func TestLastingDamageStopsPruningUntilItIsForgotten(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	h.repo.rotten["a2"] = true
+	h.repo.Rotten["a2"] = true
 	h.write("a", "a3")
 	h.step(day)
 	h.wantStatus("", "", "lost data")
@@ -102,8 +103,8 @@ func TestLastingDamageStopsPruningUntilItIsForgotten(t *testing.T) {
 
 func TestUnrepairedDamageStopsAllRemovals(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	h.repo.rotten["a2"], h.repo.hidden["a2"] = true, true
-	h.repo.during("repair", func(context.Context) error { return errNetwork })
+	h.repo.Rotten["a2"], h.repo.Hidden["a2"] = true, true
+	h.repo.During("repair", func(context.Context) error { return errNetwork })
 	h.verify().fails("cannot repair")
 	h.restart()
 	h.run().ok().warns("keeps all backups")
@@ -115,7 +116,7 @@ func TestUnrepairedDamageStopsAllRemovals(t *testing.T) {
 
 func TestFailedCheckIsNotAVerification(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	h.repo.fail("check", errNetwork)
+	h.repo.Fail("check", errNetwork)
 	h.verify().fails("network")
 	h.wantCalls("receipt", 2)
 	h.wantCalls("repair", 0)
@@ -123,8 +124,8 @@ func TestFailedCheckIsNotAVerification(t *testing.T) {
 
 func TestSimultaneousVerificationHidesNoFinding(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	h.repo.during("receipt", func(ctx context.Context) error {
-		h.repo.rotten["a2"], h.now = true, h.now.Add(-time.Second)
+	h.repo.During("receipt", func(ctx context.Context) error {
+		h.repo.Rotten["a2"], h.now = true, h.now.Add(-time.Second)
 		h.answer(h.machine().Verify(ctx, VerifyRequest{}, silent)).fails("lost data")
 		return nil
 	})
@@ -137,7 +138,7 @@ func TestSimultaneousVerificationHidesNoFinding(t *testing.T) {
 func TestDataWithoutAnyReceiptIsRemovedOnlyOnRequest(t *testing.T) {
 	h := withTwoBackups(t, nfs)
 	h.create("b", nfs)
-	h.repo.during("receipt", func(context.Context) error { return errNetwork })
+	h.repo.During("receipt", func(context.Context) error { return errNetwork })
 	h.run("b").fails("network")
 	h.DeleteAll("b")
 	h.forget(h.machine(), ForgetRequest{Damaged: true}).ok().warns("") // the run might still be active
@@ -175,7 +176,7 @@ func TestDaemonRescuesAReceiptFromItsCache(t *testing.T) {
 func TestConcurrentRemovalIsNotDamage(t *testing.T) {
 	h := withTwoBackups(t, nfs)
 	h.restart()
-	h.repo.during("dump", func(context.Context) error { h.forget(h.machine(), ForgetRequest{Before: h.now}).ok(); return nil })
+	h.repo.During("dump", func(context.Context) error { h.forget(h.machine(), ForgetRequest{Before: h.now}).ok(); return nil })
 	h.list().ok().warns("")
 	h.wantSaved("a2")
 }
@@ -183,9 +184,9 @@ func TestConcurrentRemovalIsNotDamage(t *testing.T) {
 // `restic tag` and `restic copy` change the IDs of snapshots.
 func TestDataWithAnotherIDIsReportedAndKept(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	for _, id := range h.repo.tagged(catalog.DataTag) {
-		h.repo.add(h.repo.snapshots[id], "")
-		delete(h.repo.snapshots, id)
+	for _, id := range h.repo.Tagged(catalog.DataTag) {
+		h.repo.Add(h.repo.Stored[id], "")
+		delete(h.repo.Stored, id)
 	}
 	h.run().ok().warns("shop/a is gone")
 	h.wantSaved("! ! a2")
@@ -202,7 +203,7 @@ func TestAnotherMachineMaintainsAnAppendOnlyTarget(t *testing.T) {
 	h.step(day)
 	h.wantStatus("", "", "")
 	h.forget(h.backups, ForgetRequest{Expired: true}).fails("append-only")
-	h.repo.rotten["a2"] = true
+	h.repo.Rotten["a2"] = true
 	h.verify().fails("append-only")
 	h.step(day)
 	h.wantStatus("", "", "a machine that may delete")
@@ -220,7 +221,7 @@ func TestAnotherMachineMaintainsAnAppendOnlyTarget(t *testing.T) {
 
 func TestForgetRemovesOnlyWhatWasConfirmed(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	foreign := h.repo.add(stored{tags: []string{"laptop"}}, "")
+	foreign := h.repo.Add(fakebackup.Snapshot{Tags: []string{"laptop"}}, "")
 	req := ForgetRequest{Scope: named("shop/a")}
 	for _, b := range h.answer(h.backups.Forget(t.Context(), req, silent)).ok().Backups {
 		req.Confirmed = append(req.Confirmed, b.ID)
@@ -233,14 +234,14 @@ func TestForgetRemovesOnlyWhatWasConfirmed(t *testing.T) {
 	h.wantSaved("a2")
 
 	h.forget(h.backups, ForgetRequest{Scope: named("shop/a")}).ok()
-	wantEqual(t, "only the foreign snapshot is left", len(h.repo.snapshots) == 1 && h.repo.snapshots[foreign].tags != nil, true)
+	wantEqual(t, "only the foreign snapshot is left", len(h.repo.Stored) == 1 && h.repo.Stored[foreign].Tags != nil, true)
 	h.step(tick)
 	h.wantSaved("a2")
 }
 
 func TestChangesTakeTurns(t *testing.T) {
 	h := withTwoBackups(t, nfs)
-	h.repo.during("receipt", func(ctx context.Context) error {
+	h.repo.During("receipt", func(ctx context.Context) error {
 		h.list().ok()
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 		defer cancel()

@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -62,7 +63,7 @@ func TestARestoredDiskSyncsOnlyOnceItIsWritten(t *testing.T) {
 	h.run().ok()
 	h = h.replacement()
 	h.wantRestored(h.restore(RestoreRequest{}), "a1")
-	wantEqual(t, "sync during the restore", h.zfs.syncOfDevice, "standard")
+	wantEqual(t, "sync during the restore", h.zfs.SyncOfDevice, "standard")
 	wantEqual(t, "sync afterwards", h.OwnProperties("a", "sync")["sync"], "always")
 }
 
@@ -76,7 +77,7 @@ func TestRestoreNeverOverwrites(t *testing.T) {
 	h.wantRestored(h.restore(RestoreRequest{}).warns("keeps its present data"), "a2")
 
 	h.DeleteAll("a")
-	h.repo.during("restore", func(context.Context) error { h.create("a", nfs); h.write("a", "new"); return nil })
+	h.repo.During("restore", func(context.Context) error { h.create("a", nfs); h.write("a", "new"); return nil })
 	h.restore(RestoreRequest{}).fails("exists")
 	h.restore(RestoreRequest{}).fails("never overwrites")
 	h.WantData("a", nfs, "new")
@@ -214,7 +215,7 @@ func TestFilesMayExceedTheFormerQuota(t *testing.T) {
 	h.create("a", nfs)
 	h.run().ok()
 	h = h.replacement()
-	h.repo.during("restore", func(context.Context) error { return h.Pool.Write(h.zfs.opened, testSize+1) })
+	h.repo.During("restore", func(context.Context) error { return h.Pool.Write(h.zfs.Opened, testSize+1) })
 	h.wantRestored(h.restore(RestoreRequest{}).ok().warns("more than its former size"), "a1")
 }
 
@@ -223,12 +224,12 @@ func TestOnlyAWholeImageIsRestored(t *testing.T) {
 	h.create("a", iscsi)
 	h.write("a", "")
 	id := h.run().ok().Backups[0].Data
-	whole := h.repo.snapshots[id]
+	whole := h.repo.Stored[id]
 	h = h.replacement()
-	h.repo.snapshots[id] = stored{whole.tags, "", whole.size - 1}
+	h.repo.Stored[id] = fakebackup.Snapshot{whole.Tags, "", whole.Size - 1}
 	h.restore(RestoreRequest{}).fails("bytes instead of")
 	h.WantDatasets()
-	h.repo.snapshots[id] = whole
+	h.repo.Stored[id] = whole
 	h.restore(RestoreRequest{}).ok()
 	wantEqual(t, "a node may format the blank disk", record.IsUnused(h.volume("a").Dataset), true)
 }
@@ -247,7 +248,7 @@ func TestSingleFilesGoIntoANewDirectory(t *testing.T) {
 	extract("disk", dir).fails("image of a disk")
 	extract("secret", dir).fails("--plaintext")
 	extract("a", "new").fails("absolute")
-	h.repo.during("restore", func(context.Context) error { return errNetwork })
+	h.repo.During("restore", func(context.Context) error { return errNetwork })
 	extract("a", dir).fails("network")
 	extract("a", dir).ok()
 	extract("a", dir).fails("new directory")
@@ -263,7 +264,7 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 	h.create("a", nfs, "backups", "daily=1")
 	h.run().ok()
 	h.write("a", "a2")
-	h.repo.during("restore", func(ctx context.Context) error {
+	h.repo.During("restore", func(ctx context.Context) error {
 		h.step(7 * day)
 		h.forget(h.backups, ForgetRequest{Expired: true}).fails("a restore is reading")
 		return h.Reconcile(ctx)
@@ -274,8 +275,8 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 	h.step(firstPause)
 	wantEqual(t, "the backups", h.saved("a"), "a2")
 
-	clear(h.repo.calls)
-	h.repo.during("check", func(context.Context) error { h.schedule.lane.restores.Add(1); return nil })
+	clear(h.repo.Calls)
+	h.repo.During("check", func(context.Context) error { h.schedule.lane.restores.Add(1); return nil })
 	h.step(7 * day)
 	h.wantCalls("check", 1)
 	h.wantCalls("prune", 0)

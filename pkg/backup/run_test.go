@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -44,11 +45,11 @@ func TestNamespaceIsSavedAtOneInstant(t *testing.T) {
 	h.run().ok()
 	h.write("early", "early2")
 	h.write("a", "a2")
-	h.repo.during("read", func(context.Context) error { // before the snapshot of shop
+	h.repo.During("read", func(context.Context) error { // before the snapshot of shop
 		h.write("b", "b2")
 		h.DeleteAll("d")
 		h.now = h.now.Add(time.Hour)
-		h.repo.during("read", func(context.Context) error { h.write("a", "a3"); h.write("b", "b3"); h.write("c", "c3"); return nil })
+		h.repo.During("read", func(context.Context) error { h.write("a", "a3"); h.write("b", "b3"); h.write("c", "c3"); return nil })
 		return nil
 	})
 	h.run().fails("shop/d: the volume was deleted")
@@ -67,13 +68,13 @@ func TestCommandsDoNotGrowWithIdleVolumes(t *testing.T) {
 			h.create(fmt.Sprint("v", i), nfs, "backups", "daily=1", namespaceKey, fmt.Sprint("n", i/20))
 		}
 		h.step(0)
-		clear(h.repo.calls)
-		before := h.Pool.Calls() - h.zfs.extra
+		clear(h.repo.Calls)
+		before := h.Pool.Calls() - h.zfs.Extra
 		h.step(day)
 		wantEqual(t, "backups", len(h.run().ok().Backups), volumes)
 		h.wantCalls("read", 0)
 		h.wantCalls("receipt", 3) // one records the verification
-		return fmt.Sprint(h.Pool.Calls()-h.zfs.extra-before, h.repo.calls)
+		return fmt.Sprint(h.Pool.Calls()-h.zfs.Extra-before, h.repo.Calls)
 	}
 	wantEqual(t, "commands for 200 volumes", commands(200), commands(20))
 }
@@ -112,10 +113,10 @@ func TestFailureOfOneVolumeSparesTheOthers(t *testing.T) {
 		h.create("a", nfs)
 		h.create("b", nfs)
 		h.create("c", nfs, namespaceKey, "wiki")
-		h.repo.fail("read", cause)
+		h.repo.Fail("read", cause)
 		wantEqual(t, "failures", len(h.run().fails(cause.Error()).Failures), 3)
 		h.wantCalls("read", attempts)
-		h.repo.during("read", func(context.Context) error { return restic.ErrStalled })
+		h.repo.During("read", func(context.Context) error { return restic.ErrStalled })
 		h.run().fails("shop/a")
 		h.wantSaved("b1 c1")
 		h.wantTidy()
@@ -126,9 +127,9 @@ func TestLongRunConfirmsFinishedVolumes(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
 	h.create("b", nfs)
-	h.repo.during("read", func(context.Context) error {
+	h.repo.During("read", func(context.Context) error {
 		h.now = h.now.Add(time.Hour)
-		h.repo.during("read", func(context.Context) error { h.Pool.CutAfter(0, rig.ErrKilled); return nil })
+		h.repo.During("read", func(context.Context) error { h.Pool.CutAfter(0, rig.ErrKilled); return nil })
 		return nil
 	})
 	h.run().fails("shop/b")
@@ -139,7 +140,7 @@ func TestLongRunConfirmsFinishedVolumes(t *testing.T) {
 // interrupt makes a call while a command of restic hangs. The returned function waits for that call.
 func (h *host) interrupt(verb string, call func() error) (wait func()) {
 	ended := make(chan error, 1)
-	h.repo.during(verb, func(ctx context.Context) error {
+	h.repo.During(verb, func(ctx context.Context) error {
 		go func() { ended <- call() }()
 		select {
 		case <-ctx.Done():
@@ -150,7 +151,7 @@ func (h *host) interrupt(verb string, call func() error) (wait func()) {
 	})
 	return func() {
 		h.T.Helper()
-		wantEqual(h.T, "restic has run", h.repo.hooks[verb] == nil, true)
+		wantEqual(h.T, "restic has run", h.repo.Hooks[verb] == nil, true)
 		rig.Must(h.T, <-ended)
 	}
 }
@@ -182,7 +183,7 @@ func TestRecreatedVolumeIsNotSavedAsItsPredecessor(t *testing.T) {
 	h := newHost(t)
 	h.create("early", nfs, namespaceKey, "blog")
 	h.create("a", nfs)
-	h.repo.during("read", func(context.Context) error { h.DeleteAll("a"); h.create("a", nfs); return nil })
+	h.repo.During("read", func(context.Context) error { h.DeleteAll("a"); h.create("a", nfs); return nil })
 	h.run().fails("shop/a: the volume was deleted")
 	h.wantSaved("early1")
 }
@@ -208,7 +209,7 @@ func TestRollbackInterruptsARead(t *testing.T) {
 
 func TestDrainInterruptsAReadAndARestore(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, protocol string) {
-		m, repository := rig.NewMovableHost(t, withTargets), newRepository()
+		m, repository := rig.NewMovableHost(t, withTargets), fakebackup.NewRepository()
 		h := hostOn(m.Env, repository, monday)
 		h.create("a", protocol)
 		drainDuring := func(verb string, command func() answer) {
@@ -223,7 +224,7 @@ func TestDrainInterruptsAReadAndARestore(t *testing.T) {
 			h.wantTidy()
 		}
 		drainDuring("read", func() answer { return h.run() })
-		if repository.calls["unlock"] != 1 {
+		if repository.Calls["unlock"] != 1 {
 			t.Error("restic's lock would block the next host")
 		}
 		drainDuring("restore", func() answer { return h.restore(beside("a")) })
@@ -238,12 +239,12 @@ func TestOtherWorkDoesNotDisturbARead(t *testing.T) {
 		b := h.create("b", protocol)
 		h.create("other", protocol, "backup", "none")
 		rig.Must(t, h.Pool.TakeSnapshot(dataset("a@.backup.mine")))
-		h.repo.during("read", func(ctx context.Context) error {
+		h.repo.During("read", func(ctx context.Context) error {
 			h.backups.capture.Scratch.Sweep(ctx, h.pool(), h.now)
 			h.DeleteAll("other")
 			h.MustSnapshot("s", "tank/a")
 			if protocol == iscsi { // a recursive snapshot of the parent includes the clone
-				rig.Must(t, h.Pool.TakeSnapshot(h.zfs.opened+"@foreign"))
+				rig.Must(t, h.Pool.TakeSnapshot(h.zfs.Opened+"@foreign"))
 			}
 			_, _, err := h.Expand(ctx, rig.Larger(b.ID, 2*testSize, 0))
 			return errors.Join(err, h.Reconcile(ctx))
@@ -289,7 +290,7 @@ func TestLockedVolumeIsUnlockedOnlyForItsRead(t *testing.T) {
 		h := newHost(t, rig.WithKMS(t))
 		h.create("a", protocol, "encryption", "on", "relock", "true")
 		h.WantKeyLoaded("a", false)
-		h.repo.during("read", func(ctx context.Context) error { defer h.WantKeyLoaded("a", true); return h.Reconcile(ctx) })
+		h.repo.During("read", func(ctx context.Context) error { defer h.WantKeyLoaded("a", true); return h.Reconcile(ctx) })
 		h.run().ok()
 		h.WantKeyLoaded("a", false)
 		a := h.restore(beside("a"))
@@ -362,7 +363,7 @@ func TestUnreadablePoolFailsARunOfAllVolumes(t *testing.T) {
 func TestInterruptionWaitsForRestic(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
-	h.repo.during("read", func(ctx context.Context) error {
+	h.repo.During("read", func(ctx context.Context) error {
 		rig.WantKind(t, h.pool().InterruptJobs(ctx, volume.ID{}, "a test"), context.Canceled, "tank/a has not stopped")
 		return nil
 	})

@@ -87,10 +87,10 @@ func TestYearKeepsExactlyWhatWasPromised(t *testing.T) {
 		}
 		isDown := i%70 > 60
 		if isDown {
-			h.repo.fail("list", errNetwork)
+			h.repo.Fail("list", errNetwork)
 		}
 		h.step(now.Add(skew).Sub(h.now))
-		if clear(h.repo.hooks); isDown {
+		if clear(h.repo.Hooks); isDown {
 			h.wantStatus("network", "", "")
 			continue
 		}
@@ -104,7 +104,7 @@ func TestYearKeepsExactlyWhatWasPromised(t *testing.T) {
 			}
 		}
 		for _, b := range h.list().ok().Backups {
-			got = append(got, state{b.Time, h.repo.snapshots[b.Data].content})
+			got = append(got, state{b.Time, h.repo.Stored[b.Data].Content})
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("step %d at %s keeps\n%v, want\n%v", i, h.now, got, want)
@@ -124,7 +124,7 @@ func TestQuarterVerifiesAllData(t *testing.T) {
 	h.wantCalls("check", 12)
 	h.wantCalls("prune", 12)
 	for part := range 12 {
-		wantEqual(t, fmt.Sprint(part+1, " is among ", h.repo.subsets), slices.Contains(h.repo.subsets, fmt.Sprint(part+1, "/12")), true)
+		wantEqual(t, fmt.Sprint(part+1, " is among ", h.repo.Subsets), slices.Contains(h.repo.Subsets, fmt.Sprint(part+1, "/12")), true)
 	}
 }
 
@@ -148,15 +148,15 @@ func TestFailuresAreRetriedWithPauses(t *testing.T) {
 		t.Run(c.verb, func(t *testing.T) {
 			h := withTwoBackups(t, nfs)
 			h.write("a", "a3")
-			h.repo.fail(c.verb, restic.ErrLocked)
-			clear(h.repo.calls)
+			h.repo.Fail(c.verb, restic.ErrLocked)
+			clear(h.repo.Calls)
 			h.step(day)
 			for range 120 {
 				h.step(time.Minute)
 				h.wantStatus(c.failure, c.retention, "")
 			}
 			h.wantCalls(c.verb, c.attempts)
-			clear(h.repo.hooks)
+			clear(h.repo.Hooks)
 			h.step(c.pause)
 			h.wantStatus("", "", "")
 			h.wantSaved("a2 a3")
@@ -168,7 +168,7 @@ func TestHeldLeftoverIsSweptLater(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
 	var release func()
-	h.repo.during("read", func(context.Context) (err error) { release, err = h.Pool.HoldSnapshot(h.zfs.opened); return err })
+	h.repo.During("read", func(context.Context) (err error) { release, err = h.Pool.HoldSnapshot(h.zfs.Opened); return err })
 	h.step(0)
 	h.step(tick)
 	h.WantCommands("the next step", 0, func() { h.schedule.step(t.Context()) })

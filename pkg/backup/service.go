@@ -51,6 +51,7 @@ type Config struct {
 	// Volumes and the fields after it are unset in a command that works without the daemon.
 	Volumes       *controller.Service
 	Driver        string
+	HostName      string
 	KMS           []string
 	ZFS           ZFS
 	ReleaseDevice func(ctx context.Context, device string) error
@@ -97,7 +98,7 @@ func New(cfg Config) *Service {
 	}
 	if v := cfg.Volumes; v != nil {
 		space := &scratch.Space{ZFS: cfg.ZFS, Pools: v.Pools(), ReleaseDevice: cfg.ReleaseDevice, Log: cfg.Log}
-		s.capture = &capture.Host{Driver: cfg.Driver, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Now: cfg.Now, Log: cfg.Log}
+		s.capture = &capture.Host{Driver: cfg.Driver, Name: cfg.HostName, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Now: cfg.Now, Log: cfg.Log}
 		s.restore = &restore.Host{ZFS: cfg.ZFS, Pools: v.Pools(), Provisioner: v.Provisioner(), Scratch: space, KMS: cfg.KMS}
 	}
 	return s

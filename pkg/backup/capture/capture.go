@@ -45,13 +45,13 @@ type ZFS interface {
 
 // Host holds the dependencies of all runs.
 type Host struct {
-	Driver  string
-	ZFS     ZFS
-	Pools   *pool.Set
-	Keys    *keyring.Keyring
-	Scratch *scratch.Space
-	Now     func() time.Time
-	Log     logrus.FieldLogger
+	Driver, Name string
+	ZFS          ZFS
+	Pools        *pool.Set
+	Keys         *keyring.Keyring
+	Scratch      *scratch.Space
+	Now          func() time.Time
+	Log          logrus.FieldLogger
 }
 
 // Request describes a run.
@@ -86,7 +86,8 @@ type item struct {
 type run struct {
 	*Host
 	Request
-	items []*item
+	items      []*item
+	parentGUID string
 	// unconfirmed waits for a receipt. The last one was saved at lastReceipt.
 	unconfirmed []*item
 	lastReceipt time.Time

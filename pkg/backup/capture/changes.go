@@ -2,15 +2,12 @@ package capture
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -26,10 +23,13 @@ func (r *run) inspect(ctx context.Context) error {
 
 func (r *run) readStates(ctx context.Context, below []string, items []*item) error {
 	states, err := op.Get(ctx, r.step(), func(ctx context.Context) (map[string]zfs.Dataset, error) {
-		return r.ZFS.Effective(ctx, below, append([]string{written, "guid", "encryptionroot", "logicalreferenced"}, catalog.Properties...))
+		return r.ZFS.Effective(ctx, below, append([]string{written, "guid", "encryptionroot", "logicalreferenced", "referenced"}, catalog.Properties...))
 	})
 	if err != nil {
 		return pool.WrapError(err, "read the changes in pool %q", r.Pool.Name)
+	}
+	if guid, ok := states[r.Pool.Parent].Value("guid"); ok {
+		r.parentGUID = guid
 	}
 	for _, it := range items {
 		name := it.Volume.Dataset.Name
@@ -53,34 +53,6 @@ func (r *run) reuse(items ...*item) {
 		it.IsIdle, it.draft.Data, it.draft.DataBytes, it.draft.GUID = true, last.Data, last.DataBytes, last.GUID
 	}
 	r.unconfirmed, r.done = append(r.unconfirmed, items...), r.done+len(items)
-}
-
-// describe drafts the backup of a volume, without its data.
-func (r *run) describe(it *item, now time.Time) error {
-	v, last := it.Volume, it.series.Newest()
-	it.draft = catalog.Backup{
-		Time: wholeSeconds(now), Generation: r.Pool.ImportState().Role.Generation, Serial: catalog.NextSerial(last.Serial, now),
-		Driver: r.Driver, Cluster: v.Tenure().Cluster, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
-		Owner: record.ReadOwner(v.Dataset), Request: v.Request, Policy: v.Policy, SizeBytes: v.SizeBytes, ClaimedBytes: v.ClaimedBytes(),
-		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
-	}
-	if v.DatasetKind() == volume.Disk {
-		it.draft.DataBytes = v.SizeBytes
-	}
-	for _, name := range catalog.Properties {
-		if value, ok := it.state.Stored(name); ok {
-			it.draft.Properties[name] = value
-		}
-	}
-	switch {
-	case it.Err != nil:
-		return it.Err
-	case it.state.Name == "":
-		return errGone
-	case last.Generation > it.draft.Generation:
-		return fault.New(fault.Precondition, "a promoted copy of pool %q has saved later backups: see `tarn pool status`, or use another target", r.Pool.Name)
-	}
-	return json.Unmarshal([]byte(v.Name), &it.draft.Name)
 }
 
 func wholeSeconds(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }

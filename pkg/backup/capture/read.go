@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
@@ -18,31 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Finished volumes get their receipt before a large volume is read, and at intervals.
-const (
-	largeBytes      = 10 << 30
-	receiptInterval = 5 * time.Minute
-)
-
 var errGone = fault.New(fault.Aborted, "the volume was deleted or rolled back")
-
-// save passes a snapshot to restic, and queues the backup for a receipt.
-func (r *run) save(ctx context.Context, it *item, snapshot string) error {
-	if r.unreachable != nil {
-		return r.unreachable
-	}
-	if it.draft.DataBytes > largeBytes || r.Now().Sub(r.lastReceipt) > receiptInterval {
-		r.confirm(ctx)
-	}
-	err := r.readAsJob(ctx, it, snapshot)
-	if r.done++; err == nil {
-		r.unconfirmed = append(r.unconfirmed, it)
-	} else if errors.Is(err, restic.ErrLocked) || errors.Is(err, restic.ErrStalled) && r.hasStalled {
-		r.unreachable = err
-	}
-	r.hasStalled = errors.Is(err, restic.ErrStalled)
-	return err
-}
 
 // source is a volume and its snapshot, as read under the volume's lock.
 type source struct {

@@ -16,6 +16,8 @@ import (
 
 // Contents holds Tarn's snapshots in one repository, by their IDs.
 type Contents struct {
+	// Installation is the name of the reader's installation, or empty.
+	Installation string
 	// Data has the tags of each snapshot with files or an image.
 	Data       map[string][]string
 	Receipts   map[string]Receipt

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,10 +25,12 @@ const (
 	ReceiptTag  = "tarn-receipt"
 	ReceiptName = "receipt.json"
 
-	uuidTag   = "uuid="
-	claimTag  = "claim="
-	serialTag = "serial="
-	format    = 1
+	uuidTag         = "uuid="
+	claimTag        = "claim="
+	serialTag       = "serial="
+	installationTag = "installation="
+	additionsKey    = "tarn:additions"
+	format          = 1
 )
 
 // Receipt is a small restic snapshot that confirms complete backups, or records a verification or a removal.
@@ -69,6 +72,21 @@ type Backup struct {
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Properties has the effective values of the package's Properties.
 	Properties map[string]string `json:"properties"`
+	Additions
+}
+
+// Additions holds the fields that version 0.4.0 lacks. That version drops unknown fields when it rewrites a receipt,
+// but keeps unknown Properties. Encode therefore stores them in the property additionsKey.
+type Additions struct {
+	// Installation is the name that the target had for its installation, or empty.
+	Installation string `json:"installation,omitempty"`
+	// Host is the name of the storage host, and Parent the GUID of the pool's parent dataset.
+	Host   string `json:"host,omitempty"`
+	Parent string `json:"parent,omitempty"`
+	// AllocatedBytes is the space that the data took in its pool, or zero if that is unknown.
+	AllocatedBytes int64 `json:"allocatedBytes,omitempty"`
+	// Tenure is that of the volume.
+	Tenure record.Tenure `json:"tenure,omitzero"`
 }
 
 // Properties lists the ZFS properties that a restored volume keeps, even if the original inherited them.
@@ -91,7 +109,16 @@ type Verification struct {
 
 // Encode returns the content of the file ReceiptName.
 func (r Receipt) Encode() ([]byte, error) {
-	r.Format = format
+	r.Format, r.Backups = format, slices.Clone(r.Backups)
+	for i, b := range r.Backups {
+		additions, err := json.Marshal(b.Additions)
+		if err != nil {
+			return nil, err
+		}
+		if string(additions) != "{}" {
+			r.Backups[i].Properties, r.Backups[i].Additions = class.Merge(b.Properties, map[string]string{additionsKey: string(additions)}), Additions{}
+		}
+	}
 	return json.Marshal(r)
 }
 
@@ -105,7 +132,13 @@ func Decode(content []byte) (r Receipt, err error) {
 	if r.Format != format {
 		return Receipt{}, fmt.Errorf("its format is %d: use the version of Tarn that wrote it", r.Format)
 	}
-	for _, b := range r.Backups {
+	for i, b := range r.Backups {
+		if additions, ok := b.Properties[additionsKey]; ok {
+			if err := json.Unmarshal([]byte(additions), &r.Backups[i].Additions); err != nil {
+				return Receipt{}, err
+			}
+			delete(b.Properties, additionsKey)
+		}
 		if !volume.ValidUUID(b.UUID) || !snapshotID.MatchString(b.Data) || b.Time.IsZero() {
 			return Receipt{}, errors.New("a backup lacks its UUID, data or time")
 		}
@@ -130,6 +163,9 @@ func (b Backup) Tags() []string {
 	tags := []string{Tag, DataTag, uuidTag + b.UUID, serialTag + strconv.FormatInt(b.Serial, 10), "volume=" + b.Volume}
 	if volume.ValidSubdomain(b.Owner.Namespace) && volume.ValidSubdomain(b.Owner.Claim) { // restic splits a tag at commas
 		tags = append(tags, claimTag+b.Owner.String())
+	}
+	if b.Installation != "" {
+		tags = append(tags, installationTag+b.Installation)
 	}
 	return tags
 }

@@ -36,7 +36,7 @@ func TestStoredFormatIsKept(t *testing.T) {
 	b := r.Backups[0]
 	for _, part := range []any{r, b, b.Request, b.Policy, *r.Verification} {
 		for field, value := range reflect.ValueOf(part).Fields() {
-			if value.IsZero() {
+			if value.IsZero() && field.Name != "Additions" {
 				t.Errorf("%T.%s is new: an older version drops it when it rewrites a receipt", part, field.Name)
 			}
 		}
@@ -47,6 +47,22 @@ func TestStoredFormatIsKept(t *testing.T) {
 	}
 	if b.Owner.Claim = "a,b"; strings.Contains(fmt.Sprint(b.Tags()), ",") {
 		t.Errorf("restic cannot store the tags %q", b.Tags())
+	}
+}
+
+func TestAdditionsSurviveAnOlderRewrite(t *testing.T) {
+	r, err := Decode(golden)
+	must(t, err)
+	r.Backups[0].Installation = "production"
+	content, err := r.Encode()
+	must(t, err)
+	var older Receipt
+	must(t, json.Unmarshal(content, &older))
+	older.Backups[0].Additions = Additions{}
+	content, err = json.Marshal(older)
+	must(t, err)
+	if got, err := Decode(content); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("got %+v and %v, want %+v", got, err, r)
 	}
 }
 

@@ -70,7 +70,7 @@ const maxRun = 7 * 24 * time.Hour
 func (c *Catalog) Abandoned(now time.Time) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Data)), func(id string) bool {
 		uuid, serial := originOf(c.Data[id])
-		return len(c.Unreadable) > 0 || len(c.Of(uuid)) > 0 || serial > now.Add(-maxRun).UnixMilli()
+		return len(c.Unreadable) > 0 || len(c.series[uuid]) > 0 || serial > now.Add(-maxRun).UnixMilli()
 	})
 }
 
@@ -91,7 +91,7 @@ func (c *Catalog) releaseData(plan *Removal, removed, givenUp map[string]bool) {
 		case !isNamed[id] && c.lacksData(rest): // `restic copy` and `restic tag` give the data another ID
 		case serial < rest.Sound().Newest().Serial:
 			plan.OlderData = append(plan.OlderData, id)
-		case isNamed[id], givenUp[id], c.removing[id], len(rest) == 0 && len(c.Of(uuid)) > 0:
+		case isNamed[id], givenUp[id], c.removing[id], len(rest) == 0 && len(c.series[uuid]) > 0:
 			plan.LastData = append(plan.LastData, id)
 		}
 	}

@@ -159,16 +159,3 @@ func (h *Host) chooseKMS(wanted, former string) (string, error) {
 	}
 	return "", fault.New(fault.Invalid, "the volume needs a key: pass --to-kms with one of %s", strings.Join(h.KMS, ", "))
 }
-
-func (h *Host) fill(ctx context.Context, p *pool.Pool, req provision.FillRequest, from data) error {
-	id, release := h.Scratch.Reserve(ctx, p)
-	req.Dataset = p.Dataset(record.IncomingDir + "/" + record.RestorePrefix + id)
-	defer release(req.Dataset)
-	ctx, end := p.BeginJob(ctx, req.ID())
-	defer end()
-	req.Write = func(ctx context.Context) (bool, error) { return from.writeTo(ctx, req.Dataset) }
-	if err := h.Provisioner.CreateFilled(ctx, req); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
-	}
-	return nil
-}

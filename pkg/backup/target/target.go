@@ -38,6 +38,8 @@ type Target struct {
 	Name       string
 	Repository Repository
 	AppendOnly bool
+	// Installation is stored with each backup. It can be empty.
+	Installation string
 
 	mu sync.Mutex
 	// receipts saves a process for each receipt. The content of an ID never changes.
@@ -65,7 +67,7 @@ func (t *Target) list(ctx context.Context) (*catalog.Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := catalog.Contents{Data: map[string][]string{}, Receipts: map[string]catalog.Receipt{}, Unreadable: map[string]error{}}
+	found := catalog.Contents{Installation: t.Installation, Data: map[string][]string{}, Receipts: map[string]catalog.Receipt{}, Unreadable: map[string]error{}}
 	for _, s := range list {
 		if slices.Contains(s.Tags, catalog.DataTag) {
 			found.Data[s.ID] = s.Tags

@@ -2,7 +2,6 @@ package record
 
 import (
 	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -19,6 +18,8 @@ const (
 	InBackup Place = "backup"
 	// Evicted means that only an Eviction is left.
 	Evicted Place = "evicted"
+	// Expired means that only a record is left, because the volume's time in the trash has ended.
+	Expired Place = "expired"
 )
 
 // Tenure is the value of volume.PropCluster.
@@ -66,34 +67,4 @@ func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) 
 	}
 	s, err := r.Setting()
 	return append(list, s), err
-}
-
-// Eviction is the value of volume.PropEvicted. It keeps the next claim from starting on an empty volume.
-type Eviction struct {
-	Volume       string       `json:"volume"`
-	Owner        volume.Owner `json:"owner"`
-	Tenure       Tenure       `json:"tenure"`
-	Deleted      time.Time    `json:"deleted"`
-	Predecessors []string     `json:"predecessors,omitempty"`
-}
-
-// EvictionSetting returns the property of IncomingDir for a volume with a trash mark.
-func (r *Volume) EvictionSetting() (zfs.Setting, error) {
-	uuid := r.UUID
-	if !volume.ValidUUID(uuid) {
-		uuid = volume.NewUUID()
-	}
-	return jsonSetting(volume.PropEvicted+uuid, Eviction{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors})
-}
-
-// ReadEvictions returns the valid evictions on IncomingDir by UUID.
-func ReadEvictions(incoming zfs.Dataset) map[string]Eviction {
-	all := map[string]Eviction{}
-	for _, name := range incoming.OwnPropertyNames(volume.PropEvicted) {
-		var e Eviction
-		if raw, _ := incoming.Own(name); json.Unmarshal([]byte(raw), &e) == nil {
-			all[strings.TrimPrefix(name, volume.PropEvicted)] = e
-		}
-	}
-	return all
 }

@@ -1,6 +1,7 @@
 package assemble
 
 import (
+	"os"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -26,6 +27,9 @@ func Backups(c config.Config, repositories map[string]*restic.Repository, volume
 	}
 	client, err := zfs.New(runner, c.OperationTimeout)
 	if err != nil {
+		return nil, err
+	}
+	if cfg.HostName, err = os.Hostname(); err != nil {
 		return nil, err
 	}
 	client.UseModule()

@@ -125,16 +125,6 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 	return []transfer.Candidate{transfer.CandidateOf(v)}, nil
 }
 
-// checkRoom keeps the retries of a restore from filling the pool again and again.
-func (h *Host) checkRoom(ctx context.Context, w transfer.Wish, b catalog.Backup) error {
-	free, _, _, err := h.cfg.Volumes.Capacity(ctx, w.Parameters, w.Capabilities)
-	if err != nil || b.DataBytes <= free {
-		return err
-	}
-	return fault.New(fault.Exhausted, "the claim's backup has %s, but pool %s has only %s left: free up space, or run `tarn backup restore %s` if compression makes it fit",
-		volume.Size(b.DataBytes).Rounded(), w.Pool(), volume.Size(free).Rounded(), b.UUID)
-}
-
 // backupOf returns fault.Exhausted if only another host can read the backup.
 func (h *Host) backupOf(ctx context.Context, c transfer.Candidate) (catalog.Backup, error) {
 	elsewhere := fault.New(fault.Exhausted, "the claim's backup is in backup target %s of another host: configure that repository on the host of this pool", c.Target)

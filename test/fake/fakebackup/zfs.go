@@ -1,4 +1,4 @@
-package backup
+package fakebackup
 
 import (
 	"context"
@@ -13,40 +13,42 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
-// fakeZFS adds the calls that only backups make. Each volume holds one short text.
-type fakeZFS struct {
+// ZFS adds the calls that only backups make. Each volume holds one short text.
+type ZFS struct {
 	storage.ZFS
 	host *storage.Host
 	// frozen has the texts of snapshots, and marked those of bookmarks, by their datasets.
 	frozen, marked map[string]string
-	// unsynced has the former texts of the volumes whose writes do not count in the property written yet.
-	unsynced map[string]string
-	// restored has the files that stand for the devices of restored disks.
-	restored map[*storage.Disk]string
-	// opened is the dataset that was last mounted or opened.
-	opened string
-	// syncOfDevice is the property sync of the last opened zvol, at that moment.
-	syncOfDevice string
-	// extra counts the calls of the pool that stand for a part of a command.
-	extra int
+	// Unsynced has the former texts of the volumes whose writes do not count in the property written yet.
+	Unsynced map[string]string
+	// Restored has the files that stand for the devices of restored disks.
+	Restored map[*storage.Disk]string
+	// Opened is the dataset that was last mounted or opened.
+	Opened string
+	// SyncOfDevice is the property sync of the last opened zvol, at that moment.
+	SyncOfDevice string
+	// Extra counts the calls of the pool that stand for a part of a command.
+	Extra int
 }
 
-func newFakeZFS(h *storage.Host) *fakeZFS {
-	return &fakeZFS{
-		ZFS: h.ZFS(), host: h, frozen: map[string]string{}, marked: map[string]string{}, unsynced: map[string]string{}, restored: map[*storage.Disk]string{},
+// NewZFS wraps the pool of a host.
+func NewZFS(h *storage.Host) *ZFS {
+	return &ZFS{
+		ZFS: h.ZFS(), host: h, frozen: map[string]string{}, marked: map[string]string{}, Unsynced: map[string]string{}, Restored: map[*storage.Disk]string{},
 	}
 }
 
 // gate counts as a call of the pool, and has no effect.
-func (z *fakeZFS) gate(ctx context.Context) error {
+func (z *ZFS) gate(ctx context.Context) error {
 	_, _, err := z.PeekAvailable(ctx, "")
 	return err
 }
 
-func (z *fakeZFS) read(dataset string) string {
+// Read returns the text of a volume.
+func (z *ZFS) Read(dataset string) string {
 	file := filepath.Join(z.Content(dataset), "data")
 	if disk := z.host.Disk(zfs.DevicePath(dataset)); disk != nil {
-		if file = z.restored[disk]; file == "" {
+		if file = z.Restored[disk]; file == "" {
 			return string(disk.Data())
 		}
 	}
@@ -54,24 +56,27 @@ func (z *fakeZFS) read(dataset string) string {
 	return strings.TrimRight(string(content), "\x00")
 }
 
-func (z *fakeZFS) Sync(ctx context.Context, _ string) error {
+// Sync implements backup.ZFS.
+func (z *ZFS) Sync(ctx context.Context, _ string) error {
 	err := z.gate(ctx)
 	if err == nil {
-		clear(z.unsynced)
+		clear(z.Unsynced)
 	}
 	return err
 }
 
-func (z *fakeZFS) SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error) {
-	clear(z.unsynced)
+// SnapshotEach implements backup.ZFS.
+func (z *ZFS) SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error) {
+	clear(z.Unsynced)
 	for _, name := range snapshots {
 		dataset, _, _ := zfs.CutSnapshot(name)
-		z.frozen[name] = z.read(dataset)
+		z.frozen[name] = z.Read(dataset)
 	}
 	return z.ZFS.SnapshotEach(ctx, snapshots)
 }
 
-func (z *fakeZFS) Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error) {
+// Effective implements backup.ZFS.
+func (z *ZFS) Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error) {
 	history, err := z.History(ctx, storage.Parent)
 	states := map[string]zfs.Dataset{}
 	for _, d := range history {
@@ -88,12 +93,12 @@ func (z *fakeZFS) Effective(ctx context.Context, datasets, properties []string) 
 	return states, err
 }
 
-func (z *fakeZFS) effective(ctx context.Context, name string, properties []string, hasBookmark bool) (zfs.Dataset, error) {
-	z.extra++
+func (z *ZFS) effective(ctx context.Context, name string, properties []string, hasBookmark bool) (zfs.Dataset, error) {
+	z.Extra++
 	d, err := z.Get(ctx, name)
-	text, isUnsynced := z.unsynced[name]
+	text, isUnsynced := z.Unsynced[name]
 	if !isUnsynced {
-		text = z.read(name)
+		text = z.Read(name)
 	}
 	values := map[string]zfs.Property{}
 	for _, property := range properties {
@@ -106,7 +111,8 @@ func (z *fakeZFS) effective(ctx context.Context, name string, properties []strin
 	return zfs.NewDataset(name, values), err
 }
 
-func (z *fakeZFS) SetEach(ctx context.Context, settings map[string]zfs.Setting) error {
+// SetEach implements backup.ZFS.
+func (z *ZFS) SetEach(ctx context.Context, settings map[string]zfs.Setting) error {
 	if err := z.gate(ctx); err != nil {
 		return err
 	}
@@ -118,7 +124,8 @@ func (z *fakeZFS) SetEach(ctx context.Context, settings map[string]zfs.Setting) 
 	return nil
 }
 
-func (z *fakeZFS) Bookmark(ctx context.Context, snapshot, name string) error {
+// Bookmark implements backup.ZFS.
+func (z *ZFS) Bookmark(ctx context.Context, snapshot, name string) error {
 	dataset, _, _ := zfs.CutSnapshot(snapshot)
 	history, err := z.History(ctx, dataset)
 	if err != nil {
@@ -131,29 +138,32 @@ func (z *fakeZFS) Bookmark(ctx context.Context, snapshot, name string) error {
 	return z.ZFS.Bookmark(snapshot, name)
 }
 
-func (z *fakeZFS) CloneReadOnly(ctx context.Context, snapshot, name string) error {
+// CloneReadOnly implements backup.ZFS.
+func (z *ZFS) CloneReadOnly(ctx context.Context, snapshot, name string) error {
 	return z.Clone(ctx, snapshot, zfs.Spec{Name: name, VolumeBytes: z.VolumeBytes(snapshot), Thin: true})
 }
 
-func (z *fakeZFS) MountAt(ctx context.Context, name, _ string) error {
+// MountAt implements backup.ZFS.
+func (z *ZFS) MountAt(ctx context.Context, name, _ string) error {
 	d, err := z.Get(ctx, name)
-	if z.opened = name; err == nil && d.KeyMissing() {
+	if z.Opened = name; err == nil && d.KeyMissing() {
 		return zfs.ErrNoKey
 	}
 	return err
 }
 
-func (z *fakeZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error) {
+// OpenDevice implements backup.ZFS.
+func (z *ZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error) {
 	file := z.host.Dir(filepath.Base(zvol))
-	if err := errors.Join(z.MountAt(ctx, zvol, ""), os.WriteFile(file, []byte(z.read(zvol)), 0o600)); err != nil {
+	if err := errors.Join(z.MountAt(ctx, zvol, ""), os.WriteFile(file, []byte(z.Read(zvol)), 0o600)); err != nil {
 		return nil, err
 	}
 	d, err := z.Lookup(ctx, zvol)
 	if err != nil {
 		return nil, err
 	}
-	z.extra++
-	z.syncOfDevice, _ = d.Value("sync")
-	z.restored[z.host.Disk(zfs.DevicePath(zvol))] = file
+	z.Extra++
+	z.SyncOfDevice, _ = d.Value("sync")
+	z.Restored[z.host.Disk(zfs.DevicePath(zvol))] = file
 	return os.OpenFile(file, flag, 0)
 }

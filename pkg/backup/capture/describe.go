@@ -1,0 +1,42 @@
+package capture
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// describe drafts the backup of a volume, without its data.
+func (r *run) describe(it *item, now time.Time) error {
+	v, last := it.Volume, it.series.Newest()
+	it.draft = catalog.Backup{
+		Time: wholeSeconds(now), Generation: r.Pool.ImportState().Role.Generation, Serial: catalog.NextSerial(last.Serial, now),
+		Driver: r.Driver, Cluster: v.Tenure().Cluster, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
+		Owner: record.ReadOwner(v.Dataset), Request: v.Request, Policy: v.Policy, SizeBytes: v.SizeBytes, ClaimedBytes: v.ClaimedBytes(),
+		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
+		Additions: catalog.Additions{
+			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: it.state.Bytes("referenced"), Tenure: v.Tenure(),
+		},
+	}
+	if v.DatasetKind() == volume.Disk {
+		it.draft.DataBytes = v.SizeBytes
+	}
+	for _, name := range catalog.Properties {
+		if value, ok := it.state.Stored(name); ok {
+			it.draft.Properties[name] = value
+		}
+	}
+	switch {
+	case it.Err != nil:
+		return it.Err
+	case it.state.Name == "":
+		return errGone
+	case last.Generation > it.draft.Generation:
+		return fault.New(fault.Precondition, "a promoted copy of pool %q has saved later backups: see `tarn pool status`, or use another target", r.Pool.Name)
+	}
+	return json.Unmarshal([]byte(v.Name), &it.draft.Name)
+}

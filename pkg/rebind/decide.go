@@ -1,0 +1,82 @@
+package rebind
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
+)
+
+// decide returns nil for a new volume.
+func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSource bool) (*transfer.Candidate, error) {
+	silence := s.askPools(ctx, source.Find)
+	var chosen *transfer.Candidate
+	var err error
+	switch own := s.own(); {
+	case hasSource:
+		return nil, nil
+	case own != nil: // csi-provisioner must learn of this volume, even to delete it
+		return own, nil
+	case !isFor(claim, s.owner):
+		return nil, cmp.Or(silence, goneError(s.owner))
+	case input.Word(s.wanted) == transfer.Empty:
+		// The new volume also replaces the backups, if they can be read.
+		if err := s.askBackups(ctx); err != nil {
+			b.cfg.Log.WithError(err).WithField("owner", s.owner.String()).Warn("cannot tell which backups an empty volume replaces")
+		}
+	case silence != nil:
+		return nil, silence
+	default:
+		if chosen, err = s.choose(ctx); chosen != nil && !chosen.IsNamed(s.owner.Volume) {
+			err = b.checkFree(ctx, *chosen, s.cluster)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	// If the claim still exists after the search, nothing that the search has found belongs to a later claim.
+	if claim, err = b.cfg.Cluster.Claim(ctx, s.owner); !isFor(claim, s.owner) {
+		return nil, cmp.Or(err, goneError(s.owner))
+	}
+	return chosen, nil
+}
+
+// checkFree returns the reason why the claim must wait for its earlier volume.
+func (b *Binder) checkFree(ctx context.Context, c transfer.Candidate, cluster string) error {
+	holder, err := b.holderOf(ctx, c)
+	isForeign := c.Tenure.Cluster != cluster
+	switch {
+	case err != nil:
+		return err
+	case holder.IsRetained:
+		return waitError(c, "still has a released PersistentVolume: run `kubectl delete pv %s`, which keeps the data", holder.Name)
+	case holder.Name != "":
+		return waitError(c, "still belongs to the PersistentVolume %s: wait until that is deleted", holder.Name)
+	case !c.HasRebind && c.Place == record.InBackup:
+		return waitError(c, "has backups, but had no rebind: run `tarn backup restore %s`", c.UUID)
+	case !c.HasRebind && c.Place == record.InTrash:
+		return waitError(c, "is in the trash, but had no rebind: run `tarn trash restore %s`", c.UUID)
+	case isForeign && c.Place != record.InBackup:
+		return waitError(c, "belongs to %s: if that cluster is lost, run `tarn recover`", clusterOf(c))
+	case !c.HasRebind:
+		return waitError(c, "has no rebind: run `tarn protect %s --rebind`", c.Volume)
+	}
+	return nil
+}
+
+func waitError(c transfer.Candidate, format string, args ...any) error {
+	return fault.New(fault.Unavailable, "the claim's earlier volume %s %s, or %s", c.Volume, fmt.Sprintf(format, args...), transfer.AskForEmpty)
+}
+
+func clusterOf(c transfer.Candidate) string {
+	if c.Tenure.Cluster == "" {
+		return "an unknown cluster"
+	}
+	return "another cluster (" + c.Tenure.Cluster + ")"
+}

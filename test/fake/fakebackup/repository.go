@@ -1,0 +1,268 @@
+package fakebackup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
+)
+
+// Repository is a restic repository in memory. As in restic, snapshots with equal content share one blob.
+// It is not safe for concurrent use, so tests act from its hooks.
+type Repository struct {
+	ZFS    *ZFS
+	Stored map[string]Snapshot
+	saves  int
+	// The index still lists a rotten blob, so no save replaces it. Only a check of all data detects a hidden one.
+	// Repair turns both into lost blobs.
+	Rotten, Hidden, Lost map[string]bool
+	// Calls counts the commands by verb. A command calls the hook for its verb before it takes effect.
+	Calls map[string]int
+	Hooks map[string]Hook
+	// Subsets lists the arguments of Check.
+	Subsets []string
+}
+
+// Hook runs within a command. Its error fails the command.
+type Hook func(context.Context) error
+
+// Snapshot is a saved text.
+type Snapshot struct {
+	Tags    []string
+	Content string
+	// Size includes the zeros after the content of an image.
+	Size int
+}
+
+// NewRepository returns an empty repository. Set its ZFS before the first command.
+func NewRepository() *Repository {
+	return &Repository{
+		Stored: map[string]Snapshot{}, Rotten: map[string]bool{}, Hidden: map[string]bool{}, Lost: map[string]bool{},
+		Calls: map[string]int{}, Hooks: map[string]Hook{},
+	}
+}
+
+// Fail makes all commands with a verb return err.
+func (r *Repository) Fail(verb string, err error) {
+	r.Hooks[verb] = func(context.Context) error { return err }
+}
+
+// During calls a function within the next command with a verb.
+func (r *Repository) During(verb string, call Hook) {
+	r.Hooks[verb] = func(ctx context.Context) error {
+		delete(r.Hooks, verb)
+		return call(ctx)
+	}
+}
+
+// command passes the pool's gate before and after its effect, so that the pool's faults also hit restic.
+func (r *Repository) command(ctx context.Context, verb string, effect func() error) error {
+	r.Calls[verb]++
+	err := r.ZFS.gate(ctx)
+	if call := r.Hooks[verb]; err == nil && call != nil {
+		err = call(ctx)
+	}
+	if err == nil {
+		err = effect()
+	}
+	return errors.Join(err, r.ZFS.gate(ctx))
+}
+
+// onDataset keeps the dataset busy that was last mounted or opened.
+func (r *Repository) onDataset(ctx context.Context, verb string, m restic.Mount, effect func(dataset string) error) error {
+	if m != nil {
+		if err := m(""); err != nil {
+			return err
+		}
+	}
+	dataset := r.ZFS.Opened
+	release, err := r.ZFS.HoldOpen(dataset)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return r.command(ctx, verb, func() error { return effect(dataset) })
+}
+
+// Add stores a snapshot, and returns its ID.
+func (r *Repository) Add(s Snapshot, parent string) string {
+	if parent == "" || r.Stored[parent].Content != s.Content {
+		delete(r.Lost, s.Content)
+	}
+	r.saves++
+	id := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, r.saves)))
+	r.Stored[id] = s
+	return id
+}
+
+// Read returns the content of a snapshot, unless it is damaged.
+func (r *Repository) Read(id string) ([]byte, error) {
+	s, ok := r.Stored[id]
+	if !ok || r.Rotten[s.Content] || r.Lost[s.Content] {
+		return nil, fmt.Errorf("cannot load snapshot %.8s", id)
+	}
+	return append([]byte(s.Content), make([]byte, s.Size-len(s.Content))...), nil
+}
+
+// Tagged returns the IDs of the snapshots with a tag.
+func (r *Repository) Tagged(tag string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stored)), func(id string) bool { return !slices.Contains(r.Stored[id].Tags, tag) })
+}
+
+// Init implements target.Repository.
+func (r *Repository) Init(ctx context.Context) error {
+	return r.command(ctx, "init", func() error { return restic.ErrExists })
+}
+
+// Snapshots implements target.Repository.
+func (r *Repository) Snapshots(ctx context.Context, tag string) (list []restic.Snapshot, err error) {
+	err = r.command(ctx, "list", func() error {
+		for _, id := range r.Tagged(tag) {
+			list = append(list, restic.Snapshot{ID: id, Tags: r.Stored[id].Tags})
+		}
+		return nil
+	})
+	return list, err
+}
+
+// SaveFiles implements target.Repository.
+func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent string, tags []string, _ restic.Progress) (id string, err error) {
+	err = r.onDataset(ctx, "read", m, func(dataset string) error {
+		if _, ok := r.Stored[parent]; !ok && parent != "" {
+			return errors.New("the parent is missing")
+		}
+		content := r.ZFS.Read(dataset)
+		id = r.Add(Snapshot{tags, content, len(content)}, parent)
+		return nil
+	})
+	return id, err
+}
+
+// SaveImage implements target.Repository.
+func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, _ restic.Progress) (id string, err error) {
+	err = r.onDataset(ctx, "read", nil, func(dataset string) error {
+		if size != r.ZFS.VolumeBytes(dataset) {
+			return errors.New("the disk has another size")
+		}
+		content, err := io.ReadAll(device)
+		id = r.Add(Snapshot{tags, string(content), int(size)}, "")
+		return err
+	})
+	return id, err
+}
+
+// SaveBytes implements target.Repository.
+func (r *Repository) SaveBytes(ctx context.Context, _ string, content []byte, tags []string) (id string, err error) {
+	err = r.command(ctx, "receipt", func() error {
+		id = r.Add(Snapshot{tags, string(content), len(content)}, "")
+		return nil
+	})
+	return id, err
+}
+
+// Dump implements target.Repository.
+func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) error {
+	write := func(string) error {
+		content, err := r.Read(id)
+		_, failure := io.Copy(to, bytes.NewReader(content))
+		return errors.Join(err, failure)
+	}
+	if name == restic.ImageName {
+		return r.onDataset(ctx, "restore", nil, write)
+	}
+	return r.command(ctx, "dump", func() error { return write("") })
+}
+
+// RestoreFiles implements target.Repository.
+func (r *Repository) RestoreFiles(ctx context.Context, id string, m restic.Mount, _ restic.Progress) error {
+	return r.onDataset(ctx, "restore", m, func(dataset string) error { return r.writeFile(id, r.ZFS.Content(dataset)) })
+}
+
+// Extract implements target.Repository.
+func (r *Repository) Extract(ctx context.Context, id string, _ []string, dir string) error {
+	return r.command(ctx, "restore", func() error { return r.writeFile(id, dir) })
+}
+
+func (r *Repository) writeFile(id, dir string) error {
+	content, err := r.Read(id)
+	return errors.Join(err, os.WriteFile(filepath.Join(dir, "data"), content, 0o644))
+}
+
+// Forget can be interrupted after each snapshot.
+func (r *Repository) Forget(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return r.command(ctx, "forget", func() error {
+		for _, id := range ids {
+			delete(r.Stored, id)
+			if err := r.ZFS.gate(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Unlock implements target.Repository.
+func (r *Repository) Unlock(ctx context.Context) error {
+	return r.command(ctx, "unlock", func() error { return nil })
+}
+
+// Prune implements target.Repository.
+func (r *Repository) Prune(ctx context.Context) error {
+	return r.command(ctx, "prune", func() error { return nil })
+}
+
+// Check implements target.Repository.
+func (r *Repository) Check(ctx context.Context, subset string) (d restic.Damage, err error) {
+	err = r.command(ctx, "check", func() error {
+		r.Subsets = append(r.Subsets, subset)
+		for _, s := range r.Stored {
+			if r.Lost[s.Content] || r.Rotten[s.Content] && (subset == "" || !r.Hidden[s.Content]) {
+				d.Text = "a pack is bad"
+			}
+		}
+		return nil
+	})
+	return d, err
+}
+
+// Repair implements target.Repository.
+func (r *Repository) Repair(ctx context.Context, _ restic.Damage) (damaged []string, err error) {
+	err = r.command(ctx, "repair", func() error {
+		maps.Copy(r.Lost, r.Rotten)
+		clear(r.Rotten)
+		for id, s := range r.Stored {
+			if r.Lost[s.Content] {
+				damaged = append(damaged, id)
+			}
+		}
+		return nil
+	})
+	return damaged, err
+}
+
+// Stall blocks the next command with a verb until resume is called. began reports whether it has started.
+func (r *Repository) Stall(verb string) (began func() bool, resume func()) {
+	var hasBegun atomic.Bool
+	gate := make(chan struct{})
+	r.During(verb, func(ctx context.Context) error {
+		hasBegun.Store(true)
+		select {
+		case <-gate:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
+	return hasBegun.Load, func() { close(gate) }
+}
