@@ -20,7 +20,7 @@ import (
 func Backups(c config.Config, repositories map[string]*restic.Repository, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*backup.Service, error) {
 	cfg := backup.Config{Now: time.Now, Log: log}
 	for _, t := range c.Backup.Targets {
-		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: repositories[t.Name], AppendOnly: t.AppendOnly})
+		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: repositories[t.Name], AppendOnly: t.AppendOnly, Installation: t.Installation})
 	}
 	if volumes == nil || len(cfg.Targets) == 0 {
 		return backup.New(cfg), nil
