@@ -23,6 +23,8 @@ type command struct {
 	args []string
 	// isRead selects normal priority, no bandwidth limit and no lock.
 	isRead bool
+	// skipsLock selects only the last of these.
+	skipsLock bool
 	// skipsCache prevents a sound copy in the cache from hiding a damaged file.
 	skipsCache bool
 	mount      Mount
@@ -33,43 +35,6 @@ type command struct {
 	progress Progress
 	// onStdout and onStderr receive the lines of text, with secrets not yet masked.
 	onStdout, onStderr func(line string)
-}
-
-// locked runs a command that takes a lock, and removes stale locks if necessary. Plain `unlock`
-// removes a lock only if its process on this host has ended, or after 30 minutes without a refresh.
-func (r *Repository) locked(ctx context.Context, c command) (*output, error) {
-	// Stale shared locks do not block a backup, so they would pile up where nothing else runs.
-	orphans, err := r.orphanedScratch()
-	if err != nil {
-		return nil, fmt.Errorf("cannot read restic's temporary directory: %w", err)
-	}
-	if len(orphans) > 0 {
-		// After other errors, the command can still succeed, and the next one retries the removal.
-		if err := r.Unlock(ctx); errors.Is(err, ErrStalled) {
-			return nil, err
-		} else if err != nil {
-			orphans = orphans[1:]
-		}
-		for _, dir := range orphans {
-			if err := os.RemoveAll(dir); err != nil {
-				return nil, fmt.Errorf("cannot remove restic's temporary files: %w", err)
-			}
-		}
-	}
-	out, err := r.attempt(ctx, c)
-	if !errors.Is(err, ErrLocked) {
-		return out, err
-	}
-	if err := r.Unlock(ctx); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
-	}
-	return r.attempt(ctx, c)
-}
-
-// Unlock removes only stale locks.
-func (r *Repository) Unlock(ctx context.Context) error {
-	_, err := r.attempt(ctx, command{args: []string{"unlock"}})
-	return err
 }
 
 // attempt runs one process. The output can be nil only after an error.
@@ -83,7 +48,7 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		return nil, fmt.Errorf("cannot create restic's temporary directory: %w", err)
 	}
 	defer func() {
-		if leftLock := out != nil && out.wasKilled && !c.isRead && c.args[0] != "unlock"; !leftLock {
+		if leftLock := out != nil && out.wasKilled && !c.isRead && !c.skipsLock && c.args[0] != "unlock"; !leftLock {
 			err = cmp.Or(err, os.RemoveAll(scratch.Name()))
 		}
 		// Another child shares the lock between its fork and its exec, so closing is not enough.
@@ -123,6 +88,9 @@ func (r *Repository) supervise(ctx context.Context, cmd run.Cmd, out *output) er
 			}
 		}
 		watcher.Go(func() { stop(out.watchdog.watch(running, pid, r.config.Timeout)) })
+		if isVolume := out.mount != nil || out.device != nil; isVolume && !out.isRead && r.config.BytesPerSecond > 0 {
+			watcher.Go(func() { stop(r.uplink.share(running, pid, &out.watchdog)) })
+		}
 	}
 	cmd.Stdout, cmd.Stderr = lines(out.readStdout), lines(out.readStderr)
 	if out.data != nil {
@@ -157,6 +125,9 @@ func (r *Repository) arguments(c command) []string {
 	}
 	if c.isRead {
 		return append(args, "--no-lock")
+	}
+	if c.skipsLock {
+		args = append(args, "--no-lock")
 	}
 	if r.config.BytesPerSecond > 0 {
 		kib := strconv.FormatInt(max(r.config.BytesPerSecond>>10, 1), 10)

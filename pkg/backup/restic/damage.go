@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,21 +67,6 @@ func (f *findings) read(line string) {
 		}
 		f.first = cmp.Or(f.first, strings.TrimPrefix(line, "error: "))
 	}
-}
-
-// Check verifies the repository's structure and reads a subset of its data, such as "5%" or "1/12".
-// An empty subset reads all data. A failing network or server is an error, and never damage.
-func (r *Repository) Check(ctx context.Context, subset string) (Damage, error) {
-	read := "--read-data"
-	if subset != "" {
-		read += "-subset=" + subset
-	}
-	found := findings{packs: map[string]bool{}}
-	out, err := r.locked(ctx, command{args: []string{"check", read}, skipsCache: true, onStderr: found.read})
-	if err == nil || out == nil || found.first == "" || ctx.Err() != nil {
-		return Damage{}, err
-	}
-	return Damage{Text: out.clean(found.first), Packs: slices.Sorted(maps.Keys(found.packs))}, nil
 }
 
 // Repair salvages the damaged packs and removes lost data from the index, so that a save without a

@@ -179,6 +179,7 @@ func TestKilledPruneOnS3(t *testing.T) {
 func TestOnlyStaleLocksAreRemoved(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	kill := f.serve("restic").stuck(t, "POST .*/data/", f.putNew)
+	f.config.LockWait = time.Nanosecond
 	is(t, f.Prune(ctx), ErrLocked)
 	f.ran("prune unlock prune")
 	equal(t, len(f.files("locks/*")), 1)

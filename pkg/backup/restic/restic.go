@@ -49,10 +49,13 @@ type Config struct {
 	Secrets func() (Secrets, error)
 	// Options are the values of restic's flag -o.
 	Options []string
-	// BytesPerSecond limits each process, except for listings and restores. Zero disables the limit.
+	// BytesPerSecond limits each direction, except for listings and restores. Simultaneous saves of volumes
+	// share it. Zero disables the limit.
 	BytesPerSecond int64
 	// Timeout limits the time without progress. The default is 10 minutes.
 	Timeout time.Duration
+	// LockWait limits the time that a save waits for another's lock. The default is an hour.
+	LockWait time.Duration
 	// CacheDir holds the cache and temporary files, and WorkDir a mount point. Both are absolute paths
 	// and are created on demand. Repositories can share them.
 	CacheDir, WorkDir string
@@ -65,14 +68,17 @@ type Progress func(doneBytes int64)
 // it must not switch goroutines. The filesystem is unmounted after each attempt.
 type Mount func(dir string) error
 
-// Repository is safe for concurrent use. Forget, Prune, Check and Repair need restic's exclusive lock.
-// If one of them overlaps with another or with a save, a call fails with ErrLocked.
-type Repository struct{ config Config }
+// Repository is safe for concurrent use. Forget, Prune and Repair need restic's exclusive lock.
+// They wait at most a minute for each other and for saves, and then fail with ErrLocked.
+type Repository struct {
+	config Config
+	uplink uplink
+}
 
 // New returns a Repository without accessing it.
 func New(c Config) *Repository {
-	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
-	return &Repository{c}
+	c.Timeout, c.LockWait = cmp.Or(c.Timeout, defaultTimeout), cmp.Or(c.LockWait, defaultLockWait)
+	return &Repository{config: c, uplink: uplink{turn: make(chan struct{}, 1)}}
 }
 
 // Init creates the repository, or returns ErrExists.

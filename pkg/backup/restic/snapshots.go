@@ -24,6 +24,8 @@ type Snapshot struct {
 	ID   string
 	Time time.Time
 	Tags []string
+	// Excludes has the patterns of the backup. See Content.
+	Excludes []string
 	// IsCorrupt means that only the ID is known.
 	IsCorrupt bool
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,8 @@ type watchdog struct {
 	advanced     bool
 	idle         time.Duration
 	failingSince time.Time
+	// isPaused stops the measurement.
+	isPaused atomic.Bool
 }
 
 // advance records proven progress.
@@ -65,7 +68,7 @@ func (w *watchdog) watch(ctx context.Context, pid int, timeout time.Duration) er
 		case <-time.After(interval):
 		}
 		now := usageOf(pid)
-		if w.tick(interval, now.isBusySince(last, interval) || isRunnable(pid)) >= timeout {
+		if !w.isPaused.Load() && w.tick(interval, now.isBusySince(last, interval) || isRunnable(pid)) >= timeout {
 			return ErrStalled
 		}
 		last = now
