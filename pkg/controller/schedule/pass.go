@@ -44,19 +44,19 @@ func (ps pass) run(ctx context.Context, due []*record.Volume) error {
 		child = all[ps.pool.Parent]
 	}
 	available := child.Bytes("available")
-	ps.take(ctx, ps.admit(volumes, available, trash.Headroom(all[ps.pool.Parent].Bytes("used")+available)))
+	ps.take(ctx, ps.admit(volumes, available, trash.Headroom(all[ps.pool.Parent].Bytes("used")+available), remedy(all)))
 	// Only existing snapshots count, so a failure expires nothing. A shorter rule still frees a full pool.
 	ps.expire(ctx, volumes)
 	return nil
 }
 
 // admit returns the volumes whose snapshots are needed and leave the headroom free. Less room would evict the trash.
-func (ps pass) admit(volumes []*series, availableBytes, headroomBytes int64) (admitted []*series) {
+func (ps pass) admit(volumes []*series, availableBytes, headroomBytes int64, remedy string) (admitted []*series) {
 	for _, s := range volumes {
 		switch needed := max(snapshot.NeededBytes(s.Dataset), 0); {
 		case !s.needsSnapshot(ps.now):
 		case availableBytes-needed < headroomBytes:
-			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: free up space", volume.Size(headroomBytes+needed).Rounded())
+			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: %s", volume.Size(headroomBytes+needed).Rounded(), remedy)
 		default:
 			admitted, availableBytes = append(admitted, s), availableBytes-needed
 		}

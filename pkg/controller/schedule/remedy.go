@@ -1,0 +1,41 @@
+package schedule
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+const (
+	// maxHolders and maxNamed keep the text of a problem short.
+	maxHolders, maxNamed = 3, 8
+	// minHeldBytes omits the snapshots that hold little more than metadata.
+	minHeldBytes = 1 << 20
+)
+
+// remedy returns the advice for a pool that has no room for a snapshot. Deleting files does not help while
+// scheduled snapshots hold them, and those expire only after newer ones.
+func remedy(all map[string]series) string {
+	holders := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(s series) bool { return len(s.times) == 0 || s.heldBytes() < minHeldBytes })
+	slices.SortFunc(holders, func(a, b series) int {
+		return cmp.Or(cmp.Compare(b.heldBytes(), a.heldBytes()), cmp.Compare(a.Name, b.Name))
+	})
+	text := "free up space"
+	for _, s := range holders[:min(len(holders), maxHolders)] {
+		var names []string
+		for _, t := range s.times[:min(len(s.times), maxNamed)] {
+			names = append(names, record.ScheduledName(t))
+		}
+		text += fmt.Sprintf("; the snapshots of %s hold %s: destroy %d of its %d scheduled ones with `zfs destroy -d '%s@%s'`",
+			s.Name, volume.Size(s.heldBytes()).Rounded(), len(names), len(s.times), s.Name, strings.Join(names, ","))
+	}
+	return text
+}
+
+// heldBytes returns the size of the data that only the volume's snapshots have.
+func (s series) heldBytes() int64 { return s.Bytes("usedbysnapshots") }
