@@ -51,6 +51,11 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		if err := pr.modify(ctx, rec, want); err != nil {
 			return err
 		}
+		if rec.Policy.Backup != "" && policy.Backup != rec.Policy.Backup {
+			if err := p.InterruptJobs(ctx, id, "a change of its backup target"); err != nil {
+				return err
+			}
+		}
 		pr.warnOfThickSchedule(id, rec.Params, policy)
 		pr.warnOfIneffective(id, class.Merge(class.OwnProperties(rec.Dataset), want), rec.Dataset.EncryptionRoot() != "")
 		if atime, ok := want["atime"]; ok {
