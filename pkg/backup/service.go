@@ -47,6 +47,9 @@ type Config struct {
 	Targets []*target.Target
 	Now     func() time.Time
 	Log     logrus.FieldLogger
+	// Doubts returns the cause for which a target's password may differ from the one that its user has written down,
+	// and the warnings about its address. It can be nil.
+	Doubts func(target string) (password string, address []string)
 
 	// Volumes and the fields after it are unset in a command that works without the daemon.
 	Volumes       *controller.Service
