@@ -27,6 +27,7 @@ import (
 // ZFS is a part of zfs.Client.
 type ZFS interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
+	SetAll(ctx context.Context, name string, settings []zfs.Setting) error
 	Sync(ctx context.Context, dataset string) error
 	OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error)
 	MountAt(ctx context.Context, name, dir string) error

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -15,6 +16,41 @@ type Restored struct {
 	Backup string `json:"backup"`
 	// Predecessors starts with the UUID of that backup's volume, and continues with the other volumes that this one replaces.
 	Predecessors []string `json:"predecessors"`
+	Use
+}
+
+// Use shows whether a volume has served its claim. Version 0.4.0 neither sets nor keeps it, so the zero value proves nothing.
+type Use struct {
+	// CopyOf is the time of the backup from which the volume was made.
+	CopyOf time.Time `json:"copyOf,omitzero"`
+	// IsUnused is true from a restore until the first publication.
+	IsUnused bool `json:"unused,omitempty"`
+	// Last is the last time at which a node got or lost access. Only a volume with predecessors has it.
+	Last time.Time `json:"lastUse,omitzero"`
+}
+
+// RestoredBookmark marks the state of a volume at the end of its restore.
+const RestoredBookmark = "tarn-restored"
+
+// Use returns the stored value, corrected for a volume that is published or that a claim has taken.
+func (r *Volume) Use(now time.Time) Use {
+	u := ReadRestored(r.Dataset).Use
+	if len(r.Publications) > 0 {
+		u.IsUnused, u.Last = false, now.UTC()
+	}
+	u.IsUnused = u.IsUnused && r.Tenure().Turn == 0
+	return u
+}
+
+// UseSettings returns the property that records a use, or nil if the volume has no predecessors.
+func (r *Volume) UseSettings(now time.Time) ([]zfs.Setting, error) {
+	restored := ReadRestored(r.Dataset)
+	if len(restored.Predecessors) == 0 {
+		return nil, nil
+	}
+	restored.IsUnused, restored.Last = false, now.UTC()
+	s, err := restored.Setting()
+	return []zfs.Setting{s}, err
 }
 
 // maxPredecessors keeps the property below maxProperty.
