@@ -26,6 +26,8 @@ const (
 	maxResponseBytes = 4 << 20
 )
 
+var errTooLarge = errors.New("the response exceeds 4 MiB")
+
 // MergePatch is the content type of a JSON merge patch (RFC 7386).
 const MergePatch = "application/merge-patch+json"
 
@@ -97,25 +99,46 @@ func (c *Client) Patch(ctx context.Context, path string, fields, into any) error
 func (c *Client) send(ctx context.Context, method, path, contentType string, body, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	transport, err := c.currentTransport()
+	response, err := c.open(ctx, method, path, contentType, body)
 	if err != nil {
 		return err
 	}
+	defer response.Close() //nolint:errcheck // the body is only read
+	raw, err := io.ReadAll(io.LimitReader(response, maxResponseBytes+1))
+	switch {
+	case err != nil, into == nil:
+	case len(raw) > maxResponseBytes:
+		err = errTooLarge
+	default:
+		err = json.Unmarshal(raw, into)
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", method, path, err)
+	}
+	return nil
+}
+
+// open sends a request, and returns the body of a response with the status 2xx.
+func (c *Client) open(ctx context.Context, method, path, contentType string, body any) (io.ReadCloser, error) {
+	transport, err := c.currentTransport()
+	if err != nil {
+		return nil, err
+	}
 	token, err := c.account.read(c.account.tokenFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var content io.Reader
 	if body != nil {
 		raw, err := json.Marshal(body)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		content = bytes.NewReader(raw)
 	}
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+c.account.address+path, content)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+token)
 	request.Header.Set("Accept", "application/json")
@@ -127,23 +150,17 @@ func (c *Client) send(ctx context.Context, method, path, contentType string, bod
 	// bearer token.
 	resp, err := transport.RoundTrip(request)
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", method, path, err)
+		return nil, fmt.Errorf("%s %s: %w", method, path, err)
+	}
+	if resp.StatusCode/100 == 2 {
+		return resp.Body, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // the body is only read
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", method, path, err)
+		return nil, fmt.Errorf("%s %s: %w", method, path, err)
 	}
-	if resp.StatusCode/100 != 2 {
-		return parseError(resp, raw)
-	}
-	if into == nil {
-		return nil
-	}
-	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	return nil
+	return nil, parseError(resp, raw)
 }
 
 // parseError converts the Status object of a failed response to an *Error.

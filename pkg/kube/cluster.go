@@ -86,7 +86,7 @@ func (c Cluster) Holder(ctx context.Context, name string) (Holder, error) {
 
 // Holders returns the names of the driver's PersistentVolumes by volume ID.
 func (c Cluster) Holders(ctx context.Context) (map[string][]string, error) {
-	list, err := listObjects(ctx, c.API, strings.TrimSuffix(volumesPath, "/"))
+	list, _, err := listAll[storageObject](ctx, c.API, strings.TrimSuffix(volumesPath, "/"), "")
 	names := map[string][]string{}
 	for _, pv := range list {
 		if id := pv.Spec.CSI.VolumeHandle; pv.Spec.CSI.Driver == c.Driver {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -12,11 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-const (
-	contentsPath = "/apis/snapshot.storage.k8s.io/v1/volumesnapshotcontents"
-	// pageItems keeps a response below maxResponseBytes.
-	pageItems = 200
-)
+const contentsPath = "/apis/snapshot.storage.k8s.io/v1/volumesnapshotcontents"
 
 // storageObject has the fields of a PersistentVolume or a VolumeSnapshotContent that name its data.
 type storageObject struct {
@@ -30,25 +25,10 @@ type storageObject struct {
 	Status struct{ SnapshotHandle, Phase string }
 }
 
-func listObjects(ctx context.Context, api Getter, path string) (all []storageObject, err error) {
-	for next := ""; ; {
-		var page struct {
-			Metadata struct{ Continue string }
-			Items    []storageObject
-		}
-		if err := api.Get(ctx, fmt.Sprintf("%s?limit=%d&continue=%s", path, pageItems, url.QueryEscape(next)), &page); err != nil {
-			return nil, err
-		}
-		if all, next = append(all, page.Items...), page.Metadata.Continue; next == "" {
-			return all, nil
-		}
-	}
-}
-
 // MissingFrom describes the claims and snapshots of a pool that its copy lacks or has in an older size. The
 // copy has the given sizes by volume ID, and the given snapshot IDs. After an error, the list is incomplete.
 func MissingFrom(ctx context.Context, api Getter, driver, pool string, sizes map[string]int64, snapshots []string) (list []string, err error) {
-	volumes, err := listObjects(ctx, api, strings.TrimSuffix(volumesPath, "/"))
+	volumes, _, err := listAll[storageObject](ctx, api, strings.TrimSuffix(volumesPath, "/"), "")
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +46,7 @@ func MissingFrom(ctx context.Context, api Getter, driver, pool string, sizes map
 			list = append(list, fmt.Sprintf("%s has %s instead of %s", name, volume.Size(bytes), volume.Size(wanted)))
 		}
 	}
-	contents, err := listObjects(ctx, api, contentsPath)
+	contents, _, err := listAll[storageObject](ctx, api, contentsPath, "")
 	if StatusCode(err) == http.StatusNotFound { // the cluster does not use snapshots
 		return list, nil
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -127,23 +126,11 @@ func (s Placements) Delete(ctx context.Context, p Placement) (bool, error) {
 
 // List returns all placements of the driver.
 func (s Placements) List(ctx context.Context) (all []Placement, err error) {
-	query := url.Values{"labelSelector": {placementLabel + "=" + s.Driver}, "limit": {"500"}}
-	for {
-		var list struct {
-			Metadata struct{ Continue string }
-			Items    []lease
-		}
-		if err := s.API.Get(ctx, s.API.leases()+"?"+query.Encode(), &list); err != nil {
-			return nil, err
-		}
-		for _, l := range list.Items {
-			all = append(all, l.placement())
-		}
-		if list.Metadata.Continue == "" {
-			return all, nil
-		}
-		query.Set("continue", list.Metadata.Continue)
+	list, _, err := listAll[lease](ctx, s.API, s.API.leases(), placementLabel+"="+s.Driver)
+	for _, l := range list {
+		all = append(all, l.placement())
 	}
+	return all, err
 }
 
 // Provisioned returns the pool and the creation time of the driver's PersistentVolume with a name, or false.
