@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/rebind/watch"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/router"
 )
@@ -23,7 +24,10 @@ func (d *daemon) startRebind(background context.Context, replicas *replica.Servi
 		hosts = d.source
 	}
 	if d.cluster != nil {
-		d.binder = rebind.New(rebind.Config{Cluster: kube.Cluster{API: d.cluster.client, Driver: d.cfg.DriverName}, Hosts: hosts, Events: d.cfg.Events, Log: d.log})
+		api := kube.Cluster{API: d.cluster.client, Driver: d.cfg.DriverName}
+		claims := watch.New(watch.Config{API: api, Events: d.cfg.Events, Log: d.log})
+		d.work.Go(func() error { claims.Run(background); return nil })
+		d.binder = rebind.New(rebind.Config{Cluster: api, Claims: claims, Hosts: hosts, Events: d.cfg.Events, Log: d.log})
 		d.work.Go(func() error { d.binder.Run(background); return nil })
 	}
 }

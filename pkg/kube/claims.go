@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -184,9 +183,3 @@ func (t *ClaimTracker) record(ctx context.Context, v report.Entry, b report.Bind
 	}
 	return claimInterval, nil
 }
-
-// temporaryClaim matches the names that lib-volume-populator and CDI derive from the UID of the
-// real claim. CDI uses "tmp-pvc" for its clones.
-var temporaryClaim = regexp.MustCompile(`^(prime|tmp-pvc)-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-
-func isTemporaryClaim(name string) bool { return temporaryClaim.MatchString(name) }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,24 +12,17 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// The reasons of the events about a new claim.
+// The reasons of the events of a rebind.
 const (
 	ReasonRebound       = "Rebound"
 	ReasonEarlierVolume = "EarlierVolume"
+	ReasonNextClaim     = "NextClaim"
 )
 
 // Cluster reads what a rebind must know. It caches nothing.
 type Cluster struct {
 	API    *Client
 	Driver string
-}
-
-// Claim is a PersistentVolumeClaim.
-type Claim struct {
-	Reference
-	Annotations map[string]string
-	// BelongsToPod is true for the claim of a generic ephemeral volume.
-	BelongsToPod bool
 }
 
 // Holder is a PersistentVolume of the driver.
@@ -55,21 +47,13 @@ func (c Cluster) Claim(ctx context.Context, o volume.Owner) (Claim, error) {
 	if !objectName.MatchString(o.Namespace) || !objectName.MatchString(o.Claim) {
 		return Claim{}, nil
 	}
-	var pvc struct {
-		Metadata struct {
-			UID, DeletionTimestamp string
-			Annotations            map[string]string
-			OwnerReferences        []Reference
-		}
-	}
+	var pvc claimObject
 	err := c.API.Get(ctx, "/api/v1/namespaces/"+o.Namespace+"/persistentvolumeclaims/"+o.Claim, &pvc)
-	m := pvc.Metadata
-	if err != nil || m.DeletionTimestamp != "" {
+	if err != nil || pvc.Metadata.DeletionTimestamp != "" {
 		return Claim{}, readError("claim "+o.String(), ignoreStatus(err, http.StatusNotFound))
 	}
-	// A pod of a StatefulSet can own its claims too, but their names end with the pod's.
-	isPod := func(r Reference) bool { return r.Kind == "Pod" && strings.HasPrefix(o.Claim, r.Name+"-") }
-	return Claim{Reference{"v1", "PersistentVolumeClaim", o.Namespace, o.Claim, m.UID}, m.Annotations, slices.ContainsFunc(m.OwnerReferences, isPod)}, nil
+	pvc.Metadata.Namespace, pvc.Metadata.Name = o.Namespace, o.Claim
+	return pvc.claim(c.Driver), nil
 }
 
 // Holder returns the zero value unless the driver has a PersistentVolume with that name.
@@ -96,9 +80,9 @@ func (c Cluster) Holders(ctx context.Context) (map[string][]string, error) {
 	return names, readError("the PersistentVolumes", err)
 }
 
-// Tell creates an event on a claim, once for each reason.
+// Tell creates an event on a claim, once for each reason and message.
 func (c Cluster) Tell(ctx context.Context, claim Claim, reason, message string) error {
-	e := NewEvent(c.Driver, claim.Reference, "", reason, message, time.Now())
+	e := NewEvent(c.Driver, claim.Reference, message, reason, message, time.Now())
 	return ignoreStatus(c.API.Create(ctx, "/api/v1/namespaces/"+claim.Namespace+"/events", e, nil), http.StatusConflict)
 }
 

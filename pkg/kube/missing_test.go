@@ -27,10 +27,10 @@ func TestMissingFrom(t *testing.T) {
 	snapshot := func(name string) string {
 		return fmt.Sprintf(`{"spec":{"driver":"tarn","volumeSnapshotRef":{"namespace":"shop","name":%[1]q}},"status":{"snapshotHandle":"tank/same@%[1]s"}}`, name)
 	}
-	const volumes = "/api/v1/persistentvolumes?limit=200&continue="
+	const volumes = "/api/v1/persistentvolumes?"
 	api := pages{
-		volumes:           `{"metadata":{"continue":"a&b"},"items":[` + claim("tarn", "tank/same") + "," + claim("tarn", "tank/new") + `]}`,
-		volumes + "a%26b": `{"items":[` + claim("tarn", "tank/grown") + "," + claim("tarn", "tank2/x") + "," + claim("other", "tank/y") + `]}`,
+		volumes + "limit=200":                `{"metadata":{"continue":"a&b"},"items":[` + claim("tarn", "tank/same") + "," + claim("tarn", "tank/new") + `]}`,
+		volumes + "continue=a%26b&limit=200": `{"items":[` + claim("tarn", "tank/grown") + "," + claim("tarn", "tank2/x") + "," + claim("other", "tank/y") + `]}`,
 	}
 	want := []string{"claim shop/new is missing", "claim shop/grown has 1Gi instead of 2Gi"}
 	for range 2 {
@@ -38,7 +38,7 @@ func TestMissingFrom(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
-		api[contentsPath+"?limit=200&continue="] = `{"items":[` + snapshot("old") + "," + snapshot("new") + `]}`
+		api[contentsPath+"?limit=200"] = `{"items":[` + snapshot("old") + "," + snapshot("new") + `]}`
 		want = append(want, "snapshot shop/new is missing")
 	}
 }

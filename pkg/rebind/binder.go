@@ -29,6 +29,12 @@ type Cluster interface {
 	Tell(ctx context.Context, claim kube.Claim, reason, message string) error
 }
 
+// Claims is implemented by watch.Claims, which documents the methods.
+type Claims interface {
+	Inherited(ctx context.Context, claim kube.Claim) (string, error)
+	Populated(ctx context.Context, temporary kube.Claim) (kube.Reference, error)
+}
+
 // Hosts is a source.Host, or a router that calls several.
 type Hosts interface {
 	Pools() []string
@@ -40,6 +46,8 @@ type Hosts interface {
 type Config struct {
 	Cluster Cluster
 	Hosts   Hosts
+	// Claims can be nil. A claim then inherits no annotation, and a populated claim gets no warning.
+	Claims Claims
 	// Events is false if Tarn must create no events.
 	Events bool
 	Log    logrus.FieldLogger
@@ -96,18 +104,26 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 		mutable[class.ParamRebind] = "false"
 		return send(transfer.Order{Cluster: cluster}, mutable)
 	}
-	s := &search{hosts: b.cfg.Hosts, cluster: cluster, owner: o, wanted: strings.TrimSpace(claim.Annotations[transfer.Annotation])}
+	s := &search{hosts: b.cfg.Hosts, cluster: cluster, owner: o}
 	s.target = class.PolicyChangeOf(req.Parameters, req.Mutable)[class.ParamBackup]
 	hasSource := req.Source != volume.Source{}
+	if isFor(claim, o) && !hasSource {
+		if s.wanted, err = b.wantedBy(ctx, claim); err != nil {
+			return err
+		}
+	}
 	chosen, err := b.decide(ctx, s, claim, hasSource)
 	if err != nil {
-		return err
+		return explainWanted(err, claim, s.wanted)
 	}
 	if err := send(transfer.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Turn: s.nextTurn(), Take: chosen}, req.Mutable); err != nil {
 		return err
 	}
 	if isFor(claim, o) && !hasSource {
 		b.tellResult(ctx, s, claim, chosen)
+	}
+	if isFor(claim, o) {
+		b.warnPopulated(ctx, s, claim)
 	}
 	return nil
 }

@@ -37,6 +37,7 @@ type Object struct {
 // Metadata is the metadata of an Object.
 type Metadata struct {
 	Name        string            `json:"name"`
+	Namespace   string            `json:"namespace,omitempty"`
 	UID         string            `json:"uid"`
 	Version     string            `json:"resourceVersion"`
 	Created     time.Time         `json:"creationTimestamp"`
@@ -45,11 +46,14 @@ type Metadata struct {
 }
 
 // Cluster is a handler that stores objects, with the API server's versions and preconditions. A patch changes
-// only annotations or data, and a list can select one label. The zero value is ready for concurrent use.
+// only annotations or data, and a list can select one label. Claims can be watched. The zero value is ready for concurrent use.
 type Cluster struct {
 	mu      sync.Mutex
 	objects map[string]Object // by path
 	version int
+	// changes has the history of all claims. changed is closed by the next change, unless it is nil.
+	changes []change
+	changed chan struct{}
 }
 
 // Put stores an object in a collection.
@@ -68,7 +72,16 @@ func (c *Cluster) PutObject(collection string, o Object) string {
 func (c *Cluster) Delete(collection, name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.objects, collection+"/"+name)
+	c.remove(collection + "/" + name)
+}
+
+func (c *Cluster) remove(path string) {
+	if o, exists := c.objects[path]; exists {
+		c.version++
+		o.Metadata.Version = strconv.Itoa(c.version)
+		delete(c.objects, path)
+		c.record("DELETED", path, o)
+	}
 }
 
 // Objects returns the objects of a collection.
@@ -100,7 +113,11 @@ func (c *Cluster) store(path string, o Object) Object {
 	if o.Metadata.Version = strconv.Itoa(c.version); o.Metadata.UID == "" {
 		o.Metadata.UID, o.Metadata.Created = "uid-"+o.Metadata.Version, time.Now()
 	}
+	if match := claimPath.FindStringSubmatch(path); match != nil {
+		o.Metadata.Namespace = match[1]
+	}
 	c.objects[path] = o
+	c.record("MODIFIED", path, o)
 	return o
 }
 
@@ -110,6 +127,10 @@ type requestBody struct {
 }
 
 func (c *Cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == allClaims && r.FormValue("watch") == "true" {
+		c.watch(w, r)
+		return
+	}
 	var body requestBody
 	if r.Method != http.MethodGet && json.NewDecoder(r.Body).Decode(&body) != nil {
 		w.WriteHeader(http.StatusBadRequest)
@@ -130,6 +151,8 @@ func (c *Cluster) answer(r *http.Request, body requestBody) (code int, result an
 	o, exists := c.objects[path]
 	differs := func(wanted, actual string) bool { return wanted != "" && wanted != actual }
 	switch {
+	case path == allClaims:
+		return http.StatusOK, c.listClaims()
 	case r.URL.Query().Has("labelSelector"), path == Volumes:
 		return http.StatusOK, c.list(r)
 	case r.Method == http.MethodPost && !exists:
@@ -140,7 +163,7 @@ func (c *Cluster) answer(r *http.Request, body requestBody) (code int, result an
 		differs(body.Metadata.Version, o.Metadata.Version):
 		return http.StatusConflict, nil
 	case r.Method == http.MethodDelete:
-		delete(c.objects, path)
+		c.remove(path)
 	case r.Method == http.MethodPatch && body.Data != nil:
 		o.Data = maps.Collect(maps.All(o.Data))
 		maps.Copy(o.Data, body.Data)

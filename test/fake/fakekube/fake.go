@@ -29,6 +29,7 @@ func Serve(t testing.TB, h http.Handler) (dir, host, port string) {
 	s.EnableHTTP2 = true
 	s.StartTLS()
 	t.Cleanup(s.Close)
+	t.Cleanup(s.CloseClientConnections) // Close would wait for a watch
 	dir = t.TempDir()
 	for name, text := range map[string]string{
 		"token": token, "namespace": "tarn",

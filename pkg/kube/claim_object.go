@@ -1,0 +1,64 @@
+package kube
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Claim is a PersistentVolumeClaim.
+type Claim struct {
+	Reference
+	Annotations map[string]string
+	// BelongsToPod is true for the claim of a generic ephemeral volume, and for the working space of CDI's pods.
+	BelongsToPod bool
+	// HasVolume is true once the claim names a PersistentVolume, unless another driver has provisioned it.
+	HasVolume bool
+}
+
+type claimObject struct {
+	Metadata struct {
+		Namespace, Name, UID, ResourceVersion, DeletionTimestamp string
+		Labels, Annotations                                      map[string]string
+		OwnerReferences                                          []Reference
+	}
+	Spec struct{ VolumeName string }
+}
+
+func (o claimObject) claim(driver string) Claim {
+	m := o.Metadata
+	return Claim{
+		Reference: Reference{"v1", "PersistentVolumeClaim", m.Namespace, m.Name, m.UID}, Annotations: m.Annotations, BelongsToPod: o.belongsToPod(),
+		HasVolume: o.Spec.VolumeName != "" && cmp.Or(m.Annotations["volume.kubernetes.io/storage-provisioner"], driver) == driver,
+	}
+}
+
+func (o claimObject) belongsToPod() bool {
+	m := o.Metadata
+	isScratch := m.Labels["app"] == "containerized-data-importer" && strings.HasSuffix(m.Name, "-scratch")
+	// A pod of a StatefulSet can own its claims too, but their names end with the pod's.
+	isOwner := func(r Reference) bool { return r.Kind == "Pod" && (isScratch || strings.HasPrefix(m.Name, r.Name+"-")) }
+	return slices.ContainsFunc(m.OwnerReferences, isOwner) || cloneSource.MatchString(m.Name)
+}
+
+const uidPattern = `([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`
+
+var (
+	// temporaryClaim matches the names that lib-volume-populator and CDI derive from the UID of the
+	// real claim. CDI uses "tmp-pvc" for its clones.
+	temporaryClaim = regexp.MustCompile(`^(?:prime|tmp-pvc)-` + uidPattern + `$`)
+	// cloneSource matches the claim from which a pod of CDI copies a snapshot.
+	cloneSource = regexp.MustCompile(`^tmp-source-pvc-` + uidPattern + `$`)
+)
+
+// PopulatedUID returns the UID of the claim that gets the volume of a populator's temporary claim. It returns ""
+// for the name of any other claim.
+func PopulatedUID(name string) string {
+	if match := temporaryClaim.FindStringSubmatch(name); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
+func isTemporaryClaim(name string) bool { return temporaryClaim.MatchString(name) }
