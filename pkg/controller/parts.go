@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
@@ -31,6 +32,9 @@ func (s *Service) Publisher() *publish.Publisher { return s.publisher }
 
 // Trash returns the part that keeps deleted volumes.
 func (s *Service) Trash() *trash.Bin { return s.bin }
+
+// Room returns the part that keeps restores, copies and backups from filling a pool.
+func (s *Service) Room() *room.Guard { return s.guard }
 
 // Provisioner returns the part that creates and changes volumes.
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }

@@ -22,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
@@ -97,6 +98,7 @@ type Service struct {
 	bin         *trash.Bin
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
+	guard       *room.Guard
 	provisioner *provision.Provisioner
 	registry    *transfer.Registry
 	advisor     *offer.Advisor
@@ -132,10 +134,11 @@ func New(cfg Config) (*Service, error) {
 	}, s.pools, s.keys, s.destroyer)
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin)
 	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.destroyer, s.bin)
+	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.bin)
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
 		ResizeExport: s.publisher.ResizeExport,
-	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots)
+	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots, s.guard)
 	s.registry = transfer.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
 	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.bin)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)

@@ -34,10 +34,11 @@ func (c creation) createFullCopy(ctx context.Context, p *pool.Pool, o *origin) (
 			return volume.Volume{}, err
 		}
 	}
-	if err := c.spareTrashIfOversized(ctx, p); err != nil {
+	leased, err := c.beginCopy(ctx, p, o)
+	if err != nil {
 		return volume.Volume{}, err
 	}
-	if err := c.transfer(ctx, p, o); err != nil {
+	if err := c.attempt.lease.Explain(c.transfer(leased, p, o)); err != nil {
 		return volume.Volume{}, err
 	}
 	if c, err = c.withSourceSize(o); err != nil {
@@ -73,6 +74,9 @@ func (c creation) transfer(ctx context.Context, p *pool.Pool, o *origin) error {
 		if err := c.snapshotForCopy(ctx, p, o); err != nil {
 			return err
 		}
+		var end func()
+		ctx, end = c.provisioner.guard.WatchSnapshot(ctx, c.pools.Find(o.pool), o.snapshot)
+		defer end()
 	}
 	// Compute the size again, this time from the snapshot. The snapshot can contain more data
 	// than the source volume currently does.

@@ -34,6 +34,13 @@ func (r FillRequest) ID() volume.ID {
 	return volume.ID{Pool: r.Params.Pool, Component: volume.NameComponent(r.Name)}
 }
 
+// ReservedBytes returns the space that the volume takes before it has any data.
+func (pr *Provisioner) ReservedBytes(ctx context.Context, p *pool.Pool, req FillRequest) (int64, error) {
+	return op.Get(ctx, pr.pools.Read("restore", p.Name), func(ctx context.Context) (int64, error) {
+		return reservedBytes(ctx, pr.cfg.Host, p, req.Params, req.SizeBytes)
+	})
+}
+
 // CreateFilled creates a volume with a new UUID and key. The volume gets its name only when it is complete, and
 // never replaces another. No lock is held during Write.
 func (pr *Provisioner) CreateFilled(ctx context.Context, req FillRequest) error {

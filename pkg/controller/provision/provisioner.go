@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/kms"
@@ -42,6 +43,7 @@ type Provisioner struct {
 	destroyer *destroy.Destroyer
 	bin       *trash.Bin
 	snapshots *snapshot.Store
+	guard     *room.Guard
 
 	failures copyFailures
 	// stopping is canceled by Stop to interrupt running copies.
@@ -50,11 +52,14 @@ type Provisioner struct {
 }
 
 // New returns a Provisioner.
-func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, destroyer *destroy.Destroyer, bin *trash.Bin, snapshots *snapshot.Store) *Provisioner {
-	pr := &Provisioner{cfg: cfg, pools: pools, rules: rules, keys: keys, destroyer: destroyer, bin: bin, snapshots: snapshots}
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, destroyer *destroy.Destroyer, bin *trash.Bin, snapshots *snapshot.Store, guard *room.Guard) *Provisioner {
+	pr := &Provisioner{cfg: cfg, pools: pools, rules: rules, keys: keys, destroyer: destroyer, bin: bin, snapshots: snapshots, guard: guard}
 	pr.stopping, pr.stop = context.WithCancel(context.Background())
 	return pr
 }
+
+// Room returns the guard that the caller of CreateFilled must use.
+func (pr *Provisioner) Room() *room.Guard { return pr.guard }
 
 // Stop interrupts the running copies, which resume when their requests are retried.
 func (pr *Provisioner) Stop() { pr.stop() }

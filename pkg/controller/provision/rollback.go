@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -22,8 +23,8 @@ type attempt struct {
 	// temporary snapshot for the copy.
 	copySource *origin
 	demand     demand
-	// resumeEvictions is set while a copy that is too large has paused the evictions of its pool.
-	resumeEvictions func()
+	// lease is the space of a full copy. It lasts until a failed copy has been removed.
+	lease *room.Lease
 }
 
 // newUUID generates and records the UUID of the new volume.

@@ -1,0 +1,147 @@
+package room
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// space is the free space below a dataset.
+type space struct{ available, headroom int64 }
+
+// floor returns the free space that jobs leave to the volumes.
+func (s space) floor() int64 { return s.headroom / 2 }
+
+// bottom returns the free space that even small jobs leave. It is twice the level at which the trash evicts
+// a volume with rebind.
+func (s space) bottom() int64 { return s.headroom / 5 }
+
+// allowance returns the bytes that jobs may take in all, including those that they have taken. Below the floor,
+// they still get a quarter of the space above the bottom, so that a small job can run in a crowded pool.
+func (s space) allowance(takenBytes int64) int64 {
+	free := s.available + takenBytes
+	return max(0, free-s.floor(), (free-s.bottom())/4)
+}
+
+// step returns the change of the free space that justifies the commands of another reading.
+func (s space) step() int64 { return min(s.available, s.floor()) / 16 }
+
+// runner belongs to no pool, because a drain must not keep a lease from removing its quota.
+func (g *Guard) runner() op.Runner {
+	return g.pools.Operation("", op.Spec{What: "watch the free space"})
+}
+
+// lookup normally starts no process.
+func (g *Guard) lookup(ctx context.Context, name string) (zfs.Dataset, error) {
+	return op.Get(ctx, g.runner(), func(ctx context.Context) (zfs.Dataset, error) { return g.cfg.ZFS.Lookup(ctx, name) })
+}
+
+func (g *Guard) get(ctx context.Context, name string) (zfs.Dataset, error) {
+	return op.Get(ctx, g.runner(), func(ctx context.Context) (zfs.Dataset, error) { return g.cfg.ZFS.Get(ctx, name) })
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, zfs.ErrNotExist) || errors.Is(err, zfs.ErrNoParent)
+}
+
+// available returns the bytes that the children of top can write. top is the parent of p, or the root of its ZFS pool.
+func (g *Guard) available(ctx context.Context, p *pool.Pool, top string) (int64, error) {
+	d, err := g.lookup(ctx, top)
+	if d.Bytes("refquota") > 0 { // limits the dataset itself, but not its children
+		child := p.Dataset(record.TombstoneDir)
+		if d, err = g.lookup(ctx, child); isMissing(err) {
+			if err = g.runner().Do(ctx, func(ctx context.Context) error { return g.pools.CreateContainer(ctx, child) }); err == nil {
+				d, err = g.lookup(ctx, child)
+			}
+		}
+	}
+	return d.Bytes("available") - d.Bytes("usedbyrefreservation"), wrapRead(p, err)
+}
+
+func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space, error) {
+	available, err := g.available(ctx, p, top)
+	if err != nil {
+		return space{}, err
+	}
+	// Unless a quota sets a much lower limit, a job takes its space from all users of the ZFS pool.
+	root, err := g.lookup(ctx, zfs.PoolOf(top))
+	if err != nil {
+		return space{}, wrapRead(p, err)
+	}
+	if root.Bytes("refquota") == 0 && root.Bytes("available")/2 <= available {
+		top = root.Name
+	}
+	d, err := g.get(ctx, top)
+	return space{available, trash.Headroom(d.Bytes("used") + available)}, wrapRead(p, err)
+}
+
+func wrapRead(p *pool.Pool, err error) error {
+	return pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
+}
+
+// sharing returns the pools that have their parents in the ZFS pool of a dataset.
+func (g *Guard) sharing(dataset string) (list []*pool.Pool) {
+	for _, p := range g.pools.All() {
+		if zfs.PoolOf(p.Parent) == zfs.PoolOf(dataset) {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
+// pauseEvictions pauses the trash of each pool that shares its space with p. resume must be called once.
+func (g *Guard) pauseEvictions(p *pool.Pool) (resume func()) {
+	var resumes []func()
+	for _, q := range g.sharing(p.Parent) {
+		resumes = append(resumes, g.bin.PauseEvictions(q))
+	}
+	return func() {
+		for _, resume := range resumes {
+			resume()
+		}
+	}
+}
+
+// isInUse reports whether the ZFS pool of p has a published or a deleted volume. It runs no command.
+func (g *Guard) isInUse(p *pool.Pool) bool {
+	published := g.pools.Publications().To(func(string) bool { return true })
+	for _, q := range g.sharing(p.Parent) {
+		for id := range published {
+			if id.Pool == q.Name {
+				return true
+			}
+		}
+		if trash.HasVolumes(q) {
+			return true
+		}
+	}
+	return false
+}
+
+// isVacant reports whether the ZFS pool of p has only restored volumes that are not in use. Such a pool needs no
+// floor, so a new host can get back all that a full one had.
+func (g *Guard) isVacant(ctx context.Context, p *pool.Pool) (bool, error) {
+	if g.isInUse(p) {
+		return false, nil
+	}
+	for _, q := range g.sharing(p.Parent) {
+		if q.Err() != nil {
+			continue
+		}
+		volumes, err := op.Get(ctx, g.runner(), q.ListVolumes)
+		if err != nil {
+			return false, err
+		}
+		for _, v := range volumes {
+			if record.ReadRestored(v.Dataset).Backup == "" {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
