@@ -257,7 +257,7 @@ func (s sink) pool(p report.Pool) {
 	s.gauge(poolAvailable, float64(p.AvailableBytes), p.Name)
 	s.gauge(tombstones, float64(p.Deleted), p.Name)
 	s.gauge(trashVolumes, float64(p.Trash.Volumes), p.Name)
-	s.gauge(trashBytes, float64(p.Trash.FreeableBytes), p.Name)
+	s.gauge(trashBytes, float64(p.Trash.FreeableBytes+p.Trash.GuardedBytes), p.Name)
 	s.counter(trashEvictions, p.Trash.Evicted, p.Name)
 
 	type count struct{ all, published, exported, bytes int64 }

@@ -33,6 +33,8 @@ const (
 	PropDestroyed = "tarn:destroyed."
 	// PropEvicted is followed by the UUID of a volume with rebind that the trash has destroyed early.
 	PropEvicted = PropDestroyed + "early."
+	// PropExpired is followed by the UUID of a volume with rebind that has expired, or was removed from the trash.
+	PropExpired = PropDestroyed + "expired."
 	// PropParent is followed by the name of a user property that the parent of a standby gets when it becomes active.
 	PropParent = "tarn:parent."
 )

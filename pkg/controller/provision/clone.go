@@ -57,6 +57,11 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 	if c.Params.Full {
 		return c.createFullCopy(ctx, p, o)
 	}
+	release, err := c.admit(ctx, p)
+	if err != nil {
+		return volume.Volume{}, err
+	}
+	defer release()
 	return c.createLinkedClone(ctx, p, o)
 }
 

@@ -181,6 +181,11 @@ func (c creation) runEmpty(ctx context.Context, p *pool.Pool) (volume.Volume, er
 	if err != nil {
 		return volume.Volume{}, err
 	}
+	release, err := c.admit(ctx, p)
+	if err != nil {
+		return volume.Volume{}, err
+	}
+	defer release()
 	err = c.cfg.ZFS.Create(ctx, spec)
 	if errors.Is(err, zfs.ErrExists) {
 		return c.resolveConflict(ctx, p, spec)

@@ -48,6 +48,11 @@ func (c creation) runEncrypted(ctx context.Context, p *pool.Pool) (volume.Volume
 	if err != nil {
 		return volume.Volume{}, err
 	}
+	release, err := c.admit(ctx, p)
+	if err != nil {
+		return volume.Volume{}, err
+	}
+	defer release()
 	final := spec.Name
 	spec.Name = zfs.PartialName(p.Incoming(c.id))
 	p.Index.BeginCopy(c.id, func() {})

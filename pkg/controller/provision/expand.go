@@ -68,7 +68,15 @@ type expansion struct {
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
 func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
-	id, first := r.ID, true
+	id, p, first := r.ID, pr.pools.Find(r.ID.Pool), true
+	needs := func(ctx context.Context) (trash.SpaceNeeds, error) {
+		wanted, err := r.ExpandedSize(size)
+		if err != nil {
+			return nil, err
+		}
+		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
+		return trash.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
+	}
 	err = pr.bin.WithRoom(ctx, func() (err error) {
 		if !first {
 			if r, parent, err = pr.loadWithParent(ctx, id); err != nil {
@@ -76,17 +84,14 @@ func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, par
 			}
 		}
 		first = false
+		release, err := pr.bin.Admit(ctx, p, needs)
+		if err != nil {
+			return err
+		}
+		defer release()
 		bytes, err = pr.expand(ctx, r, parent, size)
 		return err
-	}, func(ctx context.Context) (trash.SpaceNeeds, error) {
-		wanted, err := r.ExpandedSize(size)
-		if err != nil {
-			return nil, err
-		}
-		p := pr.pools.Find(id.Pool)
-		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
-		return trash.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
-	})
+	}, needs)
 	return bytes, err
 }
 

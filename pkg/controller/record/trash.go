@@ -16,6 +16,8 @@ type TrashMark struct {
 	At time.Time `json:"at"`
 	// Until is zero if the volume never expires.
 	Until time.Time `json:"until"`
+	// IsClaimed is true once a new claim has found the volume in the trash.
+	IsClaimed bool `json:"claimed,omitempty"`
 }
 
 // Setting returns the property that stores m.
@@ -33,6 +35,10 @@ func ReadTrashMark(d zfs.Dataset) *TrashMark {
 	}
 	return &m
 }
+
+// IsGuarded reports whether a claim may need this deleted volume. A backup makes no difference, because it can lack
+// the last writes.
+func (r *Volume) IsGuarded() bool { return r.MayRebind() || r.Trash != nil && r.Trash.IsClaimed }
 
 // Retention returns how long the volume must stay in the trash after its deletion. The second
 // result is false if the stored request is too damaged to show that. Retention reads the request

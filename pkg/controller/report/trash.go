@@ -25,8 +25,10 @@ type TrashEntry struct {
 // Trash is the state of a pool's trash.
 type Trash struct {
 	Volumes int
-	// FreeableBytes is the space that emptying the trash would free.
+	// FreeableBytes is the space that the trash gives up for new volumes.
 	FreeableBytes int64
+	// GuardedBytes is the further space that emptying the trash would free. It belongs to volumes with rebind.
+	GuardedBytes int64 `json:",omitempty"`
 	// Evicted counts the evictions since startup. Recent lists the latest ones.
 	Evicted uint64
 	Recent  []Eviction

@@ -100,7 +100,7 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	}
 	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, NeededBytes(rec.Dataset)))
+	err = s.snapshotWithRoom(ctx, p, spec, NeededBytes(rec.Dataset))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
@@ -110,6 +110,20 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	snap, _ = record.ReadSnapshot(id, record.NewSnapshotDataset(full, marks, rec.UUID))
 	p.Index.AddSnapshot(id, index.LocationOf(snap))
 	return snap, snap.Err
+}
+
+// snapshotWithRoom calls snapshotOrFind for snapshots that take a number of bytes from the pool.
+func (s *Store) snapshotWithRoom(ctx context.Context, p *pool.Pool, spec zfs.SnapshotSpec, bytes int64) error {
+	needs := trash.NeedsBytes(p, bytes)
+	return s.bin.WithRoom(ctx, func() error {
+		release, err := s.bin.Admit(ctx, p, needs)
+		if err == nil {
+			defer release()
+		} else if !s.pools.DatasetExists(ctx, spec.Names[0]) {
+			return err
+		}
+		return s.snapshotOrFind(ctx, spec)
+	}, needs)
 }
 
 // NeededBytes returns the space that a new snapshot takes from the pool. A thick volume must

@@ -13,7 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -155,7 +154,7 @@ func (s *Store) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, n
 		return nil, err
 	}
 	spec := zfs.SnapshotSpec{Names: names, Properties: marks}
-	err = s.bin.WithRoom(ctx, func() error { return s.snapshotOrFind(ctx, spec) }, trash.NeedsBytes(p, needed))
+	err = s.snapshotWithRoom(ctx, p, spec, needed)
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingGroup(ctx, p, id, records)
 	}

@@ -68,8 +68,11 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 				return fault.New(fault.Precondition, "the claim's earlier volume %s is still published: if nothing uses it, run `tarn unpublish %[1]s %s`", r.ID, nodes[0])
 			}
 			to, err := g.deedFor(w, r, order)
-			if err == nil && c.Place == record.InTrash {
-				err = g.leaveTrash(ctx, p, r)
+			if c.Place == record.InTrash {
+				g.bin.Hold(ctx, r) // an annotation can select a volume that Find does not hold
+				if err == nil {
+					err = g.leaveTrash(ctx, p, r)
+				}
 			}
 			if err != nil {
 				return err

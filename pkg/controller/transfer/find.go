@@ -18,6 +18,7 @@ import (
 
 // Find returns the live, deleted and evicted volumes of a claim in one pool. Unless isThorough is set, it starts
 // from the index, and can miss a volume that another process has added since the last reconcile.
+// Each retry of a waiting claim calls Find, so Find also holds the claim's volumes in the trash.
 func (g *Registry) Find(ctx context.Context, poolName string, o volume.Owner, isThorough bool) ([]Candidate, error) {
 	p, err := g.open(ctx, poolName)
 	if err != nil {
@@ -59,32 +60,58 @@ func (g *Registry) find(ctx context.Context, p *pool.Pool, o volume.Owner) ([]Ca
 		spec.Shared = append(spec.Shared, id.String())
 	}
 	return op.Get(ctx, g.pools.Operation(p.Name, spec), func(ctx context.Context) (list []Candidate, err error) {
+		var records []*record.Volume
 		for _, dataset := range slices.Sorted(maps.Keys(before)) {
 			d, err := g.zfs.Lookup(ctx, dataset)
 			if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 				return nil, pool.WrapParentError(p, err, "read %s", dataset)
 			}
-			if _, c := parse(p, d); c.Owner.HasClaimOf(o) {
-				list = append(list, c)
+			if r, c := parse(p, d); c.Owner.HasClaimOf(o) {
+				list, records = append(list, c), append(records, r)
+			}
+		}
+		for i, c := range list {
+			// Without the second condition, a claim that often starts empty would hold all its volumes.
+			if c.Place == record.InTrash && !slices.ContainsFunc(list, c.isFollowedBy) {
+				g.bin.Hold(ctx, records[i])
 			}
 		}
 		// An eviction writes its note first, so this order misses no volume.
-		evictions, err := g.bin.ReadEvictions(ctx, p)
+		evictions, err := g.bin.ReadNotes(ctx, p, record.Evicted)
 		if err != nil {
 			return nil, err
 		}
 		if after, err := p.Index.DatasetsOf(p.Name, o); !maps.EqualFunc(before, after, func(a, b index.Claim) bool { return a.Owner == b.Owner }) || err != nil {
 			return nil, cmp.Or(err, changedError(o))
 		}
-		return withEvictions(list, evictions, o), nil
+		return withNotes(list, record.Evicted, evictions, o), nil
 	})
 }
 
-func withEvictions(list []Candidate, evictions map[string]record.Eviction, o volume.Owner) []Candidate {
-	for _, uuid := range slices.Sorted(maps.Keys(evictions)) {
-		if e := evictions[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
+// isFollowedBy reports whether next has replaced the deleted volume c.
+func (c Candidate) isFollowedBy(next Candidate) bool {
+	isLater := next.Tenure.Turn > c.Tenure.Turn && (next.Place == record.InPool || !c.Time.After(next.Time))
+	return isLater && !next.Tenure.IsWaiting && slices.Contains(next.Restored.Predecessors, c.UUID)
+}
+
+// WithExpired adds a claim's expired volumes to the result of Find. They cannot be taken, and need not be in an Order.
+// An expiry writes its note first, so this order misses no volume.
+func (g *Registry) WithExpired(ctx context.Context, poolName string, o volume.Owner, found []Candidate) ([]Candidate, error) {
+	p, err := g.open(ctx, poolName)
+	if err != nil {
+		return nil, err
+	}
+	return op.Get(ctx, g.pools.Read("find expired volumes", p.Name), func(ctx context.Context) ([]Candidate, error) {
+		notes, err := g.bin.ReadNotes(ctx, p, record.Expired)
+		return withNotes(found, record.Expired, notes, o), err
+	})
+}
+
+func withNotes(list []Candidate, place record.Place, notes map[string]record.Note, o volume.Owner) []Candidate {
+	for _, uuid := range slices.Sorted(maps.Keys(notes)) {
+		if e := notes[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
 			list = append(list, Candidate{
-				Place: record.Evicted, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: e.Tenure,
+				Place: place, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: e.Tenure,
 				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors},
 			})
 		}

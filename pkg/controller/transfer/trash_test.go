@@ -90,7 +90,7 @@ func TestEvictionRemovesOnlyOldNotes(t *testing.T) {
 	h.Fill(h.request("pvc-1"), 100*rig.MiB)
 	claims.ExceedQuota(h.Env, "pvc-1")
 	h.DeleteAll("pvc-1")
-	notes, err := h.Trash().ReadEvictions(t.Context(), h.Pools().Find("tank"))
+	notes, err := h.Trash().ReadNotes(t.Context(), h.Pools().Find("tank"), record.Evicted)
 	rig.Must(t, err)
 	wantEqual(t, "the notes", strings.Join(slices.Sorted(maps.Keys(notes)), " "), h.candidate().UUID+" recent")
 }

@@ -8,7 +8,10 @@
 // The trash evicts in two cases. [Bin.WithRoom] makes room for a call that has failed, and
 // [Bin.CheckHeadroom] keeps room for running workloads. Both follow the plan of evict_plan.go.
 //
-// The package writes the trash marks. For each pool, it remembers the space that each volume can
+// A volume that a claim may need is guarded. Only a pool below its [Floor] evicts it, and [Bin.Admit] refuses the
+// calls that would get it there. [Bin.Hold] postpones its expiry, and its end leaves a [record.Note].
+//
+// The package writes the trash marks and the notes. For each pool, it remembers the space that each volume can
 // free and the recent evictions, under a mutex. It also tracks the expiry of each
 // volume by the daemon's uptime.
 //

@@ -27,7 +27,7 @@ func (b *Bin) measureTrash(ctx context.Context, p *pool.Pool) (trashGraph, []tra
 	}
 	list := b.trashEntries(tombstones, found)
 	g := newTrashGraph(tombstones, list, found, b.cfg.DeleteForeignSnapshots)
-	b.trashes[p].setSizes(list, g.freeable())
+	b.trashes[p].setSizes(list, g)
 	return g, list, nil
 }
 
@@ -67,7 +67,7 @@ func (b *Bin) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64
 // destroyEvicted destroys a tombstone whose clones are gone.
 func (b *Bin) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
 	if n.entry != nil {
-		if err := b.noteEviction(ctx, p, n.entry.record); err != nil {
+		if err := b.note(ctx, p, n.entry.record, record.Evicted); err != nil {
 			return err
 		}
 	}

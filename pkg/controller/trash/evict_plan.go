@@ -11,8 +11,8 @@ import (
 // trashGraph describes how the tombstones of a pool depend on each other. It decides which
 // volumes to evict, and runs no command.
 type trashGraph struct {
-	// trash is in the order of eviction.
-	trash []trashed
+	// trash has the volumes that may be evicted, in the order of eviction. guarded has the others.
+	trash, guarded []trashed
 	// nodes holds the tombstones that can be destroyed once their clones are gone, by dataset.
 	nodes map[string]*tombstoneNode
 	// origins holds each snapshot of a live volume that ends with its clones, by clone.
@@ -76,10 +76,20 @@ func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Des
 	for _, expires := range []bool{true, false} {
 		for _, e := range list {
 			if n := g.nodes[e.Dataset]; n != nil && e.Expires.IsZero() != expires {
-				n.entry, g.trash = &e, append(g.trash, e)
+				if n.entry = &e; e.record.IsGuarded() {
+					g.guarded = append(g.guarded, e)
+				} else {
+					g.trash = append(g.trash, e)
+				}
 			}
 		}
 	}
+	return g
+}
+
+// withGuarded returns the graph in which the guarded volumes may be evicted too, after the others.
+func (g trashGraph) withGuarded() trashGraph {
+	g.trash, g.guarded = slices.Concat(g.trash, g.guarded), nil
 	return g
 }
 
@@ -131,7 +141,7 @@ func (g trashGraph) gain(evicted []trashed) (bytes int64) {
 	return bytes
 }
 
-// freeable returns the space that emptying the trash would free. Each byte is counted under the
+// freeable returns the space that evicting g.trash would free. Each byte is counted under the
 // dataset of one volume in the trash.
 func (g trashGraph) freeable() map[string]int64 {
 	bytes := map[string]int64{}

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -9,6 +10,10 @@ import (
 // maxOverdue is how long after its expiry a volume may first be seen without raising doubts about
 // the clock. It covers a restart of the daemon or the host.
 const maxOverdue = time.Hour
+
+// claimGrace is how long a claimed volume outlasts the first check that finds it expired. Its claim cannot hold it
+// while the daemon or the pool is down, and csi-provisioner retries only every five minutes.
+const claimGrace = 15 * time.Minute
 
 // instant is a reading of two clocks. Nobody can set the second one.
 type instant struct {
@@ -25,6 +30,8 @@ func currentInstant() instant { return instant{time.Now().Round(0), time.Since(p
 type expiryClock struct {
 	// due holds the uptime before which a volume does not expire.
 	due map[expiryKey]time.Duration
+	// graceEnds holds the uptime at which the claimGrace of an expired volume ends.
+	graceEnds map[expiryKey]time.Duration
 }
 
 type expiryKey struct {
@@ -35,7 +42,7 @@ type expiryKey struct {
 // check returns the expired entries of a complete list. It also returns the entries that it sees
 // for the first time and keeps although their expiry has passed.
 func (c *expiryClock) check(list []trashed, now instant) (expired, postponed []trashed) {
-	due := map[expiryKey]time.Duration{}
+	due, graceEnds := map[expiryKey]time.Duration{}, map[expiryKey]time.Duration{}
 	for _, e := range list {
 		if e.Expires.IsZero() {
 			continue
@@ -48,13 +55,17 @@ func (c *expiryClock) check(list []trashed, now instant) (expired, postponed []t
 		due[key] = at
 		switch {
 		case !now.wall.After(e.Expires):
+		case now.uptime >= at && e.isClaimed:
+			if graceEnds[key] = cmp.Or(c.graceEnds[key], now.uptime+claimGrace); now.uptime >= graceEnds[key] {
+				expired = append(expired, e)
+			}
 		case now.uptime >= at:
 			expired = append(expired, e)
 		case !seen:
 			postponed = append(postponed, e)
 		}
 	}
-	c.due = due
+	c.due, c.graceEnds = due, graceEnds
 	return expired, postponed
 }
 

@@ -30,20 +30,30 @@ type space struct {
 // Headroom returns the free space below which a pool of the given size evicts its trash.
 func Headroom(totalBytes int64) int64 { return min(totalBytes/10, maxHeadroom) }
 
+// Floor returns the free space below which a pool of the given size also evicts volumes with rebind.
+func Floor(totalBytes int64) int64 { return Headroom(totalBytes) / 10 }
+
 func (room space) headroom() int64 { return Headroom(room.total) }
+
+func (room space) floor() int64 { return Floor(room.total) }
+
+// floorShortfall returns the bytes that the pool lacks for its floor, or zero if freeable bytes would not restore it.
+func (room space) floorShortfall(freeable int64) int64 {
+	if shortfall := room.floor() - room.expected; shortfall <= freeable {
+		return max(0, shortfall)
+	}
+	return 0
+}
 
 // headroomShortfall returns the bytes to evict so that running workloads have room, given that
 // the trash can free a number of bytes. The headroom is a tenth of the pool. If the trash cannot
 // restore that much, a tenth of the headroom still protects the live volumes from a full pool.
 // The result is zero if the headroom is free or out of reach.
 func (room space) headroomShortfall(freeable int64) int64 {
-	headroom := room.headroom()
-	for _, goal := range []int64{headroom, headroom / 10} {
-		if shortfall := goal - room.expected; shortfall <= freeable {
-			return max(0, shortfall)
-		}
+	if shortfall := room.headroom() - room.expected; shortfall <= freeable {
+		return max(0, shortfall)
 	}
-	return 0
+	return room.floorShortfall(freeable)
 }
 
 // readSpace returns the free space of a pool. It reads the bytes that ZFS is still freeing
@@ -86,18 +96,23 @@ func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
 		return err
 	}
 	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	freeable, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
+	sum, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
 	if !complete {
-		freeable = room.total
+		sum = size{room.total, room.total}
 	}
-	if room.headroomShortfall(freeable) == 0 {
+	if room.headroomShortfall(sum.freeable) == 0 && room.floorShortfall(sum.total) == 0 {
 		return nil
 	}
 	g, _, err := b.measureTrash(ctx, p)
 	if err != nil {
 		return err
 	}
-	_, err = b.evict(ctx, p, g, room.headroomShortfall(g.gain(g.trash)))
+	shortfall := room.headroomShortfall(g.gain(g.trash))
+	if shortfall == 0 {
+		g = g.withGuarded()
+		shortfall = room.floorShortfall(g.gain(g.trash))
+	}
+	_, err = b.evict(ctx, p, g, shortfall)
 	return err
 }
 
@@ -126,14 +141,31 @@ func (b *Bin) Clean(ctx context.Context, p *pool.Pool, changed bool) {
 				Warn("keeping an overdue volume in the trash for another period, because the clock may be wrong")
 		}
 		for _, e := range expired {
-			if err := b.discard(ctx, p, e); err != nil {
-				failures = errors.Join(failures, err)
-				continue
-			}
-			b.pools.Log(e.record.ID).Info("removed expired volume from the trash")
+			failures = errors.Join(failures, b.expire(ctx, p, e))
 		}
 		return errors.Join(failures, b.restoreHeadroom(ctx, p))
 	}))
+}
+
+// expire removes an expired volume, unless a claim has found it since the listing.
+func (b *Bin) expire(ctx context.Context, p *pool.Pool, e trashed) error {
+	remove := func(ctx context.Context) error {
+		err := b.discard(ctx, p, e)
+		if err == nil {
+			b.pools.Log(e.record.ID).Info("removed expired volume from the trash")
+		}
+		return err
+	}
+	if !e.record.IsGuarded() {
+		return remove(ctx)
+	}
+	return b.pools.Background("expire deleted volume", p.Name, e.ID).Do(ctx, func(ctx context.Context) error {
+		r, err := b.readTrashed(ctx, p, e.TrashEntry)
+		if r == nil || !r.Trash.Until.Equal(e.Expires) {
+			return err
+		}
+		return remove(ctx)
+	})
 }
 
 // needsListing reports whether Clean must read the trash from ZFS. The caller must hold the lock of

@@ -1,9 +1,10 @@
 package trash
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -13,8 +14,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// noteLifetime is the least time after a deletion for which a pool remembers an eviction.
-const noteLifetime = 90 * 24 * time.Hour
+const (
+	// noteLifetime is how long a pool keeps the note of a volume that has replaced no other.
+	noteLifetime = 90 * 24 * time.Hour
+	// maxNotes limits the notes of each kind in a pool, because each search and each round reads them all.
+	maxNotes = 500
+)
 
 // PrepareFor creates the dataset for the notes that a policy may need. A full pool could not create it.
 func (b *Bin) PrepareFor(ctx context.Context, p *pool.Pool, policy class.Policy) error {
@@ -24,33 +29,78 @@ func (b *Bin) PrepareFor(ctx context.Context, p *pool.Pool, policy class.Policy)
 	return b.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir))
 }
 
-// ReadEvictions returns the evicted volumes with rebind by UUID.
-func (b *Bin) ReadEvictions(ctx context.Context, p *pool.Pool) (map[string]record.Eviction, error) {
+// ReadNotes returns the notes of the evicted or of the expired volumes by UUID. It returns nil if their dataset is missing.
+func (b *Bin) ReadNotes(ctx context.Context, p *pool.Pool, kind record.Place) (map[string]record.Note, error) {
 	d, err := b.cfg.ZFS.Lookup(ctx, p.Dataset(record.IncomingDir))
 	if errors.Is(err, zfs.ErrNotExist) {
 		return nil, nil
 	}
-	return record.ReadEvictions(d), pool.WrapParentError(p, err, "read the evictions of pool %q", p.Name)
+	return record.ReadNotes(d, kind), pool.WrapParentError(p, err, "read the %s volumes of pool %q", kind, p.Name)
 }
 
-// noteEviction must succeed before a volume is destroyed early. It also removes old notes.
-func (b *Bin) noteEviction(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if !r.MayRebind() {
+// note must succeed before a guarded volume leaves the trash for good. It also removes outdated notes.
+func (b *Bin) note(ctx context.Context, p *pool.Pool, r *record.Volume, kind record.Place) error {
+	if !r.IsGuarded() {
 		return nil
 	}
-	notes, err := b.ReadEvictions(ctx, p)
-	dataset := p.Dataset(record.IncomingDir)
+	event := map[record.Place]string{record.Evicted: "eviction", record.Expired: "expiry"}[kind]
+	return pool.WrapError(b.writeNote(ctx, p, r, kind), "record the %s of volume %s for its next claim", event, r.ID)
+}
+
+func (b *Bin) writeNote(ctx context.Context, p *pool.Pool, r *record.Volume, kind record.Place) error {
+	dataset, uuid, note := p.Dataset(record.IncomingDir), r.UUID, r.Note()
+	if !volume.ValidUUID(uuid) {
+		uuid = volume.NewUUID()
+	}
+	notes, err := b.ReadNotes(ctx, p, kind)
 	if err == nil && notes == nil {
 		err = b.pools.CreateContainer(ctx, dataset)
 	}
-	for uuid, e := range notes {
-		if err == nil && time.Since(e.Deleted) > noteLifetime {
-			err = b.cfg.ZFS.Inherit(ctx, dataset, volume.PropEvicted+uuid)
+	if err != nil {
+		return err
+	}
+	s, err := note.Setting(kind, uuid)
+	if err == nil {
+		err = b.cfg.ZFS.Set(ctx, dataset, s)
+	}
+	if err != nil {
+		return err
+	}
+	delete(notes, uuid)
+	for _, old := range b.outdatedNotes(p, notes, kind, note) {
+		if err := b.cfg.ZFS.Inherit(ctx, dataset, record.NoteProperty(kind, old)); err != nil {
+			b.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot remove the outdated note of a deleted volume")
+			break
 		}
 	}
-	note, invalid := r.EvictionSetting()
-	if err = cmp.Or(err, invalid); err == nil {
-		err = b.cfg.ZFS.Set(ctx, dataset, note)
+	return nil
+}
+
+// outdatedNotes returns the UUIDs of the notes that can go now that latest is stored. A note with predecessors keeps them
+// from passing as the claim's last volume. They can be on another host, so such a note goes only to keep the limit.
+func (b *Bin) outdatedNotes(p *pool.Pool, notes map[string]record.Note, kind record.Place, latest record.Note) (outdated []string) {
+	var spare []string
+	for _, uuid := range slices.SortedFunc(maps.Keys(notes), func(x, y string) int { return notes[x].Ended.Compare(notes[y].Ended) }) {
+		n := notes[uuid]
+		switch isOld := time.Since(n.Ended) > noteLifetime; {
+		case isOld && len(n.Predecessors) == 0, kind == record.Expired && latest.Covers(uuid, n):
+			outdated = append(outdated, uuid)
+		case isOld || kind == record.Expired:
+			spare = append(spare, uuid)
+		}
 	}
-	return pool.WrapError(err, "record the eviction of volume %s for its next claim", r.ID)
+	for _, uuid := range spare {
+		if n := notes[uuid]; len(notes)-len(outdated) >= maxNotes && (len(n.Predecessors) == 0 || !b.mayHaveVolumeOf(p, n.Owner)) {
+			outdated = append(outdated, uuid)
+		}
+	}
+	return outdated
+}
+
+// mayHaveVolumeOf reports whether p or another served pool has a dataset of a claim. Only the daemon has an index.
+func (b *Bin) mayHaveVolumeOf(p *pool.Pool, o volume.Owner) bool {
+	return slices.ContainsFunc(b.pools.All(), func(other *pool.Pool) bool {
+		found, err := other.Index.DatasetsOf(other.Name, o)
+		return len(found) > 0 || err != nil && other == p
+	})
 }

@@ -115,7 +115,7 @@ func (b *Bin) RestoreLocked(ctx context.Context, p *pool.Pool, r *record.Volume)
 		return result, fault.New(fault.Precondition, "cannot restore volume %s: its clone %s was promoted and now owns the key; run `zfs promote %s` and retry",
 			r.ID, d.EncryptionRoot(), d.Name)
 	}
-	warning, err := b.pools.ReserveAgain(ctx, r, to)
+	warning, err := b.reserveAgain(ctx, p, r, to)
 	if err != nil {
 		return result, err
 	}

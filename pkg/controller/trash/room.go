@@ -35,8 +35,8 @@ func lacksSpace(err error) bool {
 }
 
 // WithRoom runs a call. If the call fails for lack of space and the trash can make it fit,
-// WithRoom evicts deleted volumes and repeats the call. Errors of the eviction are
-// fault.Unavailable, so that the orchestrator retries. The caller must not hold the lock of a trash.
+// WithRoom evicts deleted volumes and repeats the call. It never evicts a volume with rebind. Errors of
+// the eviction are fault.Unavailable, so that the orchestrator retries. The caller must not hold the lock of a trash.
 func (b *Bin) WithRoom(ctx context.Context, call func() error, needs NeedsFunc) error {
 	// The call is repeated once without a new eviction, because ZFS may have been freeing blocks.
 	for idleRounds := 0; ; {
@@ -113,6 +113,9 @@ func (b *Bin) makeRoom(ctx context.Context, compute NeedsFunc) (bool, error) {
 func (b *Bin) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (trashGraph, int64, error) {
 	room, err := b.readSpace(ctx, p)
 	shortfall := needed + metadataBytes - room.expected
+	if needed > 0 && hasGuarded(p) {
+		shortfall += room.floor()
+	}
 	if err != nil || shortfall <= 0 {
 		return trashGraph{}, 0, err
 	}
@@ -120,7 +123,7 @@ func (b *Bin) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (tr
 	return g, shortfall, err
 }
 
-// CouldFit reports whether the needs would be met if the trash were empty.
+// CouldFit reports whether the needs would be met after all evictions that a call may cause.
 func (b *Bin) CouldFit(ctx context.Context, needs SpaceNeeds) (bool, error) {
 	for p, bytes := range needs {
 		if g, shortfall, err := b.readShortfall(ctx, p, bytes); err != nil || g.gain(g.trash) < shortfall {

@@ -28,6 +28,8 @@ type trashState struct {
 	pauses atomic.Int32
 	// promised counts the bytes of the running calls of Spare.
 	promised atomic.Int64
+	// admitted counts the bytes of the running calls that Admit has allowed.
+	admitted atomic.Int64
 	// expiry is protected by the lock of the trash.
 	expiry expiryClock
 	// changed is true if cleaned may be outdated.
@@ -35,13 +37,19 @@ type trashState struct {
 	// cleaned is the last list that Clean has read. It is protected by the lock of the trash.
 	cleaned []trashed
 
-	mu       sync.Mutex
-	freeable map[string]int64 // by dataset
-	evicted  uint64
-	recent   []report.Eviction
+	mu      sync.Mutex
+	sizes   map[string]size // by dataset
+	evicted uint64
+	recent  []report.Eviction
 	// canPeek is true if readSpace last found the parent mounted, and with the same available space as
 	// its volumes.
 	canPeek atomic.Bool
+}
+
+// size is the space that evictions can free.
+type size struct {
+	// freeable is a part of total, and needs no eviction of a guarded volume.
+	freeable, total int64
 }
 
 // PauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
@@ -52,26 +60,27 @@ func (b *Bin) PauseEvictions(p *pool.Pool) (resume func()) {
 }
 
 // setSizes stores the space that each of the given volumes can free.
-func (t *trashState) setSizes(list []trashed, freeable map[string]int64) {
+func (t *trashState) setSizes(list []trashed, g trashGraph) {
+	freeable, total := g.freeable(), g.withGuarded().freeable()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.freeable = map[string]int64{}
+	t.sizes = map[string]size{}
 	for _, e := range list {
-		t.freeable[e.Dataset] = freeable[e.Dataset]
+		t.sizes[e.Dataset] = size{freeable[e.Dataset], total[e.Dataset]}
 	}
 }
 
 // size returns the space that the given volumes can free. The second result is false if one of
 // them has not been measured.
-func (t *trashState) size(list []*record.Volume) (bytes int64, complete bool) {
+func (t *trashState) size(list []*record.Volume) (sum size, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	complete = true
 	for _, r := range list {
-		n, measured := t.freeable[r.Dataset.Name]
-		bytes, complete = bytes+n, complete && measured
+		n, measured := t.sizes[r.Dataset.Name]
+		sum, complete = size{sum.freeable + n.freeable, sum.total + n.total}, complete && measured
 	}
-	return bytes, complete
+	return sum, complete
 }
 
 func (t *trashState) evictions() uint64 {
@@ -84,11 +93,11 @@ func (t *trashState) evictions() uint64 {
 func (b *Bin) State(p *pool.Pool) report.Trash {
 	records := inTrash(p.Index.ListTombstones())
 	t := b.trashes[p]
-	bytes, _ := t.size(records)
+	sum, _ := t.size(records)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.recent = slices.DeleteFunc(t.recent, func(e report.Eviction) bool { return time.Since(e.At) > evictionLifetime+b.cfg.ReconcileInterval })
-	return report.Trash{Volumes: len(records), FreeableBytes: bytes, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
+	return report.Trash{Volumes: len(records), FreeableBytes: sum.freeable, GuardedBytes: sum.total - sum.freeable, Evicted: t.evicted, Recent: slices.Clone(t.recent)}
 }
 
 func (b *Bin) reportEviction(p *pool.Pool, e trashed) {

@@ -53,7 +53,7 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
 	}
-	if err := b.noteEviction(ctx, p, r); err != nil {
+	if err := b.note(ctx, p, r, record.Evicted); err != nil {
 		return err
 	}
 	if err := b.destroyer.DestroyOrHide(ctx, p, r); err != nil {
@@ -71,10 +71,11 @@ type trashed struct {
 	report.TrashEntry
 	record    *record.Volume
 	snapshots []zfs.Dataset
+	isClaimed bool
 }
 
 func (b *Bin) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
-	return trashed{record: r, snapshots: snapshots, TrashEntry: report.TrashEntry{
+	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usage.Bytes("used"), Deleted: r.Trash.At, Expires: r.Trash.Until,
 		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {
@@ -139,9 +140,24 @@ func (b *Bin) lockTrash(p *pool.Pool) op.Runner {
 	return b.pools.Operation(p.Name, op.Spec{What: "free deleted volumes", Keys: []string{LockKey(p)}, Detached: true, Wait: pool.LockWait, Background: true})
 }
 
-// discard removes a volume from the trash for good. A dataset with dependents remains as an
-// ordinary tombstone. The caller must have read e while holding the lock of the trash.
+// discard removes a volume from the trash for good, and leaves a note for its next claim. The caller must have read e
+// while holding the lock of the trash.
 func (b *Bin) discard(ctx context.Context, p *pool.Pool, e trashed) error {
+	switch err := b.note(ctx, p, e.record, record.Expired); {
+	case err == nil:
+		return b.remove(ctx, p, e)
+	case !errors.Is(err, zfs.ErrNoSpace):
+		return err
+	}
+	// Only the removal can make room for the note.
+	if err := b.remove(ctx, p, e); err != nil {
+		return err
+	}
+	return b.note(ctx, p, e.record, record.Expired)
+}
+
+// remove destroys a volume in the trash. A dataset with dependents remains as an ordinary tombstone.
+func (b *Bin) remove(ctx context.Context, p *pool.Pool, e trashed) error {
 	err := zfs.ErrDependents
 	if !e.Held {
 		if err := b.destroyer.DestroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {

@@ -37,6 +37,8 @@ type Query struct {
 	Owner  volume.Owner `json:"owner"`
 	// Target is empty to search all backup targets.
 	Target string `json:"target,omitempty"`
+	// WithExpired adds the expired volumes to Find and FindThoroughly. An older router would try to take them.
+	WithExpired bool `json:"withExpired,omitempty"`
 }
 
 // Answer is a definite result.
@@ -105,6 +107,9 @@ func (h *Host) Ask(ctx context.Context, q Query) (a Answer, err error) {
 	case Find, FindThoroughly:
 		if a.Candidates, err = h.registry.Find(ctx, q.Pool, q.Owner, q.Search == FindThoroughly); err == nil && q.Search == FindThoroughly {
 			err = h.checkStandby(ctx, q.Pool)
+		}
+		if err == nil && q.WithExpired {
+			a.Candidates, err = h.registry.WithExpired(ctx, q.Pool, q.Owner, a.Candidates)
 		}
 	case Backups:
 		return h.findBackups(ctx, q)

@@ -1,0 +1,63 @@
+package record
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Note is the value of volume.PropEvicted and volume.PropExpired. It keeps the next claim from silently starting on an
+// empty or an older volume.
+type Note struct {
+	Volume       string       `json:"volume"`
+	Owner        volume.Owner `json:"owner"`
+	Tenure       Tenure       `json:"tenure"`
+	Deleted      time.Time    `json:"deleted"`
+	Predecessors []string     `json:"predecessors,omitempty"`
+	// Ended is when the volume left the trash. Version 0.4.0 does not store it.
+	Ended time.Time `json:"ended,omitzero"`
+}
+
+// Note describes a volume that is leaving the trash now.
+func (r *Volume) Note() Note {
+	return Note{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors, time.Now().UTC()}
+}
+
+// NoteProperty returns the property of IncomingDir for a volume. kind is Evicted or Expired.
+func NoteProperty(kind Place, uuid string) string {
+	if kind == Expired {
+		return volume.PropExpired + uuid
+	}
+	return volume.PropEvicted + uuid
+}
+
+// Setting returns the NoteProperty that stores n.
+func (n Note) Setting(kind Place, uuid string) (zfs.Setting, error) {
+	return jsonSetting(NoteProperty(kind, uuid), n)
+}
+
+// Covers reports whether n belongs to a later volume that replaces the volume of old, and all that this has replaced.
+func (n Note) Covers(uuid string, old Note) bool {
+	isMissing := func(uuid string) bool { return !slices.Contains(n.Predecessors, uuid) }
+	isLater := n.Tenure.Cluster == old.Tenure.Cluster && n.Tenure.Turn > old.Tenure.Turn && !n.Tenure.IsWaiting && !old.Deleted.After(n.Deleted)
+	return isLater && n.Owner.HasClaimOf(old.Owner) && !isMissing(uuid) && !slices.ContainsFunc(old.Predecessors, isMissing)
+}
+
+// ReadNotes returns the valid notes of one kind on IncomingDir by UUID.
+func ReadNotes(incoming zfs.Dataset, kind Place) map[string]Note {
+	all, prefix := map[string]Note{}, NoteProperty(kind, "")
+	for _, name := range incoming.OwnPropertyNames(prefix) {
+		var n Note
+		if raw, _ := incoming.Own(name); json.Unmarshal([]byte(raw), &n) == nil {
+			if n.Ended.IsZero() {
+				n.Ended = n.Deleted
+			}
+			all[strings.TrimPrefix(name, prefix)] = n
+		}
+	}
+	return all
+}

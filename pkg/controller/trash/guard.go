@@ -1,0 +1,90 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// holdTime is how far Hold moves an expiry ahead. It does so when half of this time is left.
+const holdTime = 24 * time.Hour
+
+// Hold keeps a volume in the trash for a claim that may have to wait. The caller must have locked the volume, and must
+// repeat the call while the claim waits. Hold only logs a failure, because the claim may still bind.
+func (b *Bin) Hold(ctx context.Context, r *record.Volume) {
+	mark := *r.Trash
+	isNear := time.Until(mark.Until) < holdTime/2
+	if mark.Until.IsZero() || mark.IsClaimed && !isNear {
+		return
+	}
+	if mark.IsClaimed = true; isNear {
+		mark.Until = time.Now().UTC().Add(holdTime)
+	}
+	s, err := mark.Setting()
+	if err == nil {
+		err = b.cfg.ZFS.Set(ctx, r.Dataset.Name, s)
+	}
+	if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+		b.pools.Log(r.ID).WithError(err).Warn("cannot hold a deleted volume for its claim")
+	}
+	b.trashes[b.pools.Find(r.ID.Pool)].changed.Store(true)
+}
+
+// guardedVolumes returns the volumes in the trash that only a pool below its floor evicts. It runs no command.
+func guardedVolumes(p *pool.Pool) []*record.Volume {
+	return slices.DeleteFunc(inTrash(p.Index.ListTombstones()), func(r *record.Volume) bool { return !r.IsGuarded() })
+}
+
+func hasGuarded(p *pool.Pool) bool { return len(guardedVolumes(p)) > 0 }
+
+// Admit returns zfs.ErrNoSpace if a call would push the pool below its floor, and thereby evict a volume with rebind.
+// Otherwise the needs count against other calls until release. Admit runs no command unless the trash has such a volume.
+func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (release func(), err error) {
+	if !hasGuarded(p) {
+		return func() {}, nil
+	}
+	needs, err := compute(ctx)
+	if err != nil || needs[p] <= 0 {
+		return func() {}, err
+	}
+	admitted := &b.trashes[p].admitted
+	all, release := admitted.Add(needs[p]), func() { admitted.Add(-needs[p]) }
+	room, err := b.readSpace(ctx, p)
+	if usable := room.expected - room.floor() - metadataBytes; err == nil && all > usable {
+		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind: free up space, or remove them with `tarn trash empty`",
+			zfs.ErrNoSpace, volume.Size(needs[p]).Rounded(), p.Name, volume.Size(max(0, usable-all+needs[p])).Rounded())
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// reserveAgain calls pool.Set.ReserveAgain, unless the reservation would evict another guarded volume. The caller must
+// hold the lock of the trash.
+func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, finalName string) (warning string, err error) {
+	warning, err = b.pools.ReserveAgain(ctx, r, finalName)
+	missing := r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes))
+	isOther := func(other *record.Volume) bool { return other.Dataset.Name != r.Dataset.Name }
+	if warning != "" || err != nil || r.Params.Thin || len(missing) == 0 || !slices.ContainsFunc(guardedVolumes(p), isOther) {
+		return warning, err
+	}
+	// Only ZFS can compute the reservation of a zvol, so this check comes second.
+	room, err := b.readSpace(ctx, p)
+	if err == nil && room.expected >= room.floor() {
+		return "", nil
+	}
+	err = errors.Join(err, b.cfg.ZFS.Set(ctx, r.Dataset.Name, zfs.Setting{Name: "refreservation", Value: "none"}))
+	return fmt.Sprintf("the reservation of volume %s would evict a deleted volume with rebind: free up space and run `zfs set refreservation=%s %s`", r.ID, missing[0].Value, finalName),
+		pool.WrapError(err, "reserve the space of volume %s", r.ID)
+}
