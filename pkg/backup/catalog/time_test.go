@@ -40,6 +40,17 @@ func TestParseTime(t *testing.T) {
 	}
 }
 
+func TestOnlyALocalTimeNeedsAKnownZone(t *testing.T) {
+	for zone, isKnown := range map[string]bool{"": true, "UTC": true, "UTC0": true, ":/etc/localtime": true, "Europe/Berln": false, "CET-1CEST": false, "UTC+2": false} {
+		t.Setenv("TZ", zone)
+		for text, isLocal := range map[string]bool{"2030-01-31": true, "2030-01-31 14:00": true, "2030-01-31T14:00+01:00": false, "2030-01-31 14:00 UTC": false, "3d": false, "": false} {
+			if _, _, err := ParseTime(text, noon.UTC()); errors.Is(err, fault.Invalid) != (isLocal && !isKnown) {
+				t.Errorf("%q with TZ=%s: got %v", text, zone, err)
+			}
+		}
+	}
+}
+
 // A zero time selects all backups, so only an empty text may give it.
 func FuzzParseTime(f *testing.F) {
 	f.Add("")
