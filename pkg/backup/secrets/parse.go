@@ -24,29 +24,29 @@ func isText(s string) bool {
 }
 
 // parse reads NAME=VALUE lines. Its errors omit even the names, because a bare password can contain "=".
-func parse(text string) (map[string]string, error) {
-	env := map[string]string{}
+func parse(text string) (Values, error) {
+	v := Values{Env: map[string]string{}}
 	for i, line := range strings.Split(lineEnds.Replace(text), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' || line[0] == ';' {
 			continue
 		}
 		name, typed, found := strings.Cut(exportPattern.ReplaceAllString(line, ""), "=")
 		if name = strings.TrimSpace(name); !found || !namePattern.MatchString(name) {
-			return nil, fmt.Errorf("line %d is not NAME=VALUE: write lines such as RESTIC_PASSWORD=PASSWORD", i+1)
+			return Values{}, fmt.Errorf("line %d is not NAME=VALUE: write lines such as RESTIC_PASSWORD=PASSWORD", i+1)
 		}
 		value := strings.TrimSpace(typed)
 		if m := quotedPattern.FindStringSubmatch(value); m != nil {
-			value = m[1] + m[2]
+			value, v.isPasswordQuoted = m[1]+m[2], v.isPasswordQuoted || name == passwordVariable
 		} else if ambiguousPattern.MatchString(typed) {
-			return nil, fmt.Errorf("the value in line %d has a comment or a special character: enclose the exact value in single quotes", i+1)
+			return Values{}, fmt.Errorf("the value in line %d has a comment or a special character: enclose the exact value in single quotes", i+1)
 		}
 		if invisiblePattern.MatchString(value) {
-			return nil, fmt.Errorf("the value in line %d has a no-break space or an invisible character: type it again", i+1)
+			return Values{}, fmt.Errorf("the value in line %d has a no-break space or an invisible character: type it again", i+1)
 		}
-		if earlier, isSet := env[name]; isSet && earlier != value {
-			return nil, fmt.Errorf("line %d gives a variable a second value: remove one of its lines", i+1)
+		if earlier, isSet := v.Env[name]; isSet && earlier != value {
+			return Values{}, fmt.Errorf("line %d gives a variable a second value: remove one of its lines", i+1)
 		}
-		env[name] = value
+		v.Env[name] = value
 	}
-	return env, nil
+	return v, nil
 }

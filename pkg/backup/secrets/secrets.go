@@ -32,6 +32,8 @@ type Values struct {
 	CA []byte
 	// IsExposed is true if the permissions let every user read a secret.
 	IsExposed bool
+
+	isPasswordQuoted bool
 }
 
 // Source is a file of NAME=VALUE lines, or a directory with one file for each variable. It is safe
@@ -81,17 +83,24 @@ func read(path string) (v Values, err error) {
 		v, err = readDirectory(path)
 		v.IsExposed = v.IsExposed && info.Mode()&0o001 != 0
 	default:
-		var text string
-		if text, v.IsExposed, err = readFile(path); err == nil {
-			v.Env, err = parse(text)
-		}
+		v, err = readLines(path)
 	}
-	if err == nil && v.Env["RESTIC_PASSWORD"]+v.Env["RESTIC_PASSWORD_FILE"]+v.Env["RESTIC_PASSWORD_COMMAND"] == "" {
+	if err == nil && v.Env[passwordVariable]+v.Env[passwordFileVariable]+v.Env[passwordCommandVariable] == "" {
 		err = errors.New("RESTIC_PASSWORD is missing or empty: add it to the file or the Secret")
 	}
 	// Files for other tools often name a repository, but only the configuration selects it.
 	delete(v.Env, "RESTIC_REPOSITORY")
 	delete(v.Env, "RESTIC_REPOSITORY_FILE")
+	return v, err
+}
+
+func readLines(path string) (Values, error) {
+	text, isExposed, err := readFile(path)
+	if err != nil {
+		return Values{}, err
+	}
+	v, err := parse(text)
+	v.IsExposed = isExposed
 	return v, err
 }
 

@@ -131,11 +131,11 @@ func FuzzParse(f *testing.F) {
 	f.Add("A=$", "")
 	f.Fuzz(func(t *testing.T, before, after string) {
 		text := before + "hunter2" + after
-		env, err := parse(text)
+		v, err := parse(text)
 		if strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("the error quotes the file: %v", err)
 		}
-		for name, value := range env {
+		for name, value := range v.Env {
 			if strings.ContainsAny(name, "= ") || strings.ContainsAny(value, "\r\n") || !strings.Contains(text, value) {
 				t.Errorf("%q gives %q=%q", text, name, value)
 			}
