@@ -68,7 +68,9 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 	}
 	runner := run.New(log)
 	checker := check.New(cfg, runner)
-	checker.AddBackup(check.OpenBackup(cfg.Backup), runner)
+	checker.AddBackup(check.OpenBackup(cfg), runner, func(ctx context.Context, target string) ([]string, error) {
+		return client.ReviewBackups(ctx, cfg, target)
+	})
 	findings := append(checker.Keys(), check.Configuration(client.CompareWithDaemon(ctx, cfg)))
 	findings = append(findings, checker.Directories(client.QueryDirectories(ctx, cfg, log))...)
 	if cfg.Replicates() {

@@ -25,10 +25,10 @@ type hostRequest struct {
 }
 
 // Handle lets routers run the checks in the daemon of a storage host.
-func Handle(on *link.Server, cfg config.Config, backup Backup, r *run.Runner) {
+func Handle(on *link.Server, cfg config.Config, backup Backup, r *run.Runner, review BackupReview) {
 	runOnHost.Handle(on, func(ctx context.Context, request hostRequest) ([]Finding, error) {
 		c := New(cfg, r)
-		c.AddBackup(backup, r)
+		c.AddBackup(backup, r, review)
 		c.timeout, c.cfg.Directory.Servers = hostProbeTimeout, slices.Concat(cfg.Directory.Servers, request.Servers)
 		c.locations = directory.Locate(nil, []directory.Answer{{Reports: request.Served}})
 		return c.Run(ctx), nil

@@ -104,7 +104,7 @@ type daemon struct {
 func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	logTail := logtail.New(logTailBytes)
 	log.AddHook(logTail)
-	backupCheck := check.OpenBackup(c.Backup)
+	backupCheck := check.OpenBackup(c)
 	keys, err := readKeys(c)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/router/link"
@@ -42,5 +43,8 @@ func (d *daemon) handleView(on *link.Server) {
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations, state.DirectoryServer = nil, nil, nil, nil, nil // they do not describe the storage
 	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
 	source.Handle(on)
-	check.Handle(on, d.cfg, d.backupCheck, d.runner)
+	check.Handle(on, d.cfg, d.backupCheck, d.runner, func(ctx context.Context, target string) ([]string, error) {
+		r, err := d.backups.Review(ctx, backup.Scope{Target: target}, nil)
+		return r.Warnings, err
+	})
 }

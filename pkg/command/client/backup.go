@@ -20,6 +20,23 @@ type Backups struct {
 	local  *backup.Service
 }
 
+// ReviewBackups returns the running daemon's warnings about a target, if there is a daemon with pools.
+// Use it after hostroot.Enter.
+func ReviewBackups(ctx context.Context, c config.Config, target string) ([]string, error) {
+	if !c.HasPools() {
+		return nil, nil
+	}
+	socket, err := api.SocketOnHost(c)
+	if err != nil {
+		return nil, err
+	}
+	r, err := api.ReviewBackups.Remote.Call(ctx, socket, backup.Scope{Target: target}, nil)
+	if errors.Is(err, admin.ErrNotRunning) {
+		return nil, nil
+	}
+	return r.Warnings, err
+}
+
 // CallBackups makes one call. It can chroot into the host's root directory.
 func CallBackups[Request any](ctx context.Context, b *Backups, call api.BackupCall[Request], request Request, progress backup.Progress) (r backup.Result, err error) {
 	c := b.Config

@@ -21,6 +21,8 @@ var (
 	RestoreBackups = BackupCall[backup.RestoreRequest]{"backup/restore", (*backup.Service).Restore}
 	VerifyBackups  = BackupCall[backup.VerifyRequest]{"backup/verify", (*backup.Service).Verify}
 	ForgetBackups  = BackupCall[backup.ForgetRequest]{"backup/forget", (*backup.Service).Forget}
+	// ReviewBackups serves `tarn check`.
+	ReviewBackups = BackupCall[backup.Scope]{"backup/review", (*backup.Service).Review}
 )
 
 // HandleBackups registers the calls of `tarn backup`.
@@ -31,6 +33,7 @@ func HandleBackups(commands *admin.Server, s *backup.Service) {
 	RestoreBackups.handle(commands, s)
 	VerifyBackups.handle(commands, s)
 	ForgetBackups.handle(commands, s)
+	ReviewBackups.handle(commands, s)
 }
 
 func (c BackupCall[Request]) handle(commands *admin.Server, s *backup.Service) {

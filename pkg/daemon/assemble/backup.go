@@ -7,7 +7,6 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
@@ -17,10 +16,10 @@ import (
 )
 
 // Backups builds the backup service for the result of OpenBackupTargets. volumes is nil outside the daemon.
-func Backups(c config.Config, repositories map[string]*restic.Repository, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*backup.Service, error) {
-	cfg := backup.Config{Now: time.Now, Log: log}
+func Backups(c config.Config, targets BackupTargets, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*backup.Service, error) {
+	cfg := backup.Config{Now: time.Now, Log: log, Doubts: targets.setup.Doubts}
 	for _, t := range c.Backup.Targets {
-		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: repositories[t.Name], AppendOnly: t.AppendOnly, Installation: t.Installation})
+		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: targets.repositories[t.Name], AppendOnly: t.AppendOnly, Installation: t.Installation})
 	}
 	if volumes == nil || len(cfg.Targets) == 0 {
 		return backup.New(cfg), nil

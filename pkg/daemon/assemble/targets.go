@@ -6,14 +6,22 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/secrets"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
-// OpenBackupTargets returns a function that builds the repository of each target, by name. Call it
+// BackupTargets gives access to the configured targets.
+type BackupTargets struct {
+	// repositories is keyed by the names of the targets.
+	repositories map[string]*restic.Repository
+	setup        check.Backup
+}
+
+// OpenBackupTargets returns a function that builds the repository of each target. Call it
 // before hostroot.Enter, because restic and the secrets can be in the container. If either is
 // missing, only the commands of a repository fail.
-func OpenBackupTargets(c config.Config) func(*run.Runner) map[string]*restic.Repository {
-	program, configs := restic.Find(c.Backup.Restic), map[string]restic.Config{}
+func OpenBackupTargets(c config.Config) func(*run.Runner) BackupTargets {
+	program, setup, configs := restic.Find(c.Backup.Restic), check.OpenBackup(c), map[string]restic.Config{}
 	for _, t := range c.Backup.Targets {
 		source := secrets.Open(t.Secrets)
 		configs[t.Name] = restic.Config{
@@ -25,12 +33,12 @@ func OpenBackupTargets(c config.Config) func(*run.Runner) map[string]*restic.Rep
 			},
 		}
 	}
-	return func(runner *run.Runner) map[string]*restic.Repository {
+	return func(runner *run.Runner) BackupTargets {
 		repositories := map[string]*restic.Repository{}
 		for name, target := range configs {
 			target.Runner = runner
 			repositories[name] = restic.New(target)
 		}
-		return repositories
+		return BackupTargets{repositories, setup}
 	}
 }

@@ -22,7 +22,7 @@ func TestATargetWorksOnceItsSecretsExist(t *testing.T) {
 	write("/program", "#!/bin/sh\ncase $1/$RESTIC_PASSWORD in version/*) echo restic 0.18.1;; */right) echo [];; *) exit 12;; esac\n")
 	targets := []config.BackupTarget{{Name: "a", Repository: dir, Secrets: dir + "/env", Timeout: time.Minute}}
 	c := config.Config{StateDir: t.TempDir(), RunDir: t.TempDir(), Backup: config.Backup{Restic: dir + "/program", Targets: targets}}
-	repository := OpenBackupTargets(c)(run.New(quiet.Logger()))["a"]
+	repository := OpenBackupTargets(c)(run.New(quiet.Logger())).repositories["a"]
 	if _, err := repository.Snapshots(t.Context(), "tag"); !strings.Contains(fmt.Sprint(err), dir+"/env") {
 		t.Errorf("without secrets: %v", err)
 	}

@@ -122,7 +122,8 @@ func (y *years) upgrade() {
 }
 
 func (y *years) configureTarget(g *guest) {
-	g.sh("cp /mnt/restic-*/restic /usr/local/bin; umask 077; echo " + quote(strings.Join(y.lines("backups.md#configure-a-target", 0), "\n")) + " >/etc/tarn/offsite.env")
+	secrets := strings.Replace(strings.Join(y.lines("backups.md#configure-a-target", 0), "\n"), "replace-with-your-password", "dummy-password", 1)
+	g.sh("cp /mnt/restic-*/restic /usr/local/bin; umask 077; echo " + quote(secrets) + " >/etc/tarn/offsite.env")
 	y.addSettings(g, y.lines("backups.md#configure-a-target", 3)...)
 	g.sh("systemctl restart tarn")
 }
