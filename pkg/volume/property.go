@@ -77,6 +77,8 @@ const (
 	PropRestored = "tarn:restored"
 	// PropCluster stores, as JSON, the Kubernetes cluster of a volume, and how its claim got it.
 	PropCluster = "tarn:cluster"
+	// PropSavepoints lists, as JSON, the snapshots that rebinds have taken of a volume, with their expiries.
+	PropSavepoints = "tarn:savepoints"
 	// PropFilesystemID stores the ID in the NFS file handles of a volume that was rebound, or whose pool has been copied.
 	PropFilesystemID = "tarn:fsid"
 	// PropGeneration identifies the last promotion or rebind of this volume.

@@ -18,13 +18,15 @@ type Note struct {
 	Tenure       Tenure       `json:"tenure"`
 	Deleted      time.Time    `json:"deleted"`
 	Predecessors []string     `json:"predecessors,omitempty"`
+	Use          Use          `json:"use,omitzero"`
 	// Ended is when the volume left the trash. Version 0.4.0 does not store it.
 	Ended time.Time `json:"ended,omitzero"`
 }
 
 // Note describes a volume that is leaving the trash now.
 func (r *Volume) Note() Note {
-	return Note{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors, time.Now().UTC()}
+	now := time.Now().UTC()
+	return Note{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors, r.Use(now), now}
 }
 
 // NoteProperty returns the property of IncomingDir for a volume. kind is Evicted or Expired.
@@ -43,7 +45,7 @@ func (n Note) Setting(kind Place, uuid string) (zfs.Setting, error) {
 // Covers reports whether n belongs to a later volume that replaces the volume of old, and all that this has replaced.
 func (n Note) Covers(uuid string, old Note) bool {
 	isMissing := func(uuid string) bool { return !slices.Contains(n.Predecessors, uuid) }
-	isLater := n.Tenure.Cluster == old.Tenure.Cluster && n.Tenure.Turn > old.Tenure.Turn && !n.Tenure.IsWaiting && !old.Deleted.After(n.Deleted)
+	isLater := n.Tenure.Cluster == old.Tenure.Cluster && n.Tenure.Turn > old.Tenure.Turn && !n.Tenure.IsWaiting && !n.Use.IsUnused && !old.Deleted.After(n.Deleted)
 	return isLater && n.Owner.HasClaimOf(old.Owner) && !isMissing(uuid) && !slices.ContainsFunc(old.Predecessors, isMissing)
 }
 

@@ -84,7 +84,7 @@ func EntryOf(l record.Layout, of, d zfs.Dataset) report.SnapshotEntry {
 
 func kindOf(d zfs.Dataset) string {
 	_, name, isSnapshot := zfs.CutSnapshot(d.Name)
-	if strings.HasSuffix(d.Name, "#"+record.BackupBookmark) {
+	if strings.HasSuffix(d.Name, "#"+record.BackupBookmark) || strings.HasSuffix(d.Name, "#"+record.RestoredBookmark) {
 		return report.KindBackup
 	}
 	if !isSnapshot {

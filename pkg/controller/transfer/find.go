@@ -112,7 +112,7 @@ func withNotes(list []Candidate, place record.Place, notes map[string]record.Not
 		if e := notes[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
 			list = append(list, Candidate{
 				Place: place, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: e.Tenure,
-				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors},
+				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors, Use: e.Use},
 			})
 		}
 	}

@@ -34,7 +34,9 @@ type deed struct {
 func (d deed) settings(r *record.Volume) ([]zfs.Setting, error) {
 	others := slices.DeleteFunc(slices.Clone(d.replaces), func(uuid string) bool { return uuid == r.UUID })
 	marks, err1 := record.VolumeSettings(d.name, r.UUID, d.params, d.caps, r.CreatedBytes)
-	claim, err2 := record.ClaimSettings(d.owner, d.tenure, record.ReadRestored(r.Dataset).Replacing(others...))
+	restored := record.ReadRestored(r.Dataset)
+	restored.Use = r.Use(time.Now()) // the transfer ends the publications, which show a use
+	claim, err2 := record.ClaimSettings(d.owner, d.tenure, restored.Replacing(others...))
 	policy, err3 := r.ChangedPolicy(d.policy, time.Now())
 	identity, err4 := record.NewIdentity(r.Dataset, volume.NewUUID())
 	return slices.Concat(marks, claim, policy, identity), errors.Join(err1, err2, err3, err4)

@@ -1,0 +1,71 @@
+package record
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// MaxSavepoints keeps volume.PropSavepoints below maxProperty.
+const MaxSavepoints = 100
+
+// Savepoint is the snapshot of a volume from before a rebind. It has the name of a scheduled snapshot, so that
+// version 0.4.0 also copies it, clones it, and destroys it with its volume.
+type Savepoint struct {
+	At    time.Time `json:"at"`
+	Until time.Time `json:"until"`
+}
+
+// Name returns the short name of the snapshot.
+func (s Savepoint) Name() string { return ScheduledName(s.At) }
+
+// Savepoints is the value of volume.PropSavepoints. An entry is stored before its snapshot is taken, and a rollback can
+// destroy the snapshot, so it can be missing.
+type Savepoints struct {
+	// Kept is in the order of creation.
+	Kept []Savepoint `json:"kept,omitempty"`
+	// Last describes the last rebind.
+	Last Saving `json:"last,omitzero"`
+}
+
+// Saving is the result of the attempt to take a savepoint. Routers of other versions read it as JSON.
+type Saving struct {
+	// Volume is the last part of the ID that the rebind has given the volume.
+	Volume string `json:"volume"`
+	// Savepoint is zero if Failure gives the reason why there is none.
+	Savepoint Savepoint `json:"savepoint,omitzero"`
+	Failure   string    `json:"failure,omitempty"`
+}
+
+// ReadSavepoints returns the zero value if the property is missing or invalid.
+func ReadSavepoints(d zfs.Dataset) (s Savepoints) {
+	if raw, _ := d.Own(volume.PropSavepoints); json.Unmarshal([]byte(raw), &s) != nil {
+		return Savepoints{}
+	}
+	return s
+}
+
+// Setting returns the property that stores s.
+func (s Savepoints) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropSavepoints, s) }
+
+// Has reports whether a short name is that of a savepoint.
+func (s Savepoints) Has(name string) bool {
+	return slices.ContainsFunc(s.Kept, func(kept Savepoint) bool { return kept.Name() == name })
+}
+
+// Without returns s without the savepoint that has a short name.
+func (s Savepoints) Without(name string) Savepoints {
+	s.Kept = slices.DeleteFunc(slices.Clone(s.Kept), func(kept Savepoint) bool { return kept.Name() == name })
+	return s
+}
+
+// Saving returns the result of the rebind that has given the volume its ID, or the zero value.
+func (r *Volume) Saving() Saving {
+	if last := ReadSavepoints(r.Dataset).Last; last.Volume == r.ID.Component {
+		return last
+	}
+	return Saving{}
+}
