@@ -13,7 +13,7 @@ import (
 
 var (
 	// shortHash matches the form of an abbreviated commit.
-	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7,8}\b`)
+	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7}\b`)
 	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7,8}|v[\d.]+) \|$`)
 )
 
