@@ -2,12 +2,14 @@ package args
 
 import (
 	"fmt"
+	"os"
 	"path"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tarn-csi/tarn/test/docs/markdown"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
@@ -39,6 +41,26 @@ func TestOnlyTheControllerGetsResticAndItsSecret(t *testing.T) {
 				t.Errorf("%s: got %v, want %v", layout, pair[0], pair[1])
 			}
 		}
+	}
+}
+
+func TestTheValuesOfTheManualGiveUsableClassesWithBackups(t *testing.T) {
+	page, err := os.ReadFile(path.Join(render.Root(), "docs/backups.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := ""
+	for _, b := range markdown.Parse(string(page)).Blocks {
+		if strings.HasPrefix(b.Text, "# backup-values.yaml\n") {
+			values += b.Text + "\n"
+		}
+	}
+	objects, err := chart(t, values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if class := firstOfKind(t, objects, "StorageClass"); class.Text("parameters", "backup") != "offsite" || class.Text("parameters", "mode") != "0777" {
+		t.Errorf("%s lacks the target or the mode", class)
 	}
 }
 
