@@ -1,4 +1,4 @@
-# The minimal permissions of the controller and its sidecars. A single controller needs no leases, and online expansion
+# The minimal permissions of the controller and its sidecars. A single controller elects no leader, and online expansion
 # needs no access to pods. Only components/chap-secrets and keys.yaml grant access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -9,7 +9,7 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get, list, watch, create, patch, delete]
-# csi-provisioner reads claims and sets a finalizer on the source of a clone.
+# csi-provisioner reads claims and sets a finalizer on the source of a clone. tarn watches their annotations.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, update]
@@ -58,6 +58,31 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: tarn-controller
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller
+  namespace: tarn
+---
+# tarn keeps the rebind annotation of a deleted claim in a Lease, until the next claim has used it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tarn-claims
+  namespace: tarn
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [list, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tarn-claims
+  namespace: tarn
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tarn-claims
 subjects:
 - kind: ServiceAccount
   name: tarn-controller

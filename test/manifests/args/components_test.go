@@ -36,7 +36,7 @@ func TestComponentsReachEveryController(t *testing.T) {
 			for _, o := range objects {
 				switch o.Text("kind") {
 				case "RoleBinding":
-					if strings.HasPrefix(o.Text("metadata", "name"), "tarn-keys") {
+					if name := o.Text("metadata", "name"); strings.HasPrefix(name, "tarn-keys") || strings.HasPrefix(name, "tarn-claims") {
 						continue // each driver has its own
 					}
 					for _, account := range accounts {

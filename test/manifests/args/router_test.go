@@ -138,7 +138,7 @@ func rights(objects []render.Object, account string) (list []string) {
 func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 	const options = "csiDriver: {storageCapacity: true}\nchap: {secretsNamespace: a}"
 	want := slices.DeleteFunc(rights(validChart(t, options), "tarn-controller"), func(r string) bool { return r == "create secrets" })
-	want = append(want, "get replicasets", "get leases", "list leases", "create leases", "update leases", "patch leases", "delete leases")
+	want = append(want, "get replicasets", "get leases", "update leases")
 	slices.Sort(want)
 	const reader = "get csidrivers, get persistentvolumes, list persistentvolumes, list volumesnapshotcontents"
 	const keyOwner = "create secrets, get csidrivers, get persistentvolumes, get secrets, list persistentvolumes, list volumesnapshotcontents"

@@ -218,13 +218,14 @@ func TestTheRoleIsWhatTheSidecarsNeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The key service has its own roles, which are compared rule by rule.
-	keyRoles := map[string]string{
+	// The key service and rebind have their own roles, which are compared rule by rule.
+	ownRoles := map[string]string{
 		"Role tarn/tarn-keys": "[map[apiGroups:[] resourceNames:[tarn-key-service] resources:[configmaps] verbs:[get patch]] " +
 			"map[apiGroups:[] resources:[secrets] verbs:[create]] map[apiGroups:[] resourceNames:[tarn-master-key] resources:[secrets] verbs:[get]]]",
+		"Role tarn/tarn-claims":          "[map[apiGroups:[coordination.k8s.io] resources:[leases] verbs:[list create patch delete]]]",
 		"ClusterRole /tarn-token-review": "[map[apiGroups:[authentication.k8s.io] resources:[tokenreviews] verbs:[create]]]",
 	}
-	ours := permissions(slices.DeleteFunc(objects, func(o render.Object) bool { return fmt.Sprint(o["rules"]) == keyRoles[o.String()] }))
+	ours := permissions(slices.DeleteFunc(objects, func(o render.Object) bool { return fmt.Sprint(o["rules"]) == ownRoles[o.String()] }))
 	if len(ours) < 30 || len(wanted) < 30 {
 		t.Fatalf("%d and %d permissions were found", len(ours), len(wanted))
 	}

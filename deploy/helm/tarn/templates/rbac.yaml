@@ -1,5 +1,5 @@
 {{- if include "tarn.enabled" . -}}
-# The minimal permissions of the controller and its sidecars. A single controller needs no leases, and online expansion
+# The minimal permissions of the controller and its sidecars. A single controller elects no leader, and online expansion
 # needs no access to pods. Only chap.secretsNamespace, keys.yaml and router-rbac.yaml grant access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -11,7 +11,7 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get, list, watch, create, patch, delete]
-# csi-provisioner reads claims and sets a finalizer on the source of a clone.
+# csi-provisioner reads claims and sets a finalizer on the source of a clone. tarn watches their annotations.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, update]
@@ -61,6 +61,33 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: tarn-controller{{ .Values.nameSuffix }}
+subjects:
+- kind: ServiceAccount
+  name: {{ include "tarn.sidecars.account" . }}
+  namespace: {{ .Release.Namespace | quote }}
+---
+# tarn keeps the rebind annotation of a deleted claim in a Lease, until the next claim has used it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tarn-claims{{ .Values.nameSuffix }}
+  labels: {{- include "tarn.labels" . | nindent 4 }}
+  namespace: {{ .Release.Namespace | quote }}
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [list, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tarn-claims{{ .Values.nameSuffix }}
+  labels: {{- include "tarn.labels" . | nindent 4 }}
+  namespace: {{ .Release.Namespace | quote }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tarn-claims{{ .Values.nameSuffix }}
 subjects:
 - kind: ServiceAccount
   name: {{ include "tarn.sidecars.account" . }}

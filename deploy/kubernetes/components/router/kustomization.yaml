@@ -10,7 +10,7 @@ patches:
 - target: {kind: StatefulSet, name: tarn-controller}
   path: controller.yaml
 # The router takes over these roles, so the old sidecars lose their access before a router starts.
-- target: {kind: "(Cluster)?RoleBinding", name: tarn-(controller|snapshots|token-review|capacity|chap)}
+- target: {kind: "(Cluster)?RoleBinding", name: tarn-(controller|claims|snapshots|token-review|capacity|chap)}
   patch: |-
     - {op: replace, path: /subjects, value: [{kind: ServiceAccount, name: tarn-router, namespace: tarn}]}
 # Only the router publishes the addresses of the key service.
