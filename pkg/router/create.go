@@ -78,7 +78,7 @@ func (c *creation) inEarlierPool(ctx context.Context) error {
 	p.Cordoned = false // the volume is not new
 	refusal := c.checkSettings(p)
 	if refusal != nil {
-		refusal = fmt.Errorf("the claim has the earlier volume %s, but %w: run the pod in that zone, or %s", c.earlier.Volume, refusal, transfer.AskForEmpty)
+		refusal = fmt.Errorf("the claim has the earlier volume %s, but %w: run the pod in that zone, by annotating the claim with volume.kubernetes.io/selected-node=NODE for a node there, or %s", c.earlier.Volume, refusal, transfer.AskForEmpty)
 	}
 	return c.sendUnless(ctx, p, refusal, 0)
 }

@@ -13,19 +13,20 @@ import (
 
 // The pages whose commands the test runs.
 const (
-	manual         = "docs/install.md"
-	backupsPage    = "docs/backups.md"
-	kmsPage        = "docs/kms.md"
-	encryptionPage = "docs/encryption.md"
-	machinesPage   = "docs/machines.md"
-	recoveryPage   = "docs/recovery.md"
-	migrationPage  = "docs/replication.md"
-	movePage       = "docs/move-a-pool.md"
-	nvmePage       = "docs/nvme.md"
-	operationsPage = "docs/operations.md"
-	routerPage     = "docs/many-hosts.md"
-	sharedPage     = "docs/shared-certificates.md"
-	upgradePage    = "docs/upgrade.md"
+	manual           = "docs/install.md"
+	backupsPage      = "docs/backups.md"
+	kmsPage          = "docs/kms.md"
+	encryptionPage   = "docs/encryption.md"
+	integrationsPage = "docs/integrations.md"
+	machinesPage     = "docs/machines.md"
+	recoveryPage     = "docs/recovery.md"
+	migrationPage    = "docs/replication.md"
+	movePage         = "docs/move-a-pool.md"
+	nvmePage         = "docs/nvme.md"
+	operationsPage   = "docs/operations.md"
+	routerPage       = "docs/many-hosts.md"
+	sharedPage       = "docs/shared-certificates.md"
+	upgradePage      = "docs/upgrade.md"
 )
 
 var (

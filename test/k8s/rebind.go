@@ -19,9 +19,14 @@ func (c *cluster) losesNamespace(ctx context.Context) error {
 		act{"the storage host joins", c.startEmptyHost},
 		act{"an S3 server and the chart's values", c.startS3},
 		c.rebindStep("import the image"),
-		c.rebindStep("install the chart"),
+		c.rebindStep("install the chart with storage capacity"),
 		c.rebindStep("create the keys and the repository"),
 		c.rebindStep("apply the manifests"),
+		c.rebindStep("the pods write"),
+
+		// The deletion of the namespace then shows that no further claim is reset.
+		c.sectionOf(integrationsPage, "Reset a replica"),
+		c.rebindStep("the replica has a new volume"),
 		c.rebindStep("the pods write"),
 
 		c.rebindStep("delete the namespace"),
@@ -36,6 +41,10 @@ func (c *cluster) losesNamespace(ctx context.Context) error {
 		c.rebindStep("delete these volumes"),
 		c.rebindStep("the data is back from the pool"),
 		c.rebindStep("the pods write"),
+
+		c.rebindStep("a large claim returns to a full pool"),
+		c.sectionOf(integrationsPage, "The scheduler finds no node", "data --namespace shop", "large", "worker-1", nodeName),
+		c.rebindStep("the large claim has its volume"),
 
 		c.rebindStep("the annotation gives an empty volume"),
 		c.rebindStep("a claim without rebind is bound"),

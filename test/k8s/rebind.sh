@@ -42,8 +42,9 @@ import-the-image() { ssh storage-1 ctr -n k8s.io images import - <tarn-1.0.0.oci
 install-the-chart() {
   kubectl create namespace tarn >&2
   kubectl -n tarn create secret generic offsite --from-env-file=offsite.env >&2
-  helm install tarn ./tarn-*.tgz --namespace tarn -f backup-values.yaml -f "$objects/rebind-values.yaml" >&2
+  helm install tarn ./tarn-*.tgz --namespace tarn -f backup-values.yaml -f "$objects/rebind-values.yaml" "$@" >&2
 }
+install-the-chart-with-storage-capacity() { install-the-chart --set csiDriver.storageCapacity=true; }
 
 create-the-keys-and-the-repository() {
   mkdir -p ~/tarn-keys
@@ -64,6 +65,45 @@ the-pods-write() {
     echo "$claim $EPOCHREALTIME" | tee -a "$claim.want" | in-pod-of "$claim" /dd of=/data/file "${append[@]}"
   done
   has-data
+}
+
+# The next write expects an empty file.
+the-replica-has-a-new-volume() {
+  eventually prints . events data-db-0 Warning EarlierVolume
+  await condition=Ready -n shop pod/db-0
+  : >data-db-0.want
+  eventually prints '^$' kubectl -n tarn get leases --selector tarn-csi.github.io/next-claim -o name
+  events data-db-0 Warning EarlierVolume
+}
+
+large-guid() { ssh storage-1 zfs get -H -o value guid "tank/csi/$(kubectl get pvc large -o jsonpath='{.spec.volumeName}')"; }
+large-does-not-fit() {
+  local most
+  most=$(kubectl -n tarn get csistoragecapacities -o jsonpath='{.items[?(@.storageClassName=="thick")].maximumVolumeSize}')
+  [ -n "$most" ] && (($(numfmt --from=auto "$most") < 20 << 30))
+}
+
+# The retained volume reserves more than half of the pool.
+a-large-claim-returns-to-a-full-pool() {
+  apply <"$objects/large.yaml"
+  await condition=Ready pod/large
+  large-guid >large.guid
+  volume=$(kubectl get pvc large -o jsonpath='{.spec.volumeName}')
+  kubectl patch pv "$volume" -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}' >&2
+  kubectl delete -f "$objects/large.yaml" --timeout=10m >&2
+  eventually prints '^$' kubectl get volumeattachments -o jsonpath="{.items[?(@.spec.source.persistentVolumeName==\"$volume\")].metadata.name}"
+  kubectl delete pv "$volume" --timeout=10m >&2
+  eventually large-does-not-fit
+  apply <"$objects/large.yaml"
+  eventually prints 'did not have enough free storage' kubectl get pod large -o jsonpath='{.status.conditions[*].message}'
+}
+
+the-large-claim-has-its-volume() {
+  await condition=Ready pod/large
+  large-guid | diff large.guid -
+  volume=$(kubectl get pvc large -o jsonpath='{.spec.volumeName}')
+  kubectl delete -f "$objects/large.yaml" --timeout=10m >&2
+  eventually prints '^$' kubectl get pv "$volume" --ignore-not-found -o name
 }
 
 the-data-is-back-from-the-trash() { is-back 'from the trash'; }

@@ -8,3 +8,4 @@ storageClasses:
 - {name: files, parameters: {protocol: nfs, rebind: true}}
 - {name: disks, parameters: {protocol: iscsi, rebind: true, encryption: "on", relock: onUnpublish}}
 - {name: plain, parameters: {protocol: nfs, backup: none}}
+- {name: thick, volumeBindingMode: WaitForFirstConsumer, parameters: {protocol: nfs, rebind: true, thin: false, backup: none}}
