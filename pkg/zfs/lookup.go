@@ -52,6 +52,7 @@ var lookupProperties = map[string]nativeProperty{
 	"usedbyrefreservation": {on: onDataset},
 	"clones":               {on: onSnapshot},
 	"userrefs":             {on: onSnapshot},
+	"creation":             {on: onAll},
 	"encryptionroot":       {on: onAll},
 	"guid":                 {on: onAll},
 	"keystatus":            {on: onAll, words: []string{"-", "unavailable", "available"}},

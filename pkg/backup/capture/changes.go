@@ -2,12 +2,15 @@ package capture
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -43,7 +46,31 @@ func (r *run) readStates(ctx context.Context, below []string, items []*item) err
 func (it *item) hasChanged() bool {
 	bytes, _ := it.state.Value(written)
 	guid, isMarked := it.bookmark.Value("guid")
-	return bytes != "0" || !isMarked || guid != it.series.Sound().Newest().GUID
+	last := it.series.Sound().Newest()
+	mayBeTorn := last.Kind() == volume.Filesystem && last.Frozen == catalog.Span{}
+	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn
+}
+
+// parent returns the backup from which restic may take unchanged files. The bookmark must prove that the volume descends
+// from it, because a rollback or a promotion can bring back other content with the same ctime.
+func (it *item) parent() restic.Parent {
+	guid, isMarked := it.bookmark.Value("guid")
+	last := it.series.Undamaged().Newest()
+	if !isMarked || guid != last.GUID || last.Frozen == (catalog.Span{}) {
+		return restic.Parent{}
+	}
+	return restic.Parent{ID: last.Data, From: last.Frozen.From, To: last.Frozen.To}
+}
+
+// frozen bounds the instant of a snapshot that was requested at a time. ZFS records the creation only when it has written
+// the snapshot out. Both times are whole seconds, and the clock for files lags.
+func frozen(snapshot zfs.Dataset, requested time.Time) catalog.Span {
+	if !record.IsBackupSnapshot(snapshot.Name) {
+		return catalog.Span{}
+	}
+	times := []time.Time{requested, time.Unix(snapshot.Bytes("creation"), 0).UTC()}
+	slices.SortFunc(times, time.Time.Compare) // the clock may have been set back
+	return catalog.Span{From: times[0].Add(-time.Second), To: times[1].Add(time.Second)}
 }
 
 // reuse completes the backups of unchanged volumes with their previous data.
@@ -51,6 +78,7 @@ func (r *run) reuse(items ...*item) {
 	for _, it := range items {
 		last := it.series.Sound().Newest()
 		it.IsIdle, it.draft.Data, it.draft.DataBytes, it.draft.GUID = true, last.Data, last.DataBytes, last.GUID
+		it.draft.Frozen = last.Frozen
 	}
 	r.unconfirmed, r.done = append(r.unconfirmed, items...), r.done+len(items)
 }

@@ -42,6 +42,9 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 		if errors.Is(err, zfs.ErrNotExist) || err == nil && s.volume.UUID != v.UUID {
 			err = errGone
 		}
+		if err == nil && s.volume.Policy.Backup != r.Target.Name {
+			err = fault.New(fault.Aborted, "it was interrupted by a change of its backup target")
+		}
 		return s, err
 	})
 	if err != nil {
@@ -61,7 +64,11 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 		return err
 	}
 	mount := func(dir string) error { return r.ZFS.MountAt(ctx, snapshot, dir) }
-	b.Data, err = r.Target.Repository.SaveFiles(ctx, mount, it.series.Sound().Newest().Data, b.Tags(), r.progressOf(it))
+	b.Frozen = frozen(s.snapshot, b.Time)
+	b.Data, err = r.Target.Repository.SaveFiles(ctx, mount, it.parent(), b.Tags(), r.progressOf(it))
+	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
+		b.Missing, err = incomplete.Missing, nil
+	}
 	return err
 }
 

@@ -33,7 +33,7 @@ const (
 	format          = 1
 )
 
-// Receipt is a small restic snapshot that confirms complete backups, or records a verification or a removal.
+// Receipt is a small restic snapshot that confirms backups, or records a verification or a removal.
 type Receipt struct {
 	Format       int           `json:"format"`
 	Backups      []Backup      `json:"backups,omitempty"`
@@ -87,6 +87,19 @@ type Additions struct {
 	AllocatedBytes int64 `json:"allocatedBytes,omitempty"`
 	// Tenure is that of the volume.
 	Tenure record.Tenure `json:"tenure,omitzero"`
+	// Use is that of the volume, and Since the time at which it got its target.
+	Use   record.Use `json:"use,omitzero"`
+	Since time.Time  `json:"since,omitzero"`
+	// Frozen bounds the instant of a filesystem's ZFS snapshot. Without it, the next backup reads all files.
+	Frozen Span `json:"frozen,omitzero"`
+	// Missing names the files that restic could not read.
+	Missing volume.Missing `json:"missing,omitzero"`
+}
+
+// Span bounds an instant.
+type Span struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
 }
 
 // Properties lists the ZFS properties that a restored volume keeps, even if the original inherited them.
@@ -107,9 +120,18 @@ type Verification struct {
 	Replaces []string `json:"replaces,omitempty"`
 }
 
+// stored is a Receipt in a repository. Its field Backups has only the complete backups, so that neither version 0.4.0
+// nor a user of restic alone takes another one for complete.
+type stored struct {
+	Receipt
+	Incomplete []Backup `json:"incomplete,omitempty"`
+}
+
 // Encode returns the content of the file ReceiptName.
 func (r Receipt) Encode() ([]byte, error) {
-	r.Format, r.Backups = format, slices.Clone(r.Backups)
+	var incomplete []Backup
+	r.Format = format
+	r.Backups, incomplete = partition(r.Backups)
 	for i, b := range r.Backups {
 		additions, err := json.Marshal(b.Additions)
 		if err != nil {
@@ -119,16 +141,22 @@ func (r Receipt) Encode() ([]byte, error) {
 			r.Backups[i].Properties, r.Backups[i].Additions = class.Merge(b.Properties, map[string]string{additionsKey: string(additions)}), Additions{}
 		}
 	}
-	return json.Marshal(r)
+	return json.Marshal(stored{r, incomplete})
 }
 
 var snapshotID = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // Decode is the inverse of Encode.
-func Decode(content []byte) (r Receipt, err error) {
-	if err := json.Unmarshal(content, &r); err != nil {
+func Decode(content []byte) (Receipt, error) {
+	var s stored
+	if err := json.Unmarshal(content, &s); err != nil {
 		return Receipt{}, err
 	}
+	if slices.ContainsFunc(s.Incomplete, Backup.IsComplete) {
+		return Receipt{}, errors.New("an incomplete backup names no file")
+	}
+	r := s.Receipt
+	r.Backups = append(r.Backups, s.Incomplete...)
 	if r.Format != format {
 		return Receipt{}, fmt.Errorf("its format is %d: use the version of Tarn that wrote it", r.Format)
 	}

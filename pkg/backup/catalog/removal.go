@@ -8,11 +8,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// Expired returns the backups that the rule of the newest one does not keep. A damaged backup takes no place
-// from a sound one, and expires after the sound ones before and after it.
-func (s Series) Expired() (expired []Entry) {
+// Expired returns the backups that retention removes. Incomplete backups have no effect on complete ones.
+func (s Series) Expired() []Entry {
+	complete := slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !e.IsComplete() })
+	incomplete := slices.DeleteFunc(s.beyondRule(), func(e Entry) bool { return e.IsComplete() })
+	return append(complete.beyondRule(), incomplete...)
+}
+
+// beyondRule returns the backups that the rule of the newest one does not keep. A damaged backup takes no place
+// from an undamaged one, and expires after the undamaged ones before and after it.
+func (s Series) beyondRule() (expired []Entry) {
 	var times []time.Time
-	for _, e := range s.Sound() {
+	for _, e := range s.Undamaged() {
 		times = append(times, e.Time)
 	}
 	keep, followsKept := s.Newest().Policy.BackupRule().Keep(times), false
@@ -89,7 +96,7 @@ func (c *Catalog) releaseData(plan *Removal, removed, givenUp map[string]bool) {
 		switch rest := remaining[uuid]; {
 		case isNeeded[id]:
 		case !isNamed[id] && c.lacksData(rest): // `restic copy` and `restic tag` give the data another ID
-		case serial < rest.Sound().Newest().Serial:
+		case serial < rest.Undamaged().Newest().Serial:
 			plan.OlderData = append(plan.OlderData, id)
 		case isNamed[id], givenUp[id], c.removing[id], len(rest) == 0 && len(c.series[uuid]) > 0:
 			plan.LastData = append(plan.LastData, id)

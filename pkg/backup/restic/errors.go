@@ -47,7 +47,7 @@ var remedies = []struct {
 
 // failure translates the error of a process that Tarn has not stopped.
 func (o *output) failure(err error) error {
-	verb, cause := o.args[0], cmp.Or(o.firstFile, o.fatal, o.lastLine)
+	verb, cause := o.args[0], cmp.Or(o.files.first, o.fatal, o.lastLine)
 	switch code := run.ExitCode(err); {
 	case code == exitNoRepository:
 		return fmt.Errorf("%w: check the target's address, and run `tarn backup init` only if the target never had backups", ErrNoRepository)
@@ -67,8 +67,10 @@ func (o *output) failure(err error) error {
 	return o.explain(fmt.Errorf("restic %s failed", verb), cmp.Or(o.failedRequest, cause), "correct the cause and retry")
 }
 
+var errUnreadable = errors.New("restic cannot read all files")
+
 func (o *output) unreadable(cause string) error {
-	return o.explain(errors.New("restic cannot read all files"), cause, "check the pool with `zpool status -v`")
+	return o.explain(errUnreadable, cause, "check the pool with `zpool status -v`")
 }
 
 // explain adds restic's complaint to err, and the given advice unless remedies has a better one.

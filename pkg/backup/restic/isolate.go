@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,6 +32,28 @@ func withMount(m Mount, dir string, f func() error) error {
 		return cmp.Or(failure, fmt.Errorf("cannot unmount %s: %w", dir, err))
 	}
 	return failure
+}
+
+// shortDir is the shortest directory that every host has, and that restic does not need.
+const shortDir = "/sys"
+
+// alsoInShortDir shows the parent of the mount point at shortDir. The two share their mounts, so one unmount ends both.
+// The filesystem itself must not cover shortDir, because its owner could then choose what restic reads at its start.
+func alsoInShortDir(m Mount) Mount {
+	return func(dir string) error {
+		parent := filepath.Dir(dir)
+		err := unix.Mount(parent, parent, "", unix.MS_BIND, "")
+		if err == nil {
+			err = unix.Mount("", parent, "", unix.MS_SHARED, "")
+		}
+		if err == nil {
+			err = unix.Mount(parent, shortDir, "", unix.MS_BIND, "")
+		}
+		if err != nil {
+			return fmt.Errorf("cannot give restic a short path: %w", err)
+		}
+		return m(dir)
+	}
 }
 
 // lowerPriority acts like `nice ionice -c2 -n7` on the thread and its future children.

@@ -56,8 +56,9 @@ type output struct {
 	counter         string
 
 	// These fields come from stderr. restic has given up on failedRequest, but may retry lastRequest.
-	fatal, firstFile, lastLine, lockOwner string
-	lastRequest, failedRequest            string
+	fatal, lastLine, lockOwner string
+	lastRequest, failedRequest string
+	files                      fileErrors
 }
 
 var (
@@ -100,10 +101,7 @@ func (o *output) readStderr(line string) {
 	}
 	if json.Unmarshal([]byte(line), &message) == nil {
 		if text := message.Error.Message; text != "" {
-			if !strings.Contains(text, strings.TrimPrefix(message.Item, "/")) {
-				text = message.Item + ": " + text
-			}
-			o.firstFile = cmp.Or(o.firstFile, text)
+			o.addFileError(message.Item, text)
 			return
 		}
 		line, _, _ = strings.Cut(message.Message, "\n")
@@ -127,7 +125,7 @@ func (o *output) readStderr(line string) {
 	case strings.HasPrefix(line, "Fatal: "), strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: "):
 		o.fatal = cmp.Or(o.fatal, strings.ReplaceAll(line, "Fatal: ", ""))
 	case strings.HasPrefix(line, "can not obtain extended attribute"): // restic omits it and exits with 0
-		o.firstFile = cmp.Or(o.firstFile, line)
+		o.addFileError("", line)
 	case strings.Contains(line, " ") && line[0] != '\t': // other lines are part of a stack trace
 		o.lastLine = line
 	}

@@ -36,7 +36,7 @@ func TestRepairLetsABackupHeal(t *testing.T) {
 			t.Run(name+" "+content, func(t *testing.T) {
 				f, ctx, source, target := newFixture(t), t.Context(), t.TempDir(), t.TempDir()
 				ok(t, os.WriteFile(source+"/a", random(10000), 0o600))
-				id := must(f.SaveFiles(ctx, bind(source), "", nil, nil))
+				id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
 				pack := f.packsBySize()[i]
 				f.put(random(10))
 				ok(t, damage(pack))
@@ -53,7 +53,7 @@ func TestRepairLetsABackupHeal(t *testing.T) {
 					equal(t, ids, []string{id})
 				}
 				equal(t, must(f.Check(ctx, "")).Text != "", true)
-				must(f.SaveFiles(ctx, bind(source), "", nil, nil))
+				must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
 				equal(t, must(f.Check(ctx, "")), Damage{})
 				ok(t, f.RestoreFiles(ctx, id, bind(target), nil))
 				equal(t, describe(t, target), describe(t, source))
@@ -115,7 +115,7 @@ func TestUnusualFiles(t *testing.T) {
 	save := func(change func(file string) error) (string, error) {
 		return f.SaveFiles(ctx, func(dir string) error {
 			return errors.Join(unix.Mount("tmpfs", dir, "tmpfs", 0, ""), os.WriteFile(dir+"/a", []byte("a"), 0o600), change(dir+"/a"))
-		}, "", nil, nil)
+		}, Parent{}, nil, nil)
 	}
 	id := must(save(func(file string) error {
 		return errors.Join(unix.UtimesNano(file, []unix.Timespec{{Sec: 1 << 40}, {Sec: 1 << 40}}), unix.Mknod(file+".sock", unix.S_IFSOCK, 0))
@@ -124,17 +124,12 @@ func TestUnusualFiles(t *testing.T) {
 	equal(t, string(must(os.ReadFile(target+"/a"))), "a")
 	fails(t, f.Dump(ctx, strings.Repeat("0", 64), ImageName, io.Discard), "choose another backup")
 
-	fails(t, errOf(save(func(file string) (err error) {
+	lacks(t, errOf(save(func(file string) (err error) {
 		for i := 0; i < 300 && err == nil; i++ {
 			err = unix.Setxattr(file, fmt.Sprintf("trusted.%0240d", i), []byte("a"), 0)
 		}
 		return err
-	})), "argument list too long): shorten")
-	fails(t, errOf(save(func(file string) error {
-		root := must(os.OpenRoot(filepath.Dir(file)))
-		defer root.Close()
-		return root.MkdirAll(strings.Repeat(strings.Repeat("d", 250)+"/", 17), 0o700)
-	})), "file name too long): shorten")
+	})), "/a (argument list too long)")
 
 	unreadable := must(os.OpenFile(target+"/a", os.O_WRONLY, 0))
 	defer unreadable.Close()

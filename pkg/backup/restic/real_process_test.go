@@ -78,7 +78,7 @@ func TestIsolation(t *testing.T) {
 		}
 	}
 	ok(t, errors.Join(unix.Mount("", "/", "", unix.MS_REC|unix.MS_SHARED, ""), unix.Mount("tmpfs", other, "tmpfs", 0, "")))
-	kill := s.stuck(t, "POST .*/data/", func(ctx context.Context) error { return errOf(f.SaveFiles(ctx, bind(source), "", nil, nil)) })
+	kill := s.stuck(t, "POST .*/data/", func(ctx context.Context) error { return errOf(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)) })
 	pid := resticBelow(t, self, "backup")
 	ok(t, unix.Unmount(other, 0))
 	has(pid, "mountinfo", other, false)
@@ -127,7 +127,7 @@ func TestChroot(t *testing.T) {
 	ok(t, errors.Join(unix.Chroot(root), os.Chdir("/"), os.Setenv("PATH", "/only-host")))
 	f.config.Repository = "/repository"
 	for _, f.config.Program = range programs {
-		ok(t, errOf(f.SaveFiles(t.Context(), bind("/source"), "", nil, nil)))
+		ok(t, errOf(f.SaveFiles(t.Context(), bind("/source"), Parent{}, nil, nil)))
 		f.ran("version backup")
 	}
 }

@@ -125,7 +125,7 @@ func TestUploadsShareTheBandwidth(t *testing.T) {
 	for i := range errs {
 		source := t.TempDir()
 		ok(t, os.WriteFile(source+"/a", random(seconds*limit), 0o600))
-		uploads.Go(func() { errs[i] = errOf(f.SaveFiles(t.Context(), bind(source), "", nil, nil)) })
+		uploads.Go(func() { errs[i] = errOf(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)) })
 	}
 	uploads.Wait()
 	ok(t, errors.Join(errs[:]...))

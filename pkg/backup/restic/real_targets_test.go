@@ -271,7 +271,7 @@ func TestFullFilesystems(t *testing.T) {
 				return err
 			}
 			return bind(source)(dir)
-		}, "", nil, nil)), "free some space")
+		}, Parent{}, nil, nil)), "free some space")
 	}
-	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), "", nil, nil)), tiny, nil), " /a: no space left on device): free some space")
+	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)), tiny, nil), " /a: no space left on device): free some space")
 }

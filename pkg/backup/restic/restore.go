@@ -20,15 +20,23 @@ func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) er
 	return err
 }
 
-// RestoreFiles fills an empty filesystem from a snapshot of SaveFiles. It restores holes and all
-// metadata, including that of the root. It takes no lock.
+// RestoreFiles fills an empty filesystem from a snapshot of SaveFiles. It restores holes and all metadata, including
+// that of the root. After an IncompleteError, all other files are restored. It takes no lock.
 func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Progress) error {
 	if err := checkIDs(id); err != nil {
 		return err
 	}
-	args := []string{"restore", id, "--json", "--sparse", "--target=.", "--include=/" + filesName}
-	out, err := r.attempt(ctx, command{args: args, isRead: true, mount: m, progress: p})
-	if err == nil && out.summary.TotalFiles == 0 { // the root counts as a file
+	args := []string{"restore", id, "--json", "--sparse", "--include=/" + filesName}
+	out, err := r.attempt(ctx, command{args: append(args, "--target=."), isRead: true, mount: m, progress: p})
+	if ctx.Err() == nil && out.hasOnlyLongPaths() {
+		// restic saves with relative paths, but restores with absolute ones.
+		args = append(args, "--target="+shortDir, "--overwrite=if-changed")
+		out, err = r.attempt(ctx, command{args: args, isRead: true, mount: alsoInShortDir(m)})
+	}
+	switch {
+	case ctx.Err() == nil && out.hasOnlyLongPaths():
+		return &IncompleteError{out.files.missing}
+	case err == nil && out.summary.TotalFiles == 0: // the root counts as a file
 		return fmt.Errorf("snapshot %.8s holds no filesystem: choose another backup", id)
 	}
 	return err
@@ -38,7 +46,7 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 
 // Extract restores files and directories from a snapshot of SaveFiles to the same paths below dir.
 // The paths are literal and relative to the volume's root. Each must exist in the snapshot, and not
-// yet below dir. Extract takes no lock.
+// yet below dir. After an IncompleteError, all other files are restored. Extract takes no lock.
 func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err := errors.Join(err, checkIDs(id)); err != nil {
@@ -58,7 +66,9 @@ func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir
 		}
 		args = append(args, "--include="+globEscaper.Replace(path))
 	}
-	if _, err := r.attempt(ctx, command{args: args, isRead: true}); err != nil {
+	if out, err := r.attempt(ctx, command{args: args, isRead: true}); ctx.Err() == nil && out.hasOnlyLongPaths() {
+		return &IncompleteError{out.files.missing}
+	} else if err != nil {
 		return err
 	}
 	for _, path := range paths { // restic succeeds even if a pattern matches nothing

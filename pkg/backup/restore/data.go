@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // data copies the files or the image of a backup.
@@ -31,10 +32,23 @@ func (d data) writeTo(ctx context.Context, dataset string) (isBlank bool, err er
 	if d.backup.Kind() == volume.Disk {
 		return d.writeImage(ctx, dataset)
 	}
-	if err := d.repository.RestoreFiles(ctx, d.backup.Data, func(dir string) error { return d.zfs.MountAt(ctx, dataset, dir) }, d.progress); err != nil {
-		return false, err
+	return false, d.writeFiles(ctx, dataset)
+}
+
+// writeFiles records the missing files on the dataset, so that no volume exists without that record.
+func (d data) writeFiles(ctx context.Context, dataset string) error {
+	missing := d.backup.Missing
+	err := d.repository.RestoreFiles(ctx, d.backup.Data, func(dir string) error { return d.zfs.MountAt(ctx, dataset, dir) }, d.progress)
+	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
+		missing, err = missing.Join(incomplete.Missing), nil
 	}
-	return false, d.zfs.Sync(ctx, dataset) // the quota depends on the final size
+	if err == nil && !missing.IsZero() {
+		err = d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: volume.PropMissing, Value: missing.String()}})
+	}
+	if err != nil {
+		return err
+	}
+	return d.zfs.Sync(ctx, dataset) // the quota depends on the final size
 }
 
 func (d data) writeImage(ctx context.Context, zvol string) (isBlank bool, err error) {

@@ -20,7 +20,7 @@ import (
 type Repository interface {
 	Init(ctx context.Context) error
 	Snapshots(ctx context.Context, tag string) ([]restic.Snapshot, error)
-	SaveFiles(ctx context.Context, m restic.Mount, parent string, tags []string, p restic.Progress) (string, error)
+	SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (string, error)
 	SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p restic.Progress) (string, error)
 	SaveBytes(ctx context.Context, name string, content []byte, tags []string) (string, error)
 	Dump(ctx context.Context, id, name string, to io.Writer) error
@@ -75,7 +75,7 @@ func (t *Target) list(ctx context.Context) (*catalog.Catalog, error) {
 		if !slices.Contains(s.Tags, catalog.ReceiptTag) && !s.IsCorrupt {
 			continue
 		}
-		switch r, err := t.read(ctx, s.ID); {
+		switch r, err := t.read(ctx, s); {
 		case err == nil:
 			found.Receipts[s.ID] = r
 		case ctx.Err() != nil || errors.Is(err, restic.ErrStalled):
@@ -94,24 +94,37 @@ func (t *Target) Damage() string {
 	return t.damage
 }
 
-func (t *Target) read(ctx context.Context, id string) (catalog.Receipt, error) {
+// Incomplete names the missing files of each volume whose newest known backup lacks some, by the volume's UUID.
+func (t *Target) Incomplete() map[string]string {
 	t.mu.Lock()
-	r, isCached := t.receipts[id]
+	defer t.mu.Unlock()
+	return catalog.Incomplete(t.receipts)
+}
+
+func (t *Target) read(ctx context.Context, s restic.Snapshot) (catalog.Receipt, error) {
+	t.mu.Lock()
+	r, isCached := t.receipts[s.ID]
 	t.mu.Unlock()
 	if isCached {
 		return r, nil
 	}
-	var content receiptBuffer
-	if err := t.Repository.Dump(ctx, id, catalog.ReceiptName, &content); err != nil {
-		return r, err
+	content := receiptBuffer(s.Content())
+	if content == nil {
+		if err := t.Repository.Dump(ctx, s.ID, catalog.ReceiptName, &content); err != nil {
+			return r, err
+		}
 	}
-	return t.remember(id, content)
+	return t.remember(s.ID, content)
 }
 
 // Save adds a receipt.
 func (t *Target) Save(ctx context.Context, r catalog.Receipt) error {
-	_, err := t.save(ctx, r)
-	return err
+	for _, part := range r.Split() {
+		if _, err := t.save(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (t *Target) save(ctx context.Context, r catalog.Receipt) (id string, err error) {

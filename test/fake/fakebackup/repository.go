@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Repository is a restic repository in memory. As in restic, snapshots with equal content share one blob.
@@ -30,6 +31,10 @@ type Repository struct {
 	Hooks map[string]Hook
 	// Subsets lists the arguments of Check.
 	Subsets []string
+	// Parents lists the arguments of SaveFiles.
+	Parents []restic.Parent
+	// Each save of files reports that it lacks Unreadable, and each restore of files that it lacks Unwritable.
+	Unreadable, Unwritable volume.Missing
 }
 
 // Hook runs within a command. Its error fails the command.
@@ -135,16 +140,23 @@ func (r *Repository) Snapshots(ctx context.Context, tag string) (list []restic.S
 }
 
 // SaveFiles implements target.Repository.
-func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent string, tags []string, _ restic.Progress) (id string, err error) {
+func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, _ restic.Progress) (id string, err error) {
 	err = r.onDataset(ctx, "read", m, func(dataset string) error {
-		if _, ok := r.Stored[parent]; !ok && parent != "" {
+		if _, ok := r.Stored[parent.ID]; !ok && parent.ID != "" {
 			return errors.New("the parent is missing")
 		}
 		content := r.ZFS.Read(dataset)
-		id = r.Add(Snapshot{tags, content, len(content)}, parent)
+		id, r.Parents = r.Add(Snapshot{tags, content, len(content)}, parent.ID), append(r.Parents, parent)
 		return nil
 	})
-	return id, err
+	return id, orIncomplete(err, r.Unreadable)
+}
+
+func orIncomplete(err error, m volume.Missing) error {
+	if err != nil || m.IsZero() {
+		return err
+	}
+	return &restic.IncompleteError{Missing: m}
 }
 
 // SaveImage implements target.Repository.
@@ -184,12 +196,12 @@ func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) er
 
 // RestoreFiles implements target.Repository.
 func (r *Repository) RestoreFiles(ctx context.Context, id string, m restic.Mount, _ restic.Progress) error {
-	return r.onDataset(ctx, "restore", m, func(dataset string) error { return r.writeFile(id, r.ZFS.Content(dataset)) })
+	return orIncomplete(r.onDataset(ctx, "restore", m, func(dataset string) error { return r.writeFile(id, r.ZFS.Content(dataset)) }), r.Unwritable)
 }
 
 // Extract implements target.Repository.
 func (r *Repository) Extract(ctx context.Context, id string, _ []string, dir string) error {
-	return r.command(ctx, "restore", func() error { return r.writeFile(id, dir) })
+	return orIncomplete(r.command(ctx, "restore", func() error { return r.writeFile(id, dir) }), r.Unwritable)
 }
 
 func (r *Repository) writeFile(id, dir string) error {

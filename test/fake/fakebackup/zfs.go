@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -17,7 +16,7 @@ import (
 type ZFS struct {
 	storage.ZFS
 	host *storage.Host
-	// frozen has the texts of snapshots, and marked those of bookmarks, by their datasets.
+	// frozen has the texts of snapshots, and marked those of bookmarks by their GUIDs, which a rename keeps.
 	frozen, marked map[string]string
 	// Unsynced has the former texts of the volumes whose writes do not count in the property written yet.
 	Unsynced map[string]string
@@ -87,13 +86,13 @@ func (z *ZFS) Effective(ctx context.Context, datasets, properties []string) (map
 	}
 	for name := range states {
 		if err == nil && name != storage.Parent && !strings.ContainsAny(name, "@#.") {
-			states[name], err = z.effective(ctx, name, properties, states[name+"#"+record.BackupBookmark].Name != "")
+			states[name], err = z.effective(ctx, name, properties, states)
 		}
 	}
 	return states, err
 }
 
-func (z *ZFS) effective(ctx context.Context, name string, properties []string, hasBookmark bool) (zfs.Dataset, error) {
+func (z *ZFS) effective(ctx context.Context, name string, properties []string, history map[string]zfs.Dataset) (zfs.Dataset, error) {
 	z.Extra++
 	d, err := z.Get(ctx, name)
 	text, isUnsynced := z.Unsynced[name]
@@ -104,8 +103,8 @@ func (z *ZFS) effective(ctx context.Context, name string, properties []string, h
 	for _, property := range properties {
 		if value, ok := d.Value(property); ok {
 			values[property] = zfs.Property{Value: value}
-		} else if hasBookmark && property == "written#"+record.BackupBookmark {
-			values[property] = zfs.Property{Value: map[bool]string{true: "0", false: "512"}[text == z.marked[name]]}
+		} else if guid, ok := history[name+strings.TrimPrefix(property, "written")].Value("guid"); ok && strings.HasPrefix(property, "written#") {
+			values[property] = zfs.Property{Value: map[bool]string{true: "0", false: "512"}[text == z.marked[guid]]}
 		}
 	}
 	return zfs.NewDataset(name, values), err
@@ -134,7 +133,11 @@ func (z *ZFS) Bookmark(ctx context.Context, snapshot, name string) error {
 	if slices.ContainsFunc(history, func(d zfs.Dataset) bool { return d.Name == dataset+"#"+name }) {
 		return zfs.ErrExists
 	}
-	z.marked[dataset] = z.frozen[snapshot]
+	for _, d := range history {
+		if guid, _ := d.Value("guid"); d.Name == snapshot {
+			z.marked[guid] = z.frozen[snapshot]
+		}
+	}
 	return z.ZFS.Bookmark(snapshot, name)
 }
 

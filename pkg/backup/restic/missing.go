@@ -1,0 +1,67 @@
+package restic
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// IncompleteError means that a save or a restore has handled all files but some.
+type IncompleteError struct{ volume.Missing }
+
+func (e *IncompleteError) Error() string { return "restic has omitted " + e.Missing.String() }
+
+const tooLong = "file name too long"
+
+var lostParentPattern = regexp.MustCompile(`not found in the repository index; storing the file again$|tree [0-9a-f]{64} .*the repository could be damaged`)
+
+// fileErrors collects restic's complaints about single files.
+type fileErrors struct {
+	// first is the text of the first complaint. Other causes take precedence over long paths.
+	first   string
+	missing volume.Missing
+	// hasOtherCause is false if only the length of paths is at fault.
+	hasOtherCause bool
+	// hasLostParent is true if the repository lacks data of the parent snapshot.
+	hasLostParent bool
+}
+
+// addFileError takes a path and a message of restic. Both can be relative or absolute.
+func (o *output) addFileError(item, message string) {
+	f := &o.files
+	isOther := !strings.HasSuffix(message, tooLong)
+	if f.first == "" || isOther && !f.hasOtherCause {
+		if f.first = message; !strings.Contains(message, strings.TrimPrefix(item, "/")) {
+			f.first = item + ": " + message
+		}
+	}
+	f.hasOtherCause = f.hasOtherCause || isOther
+	f.hasLostParent = f.hasLostParent || lostParentPattern.MatchString(message)
+	if item != "" {
+		parts := strings.Split(message, ": ")
+		message = o.inVolume(item) + " (" + parts[len(parts)-1] + ")"
+	}
+	if text := o.clean(message); !slices.Contains(f.missing.Files, text) {
+		f.missing.Add(text)
+	}
+}
+
+// inVolume returns the path from the volume's root.
+func (o *output) inVolume(item string) string {
+	if o.mountPoint == "" {
+		return item
+	}
+	for _, root := range []string{o.mountPoint, "/" + filesName, filesName} {
+		if path, ok := strings.CutPrefix(item+"/", root+"/"); ok {
+			return "/" + strings.TrimSuffix(path, "/")
+		}
+	}
+	return item
+}
+
+// hasOnlyLongPaths reports whether a restore has reached its end, and has failed only for paths that are too long.
+func (o *output) hasOnlyLongPaths() bool {
+	return o != nil && o.summary.TotalFiles > 0 && o.files.first != "" && !o.files.hasOtherCause
+}

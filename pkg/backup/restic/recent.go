@@ -1,0 +1,113 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/lazy"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+)
+
+// Parent is an earlier snapshot of a filesystem. The zero value means that there is none.
+//
+// restic takes the content of a file from the parent if its size, inode, mtime and ctime are the same. The kernel's
+// clock for files moves only every few milliseconds, so a write just after a freeze can leave all four unchanged.
+type Parent struct {
+	ID string
+	// The state in the snapshot was frozen at some instant between From and To.
+	From, To time.Time
+}
+
+// maxRecentBytes limits the paths to compare, because restic matches each name against all of them.
+const maxRecentBytes = 256 << 10
+
+var errTooManyRecent = errors.New("too many files have changed recently")
+
+// recentFiles finds the regular files whose ctime lies between the times of a parent.
+type recentFiles struct {
+	Parent
+	paths []string
+	bytes int
+}
+
+// findRecent returns paths that start with /data. If isKnown is false, any file can be recent.
+func (r *Repository) findRecent(ctx context.Context, m Mount, parent Parent) (paths []string, isKnown bool, err error) {
+	found, dir := recentFiles{Parent: parent}, filepath.Join(r.config.WorkDir, filesName)
+	err = run.OnOwnThread(func() error {
+		if err := lowerPriority(); err != nil {
+			return fmt.Errorf("cannot lower the backup's priority: %w", err)
+		}
+		return withMount(m, dir, func() error {
+			isKnown = found.walk(ctx, unix.AT_FDCWD, dir, "/"+filesName) == nil // restic reports what is unreadable
+			return ctx.Err()
+		})
+	})
+	return found.paths, isKnown, err
+}
+
+// walk reads the directory name in the directory at. It follows no links, and stops where restic cannot go on.
+func (f *recentFiles) walk(ctx context.Context, at int, name, path string) (err error) {
+	fd, err := unix.Openat(at, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	dir := os.NewFile(uintptr(fd), name)
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	for ctx.Err() == nil {
+		names, err := dir.Readdirnames(256)
+		if err == io.EOF {
+			return nil
+		}
+		for i := 0; i < len(names) && err == nil; i++ {
+			err = f.visit(ctx, fd, names[i], path+"/"+names[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func (f *recentFiles) visit(ctx context.Context, at int, name, path string) error {
+	if len(path) > unix.PathMax {
+		return nil
+	}
+	var s unix.Stat_t
+	if err := unix.Fstatat(at, name, &s, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return err
+	}
+	switch kind, changed := s.Mode&unix.S_IFMT, time.Unix(s.Ctim.Unix()); {
+	case kind == unix.S_IFDIR:
+		return f.walk(ctx, at, name, path)
+	case kind == unix.S_IFREG && !changed.Before(f.From) && !changed.After(f.To):
+		if f.paths, f.bytes = append(f.paths, path), f.bytes+len(path); f.bytes > maxRecentBytes {
+			return errTooManyRecent
+		}
+	}
+	return nil
+}
+
+// alteredPattern matches the characters that restic trims or expands in a file of patterns.
+var alteredPattern = lazy.Regexp(`[\s\v\x85\pZ$]`)
+
+// hasContentOf reports whether files have the same content in a snapshot and in the filesystem. A dry run of a restore
+// compares each file with the hashes of its chunks, and downloads no data.
+func (r *Repository) hasContentOf(ctx context.Context, id string, m Mount, paths []string) (bool, error) {
+	if len(paths) == 0 {
+		return true, nil
+	}
+	var patterns []byte // a command line would show the names to other users of the host
+	for _, path := range paths {
+		patterns = fmt.Appendln(patterns, alteredPattern().ReplaceAllString(globEscaper.Replace(path), "?"))
+	}
+	args := []string{"restore", id, "--json", "--dry-run", "--overwrite=always", "--target=.", "--include-file=/dev/stdin"}
+	out, err := r.attempt(ctx, command{args: args, isRead: true, mount: m, stdin: patterns})
+	return err == nil && out.summary.BytesRestored == 0, err
+}
