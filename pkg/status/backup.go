@@ -17,7 +17,9 @@ func IsBackupOverdue(b report.Backup, now time.Time) bool {
 }
 
 func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time.Time) (l Results) {
+	incomplete := map[string]map[string]string{}
 	for _, t := range targets {
+		incomplete[t.Name] = t.Incomplete
 		name := "backup target " + t.Name
 		l = append(l,
 			rule(name, when(t.Damage != "", BackupDamaged, name+" damaged", "%s", t.Damage)),
@@ -29,8 +31,14 @@ func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time
 	}
 	for _, p := range r.Pools {
 		for i := range p.Volumes {
-			if e := &p.Volumes[i].Entry; e.Backup != (report.Backup{}) {
-				l = append(l, examineBackup(e, now).unknownIf(isInaccessible(p)))
+			e := &p.Volumes[i].Entry
+			if e.Backup != (report.Backup{}) {
+				l = append(l, examineBackup(e, incomplete[e.Backup.Target][e.UUID], now).unknownIf(isInaccessible(p)))
+			}
+			if e.MissingFiles != "" {
+				restored := rule("volume "+e.ID, when(true, RestoreIncomplete, "restored in part", "volume %s was restored without %s", e.ID, e.MissingFiles))
+				restored.Volume = e
+				l = append(l, restored)
 			}
 		}
 	}
@@ -38,12 +46,13 @@ func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time
 }
 
 // examineBackup uses no condition of the volume, because that would make its CSI health abnormal.
-func examineBackup(e *report.Entry, now time.Time) Result {
+func examineBackup(e *report.Entry, incomplete string, now time.Time) Result {
 	const summary = "without a current backup"
 	b := e.Backup
 	isOverdue, since := IsBackupOverdue(b, now), b.LastOrSince().UTC().Format(time.RFC3339)
 	r := rule("volume "+e.ID,
 		when(b.PolicyError != "", BackupOverdue, summary, "volume %s gets no backups or scheduled snapshots: %s", e.ID, b.PolicyError),
+		when(incomplete != "", BackupIncomplete, "with an incomplete backup", "%s", incomplete),
 		when(isOverdue && b.Last.IsZero(), BackupOverdue, summary, "volume %s has waited for its first backup to %s since %s", e.ID, b.Target, since),
 		when(isOverdue, BackupOverdue, summary, "the last backup of volume %s to %s is from %s", e.ID, b.Target, since))
 	if r.Volume = e; b.PolicyError != "" {

@@ -54,6 +54,8 @@ const (
 	BackupFailed          Reason = "BackupFailed"
 	BackupRetentionFailed Reason = "BackupRetentionFailed"
 	BackupDamaged         Reason = "BackupDamaged"
+	BackupIncomplete      Reason = "BackupIncomplete"
+	RestoreIncomplete     Reason = "RestoreIncomplete"
 )
 
 // The reasons about failover.
@@ -131,6 +133,8 @@ var reasons = map[Reason]struct {
 	BackupFailed:          {Warning, "remove the cause, and run `tarn backup run`"},
 	BackupRetentionFailed: {Warning, "see the daemon's log, and set appendOnly if the server refuses deletions"},
 	BackupDamaged:         {Critical, "check the target's storage, then run `tarn backup run` and `tarn backup verify`"},
+	BackupIncomplete:      {Warning, "shorten, repair or remove those files, and run `tarn backup run`"},
+	RestoreIncomplete:     {Warning, "replace those files, and run `zfs inherit tarn:missing` on the volume's dataset"},
 
 	FailoverUnknown:    {Warning, "see `tarn ha status`"},
 	NoActiveHost:       {Critical, "see `tarn ha status`"},

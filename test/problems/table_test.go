@@ -154,6 +154,13 @@ func backedUp(interval, age time.Duration) func(*state) {
 	}
 }
 
+func lacksFiles(target, uuid string) func(*state) {
+	return func(s *state) {
+		backedUp(day, time.Hour)(s)
+		s.volume.UUID, s.target.Name, s.target.Incomplete = "its UUID", target, map[string]string{uuid: "the cause"}
+	}
+}
+
 func awaitsFirstBackup(since time.Duration) func(*state) {
 	return func(s *state) {
 		s.volume.Backup = report.Backup{Target: "offsite", Since: time.Now().Add(-since), IntervalSeconds: 3600}
@@ -221,6 +228,10 @@ var table = []row{
 	{"ScheduleFailed", warning, "1 volume with a failing schedule", ofHost, func(s *state) { s.schedule = errCause }},
 	{"BackupFailed", warning, "backup to offsite fails", ofHost, func(s *state) { s.target.Failure = "the cause" }},
 	{"BackupRetentionFailed", warning, "backup target offsite not pruned", ofHost, func(s *state) { s.target.RetentionFailure = "the cause" }},
+	{"BackupIncomplete", warning, "1 volume with an incomplete backup", ofHost, lacksFiles("offsite", "its UUID")},
+	{"", "good", "healthy", ofHost, lacksFiles("former", "its UUID")},
+	{"", "good", "healthy", ofHost, lacksFiles("offsite", "the UUID of a deleted volume")},
+	{"RestoreIncomplete", warning, "1 volume restored in part", ofHost, func(s *state) { s.volume.MissingFiles = "the cause" }},
 	{"BackupDamaged", critical, "backup target offsite damaged", ofHost, func(s *state) { s.target.Damage = "the cause" }},
 
 	{"FailoverUnknown", warning, "failover state unknown", ofPair, func(s *state) { s.failover.Err = errCause }},

@@ -92,7 +92,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		ID: r.ID.String(), Dataset: r.Dataset.Name, UUID: r.UUID, ExportID: r.ExportID, Owner: record.ReadOwner(r.Dataset), Ephemeral: r.Params.Ephemeral,
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
-	e.Protocol, e.Backup = record.ProtocolOf(r.Dataset), backupOf(r)
+	e.Protocol, e.Backup, e.MissingFiles = record.ProtocolOf(r.Dataset), backupOf(r), r.MissingFiles()
 	if record.HasKey(r.Dataset) {
 		k, _ := record.ReadKey(r.Dataset) // the volume's conditions report a damaged record
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID

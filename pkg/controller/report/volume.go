@@ -44,6 +44,8 @@ type Entry struct {
 	Clients    []string           `json:"clients"`
 	Conditions []volume.Condition `json:"conditions"`
 	Backup     Backup             `json:"backup,omitzero"`
+	// MissingFiles names the files that the volume's restore has left out.
+	MissingFiles string `json:"missingFiles,omitempty"`
 }
 
 // Nodes returns the node names without their addresses.
