@@ -67,7 +67,9 @@ type host struct {
 	isOff, isDrained, isWithdrawn, hasNoKMS atomic.Bool
 	// onDrain runs before a drain, and whileDrained before the final round.
 	onDrain, whileDrained func()
-	silence               time.Duration
+	// admit can refuse the space for a stream. It can be nil.
+	admit   func(bytes int64) error
+	silence time.Duration
 	// isFiltered makes the host silent, but lets it call the other.
 	isFiltered atomic.Bool
 	// alter changes the streams that the host sends.
@@ -251,6 +253,15 @@ func (h *host) StoreFilesystemID(ctx context.Context, component string) error {
 }
 
 func (h *host) PinSnapshots(names []string) { h.pinned = names }
+
+func (h *host) WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error {
+	if h.admit != nil {
+		if err := h.admit(bytes); err != nil {
+			return err
+		}
+	}
+	return write(ctx)
+}
 
 func (h *host) WhileDrained(ctx context.Context, _ func(string), fn func(context.Context) error) error {
 	h.onDrain()

@@ -142,7 +142,10 @@ func (p *Pool) store(ctx context.Context, l *local, role record.Role) error {
 }
 
 func (p *Pool) copyOf(l local) receive.Copy {
-	return receive.Copy{ZFS: p.cfg.ZFS, Keys: p.cfg.Keys, Parent: p.Parent, Term: l.role.Term, HasDiverged: l.role.HasDiverged, Devices: p.cfg.Devices, Memory: &p.memory, Log: p.log}
+	return receive.Copy{
+		ZFS: p.cfg.ZFS, Keys: p.cfg.Keys, Parent: p.Parent, Term: l.role.Term, HasDiverged: l.role.HasDiverged, Devices: p.cfg.Devices,
+		WithRoom: p.Served.WithRoom, Memory: &p.memory, Log: p.log,
+	}
 }
 
 // park removes the exports and mount points of a standby, unless that has been done.

@@ -78,6 +78,8 @@ func (r receiver) inspect(ctx context.Context, m proposal) (reasons []string, er
 	}
 	if room := above.Bytes("available") + usedBytes; room < m.NeededBytes {
 		found = append(found, fmt.Errorf("the copy needs %s, but the target has room for %s: free up space there", volume.Size(m.NeededBytes).Rounded(), volume.Size(room).Rounded()))
+	} else if m.NeededBytes > usedBytes {
+		found = append(found, r.copyOf(l).CheckRoom(ctx, m.NeededBytes-usedBytes))
 	}
 	for _, err := range found {
 		if err != nil {

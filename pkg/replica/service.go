@@ -54,6 +54,9 @@ type Served interface {
 	StoreFilesystemID(ctx context.Context, component string) error
 	// PinSnapshots keeps scheduled snapshots from expiring, until its next call.
 	PinSnapshots(names []string)
+	// WithRoom calls write, which takes about the given bytes, or an unknown number for zero. It refuses or stops write
+	// with fault.Exhausted before the volumes that this host serves run out of space.
+	WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error
 	// WhileDrained calls fn while the nodes hold their I/O and nothing is exported.
 	WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error
 	// Withdraw removes the exports and mounts of a standby.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -59,12 +60,13 @@ func (h *Host) jobOf(ctx context.Context, p *pool.Pool, req provision.FillReques
 	reserved, err := h.Provisioner.ReservedBytes(ctx, p, req)
 	return room.Job{
 		Pool: p, Key: fmt.Sprintf("the backup of %s from %s", b.Label(), b.Time.Format(time.RFC3339)),
-		Bytes: max(known, reserved), MostBytes: cmp.Or(known, b.DataBytes),
+		Bytes: max(known, reserved), MostBytes: b.DataBytes,
 	}, err
 }
 
-// Into calls write, which copies files into the new directory dir, and removes dir after an error. If dir is in
-// a pool, Into stops write before that pool is full. h is nil in a command without the daemon.
+// Into calls write, which copies files into the new directory dir, and removes dir after an error other than
+// restic.IncompleteError. If dir is in a pool, Into stops write before that pool is full. h is nil in a command
+// without the daemon.
 func (h *Host) Into(ctx context.Context, dir string, write func(context.Context) error) (err error) {
 	var lease *room.Lease
 	if h != nil {
@@ -74,8 +76,8 @@ func (h *Host) Into(ctx context.Context, dir string, write func(context.Context)
 	if err == nil {
 		err = lease.Explain(write(ctx))
 	}
-	if err != nil {
+	if err != nil && !errors.As(err, new(*restic.IncompleteError)) {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
-	return nil
+	return err
 }

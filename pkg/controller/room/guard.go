@@ -116,11 +116,11 @@ func (l *Lease) read(ctx context.Context) (r reading, err error) {
 		if err := other.measure(ctx); err != nil {
 			return r, err
 		}
-		r.taken, r.promised, r.most = r.taken+other.taken, r.promised+max(other.job.Bytes, other.taken), r.most+other.job.MostBytes
+		r.taken, r.promised, r.most = r.taken+other.taken, r.promised+max(other.job.Bytes, other.taken), r.most+max(other.job.MostBytes, other.taken)
 		r.isUnbounded = r.isUnbounded || other.job.MostBytes == 0
 	}
 	if l.isVacant = l.isVacant && !l.guard.isInUse(l.job.Pool); l.isVacant {
-		r.headroom = 0
+		r.total = 0
 	}
 	return r, nil
 }
@@ -156,7 +156,7 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 		if l.isVacant, err = l.guard.isVacant(ctx, l.job.Pool); err != nil {
 			return r, err
 		} else if l.isVacant {
-			r.headroom = 0
+			r.total = 0
 		}
 	}
 	others := r.promised - max(l.job.Bytes, l.taken)
@@ -182,7 +182,7 @@ func rounded(bytes int64) string { return volume.Size(max(bytes, 0)).Rounded() }
 // advice ends each error. It names the trash, which no job of unknown size may empty.
 func advice(p *pool.Pool) string {
 	if trash.HasVolumes(p) {
-		return "free up space, for example with `tarn trash empty`"
+		return "free up space or run `tarn trash empty`"
 	}
 	return "free up space"
 }

@@ -34,13 +34,23 @@ func (g *Guard) AdmitSnapshots(ctx context.Context, p *pool.Pool, volumes map[st
 			}
 			room = &s
 		}
-		if needed > 0 && taken+needed > room.allowance(0) {
+		if needed > 0 && taken+needed > g.snapshotAllowance(p, *room, 0) {
 			refused[name] = fmt.Errorf("the snapshot needs %s: %w", rounded(needed), zfs.ErrNoSpace)
 		} else {
 			admitted, taken = append(admitted, name), taken+needed
 		}
 	}
 	return admitted, refused, nil
+}
+
+// snapshotAllowance has no bottom, because the volumes of a full pool still need their backups. It only keeps a
+// snapshot from taking the pool to the level at which the trash evicts a volume with rebind.
+func (g *Guard) snapshotAllowance(p *pool.Pool, s space, heldBytes int64) int64 {
+	free := s.available + heldBytes
+	if level := trash.Floor(s.total); free > level && slices.ContainsFunc(g.sharing(p.Parent), trash.HasVolumes) {
+		free -= level
+	}
+	return max(s.allowance(heldBytes), free/4)
 }
 
 // WatchSnapshot returns a context that ends with the cause fault.Exhausted if a temporary snapshot holds space that
@@ -83,7 +93,7 @@ func (w *snapshotWatch) poll(ctx context.Context) error {
 		return err
 	}
 	usedBytes, availableBytes := p.Usage()
-	if available > 2*max(w.last.headroom, trash.Headroom(usedBytes+availableBytes)) {
+	if available > 2*trash.Headroom(max(w.last.total, usedBytes+availableBytes)) {
 		w.pauseEvictions(false)
 		return nil
 	}
@@ -101,12 +111,8 @@ func (w *snapshotWatch) poll(ctx context.Context) error {
 	}
 	w.last = room
 	// The trash need not yield while the pool lacks its headroom only because of this snapshot.
-	w.pauseEvictions(held > 0 && room.available+held >= room.headroom)
-	allowance := room.allowance(held)
-	if free := room.available + held; free < room.bottom() {
-		allowance = free / 4 // the volumes have filled the pool themselves, and still need their backups
-	}
-	if held > allowance {
+	w.pauseEvictions(held > 0 && room.available+held >= room.headroom())
+	if held > g.snapshotAllowance(p, room, held) {
 		w.cancel(exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(held), p.Name, rounded(room.available))))
 	}
 	return nil

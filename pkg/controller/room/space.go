@@ -12,14 +12,19 @@ import (
 )
 
 // space is the free space below a dataset.
-type space struct{ available, headroom int64 }
+type space struct {
+	// total is the size on which the headroom depends. It is zero in a vacant pool.
+	available, total int64
+}
+
+func (s space) headroom() int64 { return trash.Headroom(s.total) }
 
 // floor returns the free space that jobs leave to the volumes.
-func (s space) floor() int64 { return s.headroom / 2 }
+func (s space) floor() int64 { return s.headroom() / 2 }
 
 // bottom returns the free space that even small jobs leave. It is twice the level at which the trash evicts
 // a volume with rebind.
-func (s space) bottom() int64 { return s.headroom / 5 }
+func (s space) bottom() int64 { return 2 * trash.Floor(s.total) }
 
 // allowance returns the bytes that jobs may take in all, including those that they have taken. Below the floor,
 // they still get a quarter of the space above the bottom, so that a small job can run in a crowded pool.
@@ -77,7 +82,7 @@ func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space,
 		top = root.Name
 	}
 	d, err := g.get(ctx, top)
-	return space{available, trash.Headroom(d.Bytes("used") + available)}, wrapRead(p, err)
+	return space{available, d.Bytes("used") + available}, wrapRead(p, err)
 }
 
 func wrapRead(p *pool.Pool, err error) error {

@@ -84,6 +84,21 @@ func (s Snapshot) IsRound() bool { return strings.HasPrefix(s.Name, record.Round
 // IsKept reports whether a copy receives the snapshot, and keeps it after its round.
 func (s Snapshot) IsKept() bool { return s.IsRequired || s.IsOrigin || s.IsScheduled }
 
+// StreamBytes estimates the size of a stream. It returns zero for the stream from a clone's origin, whose size is unknown.
+func (v Volume) StreamBytes(from, to string) (bytes int64) {
+	first, last := v.Index(from), v.Index(to)
+	if from == "" {
+		return v.Snapshots[last].DataBytes
+	}
+	if first < 0 {
+		return 0
+	}
+	for _, s := range v.Snapshots[first+1 : last+1] {
+		bytes += s.WrittenBytes
+	}
+	return min(bytes, v.Snapshots[last].DataBytes)
+}
+
 // Index returns the position of a snapshot, or -1.
 func (v Volume) Index(guid string) int {
 	return slices.IndexFunc(v.Snapshots, func(s Snapshot) bool { return s.GUID == guid })

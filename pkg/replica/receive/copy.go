@@ -83,8 +83,10 @@ type Copy struct {
 	// HasDiverged keeps each dataset that a round would destroy or roll back, under record.DivergedPrefix.
 	HasDiverged bool
 	Devices     Devices
-	Memory      *Memory
-	Log         logrus.FieldLogger
+	// WithRoom is that of replica.Served.
+	WithRoom func(ctx context.Context, bytes int64, write func(context.Context) error) error
+	Memory   *Memory
+	Log      logrus.FieldLogger
 }
 
 func (c Copy) child(path string) string { return c.Parent + "/" + path }

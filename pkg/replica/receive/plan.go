@@ -162,5 +162,8 @@ func (r *Round) addAfter(v manifest.Volume, dataset, from string, next stream, n
 func (r *Round) add(v manifest.Volume, dataset string, t manifest.Transfer, s stream, names map[string]string) {
 	t.UUID, s.GUID, s.Snapshot = v.UUID, t.To, dataset+"@"+r.Manifest.Prefix()+t.To
 	names[t.To], s.isIncremental = s.Snapshot, t.From != ""
+	if !s.isResumed {
+		s.bytes = v.StreamBytes(t.From, t.To)
+	}
 	r.Plan.Transfers, r.pending[v.UUID] = append(r.Plan.Transfers, t), append(r.pending[v.UUID], s)
 }

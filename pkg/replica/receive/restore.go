@@ -36,7 +36,14 @@ func (c Copy) PrepareRestore(ctx context.Context, parent zfs.Dataset, m manifest
 	if err != nil {
 		return nil, err
 	}
-	return r, r.plan(ctx, l)
+	if err := r.plan(ctx, l); err != nil {
+		return nil, err
+	}
+	bytes := v.Dataset(c.Parent).Bytes("refreservation") // a thick volume reserves its size beside its snapshots
+	for _, s := range r.pending[v.UUID] {
+		bytes += s.bytes
+	}
+	return r, c.CheckRoom(ctx, bytes)
 }
 
 // CommitRestore ends a round of PrepareRestore. The rename comes last, because the controller can then use the volume.

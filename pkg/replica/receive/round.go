@@ -46,6 +46,8 @@ type Round struct {
 type stream struct {
 	zfs.ReceiveSpec
 	isResumed, isIncremental bool
+	// bytes estimates the space that the stream takes. It is zero for a resumed stream.
+	bytes int64
 	// keyHolder is an existing dataset that has the key of the destination, or "".
 	keyHolder string
 }

@@ -43,7 +43,9 @@ func (r *Round) Receive(ctx context.Context, header manifest.Stream, data io.Rea
 }
 
 func (r *Round) receive(ctx context.Context, s stream, data io.Reader) error {
-	switch err := r.ZFS.Receive(ctx, s.ReceiveSpec, data); {
+	switch err := r.WithRoom(ctx, s.bytes, func(ctx context.Context) error { return r.ZFS.Receive(ctx, s.ReceiveSpec, data) }); {
+	case fault.Kind(err) == fault.Exhausted:
+		return explainRoom(err)
 	case errors.Is(err, zfs.ErrNoSpace):
 		return fault.New(fault.Exhausted, "%s on the receiver is full: free up space there: %w", r.Parent, err)
 	case err != nil && s.isResumed && !errors.Is(err, zfs.ErrBadStream) && ctx.Err() == nil:
@@ -51,6 +53,18 @@ func (r *Round) receive(ctx context.Context, s stream, data io.Reader) error {
 	default:
 		return err
 	}
+}
+
+// CheckRoom returns fault.Exhausted if the volumes that this host serves cannot spare the given bytes.
+func (c Copy) CheckRoom(ctx context.Context, bytes int64) error {
+	return explainRoom(c.WithRoom(ctx, bytes, func(context.Context) error { return nil }))
+}
+
+func explainRoom(err error) error {
+	if fault.Kind(err) != fault.Exhausted {
+		return err
+	}
+	return fault.New(fault.Exhausted, "the receiving host lacks room for the data: %w there", err)
 }
 
 // markTimeout limits markArrival, which continues if the sender dies.

@@ -97,6 +97,16 @@ func (s Pool) StoreFilesystemID(ctx context.Context, component string) error {
 // PinSnapshots stores nothing, so a restart releases the snapshots.
 func (s Pool) PinSnapshots(names []string) { s.Pool.PinSnapshots(names) }
 
+// WithRoom does not limit a standby that has its ZFS pool to itself.
+func (s Pool) WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error {
+	ctx, lease, err := s.Controller.Room().BeginBelow(ctx, s.Pool.Parent, bytes)
+	if err != nil {
+		return err
+	}
+	defer lease.End()
+	return lease.Explain(write(ctx))
+}
+
 // WhileDrained drains only this pool.
 func (s Pool) WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error {
 	return s.Controller.Mover().WhileDrained(ctx, move.DrainRequest{Pool: s.Pool.Name, Timeout: nodeTimeout}, s.Directory, progress, fn)
