@@ -62,6 +62,7 @@ func tools() map[string]func(*reader, []string) error {
 		"cat":         nil,
 		"jq":          flags("-r"),
 		"xargs":       flags("-a", "-d", "-I", "-r"),
+		"sort":        flags("-u"),
 		"cut":         flags("-f"),
 		"cd":          nil,
 		"chmod":       nil,

@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
-// Parent is an earlier snapshot of a filesystem. The zero value means that there is none.
+// Parent is an earlier snapshot of a filesystem. The zero value names no snapshot.
 //
 // restic takes the content of a file from the parent if its size, inode, mtime and ctime are the same. The kernel's
 // clock for files moves only every few milliseconds, so a write just after a freeze can leave all four unchanged.
