@@ -195,7 +195,8 @@ standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby,
 
 bin/tarn-0.2.0: COMMIT := 45f0f24
 bin/tarn-0.3.0: COMMIT := b3078b1
-bin/tarn-0.2.0 bin/tarn-0.3.0:
+bin/tarn-0.4.0: COMMIT := 9b47b4c8
+bin/tarn-0.2.0 bin/tarn-0.3.0 bin/tarn-0.4.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(COMMIT) | tar -x -C "$$source"; \
 	CGO_ENABLED=0 $(GO) build -C "$$source" -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 
@@ -207,10 +208,10 @@ router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and
 
 .PHONY: backup
 backup: SCENARIOS ?= .*
-backup: build ## [1 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
+backup: build bin/tarn-0.4.0 ## [1 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
 	CGO_ENABLED=0 $(GO) test -tags guest,long -c -o bin/backup.test ./test/backup
-	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" $(VM_FLAGS) \
-		-- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
+	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" \
+		--share "$$(hack/vm/jq)" $(VM_FLAGS) -- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
 .PHONY: backup-hosts

@@ -27,7 +27,7 @@ func (h *host) commands(page, heading string) (lines []string) {
 	}
 	// The other commands of the setup need systemd or a cluster.
 	lines = slices.DeleteFunc(lines, func(line string) bool {
-		return !strings.HasPrefix(line, "tarn backup ") && !strings.HasPrefix(line, "restic ")
+		return !slices.ContainsFunc([]string{"tarn backup ", "restic ", "jq ", "cat "}, func(start string) bool { return strings.HasPrefix(line, start) })
 	})
 	if section == 0 || len(lines) == 0 {
 		h.Fatalf("%s has no commands below the heading %s", page, heading)
@@ -44,9 +44,9 @@ func (h *host) follow(lines ...string) (out string) {
 			out = h.tarn(strings.NewReplacer("forget", "forget --yes", "/var/tmp", h.pool.Dir).Replace(command))
 			continue
 		}
-		shell := exec.CommandContext(h.deadline(), "bash", "-e")
+		shell := exec.CommandContext(h.deadline(), "bash", "-e", "-o", "pipefail")
 		shell.Dir, shell.Stdin = h.pool.Dir, strings.NewReader(line)
-		shell.Env = append(strings.Fields(secrets), "PATH="+tools(h.T), "HOME="+h.pool.Dir, "RESTIC_REPOSITORY="+h.target.repository())
+		shell.Env = append(strings.Fields(secrets), "PATH="+tools(h.T)+":/mnt/jq:/usr/bin", "HOME="+h.pool.Dir, "RESTIC_REPOSITORY="+h.target.repository())
 		raw, err := shell.CombinedOutput()
 		if out = string(raw); err != nil {
 			h.Fatalf("%s: %v\n%s", line, err, out)

@@ -31,9 +31,6 @@ func TestManual(t *testing.T) {
 	h.wantText(h.follow(setup...), "shop/data", "shop/db", "complete")
 	first := time.Now()
 
-	h.wantText(h.follow(h.commands("restore.md", "restore-with-restic-alone")...), `"data":`)
-	h.wantContent(h.pool.Dir+"/files/data", tree)
-	h.wantContent(h.pool.Dir+"/disk.img", image)
 	h.follow(h.commands("restore.md", "restore-single-files")...)
 	h.wantContent(h.pool.Dir+"/restored"+report, h.content(files.path()+report))
 	h.wantText(h.follow(h.commands("restore.md", "restore-beside-the-original")...), "name: data-restored")

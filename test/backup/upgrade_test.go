@@ -1,0 +1,130 @@
+//go:build guest && long
+
+package backup
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/test/fake/fakekube"
+	"github.com/tarn-csi/tarn/test/harness"
+)
+
+const released = "../../bin/tarn-0.4.0"
+
+// clusterHost is a host whose cluster has no PersistentVolumes, and only the claim of the latest request.
+type clusterHost struct {
+	*host
+	uid atomic.Int64
+}
+
+func (h *clusterHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch path := r.URL.Path; {
+	case strings.HasSuffix(path, "/kube-system"):
+		fmt.Fprint(w, `{"metadata":{"uid":"cluster"}}`)
+	case strings.Contains(path, "/persistentvolumeclaims/"):
+		fmt.Fprintf(w, `{"metadata":{"uid":"%d"}}`, h.uid.Load())
+	case path == fakekube.Volumes, strings.HasSuffix(path, "/events"), strings.HasSuffix(path, "/persistentvolumeclaims"):
+		fmt.Fprint(w, `{"items":[]}`)
+	default:
+		w.WriteHeader(http.StatusNotFound)
+	}
+}
+
+// claim replaces a claim with rebind, and waits for its volume.
+func (h *clusterHost) claim(name, kind, backups string) *claim {
+	c, volume := &claim{host: h.host, name: name, kind: kind}, fmt.Sprint("pvc-", h.uid.Add(1))
+	class := map[string]string{"protocol": harness.DiskProtocol(), "rebind": "true", "backup": "offsite", "backups": backups,
+		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": name, "csi.storage.k8s.io/pv/name": volume}
+	if kind == "nfs" {
+		class["protocol"] = kind
+	}
+	patiently.Retry(h, "the claim "+name, func() error {
+		r, err := h.controller().CreateVolume(h.deadline(), &csi.CreateVolumeRequest{Name: volume, Parameters: class,
+			CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * mib}, VolumeCapabilities: []*csi.VolumeCapability{c.capability()}})
+		c.id, c.context = r.GetVolume().GetVolumeId(), r.GetVolume().GetVolumeContext()
+		return err
+	})
+	return c
+}
+
+// switchTo restarts the daemon with another program. Version 0.4.0 refuses the name of an installation.
+func (h *clusterHost) switchTo(binary string) {
+	if h.daemon.Binary, h.target.settings = binary, ""; binary != released {
+		h.target.settings = "installation: production"
+	}
+	h.target.configure(h.pool.Dir)
+	h.restart()
+}
+
+func (h *host) wantUnchanged(name string, want bool) {
+	h.Helper()
+	if got := h.backup("run shop/"+name, 1)[0].Unchanged; got != want {
+		h.Errorf("%s is unchanged: got %v, want %v", name, got, want)
+	}
+}
+
+func TestUpgrade(t *testing.T) {
+	h := &clusterHost{host: newHost(t, newStore(t))}
+	h.daemon.Args = append(h.daemon.Args, "--kubeconfig", fakekube.Kubeconfig(t, h))
+	h.switchTo(released)
+	const all, one = "last=100,yearly=1", "yearly=1"
+	pooled, trashed, lost := h.claim("pooled", "nfs", one), h.claim("trashed", "block", all), h.claim("lost", "nfs", all)
+	want := map[*claim]string{pooled: pooled.change(), trashed: trashed.change(), lost: lost.change()}
+	h.backup("run", 3)
+	lost.remove()
+	h.tarn("trash empty --yes")
+	want[trashed] = trashed.change() // no backup has this
+	trashed.remove()
+
+	t.Log("This version reads idle files again, and gives each claim its data.")
+	h.switchTo("")
+	pooled.wantBackup(want[pooled])
+	h.wantUnchanged("pooled", false)
+	h.wantUnchanged("pooled", true)
+	for c, backups := range map[*claim]string{pooled: one, trashed: all, lost: all} {
+		*c = *h.claim(c.name, c.kind, backups)
+		c.publish()
+		h.stopPods()
+		h.wantContent(c.path(), want[c])
+	}
+	h.backup("run", 3)
+	shared := h.backup("run", 3)
+	receipts := h.snapshots("tarn-receipt")
+	lost.deepFile(5000)
+	h.refuses("backup run shop/lost", "lacks")
+	incomplete := h.rows("list shop/lost")
+	incomplete = slices.DeleteFunc(incomplete, func(r backup.Row) bool { return r.IsComplete() })
+
+	t.Log("Version 0.4.0 restores a new backup, ignores an incomplete one, and rewrites a receipt.")
+	h.switchTo(released)
+	trashed.wantBackup(want[trashed])
+	if slices.ContainsFunc(h.rows("list"), func(r backup.Row) bool { return r.ID == incomplete[0].ID }) {
+		t.Error("version 0.4.0 lists the incomplete backup")
+	}
+	want[pooled] = pooled.change()
+	h.backup("run shop/pooled", 1)
+	if slices.Contains(h.snapshots("tarn-receipt"), receipts[len(receipts)-1]) {
+		t.Error("the shared receipt was not rewritten")
+	}
+
+	t.Log("The backups keep their installation.")
+	h.switchTo("")
+	kept := h.rows("verify")
+	for _, b := range append(shared, incomplete...) {
+		isKept := slices.ContainsFunc(kept, func(r backup.Row) bool { return r.ID == b.ID && r.Installation == "production" && !r.Damaged })
+		if isKept != (b.Owner.Claim != "pooled") {
+			t.Errorf("backup %s of %s is kept with its installation: %v", b.ID, b.Label(), isKept)
+		}
+	}
+	h.wantUnchanged("pooled", false)
+	h.wantUnchanged("trashed", true)
+	pooled.wantBackup(want[pooled])
+}
