@@ -197,6 +197,7 @@ var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.
 // fault.Exhausted. The job must run with the returned context, which ends if the pool gets too full.
 func (g *Guard) Begin(ctx context.Context, job Job) (context.Context, *Lease, error) {
 	l := g.newLease(job)
+	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	var no *refusal
 	err := g.bin.WithRoom(ctx, func() error {
 		err := l.enterOnceFreed(ctx)
@@ -206,12 +207,14 @@ func (g *Guard) Begin(ctx context.Context, job Job) (context.Context, *Lease, er
 		return err
 	}, func(context.Context) (trash.SpaceNeeds, error) { return trash.SpaceNeeds{job.Pool: no.wanted}, nil })
 	if errors.As(err, &no) {
-		return nil, nil, exhausted(job.Pool, no)
+		err = exhausted(job.Pool, no)
 	}
 	if err != nil {
+		l.cancel(err)
 		return nil, nil, err
 	}
-	return l.start(ctx), l, nil
+	l.start()
+	return l.ctx, l, nil
 }
 
 // enterOnceFreed waits for destroyed datasets, such as that of a failed attempt, if their space makes the job fit.

@@ -77,15 +77,13 @@ func (l *Lease) enter(ctx context.Context) (err error) {
 	return nil
 }
 
-func (l *Lease) start(ctx context.Context) context.Context {
-	l.ctx, l.cancel = context.WithCancelCause(ctx)
+func (l *Lease) start() {
 	l.resumeEvictions = l.guard.pauseEvictions(l.job.Pool)
 	interval := pollInterval
 	if len(l.job.Datasets) == 0 {
 		interval = fastInterval
 	}
 	l.endWatch = l.guard.watch(l.ctx, l.job.Pool.Name, interval, l.poll)
-	return l.ctx
 }
 
 // watch calls poll after each interval. end waits for a running call.
@@ -144,7 +142,7 @@ func (l *Lease) review(ctx context.Context, marginBytes int64) error {
 			return err
 		}
 	}
-	if l.last = r; left > marginBytes {
+	if l.last = r; left > marginBytes || l.stopped != nil {
 		return nil
 	}
 	l.stopped = exhausted(l.job.Pool, fmt.Errorf("it was stopped after %s, because pool %q has only %s of space left", rounded(l.taken), l.job.Pool.Name, rounded(r.available)))

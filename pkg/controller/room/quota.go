@@ -60,11 +60,16 @@ func (l *Lease) liftQuota(ctx context.Context) {
 	if !l.hasQuota {
 		return
 	}
+	var err error
 	if heir := l.ledger.limitedIn(l.job.Pool); heir != nil {
-		// A finished volume has left IncomingDir, so the next poll must lower the quota.
-		heir.hasQuota, heir.last.available = true, -1
-	} else if err := l.guard.setQuota(ctx, l.job.Pool, 0); err != nil {
-		l.guard.cfg.Log.WithError(err).WithField("pool", l.job.Pool.Name).Warn("cannot remove a temporary quota, will retry")
+		// A finished volume has left IncomingDir, so the quota must shrink.
+		heir.hasQuota = true
+		err = heir.review(context.WithoutCancel(ctx), 0)
+	} else {
+		err = l.guard.setQuota(ctx, l.job.Pool, 0)
+	}
+	if err != nil {
+		l.guard.cfg.Log.WithError(err).WithField("pool", l.job.Pool.Name).Warn("cannot update a temporary quota, will retry")
 	}
 }
 
