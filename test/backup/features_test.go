@@ -263,7 +263,7 @@ func TestFullPool(t *testing.T) {
 		c.change()
 	}
 	ballast := h.leaveFree(2 * mib)
-	h.refuses("backup restore shop/large --as trial/", "cannot write the disk.*space")
+	h.refuses("backup restore shop/large --as trial/", "it needs 6.*free up space")
 	h.refuses("backup restore shop/data --as trial/", "space")
 	h.wantClean()
 	// Deferred frees soon give a filled pool some room again. A larger slop space keeps it full.
