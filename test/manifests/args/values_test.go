@@ -239,7 +239,9 @@ ephemeral: {pool: tank, maxBytes: 1Pi, maxVolumes: 10000000}`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects = slices.DeleteFunc(objects, func(o render.Object) bool { return o.Text("metadata", "name") == "tarn-keys" })
+	objects = slices.DeleteFunc(objects, func(o render.Object) bool {
+		return slices.Contains([]string{"tarn-keys", "tarn-claims"}, o.Text("metadata", "name"))
+	})
 	node := podsOf(t, objects)[1]
 	c, volumes := load(t, node), items(node.spec, "volumes")
 	for want, got := range map[string]string{
