@@ -401,6 +401,20 @@ groups:
         annotations:
           summary: Old backups of {{ or $labels.storage_host $labels.instance }} are not removed
           description: The target keeps growing. Run `tarn check` there for the cause.
+      - alert: TarnBackupIncomplete
+        expr: tarn_problems{reason="BackupIncomplete"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Backups on {{ or $labels.storage_host $labels.instance }} lack files
+          description: Run `tarn check` there for the names of the files.
+      - alert: TarnRestoreIncomplete
+        expr: tarn_problems{reason="RestoreIncomplete"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Restored volumes on {{ or $labels.storage_host $labels.instance }} lack files
+          description: Run `tarn check` there for the names of the files.
       - alert: TarnBackupDamaged
         expr: tarn_problems{reason="BackupDamaged"} > 0
         for: 5m
