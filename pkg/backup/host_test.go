@@ -65,7 +65,7 @@ func (h *host) connect() {
 		Now:     func() time.Time { return h.now }, Log: storage.Quiet(),
 		Volumes: h.Service, Driver: rig.Driver, KMS: h.Config.KMS.Names(), ZFS: h.zfs, ReleaseDevice: h.zfs.ReleaseDevice,
 	})
-	h.schedule = &schedule{Service: h.backups, lane: h.backups.lanes[0]}
+	h.schedule = h.backups.newSchedule(h.backups.lanes[0])
 }
 
 func (h *host) restart() {
@@ -184,6 +184,7 @@ func (h *host) step(d time.Duration) {
 	_, err := h.pool().ListVolumes(h.T.Context())
 	rig.Must(h.T, err)
 	h.schedule.step(h.T.Context())
+	h.schedule.background.Wait()
 }
 
 func (h *host) list(names ...string) answer {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -63,9 +64,9 @@ func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progre
 	if err != nil {
 		return r, err
 	}
-	err = l.inTurn(ctx, progress, func() error {
+	err = l.holding(ctx, l.upkeep, progress, func() error {
 		progress(admin.Progress{Total: 1, Text: "verifying target " + l.Name})
-		c, err := l.Verify(ctx, req.Subset, s.cfg.Now())
+		c, err := s.verify(ctx, l, req.Subset, progress)
 		if err != nil {
 			return err
 		}
@@ -100,7 +101,7 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 	if err := l.CheckDeletable(); err != nil {
 		return r, err
 	}
-	err = l.inTurn(ctx, progress, func() error {
+	err = l.alone(ctx, progress, func() error {
 		c, err := l.load(ctx, progress)
 		if err != nil {
 			return err
@@ -129,7 +130,11 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 		}
 		s.cfg.Log.WithField("target", l.Name).WithField("backups", len(ids)).Info("removed backups on request")
 		r.fail(l.Repository.Forget(ctx, abandoned))
-		r.fail(l.prune(ctx))
+		if err := s.prune(ctx, l, c); errors.Is(err, target.ErrUnfinished) {
+			r.warn(err.Error())
+		} else {
+			r.fail(err)
+		}
 		_, err = l.Load(ctx)
 		r.fail(err)
 		return nil

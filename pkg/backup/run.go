@@ -3,14 +3,15 @@ package backup
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup/capture"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -64,32 +65,94 @@ func (s *Service) BackUp(ctx context.Context, scope Scope, progress Progress) (r
 	if err != nil {
 		return r, err
 	}
-	wants := func(v *record.Volume, _ catalog.Series) bool { return isSelected(scope.Selection, v) }
+	var mu sync.Mutex // slow uploads report at the same time
+	serialized := func(p admin.Progress) {
+		mu.Lock()
+		defer mu.Unlock()
+		progress(p)
+	}
+	// A slow target does not delay another.
+	var commands []*command
 	for _, l := range lanes {
-		pools := slices.DeleteFunc(s.cfg.Volumes.Pools().All(), func(p *pool.Pool) bool {
-			return !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.ID.Pool == p.Name && v.Policy.Backup == l.Name })
-		})
-		if len(pools) == 0 {
-			continue
+		if own := slices.DeleteFunc(slices.Clone(volumes), func(v *record.Volume) bool { return v.Policy.Backup != l.Name }); len(own) > 0 {
+			c := &command{Service: s, lane: l, progress: serialized, result: &r}
+			c.begin(ctx, own)
+			commands = append(commands, c)
 		}
-		r.fail(l.inTurn(ctx, progress, func() error {
-			outcomes, err := s.backUp(ctx, l, pools, progress, wants)
-			for _, o := range outcomes {
-				if r.fail(o.Err); o.Backup != nil {
-					r.add(l, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
-				}
-			}
-			r.warn(l.Damage())
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			r.warn(report.ErrorText(l.expiryErr))
-			if l.backupErr != nil && len(r.Backups) > 0 {
-				l.isStale.Store(true) // the problem may have ended
-			}
-			return err
-		}))
+	}
+	for _, c := range commands {
+		c.finish(ctx)
 	}
 	return r, nil
+}
+
+// command is the part of BackUp for one target.
+type command struct {
+	*Service
+	lane     *lane
+	progress Progress
+	result   *Result
+	// slow has the command's own uploads in the background.
+	slow []<-chan capture.Outcome
+	// postponed has the volumes that an earlier run is still uploading.
+	postponed []*record.Volume
+}
+
+// begin returns when only slow uploads remain.
+func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
+	l, wanted := c.lane, map[string]bool{}
+	for _, v := range volumes {
+		wanted[v.ID.String()] = true
+	}
+	pools := slices.DeleteFunc(c.cfg.Volumes.Pools().All(), func(p *pool.Pool) bool {
+		return !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.ID.Pool == p.Name })
+	})
+	if c.postponed = nil; len(pools) == 0 {
+		return
+	}
+	c.result.fail(l.holding(ctx, l.turn, c.progress, func() error {
+		done, err := c.backUp(ctx, l, pools, c.progress, func(v *record.Volume, _ catalog.Series) bool { return wanted[v.ID.String()] })
+		c.slow, c.postponed = done.Background, slices.DeleteFunc(done.Skipped, func(v *record.Volume) bool { return !wanted[v.ID.String()] })
+		for _, o := range done.Outcomes {
+			c.add(o)
+		}
+		return err
+	}))
+}
+
+// finish waits for the slow uploads, and then backs up the postponed volumes.
+func (c *command) finish(ctx context.Context) {
+	l := c.lane
+	for len(c.slow)+len(c.postponed) > 0 {
+		for _, outcome := range c.slow {
+			o := <-outcome
+			c.settleSlow(ctx, l, o, func() {})
+			c.add(o)
+		}
+		c.slow = nil
+		for _, v := range c.postponed {
+			if left := l.queue.Volumes()[v.UUID]; left != nil {
+				if err := l.await(ctx, left, c.progress); err != nil {
+					c.result.fail(err)
+					return
+				}
+			}
+		}
+		c.begin(ctx, c.postponed)
+	}
+	c.result.warn(l.Damage())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.result.warn(report.ErrorText(l.expiryErr))
+	if l.backupErr != nil && len(c.result.Backups) > 0 {
+		l.isStale.Store(true) // the problem may have ended
+	}
+}
+
+func (c *command) add(o capture.Outcome) {
+	if c.result.fail(o.Err); o.Backup != nil {
+		c.result.add(c.lane, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
+	}
 }
 
 func isSelected(s catalog.Selection, v *record.Volume) bool {
@@ -141,33 +204,50 @@ func (s *Service) listVolumes(ctx context.Context) (all []*record.Volume, unread
 	return all, unreadable
 }
 
-// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must have the turn.
-func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all []capture.Outcome, err error) {
+// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must have the turn,
+// and must pass the outcome of each slow upload to settleSlow.
+func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
 	for _, p := range pools {
-		outcomes, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Wants: wants, Progress: progress})
-		all, err = append(all, outcomes...), errors.Join(err, failure)
+		done, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Queue: l.queue, Wants: wants, Progress: progress})
+		all.Outcomes, all.Background, all.Skipped = append(all.Outcomes, done.Outcomes...), append(all.Background, done.Background...), append(all.Skipped, done.Skipped...)
+		err = errors.Join(err, failure)
 	}
-	for _, o := range all {
+	s.settle(ctx, l, all.Outcomes...)
+	return all, err
+}
+
+// settleSlow calls settle and then next in one turn.
+func (s *Service) settleSlow(ctx context.Context, l *lane, o capture.Outcome, next func()) {
+	err := l.holding(ctx, l.turn, silently, func() error {
+		s.settle(ctx, l, o)
+		next()
+		return nil
+	})
+	if err != nil {
+		s.cfg.Log.WithError(err).WithField("volume", o.Volume.ID.String()).Debug("retention remains for the next backup")
+	}
+}
+
+// settle logs the outcomes, and applies the retention. The caller must have the turn.
+func (s *Service) settle(ctx context.Context, l *lane, outcomes ...capture.Outcome) {
+	for _, o := range outcomes {
 		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": l.Name})
 		if o.Err != nil {
 			log.WithError(o.Err).Warn("backup failed")
 			continue
 		}
+		l.mu.Lock()
+		delete(l.uploadErrs, o.Volume.UUID)
+		l.mu.Unlock()
 		if l.unexpired[o.Volume.UUID] = true; !o.IsIdle {
 			log.WithField("state", o.Backup.Time.Format(time.RFC3339)).Info("backed up volume")
 		}
 	}
 	// An interrupted restic can leave its lock, which other hosts must respect. After a drain, no later run removes it.
-	if slices.ContainsFunc(all, func(o capture.Outcome) bool { return errors.Is(o.Err, fault.Aborted) }) {
+	if slices.ContainsFunc(outcomes, func(o capture.Outcome) bool { return errors.Is(o.Err, fault.Aborted) }) {
 		if err := l.Repository.Unlock(ctx); err != nil {
 			s.cfg.Log.WithError(err).WithField("target", l.Name).Warn("cannot remove the lock of an interrupted backup")
 		}
 	}
-	if len(l.unexpired) > 0 && l.restores.Load() == 0 {
-		failure := l.Expire(ctx, slices.Collect(maps.Keys(l.unexpired)))
-		if l.set(&l.expiryErr, failure, s.cfg.Log); failure == nil {
-			clear(l.unexpired)
-		}
-	}
-	return all, err
+	s.expire(ctx, l)
 }

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/capture"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -18,12 +18,10 @@ import (
 
 const (
 	tick = 10 * time.Second
-	// The pause after a run doubles with each failure.
+	// The pause after a run doubles with each failure. A volume that has become due since waits only for the first.
 	firstPause, maxPause = 2 * time.Minute, 30 * time.Minute
 	// A repository is read at least this often, to notice lost backups and the findings of other hosts.
 	maxIdle = 24 * time.Hour
-	// A failed verification or prune waits longer, because each attempt can download much data.
-	upkeepPause = 6 * time.Hour
 	// minHistory is below the shortest period, because a rule may keep only one backup.
 	minHistory = 30 * time.Minute
 )
@@ -32,8 +30,11 @@ const (
 func (s *Service) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, l := range s.lanes {
-		sc := &schedule{Service: s, lane: l}
-		all.Go(func() { op.Every(ctx, tick, func() bool { sc.step(ctx); return true }) })
+		sc := s.newSchedule(l)
+		all.Go(func() {
+			op.Every(ctx, tick, func() bool { sc.step(ctx); return true })
+			sc.background.Wait()
+		})
 	}
 	all.Wait()
 }
@@ -41,32 +42,46 @@ func (s *Service) Run(ctx context.Context) {
 // schedule is the loop of one target.
 type schedule struct {
 	*Service
-	lane    *lane
-	lastRun time.Time
-	pause   time.Duration
-	// failedUpkeep is the time at which keepUp last failed.
-	failedUpkeep time.Time
-	// needsPrune is true from a verification until a prune has succeeded.
-	needsPrune bool
+	lane   *lane
+	upkeep *upkeep
+	// The last run began at lastStart, and ended at lastRun. tried has the UUIDs that were due at its start.
+	lastStart, lastRun time.Time
+	tried              map[string]bool
+	pause              time.Duration
+	// background has the slow uploads and the upkeep.
+	background sync.WaitGroup
+}
+
+func (s *Service) newSchedule(l *lane) *schedule {
+	return &schedule{Service: s, lane: l, upkeep: &upkeep{Service: s, lane: l}}
 }
 
 // step starts no process unless there is work.
 func (s *schedule) step(ctx context.Context) {
 	l, now := s.lane, s.cfg.Now()
 	var pools []*pool.Pool
-	isDue := false
+	protected, due, uploading, pause := map[string]bool{}, map[string]bool{}, l.queue.Volumes(), s.pause
 	for _, p := range s.activePools() {
 		s.capture.Scratch.Sweep(ctx, p, now)
 		isUsed := false
 		for _, v := range p.Protected() {
-			if v.Policy.Backup == l.Name {
-				isUsed, isDue = true, isDue || v.Policy.BackupRule().IsDue(v.LastBackup(), now)
+			if v.Policy.Backup != l.Name {
+				continue
+			}
+			isUsed, protected[v.UUID] = true, true
+			if rule := v.Policy.BackupRule(); rule.IsDue(v.LastBackup(), now) && uploading[v.UUID] == nil {
+				if due[v.UUID] = true; !s.tried[v.UUID] || rule.IsDue(s.lastStart, now) {
+					pause = min(pause, firstPause)
+				}
 			}
 		}
 		if isUsed {
 			pools = append(pools, p)
 		}
 	}
+	l.mu.Lock()
+	maps.DeleteFunc(l.uploadErrs, func(uuid string, _ error) bool { return !protected[uuid] })
+	l.mu.Unlock()
 	if len(pools) == 0 { // another host may have taken over
 		l.set(&l.backupErr, nil, s.cfg.Log)
 		l.set(&l.expiryErr, nil, s.cfg.Log)
@@ -74,12 +89,12 @@ func (s *schedule) step(ctx context.Context) {
 		return
 	}
 	idle := now.Sub(s.lastRun).Abs()
-	hasWork := isDue || l.hasFailed() || idle >= maxIdle
-	if !l.isStale.Swap(false) && (!hasWork || idle < s.pause) {
+	hasWork := len(due) > 0 || l.hasFailed() || idle >= maxIdle
+	if !l.isStale.Swap(false) && (!hasWork || idle < pause) {
 		return
 	}
-	err := l.inTurn(ctx, func(admin.Progress) {}, func() error { s.runDue(ctx, pools); return nil })
-	if s.lastRun = s.cfg.Now(); err != nil || l.hasFailed() {
+	err := l.holding(ctx, l.turn, silently, func() error { s.runDue(ctx, pools); return nil })
+	if s.lastStart, s.lastRun, s.tried = now, s.cfg.Now(), due; err != nil || l.hasFailed() {
 		s.pause = min(2*max(s.pause, firstPause), maxPause)
 	} else {
 		s.pause = firstPause
@@ -89,7 +104,7 @@ func (s *schedule) step(ctx context.Context) {
 func (l *lane) hasFailed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.backupErr != nil || l.expiryErr != nil || l.upkeepErr != nil
+	return l.backupErr != nil || l.expiryErr != nil || l.upkeepErr != nil || len(l.uploadErrs) > 0
 }
 
 func (s *Service) activePools() (list []*pool.Pool) {
@@ -103,26 +118,52 @@ func (s *Service) activePools() (list []*pool.Pool) {
 
 func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 	// A new repository gets no upkeep, so that the first backups of other hosts do not meet its lock.
-	l, isNew := s.lane, s.failedUpkeep.IsZero()
-	outcomes, err := s.backUp(ctx, l, pools, func(admin.Progress) {}, func(v *record.Volume, series catalog.Series) bool {
+	l, isNew := s.lane, true
+	done, err := s.backUp(ctx, l, pools, silently, func(v *record.Volume, series catalog.Series) bool {
 		isNew = isNew && (len(series) == 0 || s.cfg.Now().Sub(series[0].Time).Abs() < minHistory)
 		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
-	l.set(&l.backupErr, errors.Join(err, summarize(outcomes)), s.cfg.Log)
-	if err != nil || isNew || l.restores.Load() > 0 || s.cfg.Now().Sub(s.failedUpkeep).Abs() < upkeepPause {
+	l.set(&l.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
+	for _, outcome := range done.Background {
+		s.background.Go(func() { s.finishSlow(ctx, <-outcome) })
+	}
+	if err != nil || !l.upkeep.tryTake() {
 		return
 	}
-	if err = s.keepUp(ctx); err != nil {
-		s.failedUpkeep = s.cfg.Now()
-	}
-	l.set(&l.upkeepErr, err, s.cfg.Log)
+	s.background.Go(func() {
+		defer l.upkeep.release()
+		if u := s.upkeep; !isNew || !u.failed.IsZero() {
+			u.attempt(func() error { return u.run(ctx) })
+		}
+	})
 }
 
-// summarize returns the first failure. An interrupted backup stays due, and is not a failure.
+// finishSlow catches up on the removals, before the volume's next upload postpones them again.
+func (s *schedule) finishSlow(ctx context.Context, o capture.Outcome) {
+	l, u := s.lane, s.upkeep
+	if isFailure(o) {
+		l.mu.Lock()
+		l.uploadErrs[o.Volume.UUID] = o.Err
+		l.mu.Unlock()
+	}
+	s.settleSlow(ctx, l, o, func() {
+		if l.upkeep.tryTake() {
+			defer l.upkeep.release()
+			if u.needsPrune {
+				u.attempt(func() error { return u.pruneInTurn(ctx) })
+			}
+		}
+	})
+}
+
+// isFailure is false for an interrupted backup, which stays due.
+func isFailure(o capture.Outcome) bool { return o.Err != nil && !errors.Is(o.Err, fault.Aborted) }
+
+// summarize returns the first failure.
 func summarize(outcomes []capture.Outcome) error {
 	var failures []error
 	for _, o := range outcomes {
-		if o.Err != nil && !errors.Is(o.Err, fault.Aborted) {
+		if isFailure(o) {
 			failures = append(failures, o.Err)
 		}
 	}
@@ -130,34 +171,4 @@ func summarize(outcomes []capture.Outcome) error {
 		return fmt.Errorf("%w (%d volumes have failed)", failures[0], len(failures))
 	}
 	return errors.Join(failures...)
-}
-
-// keepUp verifies and prunes the repository once a week.
-func (s *schedule) keepUp(ctx context.Context) error {
-	l := s.lane
-	c, err := l.Load(ctx)
-	if err != nil {
-		return err
-	}
-	if subset, isDue := l.DueSubset(c, s.cfg.Now()); isDue {
-		if c, err = l.Verify(ctx, subset, s.cfg.Now()); err != nil {
-			return err
-		}
-		if s.needsPrune = !l.AppendOnly; c.Damage() != "" {
-			l.isStale.Store(true)
-		}
-	}
-	if !s.needsPrune || c.Damage() != "" || l.restores.Load() > 0 {
-		return nil
-	}
-	err = l.prune(ctx)
-	s.needsPrune = err != nil
-	return err
-}
-
-func (l *lane) prune(ctx context.Context) error {
-	if err := l.Repository.Prune(ctx); err != nil {
-		return fmt.Errorf("cannot free the space of removed backups in target %s: %w", l.Name, err)
-	}
-	return nil
 }

@@ -2,22 +2,21 @@
 // Its parts, from top to bottom:
 //
 //   - capture backs up the volumes of a pool, and restore makes a volume from a backup.
-//   - scratch destroys their temporary snapshots and datasets.
+//   - scratch destroys their temporary snapshots and datasets, and queue moves slow uploads to the background.
 //   - target keeps the receipts of a repository, and removes and verifies backups.
 //   - catalog defines the receipts and the rules that follow from them.
 //   - restic runs that program, with the variables that the package secrets reads.
 //
-// All state is in the pools and the repositories. Work that changes a target takes turns. Lists and restores
-// never wait.
+// All state is in the pools and the repositories. The runs and removals of a target take turns. Slow uploads
+// and verifications continue beside them, and lists and restores never wait.
 package backup
 
 import (
 	"cmp"
 	"context"
-	"errors"
+	"maps"
+	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -68,22 +67,6 @@ type Service struct {
 	restore *restore.Host
 }
 
-// lane is a target with the state of its work.
-type lane struct {
-	*target.Target
-	// turn is held while the repository is being changed.
-	turn chan struct{}
-	// unexpired has the UUIDs of the volumes whose retention is pending. It belongs to the holder of turn.
-	unexpired map[string]bool
-	// restores counts the readers that a prune would disturb, because they take no lock in the repository.
-	restores atomic.Int32
-	// isStale makes the schedule compare the volumes with the repository soon.
-	isStale atomic.Bool
-
-	mu                              sync.Mutex
-	backupErr, expiryErr, upkeepErr error
-}
-
 // Progress receives reports during a command.
 type Progress = func(admin.Progress)
 
@@ -97,11 +80,11 @@ type Scope struct {
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	for _, t := range cfg.Targets {
-		s.lanes = append(s.lanes, &lane{Target: t, turn: make(chan struct{}, 1), unexpired: map[string]bool{}})
+		s.lanes = append(s.lanes, newLane(t))
 	}
 	if v := cfg.Volumes; v != nil {
 		space := &scratch.Space{ZFS: cfg.ZFS, Pools: v.Pools(), ReleaseDevice: cfg.ReleaseDevice, Log: cfg.Log}
-		s.capture = &capture.Host{Driver: cfg.Driver, Name: cfg.HostName, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Now: cfg.Now, Log: cfg.Log}
+		s.capture = &capture.Host{Driver: cfg.Driver, Name: cfg.HostName, ZFS: cfg.ZFS, Pools: v.Pools(), Keys: v.Keys(), Scratch: space, Room: v.Room(), Now: cfg.Now, Log: cfg.Log}
 		s.restore = &restore.Host{ZFS: cfg.ZFS, Pools: v.Pools(), Provisioner: v.Provisioner(), Scratch: space, KMS: cfg.KMS}
 	}
 	return s
@@ -111,8 +94,12 @@ func New(cfg Config) *Service {
 func (s *Service) Status() (list []report.BackupTarget) {
 	for _, l := range s.lanes {
 		l.mu.Lock()
+		failure := l.backupErr
+		for _, uuid := range slices.Sorted(maps.Keys(l.uploadErrs)) {
+			failure = cmp.Or(failure, l.uploadErrs[uuid])
+		}
 		list = append(list, report.BackupTarget{
-			Name: l.Name, Failure: report.ErrorText(l.backupErr), RetentionFailure: report.ErrorText(cmp.Or(l.expiryErr, l.upkeepErr)), Damage: l.Damage(),
+			Name: l.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(l.expiryErr, l.upkeepErr)), Damage: l.Damage(),
 		})
 		l.mu.Unlock()
 	}
@@ -150,27 +137,3 @@ func (s *Service) findOne(name string) (*lane, error) {
 }
 
 func (s *Service) names() string { return strings.Join(s.Targets(), ", ") }
-
-// inTurn calls work once all other changes to the repository have ended.
-func (l *lane) inTurn(ctx context.Context, progress Progress, work func() error) error {
-	if len(l.turn) > 0 {
-		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
-	}
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-		return work()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// set stores one of the lane's errors, and logs it if it is new.
-func (l *lane) set(field *error, err error, log logrus.FieldLogger) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err != nil && err.Error() != report.ErrorText(*field) && !errors.Is(err, context.Canceled) {
-		log.WithError(err).WithField("target", l.Name).Error("backup target needs attention")
-	}
-	*field = err
-}

@@ -41,7 +41,7 @@ var layers = [][]string{
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
 	{"pkg/ha/fitness", "pkg/ha/lastgood"},
-	{"pkg/ha/verify", "pkg/rebind"},
+	{"pkg/ha/verify", "pkg/rebind", "pkg/rebind/watch"},
 	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/holders", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
@@ -53,7 +53,7 @@ var layers = [][]string{
 	{"pkg/rebind/source"},
 	{"pkg/backup"},
 	{"pkg/backup/capture", "pkg/backup/restore"},
-	{"pkg/backup/scratch", "pkg/backup/target"},
+	{"pkg/backup/queue", "pkg/backup/scratch", "pkg/backup/target"},
 	{"pkg/backup/catalog"},
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
 	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
@@ -65,6 +65,7 @@ var layers = [][]string{
 	// The parts of the controller.
 	{"pkg/controller/adopt", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reconcile", "pkg/controller/transfer"},
 	{"pkg/controller/health", "pkg/controller/offer", "pkg/controller/provision", "pkg/controller/rollback", "pkg/controller/schedule"},
+	{"pkg/controller/room"},
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},

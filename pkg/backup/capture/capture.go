@@ -2,7 +2,7 @@
 //
 // A run snapshots one namespace at a time, passes each changed volume to restic, and saves receipts.
 // A bookmark then shows whether the volume has changed again. The run holds no lock while restic reads,
-// and gives way to a deletion, a rollback or a drain.
+// and gives way to a deletion, a rollback or a drain. A slow upload continues after the run has returned.
 package capture
 
 import (
@@ -17,6 +17,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/queue"
 	"github.com/tarn-csi/tarn/pkg/backup/scratch"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
@@ -25,6 +26,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -50,6 +52,7 @@ type Host struct {
 	Pools        *pool.Set
 	Keys         *keyring.Keyring
 	Scratch      *scratch.Space
+	Room         *room.Guard
 	Now          func() time.Time
 	Log          logrus.FieldLogger
 }
@@ -58,9 +61,20 @@ type Host struct {
 type Request struct {
 	Pool   *pool.Pool
 	Target *target.Target
+	// Queue belongs to the target. Its runs must not overlap, except for their slow uploads.
+	Queue *queue.Queue
 	// Wants selects among the volumes whose policy names the target.
 	Wants    func(*record.Volume, catalog.Series) bool
 	Progress func(admin.Progress)
+}
+
+// Report is the result of a run.
+type Report struct {
+	Outcomes []Outcome
+	// Background has a channel for each slow upload, which receives its outcome.
+	Background []<-chan Outcome
+	// Skipped lists the volumes that an earlier run is still uploading.
+	Skipped []*record.Volume
 }
 
 // Outcome is the result for one volume.
@@ -81,6 +95,22 @@ type item struct {
 	state, bookmark zfs.Dataset
 	// draft becomes Outcome.Backup with the next receipt, if it has its data.
 	draft catalog.Backup
+	// snapshot is temporary, and release destroys it. unwatch must follow.
+	snapshot string
+	release  func(snapshots ...string)
+	unwatch  func()
+	// watched ends before the snapshot fills the pool. It is nil if the snapshot is not read.
+	watched context.Context
+	// isUnfinished is true if the upload has failed, and may have left data that the next one can use.
+	isUnfinished bool
+}
+
+func (it *item) outcome() Outcome {
+	o := it.Outcome
+	if o.Err != nil {
+		o.Err = fmt.Errorf("cannot back up %s: %w", it.draft.Label(), o.Err)
+	}
+	return o
 }
 
 type run struct {
@@ -92,21 +122,21 @@ type run struct {
 	unconfirmed []*item
 	lastReceipt time.Time
 	done        int
-	// unreachable is set after an error that the remaining volumes would repeat.
-	unreachable error
-	// hasStalled is true if the previous volume has stalled. One stall can be the fault of that volume.
-	hasStalled bool
+	reach       *reach
+	// background has the items that this run must no longer use, and skipped the volumes of earlier runs.
+	background map[*item]<-chan Outcome
+	skipped    []*record.Volume
 }
 
 // Run backs up the wanted volumes. One volume's failure is only in its outcome.
-func (h *Host) Run(ctx context.Context, req Request) (outcomes []Outcome, err error) {
-	r := &run{Host: h, Request: req, lastReceipt: h.Now()}
+func (h *Host) Run(ctx context.Context, req Request) (Report, error) {
+	r := &run{Host: h, Request: req, lastReceipt: h.Now(), reach: &reach{}, background: map[*item]<-chan Outcome{}}
 	if err := r.choose(ctx); err != nil || len(r.items) == 0 {
-		return nil, err
+		return Report{Skipped: r.skipped}, err
 	}
 	began := r.Now()
 	if err := r.inspect(ctx); err != nil {
-		return nil, err
+		return Report{}, err
 	}
 	namespaces := map[string][]*item{}
 	for _, it := range r.items {
@@ -120,17 +150,31 @@ func (h *Host) Run(ctx context.Context, req Request) (outcomes []Outcome, err er
 			delete(namespaces, name)
 		}
 	}
+	var large [][]*item
 	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
-		r.backUpTogether(ctx, namespaces[name])
+		if items := namespaces[name]; slices.ContainsFunc(items, func(it *item) bool { return it.draft.DataBytes > largeBytes }) {
+			large = append(large, items)
+		} else {
+			r.backUpTogether(ctx, items)
+		}
+	}
+	for _, items := range large {
+		r.backUpTogether(ctx, items)
 	}
 	r.confirm(ctx)
+	report := Report{Skipped: r.skipped}
 	for _, it := range r.items {
-		if it.Err != nil {
-			it.Err = fmt.Errorf("cannot back up %s: %w", it.draft.Label(), it.Err)
+		if outcome := r.background[it]; outcome != nil {
+			report.Background = append(report.Background, outcome)
+		} else {
+			report.Outcomes = append(report.Outcomes, it.outcome())
 		}
-		outcomes = append(outcomes, it.Outcome)
 	}
-	return outcomes, nil
+	return report, r.announceFailures(ctx, r.inForeground(r.items))
+}
+
+func (r *run) inForeground(items []*item) []*item {
+	return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return r.background[it] != nil })
 }
 
 // step returns the runner for short work on the pool. A drained pool refuses it.
@@ -138,6 +182,7 @@ func (r *run) step() op.Runner { return r.Pools.Read("backup", r.Pool.Name) }
 
 // choose selects the volumes. It also corrects their marks, because backups can be lost, damaged or forgotten.
 func (r *run) choose(ctx context.Context) error {
+	uploading := r.Queue.Volumes() // an upload that ends after this point may be missing from the listings
 	volumes, err := op.Get(ctx, r.step(), r.Pool.ListVolumes)
 	volumes = slices.DeleteFunc(volumes, func(v *record.Volume) bool { return v.Policy.Backup != r.Target.Name })
 	if err != nil || len(volumes) == 0 {
@@ -149,6 +194,10 @@ func (r *run) choose(ctx context.Context) error {
 	}
 	corrections, holders := map[*record.Volume]time.Time{}, r.countUUIDs()
 	for _, v := range volumes {
+		if uploading[v.UUID] != nil {
+			r.skipped = append(r.skipped, v)
+			continue
+		}
 		it := &item{Outcome: Outcome{Volume: v, Err: v.Err}, series: c.Of(v.UUID)}
 		if holders[v.UUID] > 1 {
 			it.Err = fault.New(fault.Precondition, "another volume has the UUID of %s: find both with `zfs get tarn:uuid`, and run `tarn adopt` on the copy", v.ID)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -18,46 +19,78 @@ import (
 
 // backUpTogether saves the state that the volumes have at one instant.
 func (r *run) backUpTogether(ctx context.Context, items []*item) {
-	id, release := r.Scratch.Reserve(ctx, r.Pool)
-	snapshotOf := func(it *item) string { return it.Volume.Dataset.Name + "@" + record.BackupPrefix + id }
-	var snapshots []string
+	volumes := map[string]*record.Volume{}
 	for _, it := range items {
-		snapshots = append(snapshots, snapshotOf(it))
+		// Each snapshot has its own ID, because a slow upload keeps only its own.
+		id, release := r.Scratch.Reserve(ctx, r.Pool)
+		it.snapshot, it.release = it.Volume.Dataset.Name+"@"+record.BackupPrefix+id, release
+		volumes[it.snapshot], it.unwatch = it.Volume, func() {}
 	}
 	now := wholeSeconds(r.Now())
 	var failures map[string]error
-	err := cmp.Or(r.unreachable, ctx.Err())
-	if err != nil {
-		snapshots = nil
-	} else {
+	err := cmp.Or(r.reach.err(), ctx.Err())
+	defer r.releaseSnapshots(items, err == nil)
+	if err == nil {
 		failures, err = op.Get(ctx, r.Pools.ChangeHistory("backup", r.Pool.Name), func(ctx context.Context) (map[string]error, error) {
-			return r.ZFS.SnapshotEach(ctx, snapshots)
+			admitted, refused, err := r.Room.AdmitSnapshots(ctx, r.Pool, volumes)
+			if err != nil || len(admitted) == 0 {
+				return refused, err
+			}
+			failures, err := r.ZFS.SnapshotEach(ctx, admitted)
+			maps.Copy(refused, failures)
+			return refused, err
 		})
 	}
-	defer release(snapshots...)
 	if err == nil {
 		err = r.inspectIdleAgain(ctx, items)
+	}
+	for _, it := range items {
+		if err == nil && failures[it.snapshot] == nil && it.hasChanged() {
+			it.watched, it.unwatch = r.Room.WatchSnapshot(ctx, r.Pool, it.snapshot)
+		}
 	}
 	// Small volumes come first, so that they do not wait for a large one.
 	slices.SortStableFunc(items, func(a, b *item) int { return cmp.Compare(a.draft.DataBytes, b.draft.DataBytes) })
 	for _, it := range items {
 		it.draft.Time = now
-		switch failure := failures[snapshotOf(it)]; {
+		switch failure := failures[it.snapshot]; {
 		case err != nil:
 			it.Err = err
 		case !it.hasChanged():
 			r.reuse(it)
 		case errors.Is(failure, zfs.ErrNoSpace):
-			it.Err = r.saveOlderState(ctx, it)
+			r.saveOlderState(ctx, it)
 		case errors.Is(failure, zfs.ErrNotExist):
 			it.Err = errGone
 		case failure != nil:
 			it.Err = pool.WrapError(failure, "take a snapshot")
 		default:
-			if it.Err = r.save(ctx, it, snapshotOf(it)); it.Err == nil {
-				r.moveBookmark(ctx, it, snapshotOf(it))
-			}
+			r.save(ctx, it, it.snapshot, func(err error) error {
+				if err == nil {
+					r.moveBookmark(ctx, it, it.snapshot)
+				}
+				return err
+			})
 		}
+	}
+}
+
+// releaseSnapshots destroys with one command the snapshots that no slow upload needs.
+func (r *run) releaseSnapshots(items []*item, mayExist bool) {
+	var names []string
+	items = r.inForeground(items)
+	for i, it := range items {
+		if mayExist {
+			names = append(names, it.snapshot)
+		}
+		if i < len(items)-1 {
+			it.release()
+		} else {
+			it.release(names...)
+		}
+	}
+	for _, it := range items {
+		it.unwatch()
 	}
 }
 
@@ -75,8 +108,8 @@ func (r *run) inspectIdleAgain(ctx context.Context, items []*item) error {
 }
 
 // saveOlderState saves the newest existing snapshot of a volume for which the pool has no room. It always
-// returns an error, because the backup is still due.
-func (r *run) saveOlderState(ctx context.Context, it *item) error {
+// sets an error, because the backup is still due.
+func (r *run) saveOlderState(ctx context.Context, it *item) {
 	full := fault.New(fault.Exhausted, "pool %q has no room for a snapshot: free up space", r.Pool.Name)
 	dataset := it.Volume.Dataset.Name
 	history, err := op.Get(ctx, r.step(), func(ctx context.Context) ([]zfs.Dataset, error) { return r.ZFS.History(ctx, dataset) })
@@ -87,12 +120,15 @@ func (r *run) saveOlderState(ctx context.Context, it *item) error {
 		if it.draft.Time = time.Unix(d.Bytes("creation"), 0).UTC(); !it.draft.Time.After(it.series.Sound().Newest().Time) {
 			break
 		}
-		if err := r.save(ctx, it, d.Name); err != nil {
-			return fmt.Errorf("%w; an older snapshot failed too: %v", full, err)
-		}
-		return fmt.Errorf("%w; the snapshot of %s was read instead", full, it.draft.Time.Format(time.RFC3339))
+		r.save(ctx, it, d.Name, func(err error) error {
+			if err != nil {
+				return fmt.Errorf("%w; an older snapshot failed too: %v", full, err)
+			}
+			return fmt.Errorf("%w; the snapshot of %s was read instead", full, it.draft.Time.Format(time.RFC3339))
+		})
+		return
 	}
-	return errors.Join(full, err)
+	it.Err = errors.Join(full, err)
 }
 
 // moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID.

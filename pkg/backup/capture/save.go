@@ -1,33 +1,108 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// Finished volumes get their receipt before a large volume is read, and at intervals.
 const (
-	largeBytes      = 10 << 30
-	receiptInterval = 5 * time.Minute
+	// Finished volumes get their receipt before a volume with largeBytes is read.
+	largeBytes = 10 << 30
+	// receiptDelay lets volumes that finish in quick succession share a receipt, because each costs a process.
+	receiptDelay = 10 * time.Second
 )
 
-// save passes a snapshot to restic, and queues the backup for a receipt.
-func (r *run) save(ctx context.Context, it *item, snapshot string) error {
-	if r.unreachable != nil {
-		return r.unreachable
-	}
-	if it.draft.DataBytes > largeBytes || r.Now().Sub(r.lastReceipt) > receiptInterval {
+// save passes a snapshot to restic, and queues the backup for a receipt. conclude turns the result of the upload
+// into the volume's error. If the upload is slow, save returns early, and the item belongs to the background.
+func (r *run) save(ctx context.Context, it *item, snapshot string, conclude func(error) error) {
+	if it.draft.DataBytes > largeBytes || r.Now().Sub(r.lastReceipt) > receiptDelay {
 		r.confirm(ctx)
 	}
-	err := r.readAsJob(ctx, it, snapshot)
-	if r.done++; err == nil {
+	// The upload has its own run, because it can outlast this one.
+	own := &run{Host: r.Host, Request: r.Request, items: r.items, done: r.done, reach: r.reach}
+	slow, ended := make(chan struct{}), make(chan error, 1)
+	go func() { ended <- own.upload(cmp.Or(it.watched, ctx), it, snapshot, slow) }()
+	r.done++
+	for receiptDue := time.After(receiptDelay); ; {
+		select {
+		case <-receiptDue:
+			r.confirm(ctx)
+		case err := <-ended:
+			r.accept(it, err, conclude)
+			return
+		case <-slow:
+			outcome, leave := make(chan Outcome, 1), r.Queue.Enter(it.Volume.UUID)
+			r.background[it] = outcome
+			go func() {
+				own.finish(ctx, it, ended, conclude)
+				leave()
+				outcome <- it.outcome()
+			}()
+			return
+		}
+	}
+}
+
+func (r *run) accept(it *item, err error, conclude func(error) error) {
+	if it.Err = conclude(err); err == nil {
 		r.unconfirmed = append(r.unconfirmed, it)
-	} else if errors.Is(err, restic.ErrLocked) || errors.Is(err, restic.ErrStalled) && r.hasStalled {
+	}
+}
+
+// finish completes the backup of a slow upload.
+func (r *run) finish(ctx context.Context, it *item, ended <-chan error, conclude func(error) error) {
+	stop := r.keepAnnouncing(ctx, it)
+	r.accept(it, <-ended, conclude)
+	stop()
+	it.release(it.snapshot)
+	it.unwatch()
+	r.confirm(ctx)
+	it.Err = errors.Join(it.Err, r.announceFailures(ctx, []*item{it}))
+}
+
+// upload reads a snapshot when the queue allows it, and closes slow if that takes long.
+func (r *run) upload(ctx context.Context, it *item, snapshot string, slow chan<- struct{}) error {
+	// This job lets a call end the wait for a slot. It keeps nothing busy, so the call does not wait for it.
+	ctx, end := r.Pool.BeginJob(ctx, it.Volume.ID)
+	end = sync.OnceFunc(end)
+	context.AfterFunc(ctx, end)
+	defer end()
+	return r.Queue.Run(ctx, func(ctx context.Context) error {
+		if err := r.reach.err(); err != nil {
+			return err
+		}
+		err := r.readAsJob(ctx, it, snapshot)
+		it.isUnfinished = err != nil && !errors.Is(err, fault.Aborted) && !errors.Is(err, restic.ErrLocked)
+		r.reach.record(err)
+		return err
+	}, func() { close(slow) })
+}
+
+// reach detects an error that the remaining volumes of a run would repeat.
+type reach struct {
+	mu          sync.Mutex
+	unreachable error
+	// hasStalled is true if the previous volume has stalled. One stall can be the fault of that volume.
+	hasStalled bool
+}
+
+func (r *reach) record(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if errors.Is(err, restic.ErrLocked) || errors.Is(err, restic.ErrStalled) && r.hasStalled {
 		r.unreachable = err
 	}
 	r.hasStalled = errors.Is(err, restic.ErrStalled)
-	return err
+}
+
+func (r *reach) err() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.unreachable
 }

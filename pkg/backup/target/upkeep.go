@@ -68,7 +68,8 @@ func (t *Target) Expire(ctx context.Context, uuids []string) error {
 
 // Verify checks the repository, reads a subset of its data or all of it, and returns the catalog with the result.
 // It removes lost data from restic's index, because later backups would otherwise rely on that data.
-func (t *Target) Verify(ctx context.Context, subset string, now time.Time) (*catalog.Catalog, error) {
+// Backups can run meanwhile, except during that repair, which Verify passes to alone.
+func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone func(repair func() error) error) (*catalog.Catalog, error) {
 	c, err := t.Load(ctx)
 	if err != nil {
 		return nil, err
@@ -94,7 +95,10 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time) (*cat
 		// The finding must outlast an interrupted repair. A damaged index can refuse it, and needs the repair all the more.
 		unsaved := save(damage.Text, v.Damaged)
 		if err = t.CheckDeletable(); err == nil {
-			damaged, err = t.Repository.Repair(ctx, damage)
+			err = alone(func() (err error) {
+				damaged, err = t.Repository.Repair(ctx, damage)
+				return err
+			})
 		}
 		if err != nil {
 			_, unread := t.Load(ctx)

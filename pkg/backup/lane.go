@@ -1,0 +1,141 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/backup/queue"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+)
+
+// lane is a target with the state of its work.
+type lane struct {
+	*target.Target
+	// turn is held by a run until only its slow uploads remain, and by all work that removes data.
+	turn slot
+	// upkeep is held during a verification or a prune. Take it before turn.
+	upkeep slot
+	// queue has the slow uploads. Only the holder of turn adds to it.
+	queue *queue.Queue
+	// unexpired has the UUIDs of the volumes whose retention is pending. It and expiry belong to the holder of turn.
+	unexpired map[string]bool
+	expiry    postponement
+	// restores counts the readers that a prune would disturb, because they take no lock in the repository.
+	restores atomic.Int32
+	// isStale makes the schedule compare the volumes with the repository soon.
+	isStale atomic.Bool
+
+	mu                              sync.Mutex
+	backupErr, expiryErr, upkeepErr error
+	// uploadErrs has the failures of slow uploads by UUID, which must outlast the runs of other volumes.
+	uploadErrs map[string]error
+}
+
+func newLane(t *target.Target) *lane {
+	return &lane{Target: t, turn: make(slot, 1), upkeep: make(slot, 1), queue: queue.New(), unexpired: map[string]bool{}, uploadErrs: map[string]error{}}
+}
+
+// slot is a mutex whose waiters can give up.
+type slot chan struct{}
+
+func (s slot) tryTake() bool {
+	select {
+	case s <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s slot) release() { <-s }
+
+func silently(admin.Progress) {}
+
+// holding calls work while it has one of the lane's slots.
+func (l *lane) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
+	if !s.tryTake() {
+		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
+		select {
+		case s <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	defer s.release()
+	return work()
+}
+
+// await returns when a volume has left the queue.
+func (l *lane) await(ctx context.Context, left <-chan struct{}, progress Progress) error {
+	progress(admin.Progress{Total: 1, Text: "waiting for a slow upload to target " + l.Name})
+	select {
+	case <-left:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// withoutUploads calls work that needs restic's exclusive lock. Backups continue while it waits.
+func (l *lane) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
+	for {
+		var uploads map[string]<-chan struct{}
+		err := l.holding(ctx, l.turn, progress, func() error {
+			if uploads = l.queue.Volumes(); len(uploads) > 0 {
+				return nil
+			}
+			return work()
+		})
+		if len(uploads) == 0 {
+			return err
+		}
+		for _, left := range uploads {
+			if err := l.await(ctx, left, progress); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// alone calls work once all uploads, verifications and removals have ended.
+func (l *lane) alone(ctx context.Context, progress Progress, work func() error) error {
+	return l.holding(ctx, l.upkeep, progress, func() error { return l.withoutUploads(ctx, progress, work) })
+}
+
+// set stores one of the lane's errors, and logs it if it is new.
+func (l *lane) set(field *error, err error, log logrus.FieldLogger) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil && err.Error() != report.ErrorText(*field) && !errors.Is(err, context.Canceled) {
+		log.WithError(err).WithField("target", l.Name).Error("backup target needs attention")
+	}
+	*field = err
+}
+
+// maxPostponement is the time for which removals can wait for uploads before that is a problem.
+const maxPostponement = 7 * 24 * time.Hour
+
+// postponement measures how long some work has waited for an upload.
+type postponement struct{ since time.Time }
+
+// problem returns the result of an attempt, unless that is a recent postponement.
+func (p *postponement) problem(err error, now time.Time) error {
+	if !errors.Is(err, target.ErrUnfinished) {
+		p.since = time.Time{}
+		return err
+	}
+	if p.since.IsZero() {
+		p.since = now
+	}
+	if now.Sub(p.since).Abs() < maxPostponement {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+)
+
+// A failed verification or prune waits long, because each attempt can download much data.
+const upkeepPause = 6 * time.Hour
+
+// upkeep verifies and prunes a repository once a week. It belongs to the holder of the lane's slot upkeep.
+type upkeep struct {
+	*Service
+	lane *lane
+	// failed is the time of the last failure.
+	failed time.Time
+	// needsPrune is true from a verification until a prune has succeeded.
+	needsPrune bool
+	pruning    postponement
+}
+
+// attempt runs work unless the last one has failed recently, and records its result.
+func (u *upkeep) attempt(work func() error) {
+	l := u.lane
+	if l.restores.Load() > 0 || u.cfg.Now().Sub(u.failed).Abs() < upkeepPause {
+		return
+	}
+	err := u.pruning.problem(work(), u.cfg.Now())
+	if err != nil {
+		u.failed = u.cfg.Now()
+	}
+	l.set(&l.upkeepErr, err, u.cfg.Log)
+}
+
+// run does the work that is due. Only its repair and its prune delay backups.
+func (u *upkeep) run(ctx context.Context) error {
+	l := u.lane
+	c, err := l.Load(ctx)
+	if err != nil {
+		return err
+	}
+	if subset, isDue := l.DueSubset(c, u.cfg.Now()); isDue {
+		if c, err = u.verify(ctx, l, subset, silently); err != nil {
+			return err
+		}
+		if u.needsPrune = !l.AppendOnly; c.Damage() != "" {
+			l.isStale.Store(true)
+		}
+	}
+	if !u.needsPrune {
+		return nil
+	}
+	return l.holding(ctx, l.turn, silently, func() error { return u.pruneInTurn(ctx) })
+}
+
+func (u *upkeep) pruneInTurn(ctx context.Context) error {
+	l := u.lane
+	if len(l.queue.Volumes()) > 0 {
+		return l.uploadingError("free the space of")
+	}
+	c, err := l.Load(ctx)
+	if err != nil || c.Damage() != "" || l.restores.Load() > 0 {
+		return err
+	}
+	err = u.prune(ctx, l, c)
+	u.needsPrune = err != nil
+	return err
+}
+
+func (l *lane) uploadingError(verb string) error {
+	return fmt.Errorf("cannot %s old backups in target %s: %w: back up large volumes less often, or give them their own target", verb, l.Name, target.ErrUnfinished)
+}
+
+// verify needs the lane's slot upkeep.
+func (s *Service) verify(ctx context.Context, l *lane, subset string, progress Progress) (*catalog.Catalog, error) {
+	return l.Verify(ctx, subset, s.cfg.Now(), func(repair func() error) error { return l.withoutUploads(ctx, progress, repair) })
+}
+
+// prune needs both slots of the lane. It returns target.ErrUnfinished if it has to wait.
+func (s *Service) prune(ctx context.Context, l *lane, c *catalog.Catalog) error {
+	return l.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, l, u) })
+}
+
+// hasGivenUp reports whether an upload is proven to be that of a volume of this host that no longer has the target.
+func (s *Service) hasGivenUp(ctx context.Context, l *lane, u target.Upload) bool {
+	if s.cfg.Volumes == nil {
+		return false
+	}
+	for _, p := range s.activePools() {
+		if p.ImportState().GUID == u.PoolGUID && p.Parent == path.Dir(u.Dataset) {
+			volumes, err := op.Get(ctx, s.cfg.Volumes.Pools().Read("list", p.Name), p.ListVolumes)
+			return err == nil && !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.UUID == u.UUID && v.Policy.Backup == l.Name })
+		}
+	}
+	return false
+}
+
+// expire applies the pending retention. The caller must have the turn.
+func (s *Service) expire(ctx context.Context, l *lane) {
+	if len(l.unexpired) == 0 || l.restores.Load() > 0 {
+		return
+	}
+	err := l.uploadingError("remove") // restic's forget needs the exclusive lock
+	if len(l.queue.Volumes()) == 0 || l.AppendOnly {
+		err = l.Expire(ctx, slices.Collect(maps.Keys(l.unexpired)))
+	}
+	if l.set(&l.expiryErr, l.expiry.problem(err, s.cfg.Now()), s.cfg.Log); err == nil {
+		clear(l.unexpired)
+	}
+}
