@@ -13,7 +13,7 @@ import (
 // results, because each of them has an entry for volsize.
 var HistoryProperties = []string{
 	"createtxg", "guid", "creation", "used", "referenced", "logicalreferenced", "volsize", "clones", "userrefs",
-	volume.PropName, volume.PropOwner, volume.PropGroup, volume.PropSnapshot, volume.PropVolume,
+	volume.PropName, volume.PropOwner, volume.PropGroup, volume.PropSnapshot, volume.PropVolume, volume.PropSavepoints,
 }
 
 // History lists a dataset and its descendants with all their snapshots and bookmarks, in the order
@@ -26,7 +26,7 @@ func (c *Client) History(ctx context.Context, dataset string) ([]Dataset, error)
 }
 
 // TimelineProperties lists the properties that Timeline reads.
-var TimelineProperties = []string{"createtxg", "written", "used", "usedbysnapshots", "available", "refreservation", "usedbyrefreservation", "defer_destroy", volume.PropPolicy}
+var TimelineProperties = []string{"createtxg", "written", "used", "usedbysnapshots", "available", "refreservation", "usedbyrefreservation", "defer_destroy", volume.PropPolicy, volume.PropSavepoints}
 
 // Timeline lists a filesystem, its children and their snapshots, in the order of their creation. It can
 // include grandchildren. Timeline runs one command, and returns ErrNotExist if parent does not exist.

@@ -16,11 +16,18 @@ type series struct {
 	times []time.Time
 	// writtenBytes counts the changes from the newest of them to the volume's newest snapshot of any kind.
 	writtenBytes int64
+	// savepoints have the names of scheduled snapshots, but expire by themselves.
+	savepoints record.Savepoints
 }
 
 // groupTimeline returns the series of each dataset of a timeline, by name.
 func groupTimeline(timeline []zfs.Dataset) map[string]series {
 	all := map[string]series{}
+	for _, d := range timeline { // a promoted clone follows its older snapshots
+		if _, _, isSnapshot := zfs.CutSnapshot(d.Name); !isSnapshot {
+			all[d.Name] = series{savepoints: record.ReadSavepoints(d)}
+		}
+	}
 	for _, d := range timeline {
 		name, short, isSnapshot := zfs.CutSnapshot(d.Name)
 		s := all[name]
@@ -29,7 +36,7 @@ func groupTimeline(timeline []zfs.Dataset) map[string]series {
 		case !isSnapshot:
 			policy, _, _ := record.ReadPolicy(d) // a damaged policy takes and expires nothing, and is reported elsewhere
 			s.Dataset, s.rule = d, policy.Snapshots
-		case isScheduled && deferred != "on":
+		case isScheduled && deferred != "on" && !s.savepoints.Has(short):
 			s.times, s.writtenBytes = append(s.times, at), 0
 		default:
 			s.writtenBytes += d.Bytes("written")
