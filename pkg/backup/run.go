@@ -32,6 +32,8 @@ type Row struct {
 	ID     string `json:"id"`
 	Target string `json:"target"`
 	catalog.Entry
+	// Origin is the value for --installation that selects the backup. A run omits it.
+	Origin string `json:"origin,omitempty"`
 	// Unchanged is true if a run did not have to read the volume.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is the volume that a restore has made.
@@ -152,6 +154,7 @@ func (c *command) finish(ctx context.Context) {
 func (c *command) add(o capture.Outcome) {
 	if c.result.fail(o.Err); o.Backup != nil {
 		c.result.add(c.lane, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
+		c.result.fail(o.Backup.CheckComplete())
 	}
 }
 
@@ -239,7 +242,10 @@ func (s *Service) settle(ctx context.Context, l *lane, outcomes ...capture.Outco
 		l.mu.Lock()
 		delete(l.uploadErrs, o.Volume.UUID)
 		l.mu.Unlock()
-		if l.unexpired[o.Volume.UUID] = true; !o.IsIdle {
+		l.unexpired[o.Volume.UUID] = true
+		if err := o.Backup.CheckComplete(); err != nil {
+			log.WithError(err).Warn("backup is incomplete")
+		} else if !o.IsIdle {
 			log.WithField("state", o.Backup.Time.Format(time.RFC3339)).Info("backed up volume")
 		}
 	}

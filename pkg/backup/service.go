@@ -100,6 +100,7 @@ func (s *Service) Status() (list []report.BackupTarget) {
 		}
 		list = append(list, report.BackupTarget{
 			Name: l.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(l.expiryErr, l.upkeepErr)), Damage: l.Damage(),
+			Incomplete: l.Incomplete(),
 		})
 		l.mu.Unlock()
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,7 +49,7 @@ func (l *slowLink) count(n int) (running int) {
 	return l.uploads
 }
 
-func (l *slowLink) SaveFiles(ctx context.Context, m restic.Mount, parent string, tags []string, p restic.Progress) (string, error) {
+func (l *slowLink) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (string, error) {
 	if slices.ContainsFunc(tags, func(tag string) bool { return strings.HasPrefix(tag, "volume=tank/large") }) {
 		l.count(1)
 		defer l.count(-1)
@@ -102,12 +103,14 @@ type liveHost struct {
 	*host
 	link *slowLink
 	stop func()
+	// skipped is added to the clock of the daemon.
+	skipped atomic.Int64
 }
 
 func onSlowLink(t *testing.T, test func(t *testing.T, h *liveHost)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &liveHost{host: newHost(t), stop: func() {}}
-		h.link = &slowLink{Repository: h.repo, t: t, uploadTime: 5 * time.Hour}
+		h.link = &slowLink{Repository: h.repo, t: t, uploadTime: 90 * time.Minute}
 		defer func() { h.stop() }()
 		test(t, h)
 	})
@@ -117,7 +120,7 @@ func onSlowLink(t *testing.T, test func(t *testing.T, h *liveHost)) {
 func (h *liveHost) start() {
 	h.stop()
 	cfg, began, from := h.backups.cfg, time.Now(), h.now
-	cfg.Now = func() time.Time { return from.Add(time.Since(began)) }
+	cfg.Now = func() time.Time { return from.Add(time.Since(began) + time.Duration(h.skipped.Load())) }
 	cfg.Targets = []*target.Target{{Name: "offsite", Repository: h.link}}
 	h.backups = New(cfg)
 	rig.Must(h.T, h.Reconcile(h.T.Context()))
@@ -132,6 +135,12 @@ func (h *liveHost) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 	h.now = h.backups.cfg.Now()
+}
+
+// skip moves only the daemon's clock, because each second of synctest's costs a look at the pool's free space.
+func (h *liveHost) skip(d time.Duration) {
+	h.skipped.Add(int64(d))
+	h.pass(time.Minute)
 }
 
 func (h *liveHost) wantSavedOf(name, want string) {
@@ -167,9 +176,9 @@ func TestSmallVolumesKeepTheirScheduleDuringALargeUpload(t *testing.T) {
 			h.wantSavedOf("large", "")
 			h.wantStatus("", "", "")
 
-			h.pass(4 * time.Hour)
+			h.pass(30 * time.Minute)
 			h.wantSavedOf("large", "large1")
-			h.wantSavedOf("small", "small3 small3")
+			h.wantSavedOf("small", "small1 small3")
 			wantEqual(t, "the mark", h.volume("large").LastBackup(), monday)
 			wantEqual(t, "uploads", h.link.started, 1)
 			h.wantCalls("prune", 1)
@@ -183,12 +192,13 @@ func TestManyLargeUploadsDelayASmallOneByMinutes(t *testing.T) {
 		for _, name := range []string{"large-a", "large-b", "large-c", "large-d", "small"} {
 			h.create(name, nfs, "backups", "weekly=1")
 		}
+		h.link.uploadTime = 10 * time.Minute
 		h.start()
 		h.pass(4 * queue.Patience)
 		h.wantSaved("small1")
 		wantEqual(t, "running uploads", h.link.count(0), 2)
 		h.DeleteAll("large-d") // waits for a slot
-		h.pass(16 * time.Hour)
+		h.pass(20 * time.Minute)
 		h.wantSaved("large-a1 large-b1 large-c1 small1")
 		h.wantStatus("", "", "")
 		h.wantTidy()
@@ -198,8 +208,9 @@ func TestManyLargeUploadsDelayASmallOneByMinutes(t *testing.T) {
 func TestCommandWaitsForItsOwnLargeVolume(t *testing.T) {
 	onSlowLink(t, func(t *testing.T, h *liveHost) {
 		h.create("large", nfs)
+		h.link.uploadTime = 10 * time.Minute
 		h.start()
-		h.pass(time.Hour)
+		h.pass(5 * time.Minute)
 		h.write("large", "large2")
 		h.create("small", nfs)
 		ended := make(chan answer)
@@ -212,7 +223,7 @@ func TestCommandWaitsForItsOwnLargeVolume(t *testing.T) {
 }
 
 func TestRemovingTheTargetEndsTheUpload(t *testing.T) {
-	for _, after := range []time.Duration{time.Second, time.Hour} {
+	for _, after := range []time.Duration{time.Second, 5 * time.Minute} {
 		onSlowLink(t, func(t *testing.T, h *liveHost) {
 			h.create("large", nfs)
 			h.start()
@@ -233,12 +244,13 @@ func TestFailureOfASlowUploadStaysAProblem(t *testing.T) {
 	onSlowLink(t, func(t *testing.T, h *liveHost) {
 		h.create("large", nfs)
 		h.create("small", nfs, "backups", "hourly=1")
-		h.link.uploadErr = errNetwork
+		h.link.uploadTime, h.link.uploadErr = 10*time.Minute, errNetwork
 		h.start()
-		h.pass(7 * time.Hour)
+		h.pass(15 * time.Minute)
+		wantEqual(t, "running uploads", h.link.count(0), 1)
 		h.wantStatus("shop/large: the network is down", "", "")
 		h.link.uploadErr = nil
-		h.pass(4 * time.Hour)
+		h.pass(10 * time.Minute)
 		h.wantStatus("", "", "")
 		h.wantSaved("large1 small1")
 	})
@@ -247,9 +259,10 @@ func TestFailureOfASlowUploadStaysAProblem(t *testing.T) {
 func TestSlowUploadOutlastsItsDaemon(t *testing.T) {
 	onSlowLink(t, func(t *testing.T, h *liveHost) {
 		h.create("large", nfs)
-		h.link.uploadTime = 30 * day
 		h.start()
-		h.pass(9 * day)
+		h.pass(2 * time.Minute)
+		h.skip(9 * day)
+		h.pass(time.Hour)
 		h.stop()
 		h.wantTidy()
 		h.forget(h.machine(), ForgetRequest{Expired: true}).ok().warns("upload is unfinished")
@@ -261,13 +274,14 @@ func TestRemovalsThatWaitForAWeekAreAProblem(t *testing.T) {
 	onSlowLink(t, func(t *testing.T, h *liveHost) {
 		h.create("large", nfs)
 		h.create("small", nfs, "backups", "daily=1")
-		h.link.uploadTime = 9*day + time.Hour
+		h.link.uploadTime = 10 * time.Minute
 		h.start()
-		h.pass(6 * day)
+		h.pass(2 * time.Minute)
+		h.skip(6 * day)
 		h.wantStatus("", "", "")
-		h.pass(2*day + time.Hour)
+		h.skip(2 * day)
 		h.wantStatus("", "cannot remove old backups", "")
-		h.pass(2 * day)
+		h.pass(10 * time.Minute)
 		h.wantStatus("", "", "")
 		h.wantSavedOf("small", "small1")
 	})

@@ -240,7 +240,9 @@ func (r *run) confirm(ctx context.Context) {
 	err, times := r.Target.Save(ctx, receipt), map[*record.Volume]time.Time{}
 	for _, it := range r.unconfirmed {
 		if it.Err = errors.Join(it.Err, err); err == nil {
-			it.Backup, times[it.Volume] = &it.draft, it.draft.Time
+			if it.Backup = &it.draft; it.draft.IsComplete() {
+				times[it.Volume] = it.draft.Time
+			}
 		}
 	}
 	r.mark(ctx, times)
