@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
@@ -30,7 +32,7 @@ PersistentVolume, an ID or a UUID. The exit status is 1 if any volume fails.`,
 		Example: `  tarn backup init
   tarn backup restore shop/data --as data-restored`,
 	}
-	c.AddCommand(backupInitCommand(), backupRunCommand(), backupListCommand(), backupRestoreCommand(), backupVerifyCommand(), backupForgetCommand())
+	c.AddCommand(backupPasswordCommand(), backupInitCommand(), backupRunCommand(), backupListCommand(), backupRestoreCommand(), backupVerifyCommand(), backupForgetCommand())
 	return c
 }
 
@@ -49,11 +51,14 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command
 	if c.Args == nil {
 		c.Args = cobra.ArbitraryArgs
 		c.Flags().StringVarP(&s.scope.Namespace, "namespace", "n", "", "select the claims of this namespace")
+		if c.Name() != "run" {
+			c.Flags().StringVar(&s.scope.Installation, "installation", "", "select the backups of another installation, or of all")
+		}
 	}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		// An unset shell variable must not widen the selection.
 		c.Flags().Visit(func(f *pflag.Flag) {
-			if slices.Contains([]string{"namespace", "target", "at", "before", "as", "to", "to-pool", "to-kms"}, f.Name) && strings.TrimSpace(f.Value.String()) == "" {
+			if slices.Contains([]string{"namespace", "installation", "target", "at", "before", "as", "to", "to-pool", "to-kms"}, f.Name) && strings.TrimSpace(f.Value.String()) == "" {
 				err = fmt.Errorf("--%s is empty: give it a value, or omit it", f.Name)
 			}
 		})
@@ -63,7 +68,7 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command
 		if s.service.Config, err = loadConfig(c, flags); err != nil {
 			return err
 		}
-		s.scope.Names = args
+		s.scope.Names, s.scope.Installation = args, input.Word(s.scope.Installation)
 		return run(s)
 	}
 	return c
@@ -130,15 +135,20 @@ func printBackups(w io.Writer, r backup.Result) error {
 	if len(r.Backups) == 0 && len(r.Failures) > 0 {
 		return nil
 	}
-	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID"}}
+	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION"}}
 	for _, b := range r.Backups {
 		state := "complete"
 		if b.Damaged {
 			state = "damaged"
+		} else if !b.IsComplete() {
+			state = "incomplete"
 		} else if b.Unchanged {
 			state = "unchanged"
 		}
-		rows = append(rows, []string{orDash(b.Owner.String()), printTime(b.Time), volume.Size(b.SizeBytes).Rounded(), b.Target, state, b.Volume, b.UUID})
+		rows = append(rows, []string{
+			orDash(b.Owner.String()), printTime(b.Time), volume.Size(b.SizeBytes).Rounded(), b.Target, state, b.Volume, b.UUID,
+			orDash(b.Host), orDash(cmp.Or(b.Origin, b.Installation, b.Cluster)),
+		})
 	}
 	return printRows(w, rows)
 }
@@ -155,9 +165,10 @@ The daemon also does this on its own.`,
 
 func backupListCommand() *cobra.Command {
 	return bindBackup(&cobra.Command{
-		Use:     "list [VOLUME...]",
-		Short:   "List the backups",
-		Long:    `List the backups, oldest first. The list includes deleted volumes and other hosts.`,
+		Use:   "list [VOLUME...]",
+		Short: "List the backups",
+		Long: `List the backups, oldest first. The list includes deleted volumes and other hosts.
+If the target names its installation, it omits the backups of others.`,
 		Example: `  tarn backup list shop/data`,
 	}, func(s *backupSession) error { return runBackups(s, api.ListBackups, s.scope, printBackups) })
 }
@@ -181,7 +192,8 @@ func backupForgetCommand() *cobra.Command {
 		Use:   "forget [VOLUME...]",
 		Short: "Remove backups and free their space",
 		Long: `Remove the backups that meet all given conditions, after asking for confirmation.
-Only this command removes the backups of a deleted volume.`,
+Only this command removes the backups of a deleted volume. Those of another
+installation stay, unless you pass --installation or their UUID.`,
 		Example: `  tarn backup forget shop/data
   tarn backup forget --expired --yes`,
 	}

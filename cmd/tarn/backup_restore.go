@@ -34,6 +34,7 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 	f.StringVar(&req.KMS, "to-kms", "", "encrypt the volumes with this KMS")
 	f.BoolVar(&req.Plaintext, "plaintext", false, "restore encrypted volumes without encryption")
 	f.BoolVar(&req.DryRun, "dry-run", false, "only list the backups that would be used")
+	f.BoolVar(&req.Incomplete, "incomplete", false, "accept a backup that lacks files")
 	f.StringArrayVar(&req.Paths, "path", nil, "a file or directory of an NFS volume; repeatable")
 	f.StringVar(&req.To, "to", "", "a new directory of the storage host for --path")
 	return bindBackup(c, func(s *backupSession) error {

@@ -6,7 +6,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restore"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Targets returns the names of the configured targets.
@@ -43,4 +47,43 @@ func (s *Service) RestoreBackup(ctx context.Context, target string, b catalog.Ba
 	defer l.restores.Add(-1)
 	v, _, err := s.restore.Restore(ctx, l.Target, b, o, progress)
 	return v, err
+}
+
+// Reader returns what identifies this machine's backups. It omits the pools that are elsewhere or have failed.
+func (s *Service) Reader(ctx context.Context) (r catalog.Reader, _ error) {
+	if s.cfg.Volumes == nil {
+		return r, nil
+	}
+	r.HasPools = true
+	for _, p := range s.activePools() {
+		parent, err := op.Get(ctx, s.cfg.Volumes.Pools().Read("identify", p.Name), func(ctx context.Context) (zfs.Dataset, error) {
+			return s.cfg.ZFS.Get(ctx, p.Parent)
+		})
+		if err != nil {
+			return r, pool.WrapParentError(p, err, "read pool %q", p.Name)
+		}
+		guid, _ := parent.Value("guid")
+		r.Parents = append(r.Parents, guid)
+		for _, v := range p.Protected() {
+			r.Volumes, r.Clusters = append(r.Volumes, v.UUID), append(r.Clusters, v.Tenure().OwnCluster())
+			if restored := record.ReadRestored(v.Dataset); restored.Backup != "" && len(restored.Predecessors) > 0 {
+				r.Sources = append(r.Sources, restored.Predecessors[0])
+			}
+			if r.Since.IsZero() || !v.BackupSince.IsZero() && v.BackupSince.Before(r.Since) {
+				r.Since = v.BackupSince
+			}
+		}
+	}
+	return r, nil
+}
+
+// view reads a target for a command.
+func (s *Service) view(ctx context.Context, l *lane, progress Progress) (catalog.View, error) {
+	progress(admin.Progress{Total: 1, Text: "reading the receipts of target " + l.Name})
+	c, err := l.Load(ctx)
+	if err != nil {
+		return catalog.View{}, err
+	}
+	reader, err := s.Reader(ctx)
+	return c.View(reader), err
 }

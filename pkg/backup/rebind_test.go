@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -258,4 +260,69 @@ func TestInterruptedRebindFromABackup(t *testing.T) {
 		h.step(day)
 		h.wantOnly("pvc-2", "orders")
 	})
+}
+
+// The tests below send orders that are out of date when they reach the host.
+
+func (h *host) orderFor(c *claims.Cluster, name string) transfer.Order {
+	a, err := c.Host.Ask(h.T.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
+	rig.Must(h.T, err)
+	newest := slices.MaxFunc(a.Candidates, func(a, b transfer.Candidate) int { return a.Time.Compare(b.Time) })
+	return transfer.Order{Cluster: c.Name, IsChecked: true, Turn: 1, Replaces: []string{newest.UUID}, Take: &newest}
+}
+
+func TestALaterClaimGetsNoResultOfAnEarlierSearch(t *testing.T) {
+	h := newHost(t)
+	c := h.backUpClaim(nfs)
+	c.Connect(h.Env, h.backups, 10*time.Millisecond)
+	_, answer := h.repo.Stall("list")
+	ask := func(name string) (source.Answer, error) {
+		return c.Host.Ask(t.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
+	}
+	_, err := ask("pvc-2")
+	rig.WantKind(t, err, fault.Unavailable, "has not answered yet")
+	answer()
+	poll.Retry(t, "the late answer", func() error { _, err := ask("pvc-2"); return err })
+	h.write("pvc-1", "newer")
+	h.run().ok()
+	var a source.Answer
+	poll.Retry(t, "the next answer", func() (err error) { a, err = ask("pvc-3"); return err })
+	wantEqual(t, "the time of the backup", a.Candidates[0].Time, h.now)
+}
+
+func TestAnOrderGetsNoRestoreOfAnotherBackup(t *testing.T) {
+	h, c := rebuilt(t)
+	order := h.orderFor(c, "pvc-2")
+	c.Connect(h.Env, h.backups, 10*time.Millisecond)
+	_, finish := h.repo.Stall("restore")
+	_, err := c.Host.Create(t.Context(), claim("pvc-2", nfs), order)
+	rig.WantKind(t, err, fault.Unavailable, "restore")
+	finish()
+	other := *order.Take
+	other.UUID = volume.NewUUID()
+	order.Take = &other
+	poll.Until(t, "the end of the restore", func() bool {
+		_, err = c.Host.Create(t.Context(), claim("pvc-2", nfs), order)
+		return fault.Kind(err) != fault.Unavailable
+	})
+	rig.WantKind(t, err, fault.Aborted, "an earlier restore")
+}
+
+func TestALateOrderRestoresNothingBesideANewVolume(t *testing.T) {
+	h, c := rebuilt(t)
+	order := h.orderFor(c, "pvc-2")
+	c.Annotation = transfer.Empty
+	c.Bind(claim("pvc-3", nfs), "an empty volume")
+	_, err := c.Host.Create(t.Context(), claim("pvc-2", nfs), order)
+	wantText(t, "the error", fmt.Sprint(err), "have just changed")
+	h.wantCalls("restore", 0)
+}
+
+func TestAnOrderGetsNoOlderBackupThanItNames(t *testing.T) {
+	h, c := rebuilt(t)
+	order := h.orderFor(c, "pvc-2")
+	order.Take.Time = order.Take.Time.Add(time.Hour) // another host has another repository under the same name
+	_, err := c.Host.Create(t.Context(), claim("pvc-2", nfs), order)
+	rig.WantKind(t, err, fault.Exhausted, "of another host")
+	h.WantDatasets()
 }

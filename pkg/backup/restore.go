@@ -15,6 +15,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -25,6 +28,8 @@ type RestoreRequest struct {
 	// At selects the newest backups up to that time. It can be zero.
 	At     time.Time `json:"at,omitzero"`
 	DryRun bool      `json:"dryRun,omitempty"`
+	// Incomplete accepts a backup that lacks files.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// If To is set, Restore copies Paths into that new directory of the host, and makes no volume.
 	To    string   `json:"to,omitempty"`
 	Paths []string `json:"paths,omitempty"`
@@ -41,7 +46,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	}
 	l.restores.Add(1)
 	defer l.restores.Add(-1)
-	c, err := l.load(ctx, progress)
+	c, err := s.view(ctx, l, progress)
 	if err == nil {
 		err = l.checkFound(c, req.Selection)
 	}
@@ -56,43 +61,51 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if len(claims) > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
 		return r, fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", len(claims))
 	}
-	chosen := r.choose(claims, req.At)
+	chosen := r.choose(c, claims, req)
+	req.KeepsWritten = len(req.Names) == 0
+	req.Resumes = req.KeepsWritten && req.At.IsZero()
+	if req.DryRun {
+		req.Plan = &room.Plan{}
+	}
 	for i, b := range chosen {
 		report := func(bytes int64) {
 			text := fmt.Sprintf("%s: %s of %s", b.Label(), volume.Size(bytes).Rounded(), volume.Size(b.DataBytes).Rounded())
 			progress(admin.Progress{Done: i, Total: len(chosen), Text: text})
 		}
 		report(0)
-		req.Resumes = req.resumes(b, c.Of(b.UUID))
 		if made, err := s.restoreOne(ctx, l, b, req, &r, report); err != nil {
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
 		} else {
-			r.add(l, catalog.Entry{Backup: b}).Restored = made
+			row := r.add(l, catalog.Entry{Backup: b})
+			row.Restored, row.Origin = made, c.InstallationOf(catalog.Series{row.Entry})
 		}
+	}
+	if req.DryRun {
+		r.Warnings = append(r.Warnings, req.Plan.Doubts...)
 	}
 	s.warnOfTakenClaims(ctx, &r)
 	return r, nil
 }
 
-// resumes reports whether the volume of b will do instead of b. A user who names a claim wants older data back,
-// unless b is just the first state of a volume that the same command has restored.
-func (req RestoreRequest) resumes(b catalog.Backup, series catalog.Series) bool {
-	return req.At.IsZero() && (len(req.Names) == 0 || len(b.Predecessors) > 0 && b.Data == series[0].Data)
-}
-
 // choose returns a backup for each claim, and reports the doubts about them.
-func (r *Result) choose(claims [][]catalog.Series, at time.Time) (list []catalog.Backup) {
+func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRequest) (list []catalog.Backup) {
 	newest := map[string]time.Time{}
 	for _, rivals := range claims {
-		c, err := catalog.Choose(rivals, at)
+		series, err := v.Choose(req.Selection, rivals, req.At)
 		if r.fail(err); err != nil {
 			continue
 		}
-		if list = append(list, c.Backup); c.Time.After(newest[c.Owner.Namespace]) {
-			newest[c.Owner.Namespace] = c.Time
+		b, err := r.newestOf(series, req.Incomplete)
+		if r.fail(err); err != nil {
+			continue
 		}
-		if !c.Skipped.IsZero() {
-			r.warn(fmt.Sprintf("the backup of %s from %s is damaged, so an older one is used", c.Label(), c.Skipped.Format(time.RFC3339)))
+		if list = append(list, b); b.Time.After(newest[b.Owner.Namespace]) {
+			newest[b.Owner.Namespace] = b.Time
+		}
+		for _, other := range rivals {
+			if o := other.Until(req.At).Newest(); o.UUID != "" && o.UUID != b.UUID && v.Standing(series) == transfer.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {
+				r.warn(fmt.Sprintf("%s is restored from %s instead of %s", b.Label(), lineage.Describe(v.Candidate(series, req.At)), lineage.Describe(v.Candidate(other, req.At))))
+			}
 		}
 	}
 	for _, b := range list {
@@ -103,12 +116,32 @@ func (r *Result) choose(claims [][]catalog.Series, at time.Time) (list []catalog
 	return list
 }
 
+// newestOf returns the backup to restore, and warns if a newer one exists.
+func (r *Result) newestOf(series catalog.Series, acceptsIncomplete bool) (catalog.Backup, error) {
+	if e := series.Newest(); e.Damaged {
+		r.warn(fmt.Sprintf("the backup of %s from %s is damaged, so an older one is used", e.Label(), e.Time.Format(time.RFC3339)))
+	}
+	b := series.Undamaged().Newest().Backup
+	switch lack := b.CheckComplete(); {
+	case lack == nil:
+		return b, nil
+	case acceptsIncomplete:
+		r.warn(lack.Error())
+		return b, nil
+	case len(series.Sound()) == 0:
+		return b, fmt.Errorf("%w: pass --incomplete to restore the other files", lack)
+	default:
+		r.warn(lack.Error() + ", so an older one is used: pass --incomplete for the newer one")
+		return series.Sound().Newest().Backup, nil
+	}
+}
+
 func (s *Service) restoreOne(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
 	if req.DryRun {
-		return nil, nil
+		return nil, s.tryOut(ctx, l, b, req, r)
 	}
 	if req.To != "" {
-		return nil, l.extract(ctx, b, req)
+		return nil, s.extract(ctx, l, b, req)
 	}
 	v, isNew, err := s.restore.Restore(ctx, l.Target, b, req.Options, report)
 	if err != nil {
@@ -119,6 +152,11 @@ func (s *Service) restoreOne(ctx context.Context, l *lane, b catalog.Backup, req
 	} else if v.SizeBytes > b.SizeBytes {
 		r.warn(fmt.Sprintf("the files of %s need more than its former size, so volume %s has %s", b.Label(), v.ID, volume.Size(v.SizeBytes).Rounded()))
 	}
+	if files := v.MissingFiles(); files != "" && b.IsComplete() {
+		r.fail(fmt.Errorf("volume %s of %s was restored without %s", v.ID, b.Label(), files))
+	} else if files != "" {
+		r.warn(fmt.Sprintf("volume %s of %s was restored without %s", v.ID, b.Label(), files))
+	}
 	made, why := v.Recoverable()
 	if why != "" {
 		return nil, errors.New(why)
@@ -126,7 +164,21 @@ func (s *Service) restoreOne(ctx context.Context, l *lane, b catalog.Backup, req
 	return &made, nil
 }
 
-func (l *lane) extract(ctx context.Context, b catalog.Backup, req RestoreRequest) error {
+// tryOut fails only for a lack of space, because a dry run also lists the backups for which this host lacks the
+// pool or the KMS.
+func (s *Service) tryOut(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest, r *Result) error {
+	if s.restore == nil || req.To != "" {
+		return nil
+	}
+	_, _, err := s.restore.Restore(ctx, l.Target, b, req.Options, nil)
+	if err != nil && fault.Kind(err) != fault.Exhausted {
+		r.warn(fmt.Sprintf("a restore of %s would fail: %v", b.Label(), err))
+		return nil
+	}
+	return err
+}
+
+func (s *Service) extract(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest) error {
 	switch {
 	case b.Kind() != volume.Filesystem:
 		return fault.New(fault.Invalid, "the backup is the image of a disk: restore it with --as, and copy the files in a pod")
@@ -139,10 +191,7 @@ func (l *lane) extract(ctx context.Context, b catalog.Backup, req RestoreRequest
 	if err := os.Mkdir(req.To, 0o700); err != nil {
 		return fmt.Errorf("%w: --to must name a new directory", err)
 	}
-	if err := l.Repository.Extract(ctx, b.Data, req.Paths, req.To); err != nil {
-		return errors.Join(err, os.RemoveAll(req.To))
-	}
-	return nil
+	return s.restore.Into(ctx, req.To, func(ctx context.Context) error { return l.Repository.Extract(ctx, b.Data, req.Paths, req.To) })
 }
 
 // warnOfTakenClaims finds claims that were recreated, and got an empty volume, before the restore.
@@ -160,7 +209,7 @@ func (s *Service) warnOfTakenClaims(ctx context.Context, r *Result) {
 	}
 	for _, v := range volumes {
 		if o := record.ReadOwner(v.Dataset); o.Claim != "" && restored[o.String()] != "" && restored[o.String()] != v.ID.String() {
-			r.warn(fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it", o, v.ID))
+			r.warn(fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it from these manifests", o, v.ID))
 		}
 	}
 }

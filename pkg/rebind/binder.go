@@ -111,6 +111,7 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 		if s.wanted, err = b.wantedBy(ctx, claim); err != nil {
 			return err
 		}
+		s.isInherited = s.wanted != annotationOf(claim)
 	}
 	chosen, err := b.decide(ctx, s, claim, hasSource)
 	if err != nil {

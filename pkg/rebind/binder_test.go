@@ -58,47 +58,53 @@ var static = kube.Holder{Name: "static", VolumeID: "p/a"}
 
 func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 	outcomes{
-		"none":                {scene{target: "offsite"}, "new in here$"},
-		"backups off":         {scene{volumes: "a backup", target: "none"}, "new in here$"},
-		"pool":                {scene{volumes: "a pool", fails: "backups"}, "takes a, Rebound: .*from the pool"},
-		"trash":               {scene{volumes: "a trash age=2, a backup"}, "takes a, Rebound: .*from the trash.*2h0m0s ago"},
-		"newest backup":       {scene{volumes: "a backup age=5, a backup age=3"}, "takes a, Rebound: .*its backup.*3h0m0s ago"},
-		"foreign backup":      {scene{volumes: "a backup cluster=x"}, "takes a"},
-		"evicted with backup": {scene{volumes: "a evicted, a backup, b backup"}, "takes a.*its backup"},
-		"reused name":         {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/b"}}, "takes a"},
-		"events off":          {scene{volumes: "a pool", hasNoEvents: true}, "takes a$"},
-		"refused event":       {scene{volumes: "a pool", fails: "Tell"}, "takes a, Rebound"},
-		"retry":               {scene{volumes: "a pool, pvc-1 pool"}, "takes pvc-1$"},
-		"late retry":          {scene{volumes: "pvc-1 pool", isGone: true}, "takes pvc-1$"},
-		"late request":        {scene{volumes: "a pool", isGone: true}, "fails: claim shop/data was deleted"},
+		"none":                 {scene{target: "offsite"}, "new in here$"},
+		"backups off":          {scene{volumes: "a backup", target: "none"}, "new in here$"},
+		"pool":                 {scene{volumes: "a pool"}, "takes a, Rebound: .*from the pool"},
+		"silent repository":    {scene{volumes: "a trash", fails: "backups"}, "takes a, EarlierVolume: .*may have newer data.*backups fails, Rebound"},
+		"recovered in silence": {scene{volumes: "a pool waiting", fails: "backups"}, "takes a, EarlierVolume: .*may have newer data"},
+		"expired":              {scene{volumes: "a expired"}, "new in here, EarlierVolume: .*expired after its deletion.*no backup"},
+		"no snapshot":          {scene{volumes: "a pool", hasNoRoom: true}, "takes a, Rebound: .*, EarlierVolume: no snapshot .*no room"},
+		"trash":                {scene{volumes: "a trash age=2, a backup"}, "takes a, Rebound: .*from the trash.*2h0m0s ago"},
+		"newest backup":        {scene{volumes: "a backup age=5, a backup age=3"}, "takes a, Rebound: .*its backup.*3h0m0s ago"},
+		"foreign backup":       {scene{volumes: "a backup cluster=x"}, "takes a"},
+		"evicted with backup":  {scene{volumes: "a evicted, a backup, b backup"}, "takes a.*its backup"},
+		"reused name":          {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/b"}}, "takes a"},
+		"events off":           {scene{volumes: "a pool", hasNoEvents: true}, "takes a$"},
+		"refused event":        {scene{volumes: "a pool", fails: "Tell"}, "takes a, Rebound"},
+		"retry":                {scene{volumes: "a pool, pvc-1 pool"}, "takes pvc-1$"},
+		"late retry":           {scene{volumes: "pvc-1 pool", isGone: true}, "takes pvc-1$"},
+		"late request":         {scene{volumes: "a pool", isGone: true}, "fails: claim shop/data was deleted"},
 	}.check(t, "true")
 }
 
 func TestAWaitingClaimNamesItsRemedy(t *testing.T) {
 	outcomes{
-		"retained":           {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/a", IsRetained: true}}, "waits: .*`kubectl delete pv a`"},
-		"bound":              {scene{volumes: "a pool cluster=x", pv: static}, "waits: .*PersistentVolume static"},
-		"foreign":            {scene{volumes: "a trash cluster=x"}, "waits: .*another cluster .x.*`tarn recover`"},
-		"no cluster":         {scene{volumes: "a pool plain cluster="}, "waits: .*unknown cluster.*`tarn recover`"},
-		"plain":              {scene{volumes: "a pool plain"}, "waits: .*`tarn protect p/a --rebind`"},
-		"plain trash":        {scene{volumes: "a trash plain"}, "waits: .*`tarn trash restore a`"},
-		"plain backup":       {scene{volumes: "a backup plain"}, "waits: .*`tarn backup restore a`"},
-		"evicted":            {scene{volumes: "a evicted, b backup"}, "waits: .*destroyed early.*rebind=empty"},
-		"unknown target":     {scene{target: "typo"}, "waits: .*no host has the backup target typo"},
-		"silent pool":        {scene{fails: "find"}, "waits: .*pool p: find fails.*rebind=empty"},
-		"silent standby":     {scene{volumes: "a backup", fails: "find-thoroughly"}, "waits: .*thoroughly fails"},
-		"silent repository":  {scene{fails: "backups"}, "waits: .*backups fails"},
-		"silent and deleted": {scene{fails: "find", isGone: true}, "waits: .*find fails"},
-		"no ID":              {scene{fails: "ID"}, "waits: ID fails"},
-		"no claim":           {scene{fails: "Claim"}, "waits: Claim fails"},
-		"no list":            {scene{volumes: "a pool", fails: "Holders"}, "waits: Holders fails"},
-		"no holder":          {scene{volumes: "a pool", fails: "Holder"}, "waits: Holder fails"},
+		"retained":            {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/a", IsRetained: true}}, "waits: .*`kubectl delete pv a`"},
+		"bound":               {scene{volumes: "a pool cluster=x", pv: static}, "waits: .*PersistentVolume static"},
+		"foreign":             {scene{volumes: "a trash cluster=x"}, "waits: .*another cluster .x.*`tarn recover`"},
+		"no cluster":          {scene{volumes: "a pool plain cluster="}, "waits: .*unknown cluster.*`tarn recover`"},
+		"plain":               {scene{volumes: "a pool plain"}, "waits: .*`tarn protect p/a --rebind`"},
+		"plain trash":         {scene{volumes: "a trash plain"}, "waits: .*`tarn trash restore a`"},
+		"plain backup":        {scene{volumes: "a backup plain"}, "waits: .*`tarn backup restore a`"},
+		"evicted":             {scene{volumes: "a evicted, b backup"}, "waits: .*destroyed early.*rebind=empty"},
+		"unknown target":      {scene{target: "typo"}, "waits: .*no host has the backup target typo"},
+		"silent pool":         {scene{fails: "find"}, "waits: .*pool p: find fails.*rebind=empty"},
+		"silent standby":      {scene{volumes: "a backup", fails: "find-thoroughly"}, "waits: .*thoroughly fails"},
+		"silent repository":   {scene{fails: "backups"}, "waits: .*backups fails"},
+		"retained in silence": {scene{volumes: "a pool", fails: "backups"}, "waits: .*backups fails.*rebind=a"},
+		"expired successor":   {scene{volumes: "a backup age=3, b expired age=1 replaces=a"}, "waits: .*p/b has expired.*using a "},
+		"silent and deleted":  {scene{fails: "find", isGone: true}, "waits: .*find fails"},
+		"no ID":               {scene{fails: "ID"}, "waits: ID fails"},
+		"no claim":            {scene{fails: "Claim"}, "waits: Claim fails"},
+		"no list":             {scene{volumes: "a pool", fails: "Holders"}, "waits: Holders fails"},
+		"no holder":           {scene{volumes: "a pool", fails: "Holder"}, "waits: Holder fails"},
 	}.check(t, "true")
 }
 
 func TestTheAnnotationSelectsAVolume(t *testing.T) {
 	outcomes{
-		"empty":      {scene{volumes: "a backup", annotation: " Empty "}, "new in here, EarlierVolume: .*volume a: remove the annotation"},
+		"empty":      {scene{volumes: "a backup", annotation: " Empty "}, "new in here, EarlierVolume: .*volume a .*: remove the annotation"},
 		"in silence": {scene{fails: "find", annotation: "empty"}, "new in here$"},
 		"UUID":       {scene{volumes: "a pool, b pool", annotation: "B"}, "takes b"},
 		"ID":         {scene{volumes: "a pool, b pool", annotation: "p/b"}, "takes b"},
@@ -120,6 +126,14 @@ func TestOnlyASuccessorReplacesAVolume(t *testing.T) {
 		"a evicted turn=2, b pool restored replaces=a":        "takes b",
 		"a trash turn=2 replaces=b, b pool turn=3 replaces=a": "takes b",
 		"a pool cluster=x replaces=b, b trash":                "takes b",
+		"a trash age=1, b pool unused=2 replaces=a":           "takes a, EarlierVolume: .*instead of b .*unused copy",
+		"a trash age=1, b pool restored replaces=a":           both,
+		"a trash age=1, b pool used=2 replaces=a":             both,
+		"a trash age=2, b pool used=1 replaces=a":             "takes b, Rebound",
+		"a backup age=2, b trash age=1":                       "takes b, EarlierVolume: .*instead of a ",
+		"a backup age=1, b trash age=2":                       both,
+		"a backup age=2 cluster=x, b trash age=1":             both,
+		"a pool, b expired replaces=a":                        both,
 		"a trash age=2, b evicted age=1 replaces=a":           "waits: .*p/b was destroyed early",
 		"a pool, b pool replaces=a":                           both,
 		"a pool cluster=, b pool":                             both,
@@ -156,8 +170,10 @@ func TestSomeRequestsNeverRebind(t *testing.T) {
 	s.wantOutcome(t, req, `new in here map\[rebind:false sync:always\]$`)
 	s.isOfPod, req.Mutable, req.Source.SnapshotID = false, nil, "p/v@s"
 	for _, s.fails = range []string{"", "find"} {
-		s.wantOutcome(t, req, "new in here$")
+		s.events = nil
+		s.wantOutcome(t, req, "new in here, EarlierVolume: the claim starts from its data source")
 	}
+	s.events = nil
 	s.wantOutcome(t, provision.CreateRequest{Name: "v"}, "new in $")
 	s.wantOutcome(t, provision.CreateRequest{Name: "v", Mutable: map[string]string{"rebind": "true"}}, "fails: .*--extra-create-metadata")
 }

@@ -20,20 +20,21 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 	var err error
 	switch own := s.own(); {
 	case hasSource:
+		if own == nil && isFor(claim, s.owner) {
+			s.askBackups(ctx)
+			b.warnAll(ctx, claim, s.sourceWarnings(silence))
+		}
 		return nil, nil
 	case own != nil: // csi-provisioner must learn of this volume, even to delete it
 		return own, nil
 	case !isFor(claim, s.owner):
 		return nil, cmp.Or(silence, goneError(s.owner))
 	case input.Word(s.wanted) == transfer.Empty:
-		// The new volume also replaces the backups, if they can be read.
-		if err := s.askBackups(ctx); err != nil {
-			b.cfg.Log.WithError(err).WithField("owner", s.owner.String()).Warn("cannot tell which backups an empty volume replaces")
-		}
+		s.askBackups(ctx) // the new volume also replaces the backups, if they can be read
 	case silence != nil:
 		return nil, silence
 	default:
-		if chosen, err = s.choose(ctx); chosen != nil && !chosen.IsNamed(s.owner.Volume) {
+		if chosen, err = s.choose(ctx); err == nil && chosen != nil && !chosen.IsNamed(s.owner.Volume) {
 			err = b.checkFree(ctx, *chosen, s.cluster)
 		}
 	}
@@ -43,6 +44,10 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 	// If the claim still exists after the search, nothing that the search has found belongs to a later claim.
 	if claim, err = b.cfg.Cluster.Claim(ctx, s.owner); !isFor(claim, s.owner) {
 		return nil, cmp.Or(err, goneError(s.owner))
+	}
+	// The warnings precede the order, because a retry no longer finds their causes.
+	if chosen == nil || !chosen.IsNamed(s.owner.Volume) {
+		b.warnAll(ctx, claim, s.warnings(chosen))
 	}
 	return chosen, nil
 }

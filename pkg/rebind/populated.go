@@ -2,23 +2,12 @@ package rebind
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
-)
-
-const (
-	// maxNamed limits the volumes in an event.
-	maxNamed = 3
-	// withoutPopulator takes the annotation and its value.
-	withoutPopulator = "to get that data, save any new data, delete the claim and any DataVolume, and create the claim without a data source and with the annotation %s=%s"
 )
 
 // warnPopulated warns the claim behind a populator's temporary claim that its earlier data stays unused. It cannot
@@ -32,7 +21,9 @@ func (b *Binder) warnPopulated(ctx context.Context, made *search, temporary kube
 		return
 	}
 	s := &search{hosts: made.hosts, cluster: made.cluster, target: made.target, owner: volume.Owner{Namespace: claim.Namespace, Claim: claim.Name, Volume: made.owner.Volume}}
-	if message := s.unusedData(ctx); message != "" {
+	silence := s.askPools(ctx, source.Find)
+	s.askBackups(ctx)
+	if message := s.unusedData(silence, "delete the claim and any DataVolume, and create the claim without a data source and"); message != "" {
 		b.tell(ctx, claim, kube.ReasonEarlierVolume, "a populator fills a new volume for the claim, "+message)
 	}
 }
@@ -51,29 +42,4 @@ func (b *Binder) populatedBy(ctx context.Context, temporary kube.Claim) (kube.Cl
 		return kube.Claim{}, err
 	}
 	return claim, nil
-}
-
-// unusedData describes the earlier data of the claim, and how to get it. It returns "" if there is definitely none.
-func (s *search) unusedData(ctx context.Context) string {
-	var last *transfer.Candidate
-	err := s.askPools(ctx, source.Find)
-	if err == nil {
-		last, err = s.choose(ctx)
-	}
-	switch {
-	case last != nil && !last.IsNamed(s.owner.Volume):
-		return fmt.Sprintf("but its earlier volume %s exists (%s): "+withoutPopulator, last.UUID, describe(last.Place, last.Time), transfer.Annotation, last.UUID)
-	case err == nil:
-		return ""
-	}
-	var names []string
-	for _, c := range slices.Concat(s.local, s.backups) {
-		if c.Place != record.Evicted && len(names) < maxNamed {
-			names = append(names, fmt.Sprintf("%s (%s)", c.UUID, describe(c.Place, c.Time)))
-		}
-	}
-	if len(names) == 0 {
-		return fmt.Sprintf("but it may have had earlier data: without its data source, it would report: %v", err)
-	}
-	return fmt.Sprintf("but its earlier volumes include %s: "+withoutPopulator, strings.Join(names, " and "), transfer.Annotation, "UUID")
 }

@@ -3,34 +3,67 @@ package rebind
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/lineage"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
 )
 
 // describe says where data comes from, and how old it is.
 func describe(from record.Place, at time.Time) string {
-	when := fmt.Sprintf("%s (%s ago)", at.UTC().Format(time.RFC3339), max(time.Since(at), 0).Round(time.Second))
+	when := fmt.Sprintf("%s (%s ago)", lineage.Stamp(at), max(time.Since(at), 0).Round(time.Second))
 	switch from {
-	case record.InPool:
-		return "from the pool, with all writes up to its last use"
 	case record.InTrash:
 		return "from the trash, as of its deletion at " + when
 	case record.InBackup:
 		return "from its backup of " + when
 	}
-	return "evicted after its deletion at " + when
+	return "from the pool, with all writes up to its last use"
 }
 
 func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, chosen *transfer.Candidate) {
-	if chosen != nil {
-		if t := chosen.TenureFor(s.cluster, s.owner.Volume); t.From != "" {
-			b.tell(ctx, claim, kube.ReasonRebound, "the claim has its earlier data back "+describe(t.From, t.Time))
-		}
-	} else if all := slices.Concat(s.local, s.backups); len(all) > 0 {
-		b.tell(ctx, claim, kube.ReasonEarlierVolume, fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s: remove the annotation %s, or the next claim starts empty too", all[0].UUID, transfer.Annotation))
+	if chosen == nil {
+		return
 	}
+	if t := chosen.TenureFor(s.cluster, s.owner.Volume); t.From != "" {
+		message := "the claim has its earlier data back " + describe(t.From, t.Time)
+		if from := s.backupOf(*chosen); from != nil && lineage.Origin(*from) != "" {
+			message += ", made by " + lineage.Origin(*from)
+		}
+		if b.tell(ctx, claim, kube.ReasonRebound, message); t.From != record.InBackup {
+			b.warnUnsaved(ctx, s, claim, chosen.ID().Pool)
+		}
+	}
+}
+
+// warnUnsaved warns if the host could not keep the state from before the rebind.
+func (b *Binder) warnUnsaved(ctx context.Context, s *search, claim kube.Claim, pool string) {
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	a, err := b.cfg.Hosts.Ask(ctx, source.Query{Search: source.Find, Pool: pool, Owner: s.owner})
+	if err != nil {
+		b.cfg.Log.WithError(err).WithField("owner", s.owner.String()).Warn("cannot check the snapshot of a rebind")
+	}
+	for _, c := range a.Candidates {
+		if c.IsNamed(s.owner.Volume) && c.Saving.Failure != "" {
+			b.tell(ctx, claim, kube.ReasonEarlierVolume, "no snapshot can undo what new pods do to the claim's earlier data: "+c.Saving.Failure)
+		}
+	}
+}
+
+// backupOf returns the backups from which a choice has its data, or nil.
+func (s *search) backupOf(c transfer.Candidate) *transfer.Candidate {
+	if c.Place == record.InBackup {
+		return &c
+	}
+	from := lineage.Merge(s.all()).Only(func(origin transfer.Candidate) bool {
+		return origin.Place == record.InBackup && c.Restored.IsUnused && c.IsRestoredFrom(origin.UUID)
+	})
+	if len(from) == 0 {
+		return nil
+	}
+	return &from[0]
 }

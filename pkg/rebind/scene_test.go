@@ -27,6 +27,8 @@ type scene struct {
 	// fails names a search, or a method of Cluster.
 	fails                        string
 	isGone, isOfPod, hasNoEvents bool
+	// hasNoRoom makes the snapshot of a rebind fail, which shows once the claim has its event.
+	hasNoRoom bool
 	// refusals counts the calls of Recover that still fail.
 	refusals          int
 	events, recovered []string
@@ -52,6 +54,8 @@ func parseVolume(text string) transfer.Candidate {
 			"age":      func() { c.Time = at },
 			"since":    func() { c.Since = at },
 			"replaces": func() { c.Restored.Predecessors = []string{value} },
+			"unused":   func() { c.Restored.Backup, c.Restored.Use = "1", record.Use{IsUnused: true, CopyOf: at} },
+			"used":     func() { c.Restored.Last = at },
 			"restored": func() { c.Restored.Backup = "1" },
 		}[key]()
 	}
@@ -112,6 +116,10 @@ func (s *scene) Ask(_ context.Context, q source.Query) (a source.Answer, _ error
 		if c := parseVolume(text); (c.Place == record.InBackup) == (q.Search == source.Backups) {
 			a.Candidates = append(a.Candidates, c)
 		}
+	}
+	if s.hasNoRoom && len(s.events) > 0 {
+		a.Candidates = []transfer.Candidate{parseVolume("pvc-1 pool")}
+		a.Candidates[0].Saving.Failure = "no room"
 	}
 	a.HasTarget = slices.Contains([]string{"", "offsite"}, q.Target)
 	return a, s.failure(string(q.Search))

@@ -1,7 +1,6 @@
 package rebind
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -39,7 +39,8 @@ func askAll(ctx context.Context, hosts Hosts, q source.Query, timeout time.Durat
 			causes = append(causes, fmt.Sprintf("pool %s: %v", pools[i], errs[i]))
 			continue
 		}
-		all.Candidates, all.HasTarget = append(all.Candidates, a.Candidates...), all.HasTarget || a.HasTarget
+		all.Candidates, all.Others = append(all.Candidates, a.Candidates...), append(all.Others, a.Others...)
+		all.HasTarget = all.HasTarget || a.HasTarget
 	}
 	if len(causes) > 0 {
 		return all, errors.New(volume.ShortList(causes))
@@ -55,28 +56,32 @@ type search struct {
 	owner volume.Owner
 	// wanted is the claim's annotation, and target is the parameter backup.
 	wanted, target string
-	local, backups []transfer.Candidate
+	// isInherited is true if wanted comes from the previous claim.
+	isInherited bool
+	// others has the backups that are no candidates.
+	local, backups, others lineage.Volumes
+	// unsearched is the reason why backups may be missing.
+	unsearched error
 }
 
+func (s *search) all() lineage.Volumes { return slices.Concat(s.local, s.backups) }
+
 func (s *search) askPools(ctx context.Context, how source.Search) error {
-	a, err := askAll(ctx, s.hosts, source.Query{Search: how, Owner: s.owner}, askTimeout)
+	a, err := askAll(ctx, s.hosts, source.Query{Search: how, Owner: s.owner, WithExpired: true}, askTimeout)
 	s.local = a.Candidates
 	return silenceError(err)
 }
 
-// askBackups keeps the newest backup of each volume. Without a target in the class, it searches
-// all targets, because `tarn protect` may have set one.
-func (s *search) askBackups(ctx context.Context) error {
+// askBackups searches all targets, because the earlier volumes can have had another one.
+func (s *search) askBackups(ctx context.Context) {
 	if s.target == class.PolicyOff {
-		return nil
+		return
 	}
-	a, err := askAll(ctx, s.hosts, source.Query{Search: source.Backups, Owner: s.owner, Target: s.target}, askTimeout)
+	a, err := askAll(ctx, s.hosts, source.Query{Search: source.Backups, Owner: s.owner, Target: s.target, Cluster: s.cluster}, askTimeout)
 	if err == nil && s.target != "" && !a.HasTarget {
 		err = fmt.Errorf("no host has the backup target %s: add it under backup.targets", volume.Printable(s.target))
 	}
-	slices.SortFunc(a.Candidates, func(a, b transfer.Candidate) int { return cmp.Or(cmp.Compare(a.UUID, b.UUID), b.Time.Compare(a.Time)) })
-	s.backups = slices.CompactFunc(a.Candidates, func(a, b transfer.Candidate) bool { return a.UUID == b.UUID })
-	return silenceError(err)
+	s.backups, s.others, s.unsearched = a.Candidates, lineage.Merge(a.Others), err
 }
 
 func silenceError(cause error) error {
@@ -97,9 +102,11 @@ func (s *search) own() *transfer.Candidate {
 // seenUUIDs lists the volumes that the claim's volume replaces, and then those that they have replaced.
 func (s *search) seenUUIDs() []string {
 	var seen record.Restored
-	all := slices.Concat(s.local, s.backups)
+	all := s.all()
 	for _, c := range all {
-		seen.Predecessors = append(seen.Predecessors, c.UUID)
+		if !slices.Contains(seen.Predecessors, c.UUID) {
+			seen.Predecessors = append(seen.Predecessors, c.UUID)
+		}
 	}
 	for _, c := range all {
 		seen = seen.Replacing(c.Restored.Predecessors...)
@@ -115,43 +122,76 @@ func (s *search) nextTurn() int {
 	return last + 1
 }
 
-// choose follows a successful call of askPools. It returns nil only if the claim definitely has no earlier data.
+// choose follows a successful call of askPools. It returns nil only if the claim definitely has no data to get.
 func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
-	if c, err := s.pick(s.local); err != nil || isAtHand(c) {
+	s.askBackups(ctx)
+	if c, err := s.pick(); err != nil || s.needsNoMore(c) {
 		return c, err
 	}
 	if err := s.askPools(ctx, source.FindThoroughly); err != nil || s.own() != nil {
 		return s.own(), err
 	}
-	c, err := s.pick(s.local)
-	if err != nil || isAtHand(c) {
+	c, err := s.pick()
+	switch {
+	case err != nil || s.needsNoMore(c):
 		return c, err
+	case s.unsearched != nil && c != nil && lineage.IsAtHand(*c):
+		return nil, silenceError(fmt.Errorf("%w; to use %s all the same, annotate the claim with %s=%s", s.unsearched, lineage.Describe(*c), transfer.Annotation, c.UUID))
+	case s.unsearched != nil:
+		return nil, silenceError(s.unsearched)
+	case c == nil || !lineage.HasData(*c):
+		return nil, s.checkEmpty(c)
 	}
-	if err := s.askBackups(ctx); err != nil {
-		return nil, err
-	}
-	return s.chooseBackup(c)
+	return c, s.checkBackup(*c)
 }
 
-// isAtHand reports whether the backups do not matter.
-func isAtHand(c *transfer.Candidate) bool { return c != nil && c.Place != record.Evicted }
+// needsNoMore reports whether a choice is at hand, and can stand even if a repository is silent. A deleted namespace
+// or a lost etcd must not depend on the repositories. A copy or a retained volume may well have a successor there.
+func (s *search) needsNoMore(c *transfer.Candidate) bool {
+	if c == nil || !lineage.IsAtHand(*c) {
+		return false
+	}
+	isRecovered := c.Tenure.IsWaiting || c.Tenure.Cluster != s.cluster
+	return s.unsearched == nil || s.wanted != "" || !lineage.MayBeUnused(*c) && (c.Place == record.InTrash || isRecovered)
+}
 
-func (s *search) chooseBackup(evicted *transfer.Candidate) (*transfer.Candidate, error) {
-	backups := s.backups
-	if evicted != nil {
-		backups = only(backups, func(c transfer.Candidate) bool {
-			return c.UUID == evicted.UUID || slices.Contains(c.Restored.Predecessors, evicted.UUID)
-		})
-	}
-	switch c, err := s.pick(backups); {
-	case c != nil || err != nil:
-		return c, err
-	case evicted != nil && s.wanted != "":
-		return nil, waitError(*evicted, "was destroyed early because its pool was full, and has no backup: remove the annotation that selects it")
-	case evicted != nil:
-		return nil, waitError(*evicted, "was destroyed early because its pool was full, and has no backup: restore the data in another way")
+// checkEmpty returns the reason why the claim must not start empty. lost is its last volume, or nil.
+func (s *search) checkEmpty(lost *transfer.Candidate) error {
+	unconfirmed := s.others.Only(func(c transfer.Candidate) bool { return c.Backup.Standing == transfer.Unconfirmed })
+	older := lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool { return lineage.HasData(c) && c.Backup.Standing != transfer.Concurrent })
+	switch {
+	case len(unconfirmed) > 0:
+		return silenceError(source.UnconfirmedError(unconfirmed[0]))
+	case lost == nil && s.wanted != "":
+		return fault.New(fault.Unavailable, "annotation %s is %q, but no earlier volume of the claim has that UUID: correct or remove it, or set it to %s", transfer.Annotation, volume.Printable(s.wanted), transfer.Empty)
+	case lost == nil:
+		return nil
 	case s.wanted != "":
-		return nil, fault.New(fault.Unavailable, "annotation %s is %q, but no earlier volume of the claim has that UUID: correct or remove it, or set it to %s", transfer.Annotation, volume.Printable(s.wanted), transfer.Empty)
+		return waitError(*lost, "%s, and has no backup: remove the annotation that selects it", fate(lost.Place))
+	case len(older) > 0:
+		return waitError(*lost, "%s, and has no backup: for older data, annotate the claim with %s=UUID, using %s", fate(lost.Place), transfer.Annotation, older)
+	case lost.Place == record.Evicted:
+		return waitError(*lost, "%s, and has no backup: restore the data in another way", fate(lost.Place))
 	}
-	return nil, nil
+	return nil
+}
+
+func fate(loss record.Place) string {
+	if loss == record.Evicted {
+		return "was destroyed early because its pool was full"
+	}
+	return "has expired from the trash"
+}
+
+// checkBackup returns the reason why the claim must not get a backup on its own.
+func (s *search) checkBackup(c transfer.Candidate) error {
+	switch {
+	case c.Backup.Standing.IsUncertain() && c.Tenure.Cluster != s.cluster && s.wanted == "":
+		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because several share the repository: "+
+			"set installation in the backup target, or annotate the claim with %s=UUID to use %s, or %s", transfer.Annotation, lineage.Describe(c), transfer.AskForEmpty)
+	case c.Backup.Lacks != "" && c.Place == record.InBackup:
+		return waitError(c, "is not complete (%s): run `tarn backup restore %s --incomplete`, or without that flag for the last complete backup, "+
+			"and annotate the claim with %s=ID of the new volume", c.Backup.Lacks, c.UUID, transfer.Annotation)
+	}
+	return nil
 }

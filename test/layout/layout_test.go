@@ -55,6 +55,7 @@ var layers = [][]string{
 	{"pkg/backup/capture", "pkg/backup/restore"},
 	{"pkg/backup/queue", "pkg/backup/scratch", "pkg/backup/target"},
 	{"pkg/backup/catalog"},
+	{"pkg/lineage"},
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
 	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
 	{"pkg/replica/manifest"},

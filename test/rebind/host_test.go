@@ -160,11 +160,11 @@ func (z steppedZFS) Destroy(ctx context.Context, name string) error {
 	return z.ZFS.Destroy(z.turn(ctx, "destroy", name), name)
 }
 
-// Freeing makes the pool lack one byte of its headroom, but only for an eviction.
+// Freeing makes the pool lack one byte of its floor, but only for an eviction.
 func (z steppedZFS) Freeing(ctx context.Context, parent string) (int64, error) {
 	if cmp.Or(jobOf(ctx), &job{}).kind != "evict" {
 		return 0, nil
 	}
 	d, err := z.ZFS.Get(ctx, parent)
-	return trash.Headroom(d.Bytes("used")+d.Bytes("available")) - d.Bytes("available") - 1, err
+	return trash.Floor(d.Bytes("used")+d.Bytes("available")) - d.Bytes("available") - 1, err
 }

@@ -18,8 +18,12 @@ const (
 	rounds = 60
 )
 
-// TARN_SEED sets the first seed.
 func TestSeededInterleavings(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) { simulate(t, seed, volume.ISCSI, (*world).play) })
+}
+
+// eachSeed begins with TARN_SEED.
+func eachSeed(t *testing.T, test func(*testing.T, uint64)) {
 	var first uint64
 	if text := os.Getenv("TARN_SEED"); text != "" {
 		var err error
@@ -27,7 +31,7 @@ func TestSeededInterleavings(t *testing.T) {
 		rig.Must(t, err)
 	}
 	for i := range uint64(seeds) {
-		if !t.Run(fmt.Sprint(first+i), func(t *testing.T) { simulate(t, first+i, volume.ISCSI, (*world).play) }) {
+		if !t.Run(fmt.Sprint(first+i), func(t *testing.T) { test(t, first+i) }) {
 			t.Fatalf("repeat with TARN_SEED=%d", first+i)
 		}
 	}

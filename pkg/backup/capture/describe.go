@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // describe drafts the backup of a volume, without its data.
@@ -19,7 +20,8 @@ func (r *run) describe(it *item, now time.Time) error {
 		Owner: record.ReadOwner(v.Dataset), Request: v.Request, Policy: v.Policy, SizeBytes: v.SizeBytes, ClaimedBytes: v.ClaimedBytes(),
 		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
 		Additions: catalog.Additions{
-			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: it.state.Bytes("referenced"), Tenure: v.Tenure(),
+			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: allocatedBytes(it.state), Tenure: v.Tenure(),
+			Use: v.Use(now), Since: v.BackupSince,
 		},
 	}
 	if v.DatasetKind() == volume.Disk {
@@ -39,4 +41,9 @@ func (r *run) describe(it *item, now time.Time) error {
 		return fault.New(fault.Precondition, "a promoted copy of pool %q has saved later backups: see `tarn pool status`, or use another target", r.Pool.Name)
 	}
 	return json.Unmarshal([]byte(v.Name), &it.draft.Name)
+}
+
+// allocatedBytes omits the overhead of raidz, which another pool may not have.
+func allocatedBytes(d zfs.Dataset) int64 {
+	return min(d.Bytes("referenced"), d.Bytes("logicalreferenced")*max(d.Bytes("copies"), 1))
 }

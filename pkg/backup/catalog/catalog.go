@@ -10,8 +10,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Contents holds Tarn's snapshots in one repository, by their IDs.
@@ -29,7 +27,9 @@ type Catalog struct {
 	Contents
 	// Verification combines those that no other replaces. Its field Replaces has the value for the next one.
 	Verification Verification
-	series       map[string]Series
+	// series and origins are indexed by UUID. A series can have the backups of several installations.
+	series  map[string]Series
+	origins map[string]*origin
 	// removing has the IDs in each Receipt.Removing, and replaced those in each Verification.Replaces.
 	removing, replaced map[string]bool
 }
@@ -40,12 +40,9 @@ type Entry struct {
 	Damaged bool `json:"damaged"`
 }
 
-// Series lists the backups of one volume, oldest first.
-type Series []Entry
-
 // New indexes the contents. A backup whose data is gone counts as damaged, unless it is being removed.
 func New(contents Contents) *Catalog {
-	c := &Catalog{Contents: contents, series: map[string]Series{}, removing: map[string]bool{}, replaced: map[string]bool{}}
+	c := &Catalog{Contents: contents, series: map[string]Series{}, origins: findOrigins(contents.Receipts), removing: map[string]bool{}, replaced: map[string]bool{}}
 	receipts := slices.Sorted(maps.Keys(c.Receipts))
 	for _, r := range c.Receipts {
 		if maps.Copy(c.removing, setOf(r.Removing)); r.Verification != nil {
@@ -84,26 +81,33 @@ func (c *Catalog) addVerification(id string, v Verification) {
 	all.Unrepaired, all.Damaged = cmp.Or(all.Unrepaired, v.Unrepaired), append(all.Damaged, v.Damaged...)
 }
 
-func (c *Catalog) isHalfRemoved(b Backup) bool { return c.removing[b.Data] && c.Data[b.Data] == nil }
-
-// Of returns the backups of the volume with a UUID.
-func (c *Catalog) Of(uuid string) Series { return c.series[uuid] }
-
-// All returns the backups of all volumes, sorted by claim.
-func (c *Catalog) All() []Series {
-	return slices.SortedFunc(maps.Values(c.series), func(a, b Series) int {
-		return cmp.Or(cmp.Compare(a.Newest().Label(), b.Newest().Label()), a[0].Time.Compare(b[0].Time), cmp.Compare(a[0].UUID, b[0].UUID))
-	})
+// isHalfRemoved also covers version 0.4.0, which removes the data of an incomplete backup without an announcement.
+func (c *Catalog) isHalfRemoved(b Backup) bool {
+	return (c.removing[b.Data] || !b.IsComplete()) && c.Data[b.Data] == nil
 }
 
-// HasUnconfirmed reports whether a claim has data of a volume that no receipt names.
-func (c *Catalog) HasUnconfirmed(o volume.Owner) bool {
-	for _, tags := range c.Data {
-		if tagValue(tags, claimTag) == o.String() && len(c.Of(tagValue(tags, uuidTag))) == 0 {
-			return true
+// Of returns the backups of the volume with a UUID. It omits those that have the name of another installation.
+func (c *Catalog) Of(uuid string) Series {
+	for _, s := range c.series[uuid].byInstallation() {
+		if c.Installation != "" && s.installation() == c.Installation {
+			return s
 		}
 	}
-	return false
+	return slices.DeleteFunc(slices.Clone(c.series[uuid]), func(e Entry) bool { return e.Installation != "" })
+}
+
+// HasBackups reports whether any installation has a backup of the volume with a UUID.
+func (c *Catalog) HasBackups(uuid string) bool { return len(c.series[uuid]) > 0 }
+
+// All returns the backups of all volumes and installations, sorted by claim.
+func (c *Catalog) All() (list []Series) {
+	for _, s := range c.series {
+		list = append(list, s.byInstallation()...)
+	}
+	slices.SortFunc(list, func(a, b Series) int {
+		return cmp.Or(cmp.Compare(a.Newest().Label(), b.Newest().Label()), a[0].Time.Compare(b[0].Time), cmp.Compare(a[0].UUID, b[0].UUID), cmp.Compare(a.installation(), b.installation()))
+	})
+	return list
 }
 
 // Damage describes what is known to be wrong with the repository, or returns "".
@@ -143,24 +147,6 @@ func (c *Catalog) damagedSnapshots() []string {
 		_, isReceipt := c.Receipts[id]
 		return !isReceipt && c.Data[id] == nil && c.Unreadable[id] == nil
 	})
-}
-
-// Newest returns the last entry, or the zero value.
-func (s Series) Newest() Entry {
-	if len(s) == 0 {
-		return Entry{}
-	}
-	return s[len(s)-1]
-}
-
-// Sound omits the damaged backups.
-func (s Series) Sound() Series {
-	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return e.Damaged })
-}
-
-// Until omits the backups after a time. The zero time omits none.
-func (s Series) Until(t time.Time) Series {
-	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !t.IsZero() && e.Time.After(t) })
 }
 
 // NextSerial returns a serial above the previous one. It follows the clock where it can, so that it also

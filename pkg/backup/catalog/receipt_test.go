@@ -92,9 +92,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		c := New(Contents{Receipts: map[string]Receipt{"r": r}})
+		c := New(Contents{Receipts: map[string]Receipt{"r": r}}).View(Reader{})
 		for _, rivals := range ByClaim(c.All()) {
-			if _, err := Choose(rivals, time.Time{}); err == nil || c.Damage() == "" || len(rivals[0].Expired()) > 0 {
+			if _, err := c.Choose(Selection{}, rivals, time.Time{}); err == nil || c.Damage() == "" || len(rivals[0].Expired()) > 0 {
 				t.Fatal("a backup without data counts")
 			}
 		}

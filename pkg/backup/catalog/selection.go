@@ -1,13 +1,14 @@
 package catalog
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -16,12 +17,14 @@ type Selection struct {
 	// Names has claims, PersistentVolumes, IDs or UUIDs.
 	Names     []string `json:"names,omitempty"`
 	Namespace string   `json:"namespace,omitempty"`
+	// Installation is a result of Catalog.InstallationOf, or AllInstallations. If it is empty, the reader's is meant.
+	Installation string `json:"installation,omitempty"`
 }
 
 // Parts returns one selection for each name.
 func (s Selection) Parts() (parts []Selection) {
 	for name := range slices.Chunk(s.Names, 1) {
-		parts = append(parts, Selection{name, s.Namespace})
+		parts = append(parts, Selection{name, s.Namespace, s.Installation})
 	}
 	if parts == nil {
 		return []Selection{s}
@@ -47,55 +50,69 @@ func (s Selection) String() string {
 	return "any volume"
 }
 
-// Select returns the backups of the selected volumes.
-func (c *Catalog) Select(s Selection) []Series {
-	return slices.DeleteFunc(c.All(), func(series Series) bool {
-		b := series.Newest()
-		return !s.Matches(b.Volume, b.UUID, b.Owner)
+// Select returns the backups of the selected volumes. It omits those that are known to be another installation's,
+// unless the selection names them.
+func (v View) Select(sel Selection) []Series {
+	return slices.DeleteFunc(v.All(), func(s Series) bool {
+		b := s.Newest()
+		return !sel.Matches(b.Volume, b.UUID, b.Owner) || !v.IsNamed(sel, s) && (sel.Installation != "" || v.Standing(s) == transfer.Foreign)
 	})
 }
 
-// Choice is the backup from which a claim gets its data back.
-type Choice struct {
-	Backup
-	// Skipped is the time of a newer, damaged backup, or zero.
-	Skipped time.Time
-}
-
-// Choose returns the newest sound backup up to a time, among those of the volumes that had the same claim.
-// A restored volume replaces its predecessors, unless their backups have continued. Any other choice would be a guess.
-func Choose(rivals []Series, at time.Time) (Choice, error) {
-	var candidates []Series
+// Choose returns the backups up to a time of the volume with a claim's last data. The rivals have had that claim.
+func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, error) {
+	var list lineage.Volumes
 	for _, s := range rivals {
-		replaces := func(other Series) bool {
-			other = other.Until(at)
-			return slices.Contains(other.Newest().Predecessors, s[0].UUID) && !other[0].Time.Before(s.Until(at).Newest().Time)
+		if len(s.Until(at)) == 0 {
+			continue
 		}
-		if len(s.Until(at)) > 0 && !slices.ContainsFunc(rivals, replaces) {
-			candidates = append(candidates, s.Until(at))
+		c := v.Candidate(s, at)
+		if sel.Installation != AllInstallations && v.IsNamed(sel, s) {
+			c.Backup.Standing = transfer.Own
+		}
+		// The rules merge the backups of one UUID, but two installations have different data.
+		if slices.ContainsFunc(list, func(other transfer.Candidate) bool { return other.UUID == c.UUID }) {
+			return nil, v.InstallationError(rivals)
+		}
+		list = append(list, c)
+	}
+	last := lineage.Last(list, "")
+	if len(last) > 1 {
+		return nil, ambiguousError(rivals[0], last)
+	}
+	for _, s := range rivals {
+		switch {
+		case len(last) == 0 || s[0].UUID != last[0].UUID || len(s.Until(at).Undamaged()) == 0:
+		case last[0].Backup.Standing.IsUncertain() && !v.IsNamed(sel, s):
+			return nil, v.InstallationError([]Series{s})
+		default:
+			return s.Until(at), nil
 		}
 	}
-	if len(candidates) > 1 {
-		return Choice{}, AmbiguousError(candidates)
-	}
-	if len(candidates) == 0 || len(candidates[0].Sound()) == 0 {
-		return Choice{}, fault.New(fault.NotFound, "%s has no sound backup for that time: see `tarn backup list`", rivals[0].Newest().Label())
-	}
-	choice := Choice{Backup: candidates[0].Sound().Newest().Backup}
-	if newest := candidates[0].Newest(); newest.Damaged {
-		choice.Skipped = newest.Time
-	}
-	return choice, nil
+	return nil, fault.New(fault.NotFound, "%s has no sound backup for that time: see `tarn backup list`", rivals[0].Newest().Label())
 }
 
 // AmbiguousError returns the error for a name that several volumes have had.
-func AmbiguousError(rivals []Series) error {
-	var list []string
-	for _, s := range rivals {
-		b := s.Newest()
-		list = append(list, fmt.Sprintf("%s (%s, backups from %s to %s)", b.UUID, b.Volume, s[0].Time.Format(time.RFC3339), b.Time.Format(time.RFC3339)))
+func (v View) AmbiguousError(rivals []Series) error {
+	return ambiguousError(rivals[0], v.candidates(rivals))
+}
+
+func ambiguousError(claim Series, list lineage.Volumes) error {
+	return fault.New(fault.Invalid, "several volumes have backups as %s: name one of %s", claim.Newest().Label(), list)
+}
+
+// InstallationError returns the error for backups that may be those of another installation.
+func (v View) InstallationError(list []Series) error {
+	const shown = 3
+	return fault.New(fault.Precondition, "the backups of %s may belong to another installation: if they are meant, pass --installation with the value from %s",
+		list[0].Newest().Label(), v.candidates(list[:min(len(list), shown)]))
+}
+
+func (v View) candidates(list []Series) (all lineage.Volumes) {
+	for _, s := range list {
+		all = append(all, v.Candidate(s, time.Time{}))
 	}
-	return fault.New(fault.Invalid, "several volumes have backups as %s: name one of %s", rivals[0].Newest().Label(), strings.Join(list, " and "))
+	return all
 }
 
 // ByClaim groups the result of Select for Choose.

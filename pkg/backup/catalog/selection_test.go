@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ func TestSelectionMatchesWholeNames(t *testing.T) {
 		":db": false, ":shop": false, ":shop/": false, "wiki:": false, "wiki:db": false, "wiki:shop/db": false, "shop:d": false,
 	} {
 		namespace, names, _ := strings.Cut(text, ":")
-		if (Selection{strings.Fields(names), namespace}).Matches("tank/v", "uuid", volume.Owner{Namespace: "shop", Claim: "db", Volume: "pv"}) != want {
+		if (Selection{Names: strings.Fields(names), Namespace: namespace}).Matches("tank/v", "uuid", volume.Owner{Namespace: "shop", Claim: "db", Volume: "pv"}) != want {
 			t.Errorf("%q: want %t", text, want)
 		}
 	}
@@ -46,7 +47,14 @@ func TestChooseNeverGuesses(t *testing.T) {
 		"only damaged backups":       {series("new", "old", -6), 9, "no sound backup"},
 		"a damaged rival":            {series("new", "", -6), 9, "several volumes"},
 	} {
-		choice, err := Choose([]Series{old, c.other}, time.Unix(c.at, 0))
+		contents := Contents{Data: map[string][]string{"sound": {}}, Receipts: map[string]Receipt{}}
+		for i, e := range slices.Concat(old, c.other) {
+			e.Serial, e.Data = int64(i), map[bool]string{false: "sound", true: "lost"}[e.Damaged]
+			contents.Receipts["all"] = Receipt{Backups: append(contents.Receipts["all"].Backups, e.Backup)}
+		}
+		v := New(contents).View(Reader{})
+		chosen, err := v.Choose(Selection{}, v.All(), time.Unix(c.at, 0))
+		choice := chosen.Sound().Newest()
 		if got := fmt.Sprintln(choice.UUID, choice.Time.Unix(), err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}

@@ -4,8 +4,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -28,6 +27,9 @@ import (
 type ZFS interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	SetAll(ctx context.Context, name string, settings []zfs.Setting) error
+	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
+	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	Bookmark(ctx context.Context, snapshot, name string) error
 	Sync(ctx context.Context, dataset string) error
 	OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error)
 	MountAt(ctx context.Context, name, dir string) error
@@ -52,6 +54,10 @@ type Options struct {
 	Plaintext bool   `json:"plaintext,omitempty"`
 	// Resumes accepts a volume that still or again exists, instead of its own backup.
 	Resumes bool `json:"-"`
+	// KeepsWritten accepts an earlier restore of the same backup although it has been written since. It has no effect with As.
+	KeepsWritten bool `json:"-"`
+	// Plan makes Restore a dry run, which only checks the space and returns no new volume.
+	Plan *room.Plan `json:"-"`
 	// Cluster is the cluster that asks for a rebind. Other restores keep the cluster of the backup.
 	Cluster string `json:"-"`
 }
@@ -67,28 +73,24 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	if req.Params, err = class.FromCanonical(class.Merge(b.Request.Parameters, map[string]string{class.ParamPool: p.Name})); err != nil {
 		return nil, false, err
 	}
-	if req.Name, req.Owner, err = identity(b, o.As); err != nil {
-		return nil, false, err
-	}
-	switch v, err := h.load(ctx, req.ID()); {
-	case fault.Kind(err) == fault.NotFound:
-	case err != nil:
-		return nil, false, err
-	case record.ReadRestored(v.Dataset).Backup == b.ID(), o.Resumes && v.UUID == b.UUID:
-		return v, false, nil
-	default:
-		return nil, false, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
+	if v, err := h.identify(ctx, &req, b, o); v != nil || err != nil {
+		return v, false, err
 	}
 	req.Policy = b.Policy
 	req.Policy.Backup = t.Name // this host may have another name for the repository
 	if err := h.addProperties(ctx, p, &req, b, o); err != nil {
 		return nil, false, err
 	}
+	if o.Plan != nil {
+		return nil, true, h.plan(ctx, p, req, b, o.Plan)
+	}
 	if err := h.fill(ctx, p, req, data{h.ZFS, t.Repository, b, progress}); err != nil {
 		return nil, false, err
 	}
 	h.Pools.Log(req.ID()).WithField("backup", b.Time).WithField("target", t.Name).Info("restored volume")
-	v, err = h.load(ctx, req.ID())
+	if v, err = h.load(ctx, req.ID()); err == nil {
+		h.markUnwritten(ctx, p, v)
+	}
 	return v, true, err
 }
 
@@ -109,23 +111,6 @@ func (h *Host) poolFor(b catalog.Backup, o Options) (*pool.Pool, error) {
 	return h.Pools.Usable(name)
 }
 
-// identity returns the name and the claim of the new volume.
-func identity(b catalog.Backup, as string) (string, volume.Owner, error) {
-	if as == "" {
-		return b.Name, b.Owner, nil
-	}
-	o := volume.Owner{Namespace: b.Owner.Namespace, Claim: as}
-	if namespace, claim, ok := strings.Cut(as, "/"); ok {
-		o.Namespace, o.Claim = namespace, cmp.Or(claim, b.Owner.Claim)
-	}
-	if !volume.ValidSubdomain(o.Namespace) || strings.Contains(o.Namespace, ".") || !volume.ValidSubdomain(o.Claim) {
-		return "", o, fault.New(fault.Invalid, "--as is %q; it must be a valid NAMESPACE/CLAIM", volume.Printable(as))
-	}
-	sum := sha256.Sum256([]byte(b.ID() + " " + o.String()))
-	o.Volume = fmt.Sprintf("restored-%x", sum[:8])
-	return o.Volume, o, nil
-}
-
 func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.FillRequest, b catalog.Backup, o Options) error {
 	parent, err := op.Get(ctx, h.Pools.Read("restore", p.Name), func(ctx context.Context) (zfs.Dataset, error) { return h.ZFS.Get(ctx, p.Parent) })
 	if err != nil {
@@ -144,7 +129,7 @@ func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.F
 			req.Properties[name] = value
 		}
 	}
-	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...)}
+	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...), Use: record.Use{CopyOf: b.Time, IsUnused: true}}
 	req.Tenure = record.Tenure{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -126,7 +127,11 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		if err != nil {
 			return nil, err
 		}
-		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, syncSettings(rec, wanted))); err != nil {
+		use, err := rec.UseSettings(time.Now())
+		if err != nil {
+			return nil, err
+		}
+		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, syncSettings(rec, wanted))); err != nil {
 			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted

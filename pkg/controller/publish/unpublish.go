@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -117,7 +118,22 @@ func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volu
 	if err := exporter.Ensure(ctx, v); err != nil {
 		return err
 	}
+	if len(gone) > 0 {
+		pb.recordUse(ctx, r)
+	}
 	return pb.removePublications(ctx, p, r, gone, nodes)
+}
+
+// recordUse only logs a failure, because a full pool must not keep a volume on its node. An older time makes a
+// later claim wait at worst.
+func (pb *Publisher) recordUse(ctx context.Context, r *record.Volume) {
+	list, err := r.UseSettings(time.Now())
+	if err == nil && len(list) > 0 {
+		err = pb.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
+	}
+	if err != nil {
+		pb.pools.Log(r.ID).WithError(err).Warn("cannot record the volume's last use")
+	}
 }
 
 // removePublications cleans up after access to a volume has been revoked. It removes the

@@ -37,6 +37,14 @@ type Tenure struct {
 	Turn int `json:"turn,omitempty"`
 }
 
+// OwnCluster returns Cluster, or "" if a restore has only taken it from the backup.
+func (t Tenure) OwnCluster() string {
+	if t.IsWaiting && t.From == InBackup {
+		return ""
+	}
+	return t.Cluster
+}
+
 // Settings returns the property that stores t, or nil for the zero value.
 func (t Tenure) Settings() ([]zfs.Setting, error) {
 	if t == (Tenure{}) {

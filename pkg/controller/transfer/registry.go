@@ -74,13 +74,19 @@ type Candidate struct {
 	// Dataset is set in a pool and its trash, and Target for a backup.
 	Dataset string `json:"dataset,omitempty"`
 	Target  string `json:"target,omitempty"`
+	Backup  Backup `json:"backup,omitzero"`
+	// Saving describes the snapshot of the rebind that has given the volume its ID.
+	Saving record.Saving `json:"saving,omitzero"`
 }
 
 // CandidateOf describes a live volume.
 func CandidateOf(r *record.Volume) Candidate {
+	restored := record.ReadRestored(r.Dataset)
+	restored.Use = r.Use(time.Now())
 	return Candidate{
 		Place: record.InPool, Volume: r.ID.String(), UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Tenure: r.Tenure(), HasRebind: r.Policy.Rebind,
-		SizeBytes: r.SizeBytes, Nodes: r.Nodes(), Restored: record.ReadRestored(r.Dataset), Dataset: r.Dataset.Name,
+		SizeBytes: r.SizeBytes, Nodes: r.Nodes(), Restored: restored, Dataset: r.Dataset.Name,
+		Backup: Backup{Lacks: r.MissingFiles()}, Saving: r.Saving(),
 	}
 }
 

@@ -39,7 +39,7 @@ func TestRebindImpliesATrash(t *testing.T) {
 	rig.Must(t, h.Pool.Put(dataset("pvc-3"), volume.PropPolicy, `{"rebind":tru`))
 	wantKept("pvc-3", 7*day)
 	rig.Must(t, h.Trash().Discard(t.Context(), h.Trashed("pvc-3")))
-	h.cluster.Bind(h.request("pvc-4"), "")
+	h.cluster.Bind(h.request("pvc-4"), "has no backup")
 }
 
 func TestOlderVolumeBelongsToTheClusterThatDeletesIt(t *testing.T) {

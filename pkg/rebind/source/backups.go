@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -20,59 +21,73 @@ import (
 type Targets interface {
 	Targets() []string
 	Catalog(ctx context.Context, target string) (*catalog.Catalog, error)
+	Reader(ctx context.Context) (catalog.Reader, error)
 	RestoreBackup(ctx context.Context, target string, b catalog.Backup, o restore.Options, progress func(doneBytes int64)) (*record.Volume, error)
 }
 
 // maxRestores limits the memory and bandwidth that the claims of a rebuilt cluster take.
 const maxRestores = 2
 
-func (h *Host) findBackups(ctx context.Context, q Query) (Answer, error) {
-	targets := slices.DeleteFunc(h.cfg.Backups.Targets(), func(name string) bool { return q.Target != "" && name != q.Target })
+func (h *Host) findBackups(ctx context.Context, q Query) (a Answer, _ error) {
+	targets := h.cfg.Backups.Targets()
 	if len(targets) == 0 {
-		return Answer{}, nil
+		return a, nil
 	}
 	// The key includes the name of the request, so a later claim never gets an old result.
-	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Target, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
+	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Cluster, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
 	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) ([]transfer.Candidate, error) {
-		return h.searchTargets(ctx, targets, q.Owner)
+		return h.searchTargets(ctx, targets, q)
 	})
-	return Answer{list, true}, err
+	a.HasTarget = q.Target == "" || slices.Contains(targets, q.Target)
+	for _, c := range list {
+		// A router of version 0.4.0 sends no cluster, and would take any candidate.
+		switch s := c.Backup.Standing; {
+		case q.Cluster == "" && s == transfer.Unconfirmed && len(a.Candidates) == 0:
+			return a, UnconfirmedError(c)
+		case q.Cluster == "" && (s.IsUncertain() || c.Backup.Lacks != ""):
+			return a, fault.New(fault.Unavailable, "only a newer router can judge the backups of %s: upgrade the router", lineage.Describe(c))
+		case s == transfer.Unconfirmed, s == transfer.Foreign:
+			a.Others = append(a.Others, c)
+		default:
+			a.Candidates = append(a.Candidates, c)
+		}
+	}
+	return a, err
 }
 
-// searchTargets ignores the driver's name, because a rebuilt cluster may have another.
-func (h *Host) searchTargets(ctx context.Context, targets []string, o volume.Owner) (list []transfer.Candidate, _ error) {
-	var doubt error
+// UnconfirmedError describes a volume whose Standing is transfer.Unconfirmed.
+func UnconfirmedError(c transfer.Candidate) error {
+	return fault.New(fault.Unavailable, "backup target %s has data of the claim from %s without a receipt, which may be incomplete: restore it with restic alone", c.Target, lineage.Stamp(c.Time))
+}
+
+// searchTargets lists unconfirmed data last. It ignores the driver's name, because a rebuilt cluster may have another.
+func (h *Host) searchTargets(ctx context.Context, targets []string, q Query) ([]transfer.Candidate, error) {
+	reader, err := h.cfg.Backups.Reader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reader.Clusters = append(reader.Clusters, q.Cluster)
+	var list, unconfirmed []transfer.Candidate
 	for _, target := range targets {
 		c, err := h.load(ctx, target)
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range c.All() {
-			if s.Newest().Owner.HasClaimOf(o) {
-				list = append(list, candidateOf(s, target))
+		view := c.View(reader)
+		for _, found := range view.OfClaim(q.Owner) {
+			if found.Target = target; found.Backup.Standing == transfer.Unconfirmed {
+				unconfirmed = append(unconfirmed, found)
+			} else {
+				list = append(list, found)
 			}
 		}
-		if c.HasUnconfirmed(o) {
-			doubt = fault.New(fault.Unavailable, "backup target %s has data of the claim without a receipt, which may be incomplete: restore it with restic alone", target)
-		}
 	}
-	if len(list) == 0 {
-		return nil, doubt
-	}
-	return list, nil
+	return append(list, unconfirmed...), nil
 }
 
 func (h *Host) load(ctx context.Context, target string) (*catalog.Catalog, error) {
 	c, err, _ := h.loads.Do(target, func() (any, error) { return h.cfg.Backups.Catalog(ctx, target) })
 	return c.(*catalog.Catalog), err
-}
-
-func candidateOf(s catalog.Series, target string) transfer.Candidate {
-	b := s.Newest()
-	return transfer.Candidate{
-		Place: record.InBackup, Volume: b.Volume, UUID: b.UUID, Owner: b.Owner, Tenure: record.Tenure{Cluster: b.Cluster}, HasRebind: b.Policy.Rebind,
-		SizeBytes: b.SizeBytes, Time: cmp.Or(s.Sound().Newest().Time, b.Time), Since: s[0].Time, Restored: record.Restored{Predecessors: b.Predecessors}, Target: target,
-	}
 }
 
 func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order transfer.Order) (transfer.Candidate, error) {
@@ -95,6 +110,8 @@ func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order t
 		return transfer.Candidate{}, fault.Pending(err)
 	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool() || made[0].Tenure.Cluster != order.Cluster:
 		return transfer.Candidate{}, fault.New(fault.Aborted, "an earlier restore for claim %s has just ended: retry", w.Owner)
+	case made[0].Backup.Lacks != "": // the retry finds the volume, and warns the claim
+		return transfer.Candidate{}, fault.New(fault.Aborted, "the claim's backup was restored without %s", made[0].Backup.Lacks)
 	}
 	return made[0], nil
 }
@@ -109,9 +126,6 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 	}
 	found, err := h.registry.Find(ctx, w.Pool(), w.Owner, false)
 	if err = cmp.Or(err, order.CheckCovers(found)); err != nil {
-		return nil, err
-	}
-	if err := h.checkRoom(ctx, w, b); err != nil {
 		return nil, err
 	}
 	options := restore.Options{As: w.Owner.String(), Pool: w.Pool(), KMS: w.Parameters["kms"], Cluster: order.Cluster}
@@ -135,7 +149,7 @@ func (h *Host) backupOf(ctx context.Context, c transfer.Candidate) (catalog.Back
 	if err != nil {
 		return catalog.Backup{}, err
 	}
-	series := all.Of(c.UUID)
+	series := all.Find(c.UUID, c.Backup.Installation)
 	if len(series) > 0 && len(series.Sound()) == 0 {
 		return catalog.Backup{}, fault.New(fault.Unavailable, "all backups of the claim's earlier volume %s are damaged: see `tarn backup list`, or %s", c.Volume, transfer.AskForEmpty)
 	}

@@ -35,8 +35,10 @@ type Query struct {
 	Search Search       `json:"search"`
 	Pool   string       `json:"pool"`
 	Owner  volume.Owner `json:"owner"`
-	// Target is empty to search all backup targets.
+	// Target is the backup target of the claim, or empty. All targets are searched.
 	Target string `json:"target,omitempty"`
+	// Cluster is the ID of the caller's cluster, in a search for Backups. Version 0.4.0 omits it.
+	Cluster string `json:"cluster,omitempty"`
 	// WithExpired adds the expired volumes to Find and FindThoroughly. An older router would try to take them.
 	WithExpired bool `json:"withExpired,omitempty"`
 }
@@ -44,7 +46,9 @@ type Query struct {
 // Answer is a definite result.
 type Answer struct {
 	Candidates []transfer.Candidate `json:"candidates"`
-	// HasTarget is true if the host has searched a backup target.
+	// Others has the backups of other installations, and data without a receipt. Version 0.4.0 ignores them.
+	Others []transfer.Candidate `json:"others,omitempty"`
+	// HasTarget is true if the host has the target of the query.
 	HasTarget bool `json:"hasTarget,omitempty"`
 }
 

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -39,7 +40,7 @@ type ZFS struct {
 // mounted below dir, an empty directory. Datasets are mounted where `zfs` would
 // mount them, with dir in place of "/".
 func New(pool string, sizeBytes int64, dir string) *ZFS {
-	f := &ZFS{dir: dir, size: sizeBytes, poolName: pool, nodes: map[string]*node{}, guids: 1 << 60, fresh: 20 * time.Millisecond}
+	f := &ZFS{dir: dir, size: sizeBytes, poolName: pool, nodes: map[string]*node{}, guids: 1<<60 + pools.Add(1)<<32, fresh: 20 * time.Millisecond}
 	f.gate.state = "ONLINE"
 	f.gate.resumed = make(chan struct{})
 	close(f.gate.resumed)
@@ -223,3 +224,6 @@ func (f *ZFS) appendOwn(list []zfs.Dataset, n *node) []zfs.Dataset {
 	}
 	return append(list, zfs.NewDataset(n.name, own))
 }
+
+// pools counts the fakes, so that each has its own GUIDs.
+var pools atomic.Uint64

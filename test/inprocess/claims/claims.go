@@ -44,7 +44,7 @@ type Cluster struct {
 	T    *testing.T
 	Name string
 	Host *source.Host
-	// Annotation is set on each claim. Event is the message for the latest request.
+	// Annotation is set on each claim. Event has a line for each event of the latest request.
 	Annotation, Event string
 }
 
@@ -104,7 +104,7 @@ func (api) Holder(context.Context, string) (kube.Holder, error) { return kube.Ho
 
 func (api) Holders(context.Context) (map[string][]string, error) { return nil, nil }
 
-func (a api) Tell(_ context.Context, _ kube.Claim, _, message string) error {
-	a.Event = message
+func (a api) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
+	a.Event += reason + ": " + message + "\n"
 	return nil
 }

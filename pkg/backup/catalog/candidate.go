@@ -1,0 +1,79 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Candidate describes a volume by its backups up to a time, which must exist. The zero time includes all.
+func (v View) Candidate(all Series, at time.Time) transfer.Candidate {
+	s := all.Until(at)
+	newest, usable := s.Newest(), s.Undamaged()
+	c := transfer.Candidate{
+		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Tenure: record.Tenure{Cluster: newest.Cluster},
+		HasRebind: newest.Policy.Rebind, SizeBytes: newest.SizeBytes, Time: cmp.Or(usable.Newest().Time, newest.Time), Since: s[0].Time,
+		Restored: record.Restored{Predecessors: newest.Predecessors, Use: newest.Use},
+		Backup: transfer.Backup{
+			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host,
+			Changed: usable.changed(), Overdue: newest.overdue(), IsDamaged: len(usable) == 0, IsCopy: s.mayBeUnusedCopy(),
+		},
+	}
+	if t := newest.Tenure; t.OwnCluster() != t.Cluster {
+		c.Tenure = t
+	}
+	if newest.Damaged {
+		c.Backup.Skipped = newest.Time
+	}
+	if err := usable.Newest().CheckComplete(); err != nil {
+		c.Backup.Lacks = err.Error()
+	}
+	return c
+}
+
+// unconfirmed describes the volumes of a claim that have data, but no receipt.
+func (v View) unconfirmed(claim string) (list []transfer.Candidate) {
+	for _, tags := range v.Data {
+		uuid, serial := originOf(tags)
+		if tagValue(tags, claimTag) == claim && len(v.series[uuid]) == 0 && !v.isForeignData(tags) {
+			list = append(list, transfer.Candidate{Place: record.InBackup, UUID: uuid, Time: time.UnixMilli(serial), Backup: transfer.Backup{Standing: transfer.Unconfirmed}})
+		}
+	}
+	slices.SortFunc(list, func(a, b transfer.Candidate) int { return cmp.Or(cmp.Compare(a.UUID, b.UUID), b.Time.Compare(a.Time)) })
+	return slices.CompactFunc(list, func(a, b transfer.Candidate) bool { return a.UUID == b.UUID })
+}
+
+// OfClaim describes the volumes that have had a claim, in all installations.
+func (v View) OfClaim(o volume.Owner) (list []transfer.Candidate) {
+	namespace := slices.DeleteFunc(v.All(), func(s Series) bool { return s.Newest().Owner.Namespace != o.Namespace })
+	for _, s := range namespace {
+		if !s.Newest().Owner.HasClaimOf(o) {
+			continue
+		}
+		c := v.Candidate(s, time.Time{})
+		for _, other := range namespace {
+			// A volume that came later, such as one that has just been restored, does not belong to that instant.
+			isNeighbor := !other.Newest().Owner.HasClaimOf(o) && v.origins[other[0].UUID] == v.origins[s[0].UUID] && !other[0].Time.After(s.Newest().Time)
+			if t := other.Undamaged().Newest().Time; isNeighbor && t.After(c.Time) && t.After(c.Backup.Ahead) {
+				c.Backup.Ahead = t
+			}
+		}
+		list = append(list, c)
+	}
+	return append(list, v.unconfirmed(o.String())...)
+}
+
+// Find returns the backups of a Candidate. An older router does not pass its installation on.
+func (c *Catalog) Find(uuid, installation string) Series {
+	parts := c.series[uuid].byInstallation()
+	for _, s := range parts {
+		if len(parts) == 1 || c.InstallationOf(s) == installation {
+			return s
+		}
+	}
+	return c.Of(uuid)
+}

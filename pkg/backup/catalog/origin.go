@@ -1,0 +1,167 @@
+package catalog
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// origin describes the volumes of one installation as it was between two rebuilds. Volumes have the same origin
+// if they share a cluster, a parent dataset or a receipt.
+type origin struct {
+	// keys has the result of keysOf for each backup.
+	keys map[string]bool
+	// names has the names of the installation, and clusters the IDs of its clusters.
+	names, clusters map[string]bool
+	// label identifies an origin without a name.
+	label string
+	// The origin wrote from first to last. Its next backup was due by overdue.
+	first, last, overdue time.Time
+}
+
+// The prefixes of keys.
+const (
+	byCluster = "cluster "
+	byParent  = "parent "
+	byReceipt = "receipt "
+	byVolume  = "volume "
+)
+
+func (b Backup) ownCluster() string {
+	t := b.Tenure // zero in the backups of version 0.4.0
+	t.Cluster = b.Cluster
+	return t.OwnCluster()
+}
+
+func keysOf(b Backup, receipt string) []string {
+	keys := []string{byVolume + b.UUID, byReceipt + receipt}
+	if b.Parent != "" {
+		keys[1] = byParent + b.Parent
+	}
+	if cluster := b.ownCluster(); cluster != "" {
+		keys = append(keys, byCluster+cluster)
+	}
+	return keys
+}
+
+// findOrigins returns the origin of each volume by UUID.
+func findOrigins(receipts map[string]Receipt) map[string]*origin {
+	byKey, byUUID := map[string]*origin{}, map[string]*origin{}
+	for id, r := range receipts {
+		for _, b := range r.Backups {
+			o := &origin{keys: setOf(keysOf(b, id))}
+			for _, key := range keysOf(b, id) {
+				if other := byKey[key]; other != nil && other != o {
+					o = merge(o, other, byKey)
+				}
+				byKey[key] = o
+			}
+		}
+	}
+	for _, r := range receipts {
+		for _, b := range r.Backups {
+			byUUID[b.UUID] = byKey[byVolume+b.UUID]
+			byUUID[b.UUID].add(b)
+		}
+	}
+	return byUUID
+}
+
+// merge moves the keys of the smaller origin to the larger one, and returns that.
+func merge(a, b *origin, byKey map[string]*origin) *origin {
+	if len(a.keys) < len(b.keys) {
+		a, b = b, a
+	}
+	for key := range b.keys {
+		if a.keys[key] = true; byKey[key] == b {
+			byKey[key] = a
+		}
+	}
+	return a
+}
+
+func (o *origin) add(b Backup) {
+	if o.names == nil {
+		o.names, o.clusters, o.first = map[string]bool{}, map[string]bool{}, b.Time
+		sum := sha256.Sum256([]byte(slices.Min(slices.Collect(maps.Keys(o.keys)))))
+		o.label = fmt.Sprintf("unnamed-%x", sum[:4])
+	}
+	if b.Installation != "" {
+		o.names[b.Installation] = true
+	}
+	if cluster := b.ownCluster(); cluster != "" {
+		o.clusters[cluster] = true
+	}
+	// Retention may have removed the first backup, but Since remains.
+	o.first = slices.MinFunc([]time.Time{o.first, b.Time, cmp.Or(b.Since, b.Time)}, time.Time.Compare)
+	if b.Time.After(o.last) {
+		o.last = b.Time
+	}
+	if due := b.overdue(); due.After(o.overdue) {
+		o.overdue = due
+	}
+}
+
+// overdue returns the time by which a living host would have made the next backup.
+func (b Backup) overdue() time.Time { return b.Time.Add(b.Policy.BackupRule().Interval()) }
+
+// name returns the installation of the origin's unnamed backups, or "" if that is not clear.
+func (o *origin) name() string {
+	if len(o.names) != 1 {
+		return ""
+	}
+	return slices.Collect(maps.Keys(o.names))[0]
+}
+
+// String returns the value for --installation.
+func (o *origin) String() string {
+	if len(o.clusters) == 0 {
+		return cmp.Or(o.name(), o.label)
+	}
+	return cmp.Or(o.name(), slices.Min(slices.Collect(maps.Keys(o.clusters))))
+}
+
+func (o *origin) overlaps(other *origin) bool {
+	return o != other && o.first.Before(other.last) && other.first.Before(o.last)
+}
+
+// isCluster is false for a host without a known cluster, which may belong to any.
+func (o *origin) isCluster() bool { return len(o.clusters)+len(o.names) > 0 }
+
+// rivals reports whether two installations have written side by side.
+func (o *origin) rivals(other *origin) bool {
+	return o.overlaps(other) && o.isCluster() && other.isCluster() && (o.name() == "" || o.name() != other.name())
+}
+
+// allOrigins returns each origin once.
+func (c *Catalog) allOrigins() []*origin {
+	set := map[*origin]bool{}
+	for _, o := range c.origins {
+		set[o] = true
+	}
+	return slices.Collect(maps.Keys(set))
+}
+
+// InstallationOf returns the name of the installation that has made a volume's backups, or else its cluster.
+func (c *Catalog) InstallationOf(s Series) string {
+	return cmp.Or(s.installation(), c.origins[s[0].UUID].String())
+}
+
+// AskForName returns a warning if the reader's installation needs a name, or "".
+func (c *Catalog) AskForName() string {
+	all, labels := c.allOrigins(), map[string]bool{}
+	for _, o := range all {
+		if slices.ContainsFunc(all, o.rivals) {
+			labels[o.String()] = true
+		}
+	}
+	if c.Installation != "" || len(labels) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("several installations have written to the repository side by side (%s), so a rebuilt cluster could not tell which backups are its own: "+
+		"set installation in the backup target of each", strings.Join(slices.Sorted(maps.Keys(labels)), ", "))
+}

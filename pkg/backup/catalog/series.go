@@ -1,0 +1,74 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Series lists the backups of one volume, oldest first.
+type Series []Entry
+
+// Newest returns the last entry, or the zero value.
+func (s Series) Newest() Entry {
+	if len(s) == 0 {
+		return Entry{}
+	}
+	return s[len(s)-1]
+}
+
+// Sound omits the damaged and the incomplete backups.
+func (s Series) Sound() Series {
+	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return e.Damaged || !e.IsComplete() })
+}
+
+// Until omits the backups after a time. The zero time omits none.
+func (s Series) Until(t time.Time) Series {
+	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !t.IsZero() && e.Time.After(t) })
+}
+
+// changed returns the time of the first backup that has the newest data.
+func (s Series) changed() (t time.Time) {
+	for _, e := range slices.Backward(s) {
+		if e.Data != s.Newest().Data {
+			break
+		}
+		t = e.Time
+	}
+	return t
+}
+
+// CopyPrefix starts the name of a volume that was restored with --as.
+const CopyPrefix = "restored-"
+
+// mayBeUnusedCopy serves the backups of version 0.4.0, which do not record the use of a volume.
+func (s Series) mayBeUnusedCopy() bool {
+	b := s.Newest()
+	return strings.HasPrefix(b.Name, CopyPrefix) && len(b.Predecessors) > 0 && s.changed().Equal(s[0].Time)
+}
+
+// installation returns the first name in the backups, or "".
+func (s Series) installation() (name string) {
+	for _, e := range s {
+		name = cmp.Or(name, e.Installation)
+	}
+	return name
+}
+
+// byInstallation separates the installations that share a UUID, because one has a copy of the other's pool. A backup
+// without a name belongs to the first name, unless another pool has made it after that name was set.
+func (s Series) byInstallation() []Series {
+	first, parts, namedParents := s.installation(), map[string]Series{}, map[string]bool{}
+	for _, e := range s {
+		name := e.Installation
+		if name != "" {
+			namedParents[e.Parent] = true
+		} else if e.Parent == "" || len(namedParents) == 0 || namedParents[e.Parent] {
+			name = first
+		}
+		parts[name] = append(parts[name], e)
+	}
+	return slices.Collect(maps.Values(parts))
+}

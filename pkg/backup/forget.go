@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+)
+
+// ForgetRequest selects the backups that meet all its conditions.
+type ForgetRequest struct {
+	Scope
+	Before  time.Time `json:"before,omitzero"`
+	Expired bool      `json:"expired,omitempty"`
+	Damaged bool      `json:"damaged,omitempty"`
+	// Without Apply, Forget only lists the backups. With it, Forget removes only those whose IDs are in Confirmed.
+	Apply     bool     `json:"apply,omitempty"`
+	Confirmed []string `json:"confirmed,omitempty"`
+}
+
+// Forget removes backups, and frees their space.
+func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progress) (r Result, err error) {
+	l, err := s.findOne(req.Target)
+	if err != nil {
+		return r, err
+	}
+	if err := l.CheckDeletable(); err != nil {
+		return r, err
+	}
+	err = l.alone(ctx, progress, func() error {
+		v, err := s.view(ctx, l, progress)
+		if err != nil {
+			return err
+		}
+		c := v.Catalog
+		if err := l.checkForget(v, req); err != nil {
+			return err
+		}
+		selected, err := r.selectRemovable(v, req, s.cfg.Now())
+		if err != nil {
+			return err
+		}
+		for _, series := range selected {
+			r.addAll(l, v, series, req.choose(series))
+		}
+		var ids []string
+		for _, row := range r.Backups {
+			ids = append(ids, row.ID)
+		}
+		var abandoned []string
+		if req.givesUp() {
+			abandoned = v.Abandoned(req.Installation, s.cfg.Now())
+			r.warnOfRemoval(len(c.Unreadable), "unreadable receipts and their data")
+			r.warnOfRemoval(len(abandoned), "restic snapshots without a receipt")
+		}
+		if !req.Apply {
+			_, err := c.Remove(ids, req.givesUp())
+			return err
+		}
+		defer l.isStale.Store(true)
+		progress(admin.Progress{Total: 1, Text: fmt.Sprintf("removing %d backups", len(ids))})
+		if err := l.Remove(ctx, c, ids, req.givesUp()); err != nil {
+			return err
+		}
+		s.cfg.Log.WithField("target", l.Name).WithField("backups", len(ids)).Info("removed backups on request")
+		r.fail(l.Repository.Forget(ctx, abandoned))
+		if err := s.prune(ctx, l, c); errors.Is(err, target.ErrUnfinished) {
+			r.warn(err.Error())
+		} else {
+			r.fail(err)
+		}
+		_, err = l.Load(ctx)
+		r.fail(err)
+		return nil
+	})
+	return r, err
+}
+
+// givesUp reports whether the request includes what no readable receipt describes. That can have any volume and time.
+func (req ForgetRequest) givesUp() bool {
+	return req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
+}
+
+func (r *Result) warnOfRemoval(count int, what string) {
+	if count > 0 {
+		r.warn(fmt.Sprintf("this also removes %d %s, which restic alone may be able to restore", count, what))
+	}
+}
+
+func (l *lane) checkForget(c catalog.View, req ForgetRequest) error {
+	switch {
+	case l.restores.Load() > 0:
+		return fault.New(fault.Busy, "a restore is reading target %s: retry when it has ended", l.Name)
+	case c.Verification.Unrepaired != "":
+		return fault.New(fault.Precondition, "%s", c.Damage())
+	case len(req.Names) == 0:
+		return nil
+	}
+	return l.checkFound(c, req.Selection)
+}
+
+// selectRemovable returns the selected volumes that are this installation's, or that the request names as another's.
+func (r *Result) selectRemovable(v catalog.View, req ForgetRequest, now time.Time) (list []catalog.Series, _ error) {
+	isUpkeep := len(req.Names) == 0 && req.Namespace == ""
+	isKept := func(s catalog.Series) bool {
+		return !v.IsNamed(req.Selection, s) && !v.MayRemove(s, now) && !(isUpkeep && v.IsCaretaker())
+	}
+	for _, part := range req.Parts() {
+		all := v.Select(part)
+		if !isUpkeep && len(all) > 0 && !slices.ContainsFunc(all, func(s catalog.Series) bool { return !isKept(s) }) {
+			return nil, v.InstallationError(all)
+		}
+		rivals := slices.DeleteFunc(all, func(s catalog.Series) bool { return isKept(s) && v.Standing(s) != transfer.Earlier })
+		if len(part.Names) > 0 && len(rivals) > 1 {
+			return nil, v.AmbiguousError(rivals)
+		}
+	}
+	others := map[string]bool{}
+	for _, s := range v.Select(req.Selection) {
+		if !isKept(s) {
+			list = append(list, s)
+		} else if len(req.choose(s)) > 0 {
+			others[v.InstallationOf(s)] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		r.warn(fmt.Sprintf("the backups of installation %s stay: pass --installation %[1]s to remove them", name))
+	}
+	return list, nil
+}
+
+// choose returns the backups of a volume that meet the conditions.
+func (req ForgetRequest) choose(series catalog.Series) catalog.Series {
+	list := slices.Clone(series)
+	if req.Expired {
+		list = series.Expired()
+	}
+	return slices.DeleteFunc(list, func(e catalog.Entry) bool {
+		return req.Damaged && !e.Damaged || !req.Before.IsZero() && !e.Time.Before(req.Before) || req.Apply && !slices.Contains(req.Confirmed, e.ID())
+	})
+}

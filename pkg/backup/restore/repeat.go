@@ -1,0 +1,116 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// This file names a restored volume, and recognizes the result of an earlier restore.
+
+// maxCopies limits the volumes that one claim can have from one backup.
+const maxCopies = 100
+
+// identify sets the name and the claim of the request. It returns an existing volume that makes the restore
+// unnecessary, or nil.
+func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catalog.Backup, o Options) (*record.Volume, error) {
+	req.Name, req.Owner = b.Name, b.Owner
+	if o.As == "" {
+		return h.findOriginal(ctx, req.ID(), b, o)
+	}
+	owner, err := ownerFor(b, o.As)
+	if err != nil {
+		return nil, err
+	}
+	if b.Use.IsUnused && b.Owner.HasClaimOf(owner) { // an earlier copy may have been backed up already
+		if v, isIntact, err := h.inspect(ctx, req.ID(), b); err != nil || isIntact {
+			return v, err
+		}
+	}
+	for n := range maxCopies {
+		owner.Volume = copyName(b, owner, n)
+		req.Name, req.Owner = owner.Volume, owner
+		if v, isIntact, err := h.inspect(ctx, req.ID(), b); err != nil || v == nil || isIntact {
+			return v, err
+		}
+	}
+	return nil, fault.New(fault.Exists, "claim %s has %d copies of this backup: delete some, or name another claim with --as", owner, maxCopies)
+}
+
+func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup, o Options) (*record.Volume, error) {
+	v, isIntact, err := h.inspect(ctx, id, b)
+	if err != nil || v == nil || isIntact || o.KeepsWritten && record.ReadRestored(v.Dataset).Backup == b.ID() || o.Resumes && v.UUID == b.UUID {
+		return v, err
+	}
+	return nil, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
+}
+
+func ownerFor(b catalog.Backup, as string) (volume.Owner, error) {
+	o := volume.Owner{Namespace: b.Owner.Namespace, Claim: as}
+	if namespace, claim, ok := strings.Cut(as, "/"); ok {
+		o.Namespace, o.Claim = namespace, cmp.Or(claim, b.Owner.Claim)
+	}
+	if !volume.ValidSubdomain(o.Namespace) || strings.Contains(o.Namespace, ".") || !volume.ValidSubdomain(o.Claim) {
+		return o, fault.New(fault.Invalid, "--as is %q; it must be a valid NAMESPACE/CLAIM", volume.Printable(as))
+	}
+	return o, nil
+}
+
+// copyName returns the name for a claim's copy of a backup, after n earlier ones.
+func copyName(b catalog.Backup, o volume.Owner, n int) string {
+	sum := sha256.Sum256([]byte(b.ID() + " " + o.String() + strings.Repeat(" again", n)))
+	return fmt.Sprintf("%s%x", catalog.CopyPrefix, sum[:8])
+}
+
+// inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume with the data of b.
+func (h *Host) inspect(ctx context.Context, id volume.ID, b catalog.Backup) (v *record.Volume, isIntact bool, err error) {
+	if v, err = h.load(ctx, id); err != nil {
+		return nil, false, fault.IgnoreNotFound(err)
+	}
+	if !v.Use(time.Now()).IsUnused || record.ReadRestored(v.Dataset).Backup != b.ID() && v.UUID != b.UUID {
+		return v, false, nil
+	}
+	const written = "written#" + record.RestoredBookmark
+	states, err := op.Get(ctx, h.Pools.Read("restore", id.Pool), func(ctx context.Context) (map[string]zfs.Dataset, error) {
+		if err := h.ZFS.Sync(ctx, v.Dataset.Name); err != nil {
+			return nil, err
+		}
+		return h.ZFS.Effective(ctx, []string{v.Dataset.Name}, []string{written})
+	})
+	// Without the bookmark, it must be enough that no node has had the volume.
+	return v, states[v.Dataset.Name].Bytes(written) == 0, pool.WrapError(err, "read the changes of volume %s", id)
+}
+
+// markUnwritten creates the bookmark by which inspect detects writes on the storage host.
+func (h *Host) markUnwritten(ctx context.Context, p *pool.Pool, v *record.Volume) {
+	id, release := h.Scratch.Reserve(ctx, p)
+	var snapshots []string
+	err := h.Pools.ChangeHistory("restore", p.Name).Do(ctx, func(ctx context.Context) error {
+		// The snapshot of a thick volume briefly takes the space of its data again.
+		parent, err := h.ZFS.Get(ctx, p.Parent)
+		if err != nil || !v.Params.Thin && parent.Bytes("available") < 2*v.Dataset.Bytes("referenced") {
+			return err
+		}
+		snapshots = []string{v.Dataset.Name + "@" + record.BackupPrefix + id}
+		failures, err := h.ZFS.SnapshotEach(ctx, snapshots)
+		if err = cmp.Or(err, failures[snapshots[0]]); err != nil {
+			return err
+		}
+		return h.ZFS.Bookmark(ctx, snapshots[0], record.RestoredBookmark)
+	})
+	if release(snapshots...); err != nil {
+		h.Pools.Log(v.ID).WithError(err).Warn("cannot create the bookmark of a restored volume")
+	}
+}

@@ -1,0 +1,53 @@
+package transfer
+
+import (
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+)
+
+// Backup holds the facts about a Candidate that come from a repository. A host of version 0.4.0 sends none.
+type Backup struct {
+	Standing Standing `json:"standing,omitempty"`
+	// Installation is a name, or else identifies a cluster or host.
+	Installation string `json:"installation,omitempty"`
+	Host         string `json:"host,omitempty"`
+	// Changed is the time of the first backup that has the newest data.
+	Changed time.Time `json:"changed,omitzero"`
+	// Overdue is the time by which a living host would have made the next backup.
+	Overdue time.Time `json:"overdue,omitzero"`
+	// Skipped is the time of a newer, damaged backup. Ahead is that of a newer backup of another claim in the namespace.
+	Skipped time.Time `json:"skipped,omitzero"`
+	Ahead   time.Time `json:"ahead,omitzero"`
+	// IsDamaged is true if all backups are damaged.
+	IsDamaged bool `json:"damaged,omitempty"`
+	// IsCopy is true for a restored volume whose backups all have the same data.
+	IsCopy bool `json:"copy,omitempty"`
+	// Lacks names the files that the newest backup lacks. A restored volume can lack files too.
+	Lacks string `json:"lacks,omitempty"`
+	// Loss is record.Evicted or record.Expired if a pool remembers the end of the volume, and Deleted the time of its deletion.
+	Loss    record.Place `json:"loss,omitempty"`
+	Deleted time.Time    `json:"deleted,omitzero"`
+}
+
+// Standing is the relation between a volume's backups and the installation that reads them.
+type Standing string
+
+// Routers of other versions read these values.
+const (
+	// Own backups have the reader's name, cluster or pool.
+	Own Standing = "own"
+	// Earlier backups have no name, and nothing shows that they are another installation's.
+	Earlier Standing = "earlier"
+	// Doubtful backups may be the reader's from before a rebuild, or another installation's.
+	Doubtful Standing = "doubtful"
+	// Concurrent backups were written side by side with those of a reader without a name.
+	Concurrent Standing = "concurrent"
+	// Foreign backups belong to another installation than that of a reader with a name.
+	Foreign Standing = "foreign"
+	// Unconfirmed data has no receipt.
+	Unconfirmed Standing = "unconfirmed"
+)
+
+// IsUncertain reports whether a user must confirm that the backups are meant.
+func (s Standing) IsUncertain() bool { return s == Doubtful || s == Concurrent }

@@ -1,0 +1,62 @@
+package lineage
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+)
+
+// MayBeUnused reports whether a volume was restored, and nothing proves that it has been used since.
+// For the copies of version 0.4.0, nothing proves the opposite either.
+func MayBeUnused(c transfer.Candidate) bool {
+	isCopy := c.Restored.Backup != "" || c.Backup.IsCopy || c.Tenure.IsWaiting && c.Tenure.From == record.InBackup
+	return c.Restored.IsUnused || isCopy && c.Restored.Last.IsZero() && c.Tenure.Turn == 0
+}
+
+// copyTime returns the time of the backup from which a volume was made, or zero if it is unknown.
+func copyTime(c transfer.Candidate) time.Time {
+	if c.Tenure.From == record.InBackup {
+		return cmp.Or(c.Restored.CopyOf, c.Tenure.Time)
+	}
+	return c.Restored.CopyOf
+}
+
+// hasDataAfter reports whether a volume may hold writes from after a time.
+func hasDataAfter(c transfer.Candidate, t time.Time) bool {
+	switch {
+	case c.Place == record.InBackup && c.Restored.IsUnused && c.Backup.Changed.Equal(c.Since):
+		return copyTime(c).After(t)
+	case c.Place == record.InBackup:
+		return c.Backup.Changed.After(t)
+	case IsAtHand(c) && c.Restored.IsUnused:
+		return copyTime(c).After(t)
+	case c.Place == record.InTrash:
+		return c.Time.After(t)
+	}
+	return c.Place == record.InPool
+}
+
+// withoutStaleCopies omits the unused copies that are lost, that repeat another copy, or that are older than the
+// data of a used volume.
+func withoutStaleCopies(list Volumes) (kept Volumes) {
+	for _, c := range list {
+		isStale := c.Restored.IsUnused && (!HasData(c) || c.Backup.IsDamaged && !IsAtHand(c) || list.has(func(other transfer.Candidate) bool {
+			if !other.Restored.IsUnused {
+				return hasDataAfter(other, copyTime(c))
+			}
+			return isTwin(other, c) && rank(other) < rank(c)
+		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
+		if !isStale {
+			kept = append(kept, c)
+		}
+	}
+	return kept
+}
+
+// isTwin reports whether two volumes were restored from the same volume.
+func isTwin(a, b transfer.Candidate) bool {
+	return len(a.Restored.Predecessors) > 0 && len(b.Restored.Predecessors) > 0 && a.Restored.Predecessors[0] == b.Restored.Predecessors[0] &&
+		copyTime(a).Equal(copyTime(b))
+}

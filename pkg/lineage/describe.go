@@ -1,0 +1,61 @@
+package lineage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// Stamp returns a time as messages show it.
+func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// Describe returns the UUID of a volume, with the date and the origin of its data.
+func Describe(c transfer.Candidate) string {
+	facts := []string{c.Volume, whereabouts(c)}
+	if c.Restored.IsUnused {
+		facts = append(facts, "an unused copy of a backup of "+Stamp(c.Restored.CopyOf))
+	}
+	if text := Origin(c); text != "" {
+		facts = append(facts, text)
+	}
+	return fmt.Sprintf("%s (%s)", c.UUID, strings.Join(facts, ", "))
+}
+
+func whereabouts(c transfer.Candidate) string {
+	switch c.Place {
+	case record.InPool:
+		return "in the pool"
+	case record.InTrash:
+		return "in the trash since " + Stamp(c.Time)
+	case record.InBackup:
+		return "backups from " + Stamp(c.Since) + " to " + Stamp(c.Time)
+	}
+	return fmt.Sprintf("%s after its deletion at %s", c.Place, Stamp(c.Time))
+}
+
+// Origin names the installation or cluster of a volume, and the host of a backup. It returns "" if all are unknown.
+func Origin(c transfer.Candidate) (text string) {
+	switch {
+	case c.Backup.Installation != "":
+		text = "installation " + c.Backup.Installation
+	case c.Tenure.Cluster != "":
+		text = "cluster " + c.Tenure.Cluster
+	}
+	if text != "" && c.Backup.Host != "" {
+		text += " on host " + c.Backup.Host
+	}
+	return volume.Printable(text)
+}
+
+// String describes all volumes.
+func (list Volumes) String() string {
+	var texts []string
+	for _, c := range list {
+		texts = append(texts, Describe(c))
+	}
+	return strings.Join(texts, " and ")
+}

@@ -1,0 +1,45 @@
+package lineage
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+)
+
+// rank is lowest for the best source of a volume's data.
+func rank(c transfer.Candidate) int {
+	if c.Place == record.InBackup && c.Backup.IsDamaged {
+		return 3
+	}
+	return map[record.Place]int{record.InPool: 0, record.InTrash: 1, record.InBackup: 2, record.Evicted: 4, record.Expired: 4}[c.Place]
+}
+
+// Merge returns each volume once, at the best place for its data. Only two datasets with one UUID both remain.
+func Merge(list Volumes) (merged Volumes) {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b transfer.Candidate) int {
+		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time))
+	})
+	for _, c := range list {
+		if len(merged) == 0 || merged[len(merged)-1].UUID != c.UUID || IsAtHand(c) {
+			merged = append(merged, c)
+			continue
+		}
+		switch best := &merged[len(merged)-1]; {
+		case c.Place == record.InBackup:
+			if best.Since.IsZero() || c.Since.Before(best.Since) {
+				best.Since = c.Since
+			}
+			if IsAtHand(*best) && !best.Restored.IsUnused && MayBeUnused(*best) && c.Backup.Changed.After(c.Since) {
+				best.Restored.Last = c.Backup.Changed // two different backups prove a use
+			}
+		case best.Place == record.InBackup && !c.Time.Before(best.Backup.Deleted):
+			best.Backup.Loss, best.Backup.Deleted, best.Tenure, best.HasRebind = c.Place, c.Time, c.Tenure, true
+			best.Restored = best.Restored.Replacing(c.Restored.Predecessors...)
+			best.Restored.Use = cmp.Or(c.Restored.Use, best.Restored.Use)
+		}
+	}
+	return merged
+}

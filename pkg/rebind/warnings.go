@@ -1,0 +1,151 @@
+package rebind
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/lineage"
+	"github.com/tarn-csi/tarn/pkg/rebind/source"
+)
+
+// This file says what a claim does not get. Its texts have no ages, so that a retry creates no further event.
+
+// maxNamed limits the volumes in an event.
+const maxNamed = 3
+
+func (b *Binder) warnAll(ctx context.Context, claim kube.Claim, messages []string) {
+	for _, message := range messages {
+		b.tell(ctx, claim, kube.ReasonEarlierVolume, message)
+	}
+}
+
+func firstOf(list lineage.Volumes) lineage.Volumes { return list[:min(len(list), maxNamed)] }
+
+// toGet returns the steps that give a bound claim other data. They end with the annotation's value.
+func toGet(list lineage.Volumes, how string) string {
+	value := "UUID"
+	if len(list) == 1 {
+		value = list[0].UUID
+	}
+	return fmt.Sprintf("to get that data, save any new data, %s with the annotation %s=%s", how, transfer.Annotation, value)
+}
+
+const recreate = "and recreate the claim"
+
+// warnings lists what the claim lacks with a volume, or with an empty one for nil.
+func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
+	if chosen == nil {
+		return s.emptyWarnings()
+	}
+	if unused := firstOf(s.passedOver(*chosen)); len(unused) > 0 {
+		list = append(list, fmt.Sprintf("the claim gets the volume %s instead of %s: %s", lineage.Describe(*chosen), unused, toGet(unused, recreate)))
+	}
+	if s.unsearched != nil && s.wanted == "" {
+		list = append(list, fmt.Sprintf("the claim gets the volume %s, but a backup may have newer data: %v", lineage.Describe(*chosen), s.unsearched))
+	}
+	if chosen.Backup.Lacks != "" && chosen.Restored.IsUnused {
+		list = append(list, "the claim's volume was restored without "+chosen.Backup.Lacks)
+	}
+	if from := s.backupOf(*chosen); from != nil {
+		list = append(list, backupWarnings(*from)...)
+	}
+	dataTime := cmp.Or(chosen.Restored.CopyOf, chosen.Time)
+	if lineage.IsAtHand(*chosen) && !lineage.MayBeUnused(*chosen) {
+		dataTime = cmp.Or(chosen.Time, chosen.Restored.Last, time.Now())
+	} else if chosen.Place == record.InBackup {
+		dataTime = chosen.Time
+	}
+	for _, c := range s.local {
+		if !lineage.HasData(c) && !c.Restored.IsUnused && c.Time.After(dataTime) {
+			list = append(list, fmt.Sprintf("the claim lacks the writes between %s and the deletion of its volume %s at %s: that volume %s",
+				lineage.Stamp(dataTime), c.Volume, lineage.Stamp(c.Time), fate(c.Place)))
+		}
+	}
+	for _, c := range s.others {
+		if c.Backup.Standing == transfer.Unconfirmed && c.Time.After(dataTime) && !slices.ContainsFunc(s.local, func(local transfer.Candidate) bool { return local.UUID == c.UUID && lineage.HasData(local) }) {
+			list = append(list, "the claim may lack newer data: "+source.UnconfirmedError(c).Error())
+		}
+	}
+	return list
+}
+
+// passedOver returns the volumes that a user may have expected instead of chosen.
+func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
+	var last lineage.Volumes
+	if s.wanted != "" {
+		last = lineage.Last(s.all(), s.cluster)
+	}
+	return lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool {
+		switch {
+		case c.UUID == chosen.UUID || !lineage.HasData(c):
+			return false
+		case chosen.Restored.IsUnused && chosen.IsRestoredFrom(c.UUID) && c.Place == record.InBackup:
+			return c.Backup.Changed.After(chosen.Restored.CopyOf)
+		case s.wanted != "": // the user has chosen among rivals, unless the annotation is a leftover
+			return len(last) == 1 && last[0].UUID == c.UUID || c.UUID == input.Word(s.wanted)
+		case c.Backup.Standing == transfer.Concurrent:
+			return false
+		}
+		isFromElsewhere := chosen.Place == record.InBackup && c.Place == record.InBackup && chosen.Backup.Standing == transfer.Earlier && c.Backup.Installation != chosen.Backup.Installation
+		return !lineage.Follows(chosen, c) || isFromElsewhere && !c.Restored.IsUnused
+	})
+}
+
+func backupWarnings(c transfer.Candidate) (list []string) {
+	if t := c.Backup.Skipped; !t.IsZero() {
+		list = append(list, fmt.Sprintf("the claim's backup of %s is damaged, so it gets that of %s", lineage.Stamp(t), lineage.Stamp(c.Time)))
+	}
+	if t := c.Backup.Ahead; !t.IsZero() {
+		list = append(list, fmt.Sprintf("the claim's backup is of %s, but another claim of its namespace has one of %s: if they must match, restore both with `tarn backup restore --at`",
+			lineage.Stamp(c.Time), lineage.Stamp(t)))
+	}
+	return list
+}
+
+func (s *search) emptyWarnings() []string {
+	last := s.lastData()
+	switch foreign := s.others.Only(func(c transfer.Candidate) bool { return c.Backup.Standing == transfer.Foreign }); {
+	case len(last) > 0 && s.isInherited:
+		return []string{fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s, as the previous claim's annotation has asked", last)}
+	case len(last) > 0 && s.wanted != "":
+		return []string{fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s: remove the annotation %s from its manifest, or the next claim starts empty too", last, transfer.Annotation)}
+	case len(last) > 0:
+		return []string{fmt.Sprintf("the claim has an empty volume, because its earlier volume %s has no backup", last)}
+	case len(foreign) > 0 && s.wanted == "":
+		foreign = firstOf(foreign)
+		return []string{fmt.Sprintf("the claim has an empty volume, because only other installations have backups of it, such as %s: %s", foreign, toGet(foreign, recreate))}
+	}
+	return nil
+}
+
+// lastData returns the volume with the claim's last data, or some of its rivals. It ignores the annotation.
+func (s *search) lastData() lineage.Volumes {
+	return firstOf(lineage.Last(s.all().Only(func(c transfer.Candidate) bool { return !c.IsNamed(s.owner.Volume) }), s.cluster))
+}
+
+// sourceWarnings serves a claim with a data source. silence is the result of askPools.
+func (s *search) sourceWarnings(silence error) []string {
+	if text := s.unusedData(silence, "and recreate the claim without its data source and"); text != "" {
+		return []string{"the claim starts from its data source, " + text}
+	}
+	return nil
+}
+
+// unusedData describes the earlier data of a claim that gets none of it, and how to get it. It returns "" if there
+// is definitely none.
+func (s *search) unusedData(silence error, how string) string {
+	if last := s.lastData().Only(lineage.HasData); len(last) > 0 {
+		return fmt.Sprintf("instead of its earlier volume %s: %s", last, toGet(last, how))
+	}
+	if err := cmp.Or(silence, silenceError(s.unsearched)); err != nil {
+		return fmt.Sprintf("but it may have had earlier data: without its data source, it would report: %v", err)
+	}
+	return ""
+}

@@ -1,0 +1,360 @@
+package rebind
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+// withOrders runs a test on a site whose claim has the text "orders" and a backup of it.
+func withOrders(t *testing.T, installation string, test func(*site)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newOffsite(t).newSite(installation)
+		s.gets("", "")
+		s.write("orders")
+		s.backUp()
+		test(s)
+	})
+}
+
+// gets creates a claim, and checks its text. Without words, it must get no warning.
+func (s *site) gets(annotation, text string, words ...string) {
+	s.t.Helper()
+	rig.Must(s.t, s.try(s.request(s.newName("pvc")), annotation))
+	s.wantClaim(text, words...)
+}
+
+func (s *site) wantClaim(text string, words ...string) {
+	s.t.Helper()
+	if s.read() != text || len(words) == 0 && strings.Contains(s.cluster.Event, kube.ReasonEarlierVolume) {
+		s.t.Fatalf("the claim has %q and the events %q, want %q", s.read(), s.cluster.Event, text)
+	}
+	wantWords(s.t, s.cluster.Event, words...)
+}
+
+func (s *site) waits(words ...string) {
+	s.t.Helper()
+	err := s.try(s.request(s.newName("pvc")), "")
+	if err == nil {
+		s.t.Fatalf("the claim has %q and the events %q, but must wait", s.read(), s.cluster.Event)
+	}
+	wantWords(s.t, err.Error(), words...)
+}
+
+func wantWords(t *testing.T, text string, words ...string) {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(text, w) {
+			t.Fatalf("%q lacks %q", text, w)
+		}
+	}
+}
+
+func (s *site) mustRestore(at time.Time) string {
+	s.t.Helper()
+	name, err := s.restore(theClaim, at)
+	rig.Must(s.t, err)
+	return name
+}
+
+// sleep lets days go by, with a backup on each of the last two.
+func (s *site) sleep(days time.Duration, others ...*site) {
+	s.act()
+	time.Sleep(max(days-2, 0) * day)
+	for range min(days, 2) {
+		time.Sleep(day)
+		for _, each := range append(others, s) {
+			each.backUp()
+		}
+	}
+}
+
+const warned = kube.ReasonEarlierVolume
+
+func TestASecondRestoreHasTheDataOfTheBackup(t *testing.T) {
+	for name, ruin := range map[string]func(*site){
+		"by a pod":    func(s *site) { s.write("ruined") },
+		"on the host": func(s *site) { s.WriteData(s.bound, volume.NFS, "ruined") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOrders(t, "", func(s *site) {
+				good := time.Now()
+				for range 3 {
+					ruin(s)
+					name := s.mustRestore(good)
+					if again := s.mustRestore(good); name == s.bound || again != name {
+						t.Fatalf("the claim has %s, and the restores give %s and %s", s.bound, name, again)
+					}
+					s.bound = name
+					s.wantClaim("orders")
+				}
+			})
+		})
+	}
+}
+
+func TestARestoreIsNotRepeatedAfterTheBackupOfItsCopy(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		name := s.mustRestore(time.Time{})
+		s.backUp()
+		if again := s.mustRestore(time.Time{}); again != name {
+			t.Errorf("the restores give %s and %s", name, again)
+		}
+	})
+}
+
+func TestAnUnusedCopyNeverBeatsLaterWrites(t *testing.T) {
+	for name, lose := range map[string]func(*site){
+		"namespace": (*site).deleteClaim,
+		"etcd":      func(s *site) { s.loseCluster(); s.recoverCluster() },
+		"site":      (*site).loseSite,
+		"trash":     func(s *site) { s.deleteClaim(); s.sleep(9) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOrders(t, "", func(s *site) {
+				s.mustRestore(time.Time{})
+				s.write("work")
+				s.sleep(90)
+				lose(s)
+				s.gets("", "work", warned, "an unused copy of a backup")
+			})
+		})
+	}
+}
+
+func TestAnUnusedCopyBindsIfNothingIsNewer(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.loseSite()
+		name := s.mustRestore(time.Time{})
+		uuid := s.Property(rig.Parent+"/"+name, volume.PropUUID)
+		s.waits("tarn recover")
+		s.recoverCluster()
+		if s.gets("", "orders"); s.uuid() != uuid {
+			t.Error("the backup was restored again")
+		}
+	})
+}
+
+func TestAUsedCopyIsTheLastData(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		good := time.Now()
+		s.write("ruined")
+		s.backUp()
+		name := s.mustRestore(good)
+		s.deleteClaim()
+		s.bound = name
+		s.write("")
+		s.loseCluster()
+		s.recoverCluster()
+		s.gets("", "orders")
+	})
+}
+
+func TestAReplacedVolumeDoesNotBeatTheBackupOfItsSuccessor(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		retained := s.uuid()
+		s.gets(transfer.Empty, "", warned)
+		s.write("work")
+		s.backUp()
+		successor := s.uuid()
+		rig.Must(t, s.Pool.Destroy(t.Context(), rig.Parent+"/"+s.bound)) // no record remains
+		s.waits(retained, successor)
+		s.gets(successor, "work")
+	})
+}
+
+func TestAnEmptyStartHidesNoLostCluster(t *testing.T) {
+	for name, lose := range map[string]func(*site){"site": (*site).loseSite, "etcd": (*site).loseCluster} {
+		t.Run(name, func(t *testing.T) {
+			withOrders(t, "", func(s *site) {
+				orders := s.uuid()
+				lose(s)
+				rig.Must(t, s.try(s.request(s.newName("pvc"), "rebind", "false", "keepDeleted", "7d"), ""))
+				s.write("empty")
+				s.backUp()
+				empty := s.uuid()
+				s.deleteClaim()
+				s.waits(orders, empty)
+				if name == "etcd" {
+					s.recoverCluster()
+					s.gets("", "orders", warned, orders, empty)
+				} else {
+					s.gets(orders, "orders")
+				}
+				s.write("work")
+				s.deleteClaim()
+				s.gets("", "work")
+			})
+		})
+	}
+}
+
+func TestAllTargetsAreSearched(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.target = "attic"
+		s.loseSite()
+		s.gets("", "orders")
+		s.write("work")
+		s.sleep(300)
+		s.target = "offsite"
+		s.loseSite()
+		s.gets("", "work", "from its backup")
+	})
+}
+
+func TestADataSourceWarnsOfNewerData(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		uuid, source := s.uuid(), s.MustCreate(rig.Sized(rig.Request("seed", volume.NFS), 2*rig.MiB, 0))
+		s.deleteClaim()
+		rig.Must(t, s.try(rig.From(s.request(s.newName("pvc")), rig.OfVolume(source.ID)), ""))
+		s.wantClaim("", warned, "data source", transfer.Annotation+"="+uuid)
+		s.deleteClaim()
+		s.gets(uuid, "orders", warned)
+	})
+}
+
+func TestClaimsWithDifferentDaysGetAWarning(t *testing.T) {
+	for _, isDamaged := range []bool{true, false} {
+		withOrders(t, "", func(s *site) {
+			data := s.bound
+			rig.Must(t, s.try(s.request(s.newName("pvc"), "csi.storage.k8s.io/pvc/name", "log"), ""))
+			s.backUp()
+			if s.bound = data; isDamaged {
+				s.write("work")
+			} else {
+				s.deleteClaim()
+			}
+			s.sleep(1)
+			s.repositories[s.target].Rotten["work"] = true
+			s.verify()
+			s.loseSite()
+			if s.gets("", "orders", warned, "another claim of its namespace"); isDamaged {
+				wantWords(t, s.cluster.Event, "is damaged")
+			}
+		})
+	}
+}
+
+func TestALossIsReported(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.write("work")
+		s.deleteClaim()
+		s.sleep(9)
+		s.gets("", "orders", warned, "lacks the writes", "expired")
+		s.write("more")
+		s.backUp()
+		s.evictClaim()
+		s.gets("", "more", warned, "lacks the writes", "its pool was full")
+	})
+}
+
+// trial lets another cluster restore the claim, and change it.
+func (s *site) trial(installation string) *site {
+	other := s.newSite(installation)
+	rig.Must(s.t, other.try(other.request(s.newName("pvc")), s.uuid()))
+	other.write("trial")
+	other.backUp()
+	return other
+}
+
+func TestATrialDoesNotReplaceProduction(t *testing.T) {
+	for _, days := range []time.Duration{0, 2} {
+		withOrders(t, "", func(s *site) {
+			uuid, other := s.uuid(), s.trial("")
+			s.sleep(days, other)
+			first := s.cluster.Name
+			s.loseSite()
+			s.waits(uuid, "installation "+first, "installation "+other.cluster.Name)
+			s.gets(uuid, "orders", "made by installation "+first)
+		})
+		withOrders(t, "production", func(s *site) {
+			s.sleep(days, s.trial("trial"))
+			s.loseSite()
+			s.gets("", "orders")
+		})
+	}
+}
+
+func TestANewInstallationGetsNoForeignData(t *testing.T) {
+	withOrders(t, "staging", func(s *site) {
+		s.newSite("").waits("another installation", "installation staging")
+		s.newSite("production").gets("", "", warned, "installation staging")
+	})
+	withOrders(t, "", func(s *site) {
+		production := s.newSite("")
+		rig.Must(t, production.try(production.request(s.newName("pvc"), "csi.storage.k8s.io/pvc/name", "other"), ""))
+		s.sleep(2, production)
+		production.waits("another installation")
+		s.newSite("").waits("another installation")
+		wantWords(t, strings.Join(s.list("").Warnings, " "), "side by side")
+	})
+}
+
+func TestBackupsFromBeforeANameStayUsable(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.installation = "production"
+		s.loseSite()
+		s.gets("", "orders")
+	})
+}
+
+func TestForgetRemovesOnlyItsOwnBackups(t *testing.T) {
+	for _, names := range [][2]string{{"", ""}, {"production", "staging"}, {"", "staging"}, {"production", ""}} {
+		for _, days := range []time.Duration{0, 2} {
+			withOrders(t, names[0], func(s *site) {
+				staging := s.trial(names[1])
+				s.sleep(days, staging)
+				shop := catalog.Selection{Namespace: "shop"}
+				_, err := staging.forget(shop)
+				rig.Must(t, err)
+				left := staging.list(catalog.AllInstallations).Backups
+				if len(left) != 1+int(days) || left[0].UUID != s.uuid() {
+					t.Fatalf("with the names %q, these backups are left: %+v", names, left)
+				}
+				shop.Installation = left[0].Origin
+				if r, err := staging.forget(shop); err != nil || len(r.Backups) != len(left) {
+					t.Errorf("--installation removes %+v: %v", r, err)
+				}
+			})
+		}
+	}
+}
+
+func TestForgetWorksAfterARebuild(t *testing.T) {
+	for _, installation := range []string{"", "production"} {
+		withOrders(t, installation, func(s *site) {
+			s.loseSite()
+			if r, err := s.forget(theClaim); err != nil || len(r.Backups) != 1 {
+				t.Errorf("the command removes %+v: %v", r, err)
+			}
+		})
+		withOrders(t, installation, func(s *site) {
+			s.loseSite()
+			s.gets("", "orders")
+			s.sleep(2)
+			if _, err := s.forget(catalog.Selection{Namespace: "shop"}); err != nil || len(s.list(catalog.AllInstallations).Backups) > 0 {
+				t.Errorf("backups are left: %v", err)
+			}
+		})
+	}
+}
+
+func TestForgetSparesAnInstallationThatItHasNeverMet(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		staging := s.newSite("")
+		staging.target = "attic"
+		staging.gets(transfer.Empty, "", warned)
+		staging.backUp()
+		staging.target = s.target
+		_, err := staging.forget(catalog.Selection{Namespace: "shop"})
+		rig.WantKind(t, err, fault.Precondition, "--installation", s.cluster.Name)
+	})
+}
