@@ -172,7 +172,7 @@ func TestResticAlone(t *testing.T) {
 	}
 
 	h.restart()
-	h.backup("list shop/data", 1)
+	h.tarn("backup list")
 	if log := h.daemon.Log(); strings.Contains(log, "restic dump") || !strings.Contains(log, "restic snapshots") {
 		t.Error("a receipt has needed its own process")
 	}
