@@ -19,6 +19,7 @@ const (
 	encryptionPage   = "docs/encryption.md"
 	integrationsPage = "docs/integrations.md"
 	machinesPage     = "docs/machines.md"
+	rebindPage       = "docs/rebind.md"
 	recoveryPage     = "docs/recovery.md"
 	migrationPage    = "docs/replication.md"
 	movePage         = "docs/move-a-pool.md"

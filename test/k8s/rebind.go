@@ -9,6 +9,9 @@ import (
 // oldPort is the port of the API server that returns with the data of the lost cluster.
 const oldPort = "6443"
 
+// exampleUUID stands for a volume in the manual.
+const exampleUUID = "0123456789abcdef0123456789abcdef"
+
 func (c *cluster) rebindStep(title string) act { return c.shellStep("rebind.sh", title) }
 
 // losesNamespace deletes the workloads with each reclaim policy.
@@ -47,6 +50,8 @@ func (c *cluster) losesNamespace(ctx context.Context) error {
 		c.rebindStep("the large claim has its volume"),
 
 		c.rebindStep("the annotation gives an empty volume"),
+		c.sectionOf(rebindPage, "Choose another volume", "data --namespace shop", "scratch", exampleUUID, "$(<scratch.uuid)"),
+		c.rebindStep("the next claim gets the chosen volume"),
 		c.rebindStep("a claim without rebind is bound"),
 		act{"nothing was forbidden", c.checkPods},
 	)
@@ -74,6 +79,7 @@ func (c *cluster) losesEtcd(ctx context.Context) error {
 		act{"the old cluster returns with its sidecars", c.startOldCluster},
 		c.rebindStep("they detach and delete without harm"),
 		c.rebindStep("the pods write"),
+		c.rebindStep("a further claim has data"),
 		c.rebindStep("back up the volumes"),
 		act{"nothing was forbidden", c.checkPods},
 	)
@@ -97,6 +103,11 @@ func (c *cluster) losesPool(ctx context.Context) error {
 		act{"the repository returns", c.restartS3("hidden-s3", "s3")},
 		c.rebindStep("the data is back from the backups"),
 		c.rebindStep("the pods write"),
+
+		c.rebindStep("that claim starts empty and is backed up"),
+		c.rebindStep("its successor shows both volumes"),
+		c.sectionOf(recoveryPage, "After an empty start", "data --namespace shop", "diary", exampleUUID, "$(<diary.uuid)"),
+		c.rebindStep("that claim has its earlier data"),
 		act{"nothing was forbidden", c.checkPods},
 	)
 }

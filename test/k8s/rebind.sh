@@ -14,12 +14,20 @@ datasets() { ssh storage-1 zfs list -H -o name,guid -d 1 tank/csi | sed -n '\,^t
 pods-run() { await 'jsonpath={.status.readyReplicas}=1' -n shop "${workloads[@]}"; }
 # events CLAIM TYPE REASON prints messages.
 events() { kubectl get events -A --field-selector "involvedObject.name=$1,type=$2,reason=$3" -o jsonpath='{range .items[*]}{.message}{"\n"}{end}'; }
-# binds NAME CLASS [ANNOTATION] creates a claim in the default namespace, and prints the GUID of its dataset.
-binds() {
+# claim NAME CLASS [ANNOTATION] creates a claim in the default namespace.
+claim() {
   printf '%s\n' --- "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: $1, annotations: {${3:-}}},
     spec: {storageClassName: $2, accessModes: [ReadWriteOnce], resources: {requests: {storage: 32Mi}}}}" | apply
+}
+# property NAME PROPERTY waits for such a claim, and prints a property of its dataset.
+property() {
   await 'jsonpath={.status.phase}=Bound' "pvc/$1"
-  ssh storage-1 zfs get -H -o value guid "tank/csi/$(kubectl get pvc "$1" -o jsonpath='{.spec.volumeName}')"
+  ssh storage-1 zfs get -H -o value "$2" "tank/csi/$(kubectl get pvc "$1" -o jsonpath='{.spec.volumeName}')"
+}
+# binds takes the arguments of claim, and prints the GUID of its dataset.
+binds() {
+  claim "$@"
+  property "$1" guid
 }
 
 # has-data reads without the node's cache.
@@ -122,10 +130,18 @@ delete-these-volumes() { for claim in "${claims[@]}"; do kubectl delete pv "$(<"
 
 the-annotation-gives-an-empty-volume() {
   first=$(binds scratch files)
+  property scratch tarn:uuid >scratch.uuid
   kubectl delete pvc scratch >&2
   second=$(binds scratch files 'tarn-csi.github.io/rebind: empty')
   [ "$first" != "$second" ]
   prints '^$' events scratch Normal Rebound
+}
+
+the-next-claim-gets-the-chosen-volume() {
+  prints "$(<scratch.uuid)" events scratch Warning EarlierVolume
+  kubectl delete pvc scratch >&2
+  claim scratch files
+  property scratch tarn:uuid | diff scratch.uuid -
 }
 
 a-claim-without-rebind-is-bound() {
@@ -211,7 +227,13 @@ they-detach-and-delete-without-harm() {
   echo "${#volumes[@]} PersistentVolumes"
 }
 
-back-up-the-volumes() { in-controller backup run "${claims[@]/#/shop/}"; }
+a-further-claim-has-data() {
+  claim diary files
+  property diary tarn:uuid >diary.uuid
+  ssh storage-1 dd "of=$(property diary mountpoint)/file" status=none <diary.uuid
+}
+
+back-up-the-volumes() { in-controller backup run default/diary "${claims[@]/#/shop/}"; }
 
 the-claims-wait-for-the-repository() {
   for claim in "${claims[@]}"; do waits "$claim" 'backup target'; done
@@ -222,3 +244,18 @@ the-claims-still-wait() {
   for claim in "${claims[@]}"; do waits "$claim" 'backup target offsite.*repository does not exist'; done
   prints '^$' datasets
 }
+
+that-claim-starts-empty-and-is-backed-up() {
+  claim diary plain
+  property diary tarn:uuid >empty.uuid
+  in-controller protect default/diary --backup offsite >&2
+  in-controller backup run default/diary >&2
+}
+
+its-successor-shows-both-volumes() {
+  kubectl delete pvc diary >&2
+  claim diary files
+  for uuid in "$(<diary.uuid)" "$(<empty.uuid)"; do eventually prints "2 earlier volumes.*$uuid" events diary Warning ProvisioningFailed; done
+}
+
+that-claim-has-its-earlier-data() { ssh storage-1 cat "$(property diary mountpoint)/file" | diff diary.uuid -; }
