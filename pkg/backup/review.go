@@ -34,6 +34,7 @@ func (s *Service) Review(ctx context.Context, scope Scope, _ Progress) (r Result
 }
 
 func (s *Service) review(ctx context.Context, l *lane, c *catalog.Catalog, r *Result) {
+	r.warn(c.AskForName())
 	r.warn(s.unusedWarning(ctx, l, len(c.All()) > 0))
 }
 
