@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -34,8 +35,11 @@ func (u *upkeep) attempt(work func() error) {
 	if l.restores.Load() > 0 || u.cfg.Now().Sub(u.failed).Abs() < upkeepPause {
 		return
 	}
-	err := u.pruning.problem(work(), u.cfg.Now())
-	if err != nil {
+	err := work()
+	if errors.Is(err, target.ErrUnfinished) && u.pruning.since.IsZero() {
+		u.cfg.Log.WithError(err).WithField("target", l.Name).Info("postponing the prune")
+	}
+	if err = u.pruning.problem(err, u.cfg.Now()); err != nil {
 		u.failed = u.cfg.Now()
 	}
 	l.set(&l.upkeepErr, err, u.cfg.Log)

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// interruptible lists the commands that each fault meets.
-var interruptible = []string{"run shop/data", "run shop/db", "forget shop/old --yes", "restore shop/data --as trial/", "restore shop/db --as trial/"}
+// interruptible lists the commands that each fault meets. After a failed run, forget would not prune.
+var interruptible = []string{"forget shop/old --yes", "run shop/data", "run shop/db", "restore shop/data --as trial/", "restore shop/db --as trial/"}
 
 // prepareFaults leaves two volumes that have changed since their backups, and the backup of a deleted one.
 func (h *host) prepareFaults() (claims []*claim, contents []string) {
@@ -88,7 +88,7 @@ func TestHungTarget(t *testing.T) {
 func TestFullTarget(t *testing.T) {
 	h := newGatedHost(t, "timeout: 15s")
 	claims, contents := h.prepareFaults()
-	store, run := filepath.Dir(h.target.dir), h.begin(interruptible[0])
+	store, run := filepath.Dir(h.target.dir), h.begin("run shop/data")
 	h.sh("mount", "-o", fmt.Sprint("remount,size=", 4*mib), store)
 	h.fill(store)
 	h.wantError(run.finish(), "space")
@@ -106,7 +106,7 @@ func TestFullTarget(t *testing.T) {
 func TestWrongPassword(t *testing.T) {
 	h := newGatedHost(t, "")
 	claims, contents := h.prepareFaults()
-	run := h.begin(interruptible[0]) // saves its data, but no receipt
+	run := h.begin("run shop/data") // saves its data, but no receipt
 	check(t, os.WriteFile(h.pool.Dir+"/offsite.env", []byte(strings.Replace(secrets, password, "mistyped", 1)), 0o600))
 	h.wantError(run.finish(), "RESTIC_PASSWORD")
 	for _, command := range append([]string{"init", "verify"}, interruptible...) {

@@ -25,9 +25,9 @@ type gatedHost struct {
 	held atomic.Pointer[hold]
 }
 
-// hold delays the requests with one method for the packs that have a volume's data.
+// hold delays some requests. isLarge is true for the packs that have a volume's data.
 type hold struct {
-	method   string
+	applies  func(r *http.Request, isLarge bool) bool
 	reach    func()
 	released chan struct{}
 }
@@ -49,7 +49,7 @@ func (g *gatedHost) guard(s *target) *target {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		stored, err := os.Stat(filepath.Dir(s.dir) + r.URL.Path)
 		isLarge := len(body) >= changeBytes || err == nil && stored.Size() >= changeBytes
-		if h := g.held.Load(); h != nil && r.Method == h.method && isLarge {
+		if h := g.held.Load(); h != nil && h.applies(r, isLarge) {
 			h.reach()
 			select {
 			case <-h.released:
@@ -73,9 +73,9 @@ type pending struct {
 // begin starts a command below `tarn backup`, and returns when restic uploads, downloads or deletes data.
 func (g *gatedHost) begin(command string) pending {
 	g.Helper()
-	method := map[string]string{"run": http.MethodPut, "restore": http.MethodGet, "forget": http.MethodDelete}[strings.Fields(command)[0]]
+	method := map[string]string{"run": http.MethodPut, "restore": http.MethodGet, "verify": http.MethodGet, "forget": http.MethodDelete}[strings.Fields(command)[0]]
 	reached, released := make(chan struct{}), make(chan struct{})
-	g.held.Store(&hold{method, sync.OnceFunc(func() { close(reached) }), released})
+	g.held.Store(&hold{func(r *http.Request, isLarge bool) bool { return r.Method == method && isLarge }, sync.OnceFunc(func() { close(reached) }), released})
 	p := pending{sync.OnceFunc(func() { close(released) }), make(chan error, 1)}
 	go func() {
 		_, err := g.try("backup " + command)
