@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -236,6 +237,38 @@ func TestRemovingTheTargetEndsTheUpload(t *testing.T) {
 			h.wantStatus("", "", "")
 			h.forget(h.backups, ForgetRequest{Expired: true}).ok().warns("")
 			h.wantCalls("prune", 1)
+		})
+	}
+}
+
+func TestSlowUploadsGiveWay(t *testing.T) {
+	for name, call := range map[string]func(h *liveHost, name string){
+		"trash": func(h *liveHost, name string) { h.DeleteAll(name) },
+		"rollback": func(h *liveHost, name string) {
+			plan, err := h.Reverter().Plan(h.T.Context(), rollback.Target{VolumeID: "tank/" + name, Snapshot: "s-" + name})
+			rig.Must(h.T, err)
+			_, err = h.Reverter().Apply(h.T.Context(), plan.Plan.Request(false))
+			rig.Must(h.T, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSlowLink(t, func(t *testing.T, h *liveHost) {
+				names := []string{"large-a", "large-b", "large-c"}
+				for _, name := range names {
+					h.MustSnapshot("s-"+name, h.create(name, nfs, "keepDeleted", "7d").ID)
+				}
+				h.start()
+				h.pass(4 * queue.Patience)
+				for _, name := range slices.Backward(names) { // the last one waits for a slot
+					call(h, name)
+					h.pass(time.Second)
+				}
+				wantEqual(t, "running uploads", h.link.count(0), 0)
+				h.wantSaved("")
+				h.wantStatus("", "", "")
+				h.pass(tick)
+				wantEqual(t, "temporary snapshots", h.temporarySnapshots(), 0)
+			})
 		})
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/fake/fakezfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
 // withFailedUpload returns a host whose weekly prune was due when the first upload of the volume b failed.
@@ -98,13 +101,28 @@ func TestUploadWithoutANoticeStopsTheScheduledPrune(t *testing.T) {
 	h.wantCalls("prune", 0)
 }
 
+func TestVolumeThatCannotBeReadStopsNoPrune(t *testing.T) {
+	h := newHost(t)
+	h.create("a", iscsi)
+	h.Pool.Observe(func(c fakezfs.Call) {
+		if c.Verb == "clone" {
+			h.Pool.FailNth(1, rig.ErrKilled)
+		}
+	})
+	h.run().fails("killed")
+	h.wantCalls("read", 0)
+	h.forget(h.backups, ForgetRequest{Expired: true}).ok().warns("")
+	h.wantCalls("prune", 1)
+}
+
 func TestFailingVolumeDoesNotDelayTheOthers(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs, "backups", "hourly=9")
 	h.step(0)
 	h.create("failing", nfs)
 	h.repo.Fail("read", errNetwork)
-	for minute := 1; minute < 4*60; minute++ {
+	h.now = h.now.Add(20 * time.Minute)
+	for minute := 21; minute < 4*60; minute++ {
 		if h.step(time.Minute); minute%60 == 2 {
 			wantEqual(t, "backups", len(h.list("a").Backups), minute/60+1)
 		}

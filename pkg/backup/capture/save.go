@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -73,12 +75,19 @@ func (r *run) upload(ctx context.Context, it *item, snapshot string, slow chan<-
 	end = sync.OnceFunc(end)
 	context.AfterFunc(ctx, end)
 	defer end()
+	// The first report precedes the start of restic. A volume that fails before that has uploaded nothing.
+	var hasStarted atomic.Bool
+	progress := r.Progress
+	r.Progress = func(p admin.Progress) {
+		hasStarted.Store(true)
+		progress(p)
+	}
 	return r.Queue.Run(ctx, func(ctx context.Context) error {
 		if err := r.reach.err(); err != nil {
 			return err
 		}
 		err := r.readAsJob(ctx, it, snapshot)
-		it.isUnfinished = err != nil && !errors.Is(err, fault.Aborted) && !errors.Is(err, restic.ErrLocked)
+		it.isUnfinished = err != nil && hasStarted.Load() && !errors.Is(err, fault.Aborted) && !errors.Is(err, restic.ErrLocked)
 		r.reach.record(err)
 		return err
 	}, func() { close(slow) })

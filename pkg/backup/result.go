@@ -1,0 +1,44 @@
+package backup
+
+import (
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+)
+
+// Result is the answer of each command. Commands print its rows as JSON, so their fields must stay compatible.
+type Result struct {
+	Backups []Row `json:"backups"`
+	// Failures lists the volumes and targets for which the command has failed.
+	Failures []string `json:"failures,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Row describes a backup, and what the command did with it.
+type Row struct {
+	ID     string `json:"id"`
+	Target string `json:"target"`
+	catalog.Entry
+	// Origin is the value for --installation that selects the backup. A run omits it.
+	Origin string `json:"origin,omitempty"`
+	// Unchanged is true if a run did not have to read the volume.
+	Unchanged bool `json:"unchanged,omitempty"`
+	// Restored is the volume that a restore has made.
+	Restored *record.Recoverable `json:"restored,omitempty"`
+}
+
+func (r *Result) add(l *lane, e catalog.Entry) *Row {
+	r.Backups = append(r.Backups, Row{ID: e.ID(), Target: l.Name, Entry: e})
+	return &r.Backups[len(r.Backups)-1]
+}
+
+func (r *Result) fail(err error) {
+	if err != nil {
+		r.Failures = append(r.Failures, err.Error())
+	}
+}
+
+func (r *Result) warn(text string) {
+	if text != "" {
+		r.Warnings = append(r.Warnings, text)
+	}
+}
