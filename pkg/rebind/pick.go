@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/lineage"
 )
 
-// pick returns the volume with the claim's last data, or nil if there is none. It never guesses between two.
+// pick returns the volume with the claim's last data, or nil if it has had no volume. It never guesses between two.
 func (s *search) pick() (*transfer.Candidate, error) {
 	list := s.all()
 	if s.wanted != "" {

@@ -138,8 +138,8 @@ func (s *search) sourceWarnings(silence error) []string {
 	return nil
 }
 
-// unusedData describes the earlier data of a claim that gets none of it, and how to get it. It returns "" if there
-// is definitely none.
+// unusedData describes the earlier data of a claim that gets none of it, and how to get it. It returns "" if the
+// claim definitely has no such data.
 func (s *search) unusedData(silence error, how string) string {
 	if last := s.lastData().Only(lineage.HasData); len(last) > 0 {
 		return fmt.Sprintf("instead of its earlier volume %s: %s", last, toGet(last, how))

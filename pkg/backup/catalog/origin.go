@@ -87,7 +87,8 @@ func merge(a, b *origin, byKey map[string]*origin) *origin {
 func (o *origin) add(b Backup) {
 	if o.names == nil {
 		o.names, o.clusters, o.first = map[string]bool{}, map[string]bool{}, b.Time
-		sum := sha256.Sum256([]byte(slices.Min(slices.Collect(maps.Keys(o.keys)))))
+		lasting := slices.DeleteFunc(slices.Collect(maps.Keys(o.keys)), func(key string) bool { return strings.HasPrefix(key, byReceipt) })
+		sum := sha256.Sum256([]byte(slices.Min(lasting)))
 		o.label = fmt.Sprintf("unnamed-%x", sum[:4])
 	}
 	if b.Installation != "" {

@@ -11,6 +11,8 @@ import (
 // Reader describes the machine that reads a catalog. It is zero for a machine without pools.
 type Reader struct {
 	HasPools bool
+	// HasOwnVolumes is true if a volume was not made from a backup.
+	HasOwnVolumes bool
 	// Parents has the GUIDs of the pools' parent datasets, and Volumes the UUIDs of the volumes.
 	Clusters, Parents, Volumes []string
 	// Sources has the UUIDs of the volumes from whose backups those were restored.
@@ -25,7 +27,7 @@ type View struct {
 	all, own []*origin
 	// isCaretaker is true for a machine that has neither pools nor a name, and so can maintain any installation.
 	isCaretaker bool
-	// isNew is true if the reader has no backups, and no volume of its own cluster.
+	// isNew is true if the reader has no backups, and only restored volumes.
 	isNew bool
 	// isShared is true if clusters have written side by side, and no name tells them apart for this reader.
 	isShared bool
@@ -53,7 +55,7 @@ func (c *Catalog) View(r Reader) View {
 	}
 	unclear := slices.DeleteFunc(slices.Clone(v.all), func(o *origin) bool { return c.Installation != "" && len(o.names) > 0 })
 	v.isShared = slices.ContainsFunc(unclear, func(o *origin) bool { return slices.ContainsFunc(unclear, o.rivals) })
-	v.isNew = len(v.own) == 0 && !slices.ContainsFunc(r.Clusters, func(id string) bool { return id != "" })
+	v.isNew = len(v.own) == 0 && !r.HasOwnVolumes
 	v.inherited = map[*origin]bool{}
 	for _, uuid := range r.Sources {
 		v.inherited[c.origins[uuid]] = true

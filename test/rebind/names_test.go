@@ -1,0 +1,31 @@
+package rebind
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+func TestInitAndCheckAskForAName(t *testing.T) {
+	wantRequest := func(s *site, want bool) {
+		s.t.Helper()
+		for _, call := range []func(context.Context, backup.Scope, backup.Progress) (backup.Result, error){s.backups.Init, s.backups.Review} {
+			r, err := call(s.t.Context(), backup.Scope{Target: s.target}, silent)
+			rig.Must(s.t, err)
+			if strings.Contains(strings.Join(r.Warnings, " "), "side by side") != want {
+				s.t.Errorf("the installation %q gets the warnings %q", s.installation, r.Warnings)
+			}
+		}
+	}
+	withOrders(t, "", func(s *site) {
+		other := s.newSite("")
+		wantRequest(other, false)
+		rig.Must(s.t, other.try(other.request(s.newName("pvc"), "csi.storage.k8s.io/pvc/name", "other"), ""))
+		s.sleep(2, other)
+		wantRequest(s, true)
+		wantRequest(s.newSite("production"), false)
+	})
+}
