@@ -41,7 +41,7 @@ The command works with or without a running daemon.`,
 	d := rollbackDialog{out: bindOutput(c), ask: askOnTerminal}
 	c.Flags().BoolVar(&d.yes, "yes", false, "skip the confirmation")
 	c.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be lost, and change nothing")
-	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy newer scheduled snapshots, and the newer snapshots and bookmarks of other tools")
+	c.Flags().BoolVar(&d.destroyNewer, "destroy-newer", false, "also destroy the newer snapshots of schedules and rebinds, and the newer snapshots and bookmarks of other tools")
 	load := bindConfigAndClasses(c, "storage class of the claim that is printed if the rollback is impossible")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, classes, err := load()
@@ -121,7 +121,7 @@ func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply c
 // restoreClaim returns the objects that restore the snapshot into a new volume, or "" if no claim can.
 func (d rollbackDialog) restoreClaim(p rollback.Proposal) (string, error) {
 	c := d.out.command
-	if s := p.Plan.Snapshot; s.Kind == report.KindScheduled {
+	if s := p.Plan.Snapshot; s.Kind == report.KindScheduled || s.Kind == report.KindRebind {
 		return "", printParagraph(c.ErrOrStderr(), "To get a new volume instead, run `tarn clone "+s.Volume+" "+s.Name+"`.")
 	}
 	if p.Source == nil || p.Plan.Snapshot.Kind != report.KindTarn {

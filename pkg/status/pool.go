@@ -71,7 +71,11 @@ func examinePool(p report.Pool) Results {
 	for _, e := range p.Trash.Recent {
 		r := rule("trash of "+name, when(true, TrashEvicted, "trash of "+name+" evicted", "pool %q needed space, so the deleted volume %s (%s, %s) was destroyed early",
 			p.Name, e.ID, cmp.Or(e.Owner.String(), "no claim"), volume.Size(e.UsedBytes).Rounded()))
-		r.Key = "eviction " + e.UUID
+		if e.Snapshot != "" {
+			r = rule("trash of "+name, when(true, TrashEvicted, "trash of "+name+" evicted", "pool %q needed space, so the snapshot %s from before the rebind of volume %s was destroyed early",
+				p.Name, e.Snapshot, e.ID))
+		}
+		r.Key = "eviction " + e.UUID + e.Snapshot
 		l = append(l, r)
 	}
 	return l

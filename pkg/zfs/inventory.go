@@ -14,7 +14,7 @@ import (
 // read the "type" property instead.
 var InventoryProperties = []string{
 	"type", "used", "usedbydataset", "usedbysnapshots", "usedbyrefreservation", "keystatus", "creation", "clones", "userrefs", "defer_destroy",
-	volume.PropName, volume.PropUUID, volume.PropDeleted, volume.PropGeneration,
+	volume.PropName, volume.PropUUID, volume.PropDeleted, volume.PropGeneration, volume.PropSavepoints,
 }
 
 // Inventory recursively lists all datasets and snapshots below parent, even if Tarn did not

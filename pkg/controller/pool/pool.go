@@ -105,7 +105,7 @@ func (p *Pool) setKnownVolumes(list []*record.Volume) {
 	var protected []*record.Volume
 	for i, r := range list {
 		ids[i] = r.ID
-		if r.Policy != (class.Policy{}) || r.PolicyErr != nil {
+		if r.Policy != (class.Policy{}) || r.PolicyErr != nil || len(record.ReadSavepoints(r.Dataset).Kept) > 0 {
 			protected = append(protected, r)
 		}
 	}
@@ -114,8 +114,8 @@ func (p *Pool) setKnownVolumes(list []*record.Volume) {
 	p.seen, p.protected = ids, protected
 }
 
-// Protected returns the volumes of the last listing that have a policy, even a damaged one. It starts
-// no process. The caller must not change the records.
+// Protected returns the volumes of the last listing that have a savepoint or a policy, even a damaged one. It
+// starts no process. The caller must not change the records.
 func (p *Pool) Protected() []*record.Volume {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -48,6 +48,8 @@ const (
 	KindRound = "round"
 	// KindScheduled is a snapshot that the volume's schedule has taken.
 	KindScheduled = "scheduled"
+	// KindRebind is the state of a volume before a rebind.
+	KindRebind = "rebind"
 	// KindBackup is the source of a running backup.
 	KindBackup = "backup"
 	// KindBookmark is a bookmark of a backup or of another tool.

@@ -38,4 +38,6 @@ type Trash struct {
 type Eviction struct {
 	TrashEntry
 	At time.Time
+	// Snapshot is set if only the snapshot of a rebind was destroyed. The volume can then be live.
+	Snapshot string `json:",omitempty"`
 }

@@ -60,17 +60,17 @@ func (p Plan) IsObstructed() bool {
 }
 
 // Check returns fault.Precondition if the plan must not be applied. destroyNewer allows it to destroy
-// scheduled snapshots, and the snapshots and bookmarks of other tools.
+// scheduled snapshots, those of rebinds, and the snapshots and bookmarks of other tools.
 func (p Plan) Check(destroyNewer bool) error {
 	reasons := slices.Clone(p.Refusals)
 	var lost []string
 	for _, n := range p.Newer {
-		if n.Kind == report.KindScheduled || n.Kind == report.KindForeign || n.Kind == report.KindBookmark {
+		if slices.Contains([]string{report.KindScheduled, report.KindRebind, report.KindForeign, report.KindBookmark}, n.Kind) {
 			lost = append(lost, n.Name)
 		}
 	}
 	if len(lost) > 0 && !destroyNewer && !p.IsObstructed() {
-		reasons = append(reasons, fmt.Sprintf("the schedule or other tools have newer snapshots or bookmarks (%s): pass --destroy-newer to destroy them", volume.ShortList(lost)))
+		reasons = append(reasons, fmt.Sprintf("the schedule, rebinds or other tools have newer snapshots or bookmarks (%s): pass --destroy-newer to destroy them", volume.ShortList(lost)))
 	}
 	if len(reasons) == 0 {
 		return nil
@@ -159,13 +159,13 @@ func findTarget(id volume.ID, entries []report.SnapshotEntry, name string) (int,
 			names = append(names, o.Name, o.Namespace+"/"+o.Name)
 		}
 		isNamed := slices.Contains(names, name) || e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
-		if isNamed && (e.Kind == report.KindTarn || e.Kind == report.KindScheduled || e.Kind == report.KindForeign) {
+		if isNamed && slices.Contains([]string{report.KindTarn, report.KindScheduled, report.KindRebind, report.KindForeign}, e.Kind) {
 			at, matches = i, append(matches, "@"+e.Name)
 		}
 	}
 	switch len(matches) {
 	case 0:
-		return 0, fault.New(fault.NotFound, "volume %s has no snapshot %q: use a snapshot of the kind tarn, scheduled or foreign from `tarn snapshots %s`", id, volume.Printable(name), id)
+		return 0, fault.New(fault.NotFound, "volume %s has no snapshot %q: use a snapshot of the kind tarn, scheduled, rebind or foreign from `tarn snapshots %s`", id, volume.Printable(name), id)
 	case 1:
 		return at, nil
 	}

@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -10,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -74,6 +76,9 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 					err = g.leaveTrash(ctx, p, r)
 				}
 			}
+			if err == nil && !r.Use(time.Now()).IsUnused { // an unused copy equals its backup
+				err = g.save(ctx, p, r, id, w, to.params)
+			}
 			if err != nil {
 				return err
 			}
@@ -84,6 +89,12 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 		}
 	}
 	return g.adjust(ctx, id, w)
+}
+
+// save keeps the volume's state, because some operators wipe a volume that they expect to be empty.
+func (g *Registry) save(ctx context.Context, p *pool.Pool, r *record.Volume, to volume.ID, w Wish, params class.Params) error {
+	growth := max(0, params.Reservation(w.Size.RequiredBytes)-params.Reservation(r.SizeBytes))
+	return g.bin.Save(ctx, p, r, trash.Rebind{To: to, Keep: params.KeepDeleted, GrowthBytes: growth})
 }
 
 func (g *Registry) leaveTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {

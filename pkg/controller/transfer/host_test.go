@@ -115,6 +115,13 @@ func (z refusingZFS) Rename(ctx context.Context, from, to string) error {
 	return z.ZFS.Rename(ctx, from, to)
 }
 
+func (z refusingZFS) Snapshot(ctx context.Context, s zfs.SnapshotSpec) error {
+	if z.verb == "snapshot" {
+		return rig.ErrKilled
+	}
+	return z.ZFS.Snapshot(ctx, s)
+}
+
 // refuse restarts the daemon with a ZFS that fails one kind of command, or none.
 func (h *host) refuse(verb string) {
 	h.Config.ZFS = refusingZFS{h.ZFS(), verb}

@@ -243,7 +243,7 @@ func TestRebindListsAndCopiesNothing(t *testing.T) {
 		h.begin()
 		h.DeleteAll("pvc-1")
 		h.Pool.Observe(func(c fakezfs.Call) {
-			if !slices.Contains([]string{"get", "set", "inherit", "rename", "mountedat"}, c.Verb) {
+			if !slices.Contains([]string{"get", "set", "inherit", "rename", "mountedat", "freeing", "snapshot"}, c.Verb) {
 				t.Errorf("a rebind calls %s for %s", c.Verb, c.Name)
 			}
 		})

@@ -11,7 +11,10 @@
 // A volume that a claim may need is guarded. Only a pool below its [Floor] evicts it, and [Bin.Admit] refuses the
 // calls that would get it there. [Bin.Hold] postpones its expiry, and its end leaves a [record.Note].
 //
-// The package writes the trash marks and the notes. For each pool, it remembers the space that each volume can
+// The trash also keeps the state of a volume before a rebind, which the next pod may destroy. [Bin.Save] takes this
+// [record.Savepoint]. It expires like a deleted volume, and only a pool below its floor ends it early.
+//
+// The package writes the trash marks, the notes and the lists of savepoints. For each pool, it remembers the space that each volume can
 // free and the recent evictions, under a mutex. It also tracks the expiry of each
 // volume by the daemon's uptime.
 //

@@ -88,51 +88,64 @@ func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
 func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
-	if b.trashes[p].pauses.Load() > 0 || !HasVolumes(p) {
-		return nil
-	}
-	room, err := b.readSpace(ctx, p)
-	if err != nil {
-		return err
-	}
-	// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
-	sum, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
-	if !complete {
-		sum = size{room.total, room.total}
-	}
-	if room.headroomShortfall(sum.freeable) == 0 && room.floorShortfall(sum.total) == 0 {
-		return nil
-	}
-	g, _, err := b.measureTrash(ctx, p)
-	if err != nil {
-		return err
-	}
-	shortfall := room.headroomShortfall(g.gain(g.trash))
-	if shortfall == 0 {
+	for b.trashes[p].pauses.Load() == 0 && b.keepsData(p) {
+		room, err := b.readSpace(ctx, p)
+		if err != nil {
+			return err
+		}
+		// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
+		sum, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
+		if !complete {
+			sum = size{room.total, room.total}
+		}
+		needsSavepoints := room.expected < room.floor() && b.hasSavepoints(p)
+		if room.headroomShortfall(sum.freeable) == 0 && room.floorShortfall(sum.total) == 0 && !needsSavepoints {
+			return nil
+		}
+		g, _, err := b.measureTrash(ctx, p)
+		if err != nil {
+			return err
+		}
+		if shortfall := room.headroomShortfall(g.gain(g.trash)); shortfall > 0 {
+			_, err = b.evict(ctx, p, g, shortfall)
+			return err
+		}
+		if needsSavepoints {
+			var hasYielded bool
+			if hasYielded, err = b.yieldSavepoint(ctx, p, g, room.floor()-room.expected); hasYielded {
+				continue
+			} else if errors.Is(err, fault.Busy) {
+				return err
+			}
+		}
 		g = g.withGuarded()
-		shortfall = room.floorShortfall(g.gain(g.trash))
+		_, failures := b.evict(ctx, p, g, room.floorShortfall(g.gain(g.trash)))
+		return errors.Join(err, failures)
 	}
-	_, err = b.evict(ctx, p, g, shortfall)
-	return err
+	return nil
 }
 
-// Clean removes the expired volumes from the trash, and then restores the headroom. changed is
+// keepsData reports whether a pool may have deleted volumes or savepoints. It runs no command.
+func (b *Bin) keepsData(p *pool.Pool) bool { return HasVolumes(p) || b.hasSavepoints(p) }
+
+// Clean removes the expired volumes and savepoints, and then restores the headroom. changed is
 // false if no tombstone has changed since the previous call.
 func (b *Bin) Clean(ctx context.Context, p *pool.Pool, changed bool) {
 	t := b.trashes[p]
 	if changed {
 		t.changed.Store(true)
 	}
-	if !HasVolumes(p) {
+	if !b.keepsData(p) {
 		return
 	}
 	b.logTrashError(p, b.pools.Background("clean trash", p.Name, LockKey(p)).Do(ctx, func(ctx context.Context) error {
+		failures := b.expireSavepoints(ctx, p)
 		if !t.needsListing(p) {
-			return b.restoreHeadroom(ctx, p)
+			return errors.Join(failures, b.restoreHeadroom(ctx, p))
 		}
-		_, list, failures := b.measureTrash(ctx, p)
-		if t.changed.Store(failures != nil); failures != nil {
-			return failures
+		_, list, err := b.measureTrash(ctx, p)
+		if t.changed.Store(err != nil); err != nil {
+			return errors.Join(failures, err)
 		}
 		t.cleaned = list
 		expired, postponed := t.expiry.check(list, currentInstant())
@@ -184,7 +197,7 @@ func (t *trashState) needsListing(p *pool.Pool) bool {
 // until ctx ends.
 func (b *Bin) WatchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.Err() == nil && HasVolumes(p) && !b.hasHeadroom(ctx, p) {
+		if p.Err() == nil && b.keepsData(p) && !b.hasHeadroom(ctx, p) {
 			b.logTrashError(p, b.CheckHeadroom(ctx, p))
 		}
 		return true

@@ -30,8 +30,10 @@ type trashState struct {
 	promised atomic.Int64
 	// admitted counts the bytes of the running calls that Admit has allowed.
 	admitted atomic.Int64
-	// expiry is protected by the lock of the trash.
-	expiry expiryClock
+	// expiry and savepointExpiry are protected by the lock of the trash.
+	expiry, savepointExpiry expiryClock
+	// hasSaved is true after a new savepoint, which the last reconcile may have missed.
+	hasSaved atomic.Bool
 	// changed is true if cleaned may be outdated.
 	changed atomic.Bool
 	// cleaned is the last list that Clean has read. It is protected by the lock of the trash.
@@ -103,11 +105,14 @@ func (b *Bin) State(p *pool.Pool) report.Trash {
 func (b *Bin) reportEviction(p *pool.Pool, e trashed) {
 	b.pools.Log(e.record.ID).WithFields(logrus.Fields{"owner": e.Owner.String(), "used": volume.Size(e.UsedBytes).Rounded()}).
 		Warn("destroyed a deleted volume early because the pool needs the space")
-	t := b.trashes[p]
+	b.trashes[p].addEviction(report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
+}
+
+func (t *trashState) addEviction(e report.Eviction) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evicted++
-	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], report.Eviction{TrashEntry: e.TrashEntry, At: time.Now()})
+	t.recent = append(t.recent[max(0, len(t.recent)+1-maxEvictions):], e)
 }
 
 // HasVolumes reports whether the pool's index has a volume in the trash. It runs no command.
