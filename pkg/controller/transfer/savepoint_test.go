@@ -42,10 +42,11 @@ func (h *host) wantSavepoints(count int) []string {
 // WantDatasets ignores the snapshots of rebinds, whose names depend on the time.
 func (h *host) WantDatasets(want ...string) {
 	h.T.Helper()
-	names := h.savepoints()
 	got := slices.DeleteFunc(h.Datasets(), func(name string) bool {
-		_, short, _ := strings.Cut(name, "@")
-		return slices.Contains(names, short)
+		of, short, _ := strings.Cut(name, "@")
+		d, err := h.Pool.Get(h.T.Context(), dataset(of))
+		rig.Must(h.T, err)
+		return record.ReadSavepoints(d).Has(short)
 	})
 	wantEqual(h.T, "the datasets", fmt.Sprint(got), fmt.Sprint(want))
 }
@@ -172,7 +173,8 @@ func TestFullPoolEndsTheSnapshotBetweenTheOtherTrashAndDeletedVolumes(t *testing
 
 func TestFullPoolKeepsASnapshotThatFreesNothing(t *testing.T) {
 	h := newSmallHost(t)
-	h.cluster.Bind(h.request("pvc-2"), fromTrash)
+	h.cluster.Bind(h.request("pvc-w1", claimKey, "wal"), "")
+	h.cluster.Bind(h.request("pvc-w2", claimKey, "wal"), fromPool)
 	h.leave(5 * rig.MiB)
 	h.WantTrash()
 	h.wantSavepoints(1)

@@ -41,7 +41,7 @@ func TestSnapshotsKeepTheirIDs(t *testing.T) {
 		rig.Must(t, h.DeleteSnapshot(t.Context(), second.ID))
 		p, err := h.Reverter().Plan(t.Context(), rollback.Target{VolumeID: "tank/pvc-3", Snapshot: firstSnapshot})
 		rig.Must(t, err)
-		_, err = h.Reverter().Apply(t.Context(), p.Plan.Request(false))
+		_, err = h.Reverter().Apply(t.Context(), p.Plan.Request(true))
 		rig.Must(t, err)
 		h.rebind("pvc-4", fromPool)
 		h.DeleteAll("pvc-4")
