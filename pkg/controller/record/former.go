@@ -16,10 +16,11 @@ type Former struct {
 	Params class.Params
 	Caps   []string
 	// Policy and PolicyErr are results of ReadPolicy.
-	Policy    class.Policy
-	PolicyErr error
-	owner     volume.Owner
-	claims    Claims
+	Policy     class.Policy
+	PolicyErr  error
+	owner      volume.Owner
+	claims     Claims
+	savepoints []Savepoint
 	// CreatedBytes is the size before any expansion, or -1.
 	CreatedBytes int64
 }
@@ -37,6 +38,7 @@ func ReadFormer(d zfs.Dataset) *Former {
 	size, _ := d.Own(volume.PropSize)
 	v := &Former{Params: p, Caps: stored.Capabilities, owner: ReadOwner(d), claims: ReadClaims(d), CreatedBytes: class.ParseBytes(size)}
 	v.Policy, _, v.PolicyErr = ReadPolicy(d)
+	v.savepoints = ReadSavepoints(d).Kept
 	if p.Ephemeral {
 		v.Params.Ephemeral, v.owner = false, volume.Owner{}
 	}
@@ -61,7 +63,15 @@ func (v *Former) Settings(name string) ([]zfs.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.claims.AppendTo(append(OwnerSettings(o), policy...))
+	list := append(OwnerSettings(o), policy...)
+	if len(v.savepoints) > 0 { // the replica has these snapshots too
+		s, err := Savepoints{Kept: v.savepoints}.Setting()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, s)
+	}
+	return v.claims.AppendTo(list)
 }
 
 // IsIdleReplica reports whether d is a received volume that this host has not published.
