@@ -3,7 +3,6 @@ package transfer
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -76,7 +75,7 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 					err = g.leaveTrash(ctx, p, r)
 				}
 			}
-			if err == nil && !r.Use(time.Now()).IsUnused { // an unused copy equals its backup
+			if equalsBackup := to.tenure.From == record.InBackup && record.ReadRestored(r.Dataset).IsUnused; err == nil && !equalsBackup {
 				err = g.save(ctx, p, r, id, w, to.params)
 			}
 			if err != nil {
