@@ -72,9 +72,10 @@ func TestRebindCanBeUndone(t *testing.T) {
 
 func TestFullPoolEndsASavepointBeforeADeletedVolume(t *testing.T) {
 	h := startRebindHost(t, "floor", 256*mib)
-	large := func(v *vol) string { return filepath.Join(h.root, "csi", v.word, "large") }
-	write(t, large(h.claim(volume.NFS)), strings.Repeat("x", 8*mib))
-	step(t, os.Remove(large(h.claim(volume.NFS))))
+	share := h.claim(volume.NFS)
+	share.use(func() { write(t, share.data(), strings.Repeat("x", 8*mib)) })
+	share = h.claim(volume.NFS)
+	share.use(func() { step(t, os.Truncate(share.data(), 0)) })
 	disk := h.claim(volume.ISCSI)
 	disk.use(func() { write(t, disk.data(), strings.Repeat("x", 4*mib)) })
 	disk.remove()
