@@ -35,7 +35,7 @@ type Savepoints struct {
 type Saving struct {
 	// Volume is the last part of the ID that the rebind has given the volume.
 	Volume string `json:"volume"`
-	// Savepoint is zero if Failure gives the reason why there is none.
+	// Savepoint is zero if the snapshot has not fitted. Failure then gives the reason.
 	Savepoint Savepoint `json:"savepoint,omitzero"`
 	Failure   string    `json:"failure,omitempty"`
 }
