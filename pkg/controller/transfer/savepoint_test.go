@@ -131,7 +131,7 @@ func TestSnapshotOfARebindKeepsNoDeletedVolume(t *testing.T) {
 	})
 }
 
-func TestRebindWithoutRoomForItsSnapshotRecordsTheCause(t *testing.T) {
+func TestRebindWithoutRoomForItsSnapshotWarns(t *testing.T) {
 	for free, fits := range map[int64]bool{190: false, 210: true} {
 		h := newHost(rig.New(t), nfs, "thin", "false")
 		h.limit(1000 * rig.MiB)
@@ -143,8 +143,8 @@ func TestRebindWithoutRoomForItsSnapshotRecordsTheCause(t *testing.T) {
 		h.DeleteAll("pvc-1")
 		for range 2 {
 			h.cluster.Bind(request("pvc-2"), fromTrash)
-			if s := h.saving(); (len(h.savepoints()) == 1) != fits || strings.Contains(s.Failure, "a snapshot needs 200") == fits {
-				t.Errorf("with %d MiB, the result is %+v", free, s)
+			if (len(h.savepoints()) == 1) != fits || strings.Contains(h.cluster.Event, "a snapshot needs 200") == fits {
+				t.Errorf("with %d MiB, the event is %q", free, h.cluster.Event)
 			}
 			h.restart()
 		}
