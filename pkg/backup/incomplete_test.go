@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -90,4 +91,27 @@ func TestRestoreThatLacksAFileKeepsTheOthersAndFails(t *testing.T) {
 	h.restore(RestoreRequest{Scope: named("a"), To: dir, Paths: []string{"."}}).fails("/deep")
 	_, err := os.Stat(filepath.Join(dir, "data"))
 	rig.Must(t, err)
+}
+
+func TestClaimGetsAnIncompleteBackupOnlyOnRequest(t *testing.T) {
+	h := newHost(t)
+	h.backUpClaim(nfs)
+	h.write("pvc-1", "newer")
+	h.repo.Unreadable = lacking("/deep")
+	uuid := h.run().fails("lacks /deep").Backups[0].UUID
+	h = h.replacement()
+	c := h.cluster("first")
+	c.WantPending(claim("pvc-2", nfs), "lacks /deep", "--incomplete")
+	c.Annotation = h.restore(RestoreRequest{Scope: named(uuid), Incomplete: true}).ok().Backups[0].Restored.ID
+	c.Bind(claim("pvc-2", nfs), "without /deep")
+	h.wantOnly("pvc-2", "newer")
+}
+
+func TestClaimIsWarnedOfTheFilesThatItsRestoreLacks(t *testing.T) {
+	h, c := rebuilt(t)
+	h.repo.Unwritable = lacking("/deep")
+	_, err := c.Try(claim("pvc-2", nfs))
+	rig.WantKind(t, err, fault.Aborted, "without /deep")
+	c.Bind(claim("pvc-2", nfs), "without /deep")
+	h.wantOnly("pvc-2", "orders")
 }
