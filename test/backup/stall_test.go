@@ -90,12 +90,24 @@ func TestUnfinishedUploadOutlastsThePrune(t *testing.T) {
 	}
 }
 
+// neighbor starts a second daemon with its own pool and the same target.
+func (h *host) neighbor() *host {
+	dir, err := os.MkdirTemp("", "tank")
+	check(h, err)
+	other := hostAt(h.T, dir, h.target)
+	check(h, other.pool.Up(h.Context()))
+	h.Cleanup(other.destroy)
+	other.daemon.Args = append(other.daemon.Args, "--instance", "neighbor")
+	other.restart()
+	return other
+}
+
 func TestHostsShareARepository(t *testing.T) {
 	h := newGatedHost(t, "bandwidthBytes: 1Mi")
 	old, own := h.create("old", "nfs", 8*mib), h.create("own", "nfs", 8*mib)
 	old.change()
 	h.backup("run", 2)
-	other := newHost(t, h.target)
+	other := h.neighbor()
 	foreign := other.create("foreign", "nfs", 8*mib)
 
 	verification := h.begin("verify")
