@@ -38,11 +38,11 @@ func (r *run) keepAnnouncing(ctx context.Context, it *item) (stop func()) {
 func (r *run) announceFailures(ctx context.Context, items []*item) error {
 	var uploads []target.Upload
 	for _, it := range items {
-		if it.isUnfinished {
+		if it.isUnfinished && ctx.Err() == nil {
 			uploads = append(uploads, r.uploadOf(it))
 		}
 	}
-	if len(uploads) == 0 || ctx.Err() != nil {
+	if len(uploads) == 0 {
 		return nil
 	}
 	return r.Target.Announce(ctx, r.Now(), uploads...)

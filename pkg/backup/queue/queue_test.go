@@ -80,7 +80,7 @@ func TestCancelledUploadsFreeTheirSlots(t *testing.T) {
 		}
 		time.Sleep(Patience + Share + time.Second)
 		cancel(cause)
-		if all.Wait(); q.takeFree() == nil || q.takeFree() == nil {
+		if all.Wait(); len(q.shared)+len(q.unlimited) > 0 {
 			t.Error("a slot is still taken")
 		}
 	})
