@@ -39,18 +39,18 @@ func TestRepeatedRestore(t *testing.T) {
 func TestInstallations(t *testing.T) {
 	for _, isNamed := range []bool{true, false} {
 		store := newStore(t)
-		site := func(name string) *host {
+		targetOf := func(name string) *target {
 			own := *store
 			if isNamed {
 				own.settings = "installation: " + name
 			}
-			return newHost(t, &own)
+			return &own
 		}
-		production := site("production")
+		production := newHost(t, targetOf("production"))
 		orders := production.create("data", "nfs", 16*mib)
 		want := orders.change()
 		production.backup("run", 1)
-		staging := site("staging")
+		staging := (&host{T: t, target: targetOf("staging")}).neighbor()
 		staging.create("data", "nfs", 16*mib).change()
 		staging.backup("run", 1)
 		production.backup("run", 1)
@@ -72,7 +72,7 @@ func TestInstallations(t *testing.T) {
 		staging.destroy()
 		production.destroy()
 
-		rebuilt := site("production")
+		rebuilt := newHost(t, targetOf("production"))
 		rebuilt.wantContent(orders.on(rebuilt).from(rebuilt.backup("restore --all --installation "+left[0].Origin, 1)[0]).path(), want)
 		rebuilt.rows("forget " + left[0].UUID + " --yes")
 		rebuilt.destroy()
