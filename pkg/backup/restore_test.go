@@ -226,7 +226,7 @@ func TestOnlyAWholeImageIsRestored(t *testing.T) {
 	id := h.run().ok().Backups[0].Data
 	whole := h.repo.Stored[id]
 	h = h.replacement()
-	h.repo.Stored[id] = fakebackup.Snapshot{whole.Tags, "", whole.Size - 1}
+	h.repo.Stored[id] = fakebackup.Snapshot{Tags: whole.Tags, Size: whole.Size - 1}
 	h.restore(RestoreRequest{}).fails("bytes instead of")
 	h.WantDatasets()
 	h.repo.Stored[id] = whole
