@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -19,28 +18,28 @@ import (
 
 const released = "../../bin/tarn-0.4.0"
 
-// clusterHost is a host whose cluster has no PersistentVolumes, and only the claim of the latest request.
+// clusterHost is a host whose cluster has claims, but no PersistentVolumes.
 type clusterHost struct {
 	*host
-	uid atomic.Int64
+	cluster fakekube.Cluster
+	claims  int
 }
 
 func (h *clusterHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch path := r.URL.Path; {
-	case strings.HasSuffix(path, "/kube-system"):
-		fmt.Fprint(w, `{"metadata":{"uid":"cluster"}}`)
-	case strings.Contains(path, "/persistentvolumeclaims/"):
-		fmt.Fprintf(w, `{"metadata":{"uid":"%d"}}`, h.uid.Load())
-	case path == fakekube.Volumes, strings.HasSuffix(path, "/events"), strings.HasSuffix(path, "/persistentvolumeclaims"):
+	if strings.HasSuffix(r.URL.Path, "/events") {
 		fmt.Fprint(w, `{"items":[]}`)
-	default:
-		w.WriteHeader(http.StatusNotFound)
+		return
 	}
+	h.cluster.ServeHTTP(w, r)
 }
 
 // claim replaces a claim with rebind, and waits for its volume.
 func (h *clusterHost) claim(name, kind, backups string) *claim {
-	c, volume := &claim{host: h.host, name: name, kind: kind}, fmt.Sprint("pvc-", h.uid.Add(1))
+	const collection = "/api/v1/namespaces/shop/persistentvolumeclaims"
+	h.claims++
+	h.cluster.Delete(collection, name)
+	h.cluster.PutObject(collection, fakekube.Object{Metadata: fakekube.Metadata{Name: name, UID: fmt.Sprint(h.claims)}})
+	c, volume := &claim{host: h.host, name: name, kind: kind}, fmt.Sprint("pvc-", h.claims)
 	class := map[string]string{"protocol": harness.DiskProtocol(), "rebind": "true", "backup": "offsite", "backups": backups,
 		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": name, "csi.storage.k8s.io/pv/name": volume}
 	if kind == "nfs" {
@@ -73,6 +72,7 @@ func (h *host) wantUnchanged(name string, want bool) {
 
 func TestUpgrade(t *testing.T) {
 	h := &clusterHost{host: newHost(t, newStore(t))}
+	h.cluster.PutObject("/api/v1/namespaces", fakekube.Object{Metadata: fakekube.Metadata{Name: "kube-system", UID: "cluster"}})
 	h.daemon.Args = append(h.daemon.Args, "--kubeconfig", fakekube.Kubeconfig(t, h))
 	h.switchTo(released)
 	const all, one = "last=100,yearly=1", "yearly=1"
