@@ -13,16 +13,18 @@ type IncompleteError struct{ volume.Missing }
 
 func (e *IncompleteError) Error() string { return "restic has omitted " + e.Missing.String() }
 
-const tooLong = "file name too long"
+// unfitPattern matches the errors that come from a file's path or extended attributes, so that each retry repeats them.
+// restic alters a name of an attribute that is not UTF-8, which can make it too long.
+var unfitPattern = regexp.MustCompile(`(?s)file name too long$|^xattr\.LSet .*: (numerical result out of range|argument list too long|invalid argument)$`)
 
 var lostParentPattern = regexp.MustCompile(`not found in the repository index; storing the file again$|tree [0-9a-f]{64} .*the repository could be damaged`)
 
 // fileErrors collects restic's complaints about single files.
 type fileErrors struct {
-	// first is the text of the first complaint. Other causes take precedence over long paths.
+	// first is the text of the first complaint. Other causes take precedence over those of unfitPattern.
 	first   string
 	missing volume.Missing
-	// hasOtherCause is false if only the length of paths is at fault.
+	// hasOtherCause is false if all complaints match unfitPattern.
 	hasOtherCause bool
 	// hasLostParent is true if the repository lacks data of the parent snapshot.
 	hasLostParent bool
@@ -31,7 +33,7 @@ type fileErrors struct {
 // addFileError takes a path and a message of restic. Both can be relative or absolute.
 func (o *output) addFileError(item, message string) {
 	f := &o.files
-	isOther := !strings.HasSuffix(message, tooLong)
+	isOther := !unfitPattern.MatchString(message)
 	if f.first == "" || isOther && !f.hasOtherCause {
 		if f.first = message; !strings.Contains(message, strings.TrimPrefix(item, "/")) {
 			f.first = item + ": " + message
@@ -61,7 +63,7 @@ func (o *output) inVolume(item string) string {
 	return item
 }
 
-// hasOnlyLongPaths reports whether a restore has reached its end, and has failed only for paths that are too long.
-func (o *output) hasOnlyLongPaths() bool {
+// lacksOnlyUnfitFiles reports whether a restore has reached its end, and has failed only for the causes of unfitPattern.
+func (o *output) lacksOnlyUnfitFiles() bool {
 	return o != nil && o.summary.TotalFiles > 0 && o.files.first != "" && !o.files.hasOtherCause
 }

@@ -153,6 +153,14 @@ func TestLongPathDoesNotHideAFullFilesystem(t *testing.T) {
 	}
 }
 
+func TestAttributeThatCannotBeRestoredIsNamed(t *testing.T) {
+	f, source, target := newFixture(t), t.TempDir(), t.TempDir()
+	ok(t, errors.Join(os.WriteFile(source+"/a", []byte("a"), 0o640), unix.Setxattr(source+"/a", "user."+strings.Repeat("\xe1", 90), []byte("v"), 0)))
+	id := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
+	lacks(t, f.RestoreFiles(t.Context(), id, bind(target), nil), "/a (numerical result out of range)")
+	equal(t, describe(t, target), describe(t, source))
+}
+
 func TestListingHasSmallFiles(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	small, large := bytes.Repeat([]byte("a*\n"), 100_000), random(maxCopyBytes)

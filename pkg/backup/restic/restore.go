@@ -28,13 +28,13 @@ func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Pro
 	}
 	args := []string{"restore", id, "--json", "--sparse", "--include=/" + filesName}
 	out, err := r.attempt(ctx, command{args: append(args, "--target=."), isRead: true, mount: m, progress: p})
-	if ctx.Err() == nil && out.hasOnlyLongPaths() {
+	if ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		// restic saves with relative paths, but restores with absolute ones.
 		args = append(args, "--target="+shortDir, "--overwrite=if-changed")
 		out, err = r.attempt(ctx, command{args: args, isRead: true, mount: alsoInShortDir(m)})
 	}
 	switch {
-	case ctx.Err() == nil && out.hasOnlyLongPaths():
+	case ctx.Err() == nil && out.lacksOnlyUnfitFiles():
 		return &IncompleteError{out.files.missing}
 	case err == nil && out.summary.TotalFiles == 0: // the root counts as a file
 		return fmt.Errorf("snapshot %.8s holds no filesystem: choose another backup", id)
@@ -66,7 +66,7 @@ func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir
 		}
 		args = append(args, "--include="+globEscaper.Replace(path))
 	}
-	if out, err := r.attempt(ctx, command{args: args, isRead: true}); ctx.Err() == nil && out.hasOnlyLongPaths() {
+	if out, err := r.attempt(ctx, command{args: args, isRead: true}); ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		return &IncompleteError{out.files.missing}
 	} else if err != nil {
 		return err
