@@ -138,11 +138,12 @@ func printBackups(w io.Writer, r backup.Result) error {
 	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION"}}
 	for _, b := range r.Backups {
 		state := "complete"
-		if b.Damaged {
+		switch {
+		case b.Damaged:
 			state = "damaged"
-		} else if !b.IsComplete() {
+		case !b.IsComplete():
 			state = "incomplete"
-		} else if b.Unchanged {
+		case b.Unchanged:
 			state = "unchanged"
 		}
 		rows = append(rows, []string{

@@ -64,17 +64,16 @@ func (s *Service) Reader(ctx context.Context) (r catalog.Reader, _ error) {
 		}
 		guid, _ := parent.Value("guid")
 		r.Parents = append(r.Parents, guid)
-		others := len(p.KnownVolumes())
+		r.HasVolumes = r.HasVolumes || len(p.KnownVolumes()) > 0
 		for _, v := range p.Protected() {
 			r.Volumes, r.Clusters = append(r.Volumes, v.UUID), append(r.Clusters, v.Tenure().OwnCluster())
 			if restored := record.ReadRestored(v.Dataset); restored.Backup != "" && len(restored.Predecessors) > 0 {
-				r.Sources, others = append(r.Sources, restored.Predecessors[0]), others-1
+				r.Sources = append(r.Sources, restored.Predecessors[0])
 			}
 			if r.Since.IsZero() || !v.BackupSince.IsZero() && v.BackupSince.Before(r.Since) {
 				r.Since = v.BackupSince
 			}
 		}
-		r.HasOwnVolumes = r.HasOwnVolumes || others > 0
 	}
 	return r, nil
 }

@@ -64,6 +64,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	chosen := r.choose(c, claims, req)
 	req.KeepsWritten = len(req.Names) == 0
 	req.Resumes = req.KeepsWritten && req.At.IsZero()
+	req.Earlier = s.volumesByClaim(ctx, c, &r)
 	if req.DryRun {
 		req.Plan = &room.Plan{}
 	}
@@ -87,6 +88,29 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	return r, nil
 }
 
+// volumesByClaim returns the UUIDs of this installation's volumes, in the pools and in the backups.
+func (s *Service) volumesByClaim(ctx context.Context, v catalog.View, r *Result) map[string][]string {
+	uuids := map[string][]string{}
+	if s.cfg.Volumes == nil {
+		return uuids
+	}
+	volumes, err := s.listVolumes(ctx)
+	if err != nil {
+		r.warn("cannot tell which volumes the restored ones replace: " + err.Error())
+	}
+	for _, live := range volumes {
+		claim := record.ReadOwner(live.Dataset).String()
+		uuids[claim] = slices.Concat(uuids[claim], []string{live.UUID}, record.ReadRestored(live.Dataset).Predecessors)
+	}
+	for _, series := range v.All() {
+		if b := series.Newest(); v.Standing(series) == transfer.Own {
+			uuids[b.Owner.String()] = append(uuids[b.Owner.String()], b.UUID)
+		}
+	}
+	delete(uuids, "")
+	return uuids
+}
+
 // choose returns a backup for each claim, and reports the doubts about them.
 func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRequest) (list []catalog.Backup) {
 	newest := map[string]time.Time{}
@@ -101,6 +125,9 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		}
 		if list = append(list, b); b.Time.After(newest[b.Owner.Namespace]) {
 			newest[b.Owner.Namespace] = b.Time
+		}
+		if v.Standing(series).IsUncertain() && !v.IsNamed(req.Selection, series) {
+			r.warn(fmt.Sprintf("%s is restored from %s, which another host has backed up", b.Label(), lineage.Describe(v.Candidate(series, req.At))))
 		}
 		for _, other := range rivals {
 			if o := other.Until(req.At).Newest(); o.UUID != "" && o.UUID != b.UUID && v.Standing(series) == transfer.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {

@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -38,13 +39,13 @@ func hasDataAfter(c transfer.Candidate, t time.Time) bool {
 	return c.Place == record.InPool
 }
 
-// withoutStaleCopies omits the unused copies that are lost, that repeat another copy, or that are older than the
-// data of a used volume.
+// withoutStaleCopies omits the unused copies that are lost, that only repeat another copy or backup, or that are older
+// than the data of a used volume.
 func withoutStaleCopies(list Volumes) (kept Volumes) {
 	for _, c := range list {
 		isStale := c.Restored.IsUnused && (!HasData(c) || c.Backup.IsDamaged && !IsAtHand(c) || list.has(func(other transfer.Candidate) bool {
 			if !other.Restored.IsUnused {
-				return hasDataAfter(other, copyTime(c))
+				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && c.Backup.IsCopy && isOriginal(other, c)
 			}
 			return isTwin(other, c) && rank(other) < rank(c)
 		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
@@ -53,6 +54,11 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 		}
 	}
 	return kept
+}
+
+// isOriginal reports whether c has backups from which a copy was made.
+func isOriginal(c, copied transfer.Candidate) bool {
+	return c.Place == record.InBackup && !c.Backup.IsDamaged && slices.Index(copied.Restored.Predecessors, c.UUID) == 0
 }
 
 // isTwin reports whether two volumes were restored from the same volume.

@@ -112,8 +112,9 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster
 // was lost. A rebuilt cluster differs only in that it continues when old's next backup is missing.
 func mayBeTrial(next, old transfer.Candidate) bool {
-	areClusters := next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && next.Backup.Installation != old.Backup.Installation
-	return areClusters && isOnlyBackup(next) && isOnlyBackup(old) && next.Backup.Standing != transfer.Own && !next.Time.After(old.Backup.Overdue)
+	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster || next.Backup.Installation != old.Backup.Installation
+	return next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
+		next.Backup.Standing != transfer.Own && !next.Time.After(old.Backup.Overdue)
 }
 
 // outranksBackup reports whether a pool's volume with rebind is later than an unrelated one that only has backups.

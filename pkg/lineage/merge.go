@@ -16,13 +16,24 @@ func rank(c transfer.Candidate) int {
 	return map[record.Place]int{record.InPool: 0, record.InTrash: 1, record.InBackup: 2, record.Evicted: 4, record.Expired: 4}[c.Place]
 }
 
+// doubt is lowest for the host that has made a backup.
+func doubt(c transfer.Candidate) int {
+	if c.Backup.Standing == transfer.Own {
+		return 0
+	}
+	return 1
+}
+
 // Merge returns each volume once, at the best place for its data. Only two datasets with one UUID both remain.
 func Merge(list Volumes) (merged Volumes) {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b transfer.Candidate) int {
-		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time))
+		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(doubt(a), doubt(b)))
 	})
 	for _, c := range list {
+		if c.Place == record.InTrash { // its claim may have used it on a host with version 0.4.0, which sets no mark
+			c.Restored.IsUnused = false
+		}
 		if len(merged) == 0 || merged[len(merged)-1].UUID != c.UUID || IsAtHand(c) {
 			merged = append(merged, c)
 			continue
@@ -32,8 +43,11 @@ func Merge(list Volumes) (merged Volumes) {
 			if best.Since.IsZero() || c.Since.Before(best.Since) {
 				best.Since = c.Since
 			}
-			if IsAtHand(*best) && !best.Restored.IsUnused && MayBeUnused(*best) && c.Backup.Changed.After(c.Since) {
-				best.Restored.Last = c.Backup.Changed // two different backups prove a use
+			if c.Backup.IsDamaged { // another target has the last sound backup
+				c.Backup.Skipped = c.Time
+			}
+			if best.Place == record.InBackup && c.Backup.Skipped.After(cmp.Or(best.Backup.Skipped, best.Time)) {
+				best.Backup.Skipped = c.Backup.Skipped
 			}
 		case best.Place == record.InBackup && !c.Time.Before(best.Backup.Deleted):
 			best.Backup.Loss, best.Backup.Deleted, best.Tenure, best.HasRebind = c.Place, c.Time, c.Tenure, true

@@ -115,6 +115,9 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 	}
 	chosen, err := b.decide(ctx, s, claim, hasSource)
 	if err != nil {
+		if isFor(claim, o) {
+			b.holdTrash(ctx, s)
+		}
 		return explainWanted(err, claim, s.wanted)
 	}
 	if err := send(transfer.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Turn: s.nextTurn(), Take: chosen}, req.Mutable); err != nil {

@@ -85,3 +85,18 @@ func clusterOf(c transfer.Candidate) string {
 	}
 	return "another cluster (" + c.Tenure.Cluster + ")"
 }
+
+// holdTrash keeps the volumes of a waiting claim from expiring. A search holds only those that have no successor.
+func (b *Binder) holdTrash(ctx context.Context, s *search) {
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	isAsked := map[string]bool{}
+	for _, c := range s.local {
+		if pool := c.ID().Pool; c.Place == record.InTrash && !isAsked[pool] {
+			isAsked[pool] = true
+			if _, err := b.cfg.Hosts.Ask(ctx, source.Query{Search: source.Hold, Pool: pool, Owner: s.owner}); err != nil {
+				b.cfg.Log.WithError(err).WithField("owner", s.owner.String()).Warn("cannot hold the deleted volumes of a waiting claim")
+			}
+		}
+	}
+}

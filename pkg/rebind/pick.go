@@ -45,10 +45,19 @@ func (s *search) named() lineage.Volumes {
 	// A restore changes the UUID. An annotation that stays in git must not bring the old backup back each time.
 	restored := all.Only(func(c transfer.Candidate) bool {
 		isRestored := c.IsRestoredFrom(uuid) || c.Place == record.InBackup && !c.Restored.CopyOf.IsZero() && slices.Index(c.Restored.Predecessors, uuid) == 0
-		return isRestored && lineage.HasData(c) && (c.Tenure.Cluster == s.cluster && !s.isInherited || lineage.IsAtHand(c) && c.Restored.IsUnused)
+		return isRestored && lineage.HasData(c) && (!s.isInherited && (c.Tenure.Cluster == s.cluster || continues(c, exact)) || lineage.IsAtHand(c) && c.Restored.IsUnused)
 	})
 	if used := restored.Only(func(c transfer.Candidate) bool { return !c.Restored.IsUnused }); len(used) > 0 {
 		return used
 	}
 	return append(exact, restored...)
+}
+
+// continues reports whether a later cluster of the same installation has replaced the original with its copy.
+func continues(copied transfer.Candidate, original lineage.Volumes) bool {
+	if len(original) != 1 || copied.Backup.Standing != transfer.Earlier || copied.Backup.Installation != original[0].Backup.Installation {
+		return false
+	}
+	last := lineage.Last(lineage.Volumes{copied, original[0]}, "")
+	return len(last) == 1 && last[0].UUID == copied.UUID
 }

@@ -188,7 +188,7 @@ func (s *search) checkBackup(c transfer.Candidate) error {
 	switch {
 	case c.Backup.Standing.IsUncertain() && c.Tenure.Cluster != s.cluster && s.wanted == "":
 		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because several share the repository: "+
-			"set installation in the backup target, or annotate the claim with %s=UUID to use %s, or %s", transfer.Annotation, lineage.Describe(c), transfer.AskForEmpty)
+			"annotate the claim with %s=UUID to use %s, or %s; to avoid this, set installation in the backup target of each", transfer.Annotation, lineage.Describe(c), transfer.AskForEmpty)
 	case c.Backup.Lacks != "" && c.Place == record.InBackup:
 		return waitError(c, "is not complete (%s): run `tarn backup restore %s --incomplete`, or without that flag for the last complete backup, "+
 			"and annotate the claim with %s=ID of the new volume", c.Backup.Lacks, c.UUID, transfer.Annotation)

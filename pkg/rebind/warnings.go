@@ -53,14 +53,15 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 	if chosen.Backup.Lacks != "" && chosen.Restored.IsUnused {
 		list = append(list, "the claim's volume was restored without "+chosen.Backup.Lacks)
 	}
-	if from := s.backupOf(*chosen); from != nil {
-		list = append(list, backupWarnings(*from)...)
+	if from := s.backupOf(*chosen); from != nil && !from.Backup.Ahead.IsZero() {
+		list = append(list, fmt.Sprintf("the claim's backup is of %s, but another claim of its namespace has one of %s: if they must match, restore both with `tarn backup restore --at`",
+			lineage.Stamp(from.Time), lineage.Stamp(from.Backup.Ahead)))
 	}
-	dataTime := cmp.Or(chosen.Restored.CopyOf, chosen.Time)
-	if lineage.IsAtHand(*chosen) && !lineage.MayBeUnused(*chosen) {
-		dataTime = cmp.Or(chosen.Time, chosen.Restored.Last, time.Now())
-	} else if chosen.Place == record.InBackup {
-		dataTime = chosen.Time
+	dataTime := timeOfData(*chosen)
+	for _, c := range lineage.Merge(s.all()) {
+		if c.Place == record.InBackup && c.Backup.Standing != transfer.Concurrent && !c.Restored.IsUnused && c.Backup.Skipped.After(dataTime) {
+			list = append(list, fmt.Sprintf("the claim's backup of %s is damaged, so it gets the data of %s", lineage.Stamp(c.Backup.Skipped), lineage.Stamp(dataTime)))
+		}
 	}
 	for _, c := range s.local {
 		if !lineage.HasData(c) && !c.Restored.IsUnused && c.Time.After(dataTime) {
@@ -98,15 +99,15 @@ func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 	})
 }
 
-func backupWarnings(c transfer.Candidate) (list []string) {
-	if t := c.Backup.Skipped; !t.IsZero() {
-		list = append(list, fmt.Sprintf("the claim's backup of %s is damaged, so it gets that of %s", lineage.Stamp(t), lineage.Stamp(c.Time)))
+// timeOfData returns the time up to which a volume has the claim's writes.
+func timeOfData(c transfer.Candidate) time.Time {
+	switch {
+	case lineage.MayBeUnused(c):
+		return cmp.Or(c.Restored.CopyOf, c.Time)
+	case c.Place == record.InPool:
+		return cmp.Or(c.Restored.Last, time.Now())
 	}
-	if t := c.Backup.Ahead; !t.IsZero() {
-		list = append(list, fmt.Sprintf("the claim's backup is of %s, but another claim of its namespace has one of %s: if they must match, restore both with `tarn backup restore --at`",
-			lineage.Stamp(c.Time), lineage.Stamp(t)))
-	}
-	return list
+	return c.Time
 }
 
 func (s *search) emptyWarnings() []string {

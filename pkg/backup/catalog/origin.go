@@ -31,30 +31,49 @@ const (
 	byVolume  = "volume "
 )
 
-func (b Backup) ownCluster() string {
-	t := b.Tenure // zero in the backups of version 0.4.0
+// ownCluster returns the cluster of a backup, or "" if a restore may have only taken it from the original. Version
+// 0.4.0 did not record that. clusters has the clusters of all volumes by UUID.
+func (b Backup) ownCluster(clusters map[string]map[string]bool) string {
+	if b.Parent == "" && len(b.Predecessors) > 0 && (clusters[b.Predecessors[0]] == nil || clusters[b.Predecessors[0]][b.Cluster]) {
+		return ""
+	}
+	t := b.Tenure
 	t.Cluster = b.Cluster
 	return t.OwnCluster()
 }
 
-func keysOf(b Backup, receipt string) []string {
+func keysOf(b Backup, receipt, cluster string) []string {
 	keys := []string{byVolume + b.UUID, byReceipt + receipt}
 	if b.Parent != "" {
 		keys[1] = byParent + b.Parent
 	}
-	if cluster := b.ownCluster(); cluster != "" {
+	if cluster != "" {
 		keys = append(keys, byCluster+cluster)
 	}
 	return keys
 }
 
+func clustersOf(receipts map[string]Receipt) map[string]map[string]bool {
+	clusters := map[string]map[string]bool{}
+	for _, r := range receipts {
+		for _, b := range r.Backups {
+			if clusters[b.UUID] == nil {
+				clusters[b.UUID] = map[string]bool{}
+			}
+			clusters[b.UUID][b.Cluster] = true
+		}
+	}
+	return clusters
+}
+
 // findOrigins returns the origin of each volume by UUID.
 func findOrigins(receipts map[string]Receipt) map[string]*origin {
-	byKey, byUUID := map[string]*origin{}, map[string]*origin{}
+	byKey, byUUID, clusters := map[string]*origin{}, map[string]*origin{}, clustersOf(receipts)
 	for id, r := range receipts {
 		for _, b := range r.Backups {
-			o := &origin{keys: setOf(keysOf(b, id))}
-			for _, key := range keysOf(b, id) {
+			keys := keysOf(b, id, b.ownCluster(clusters))
+			o := &origin{keys: setOf(keys)}
+			for _, key := range keys {
 				if other := byKey[key]; other != nil && other != o {
 					o = merge(o, other, byKey)
 				}
@@ -65,7 +84,7 @@ func findOrigins(receipts map[string]Receipt) map[string]*origin {
 	for _, r := range receipts {
 		for _, b := range r.Backups {
 			byUUID[b.UUID] = byKey[byVolume+b.UUID]
-			byUUID[b.UUID].add(b)
+			byUUID[b.UUID].add(b, b.ownCluster(clusters))
 		}
 	}
 	return byUUID
@@ -84,7 +103,7 @@ func merge(a, b *origin, byKey map[string]*origin) *origin {
 	return a
 }
 
-func (o *origin) add(b Backup) {
+func (o *origin) add(b Backup, cluster string) {
 	if o.names == nil {
 		o.names, o.clusters, o.first = map[string]bool{}, map[string]bool{}, b.Time
 		lasting := slices.DeleteFunc(slices.Collect(maps.Keys(o.keys)), func(key string) bool { return strings.HasPrefix(key, byReceipt) })
@@ -94,7 +113,7 @@ func (o *origin) add(b Backup) {
 	if b.Installation != "" {
 		o.names[b.Installation] = true
 	}
-	if cluster := b.ownCluster(); cluster != "" {
+	if cluster != "" {
 		o.clusters[cluster] = true
 	}
 	// Retention may have removed the first backup, but Since remains.
@@ -130,13 +149,16 @@ func (o *origin) overlaps(other *origin) bool {
 	return o != other && o.first.Before(other.last) && other.first.Before(o.last)
 }
 
-// isCluster is false for a host without a known cluster, which may belong to any.
-func (o *origin) isCluster() bool { return len(o.clusters)+len(o.names) > 0 }
-
-// rivals reports whether two installations have written side by side.
+// rivals reports whether two installations have written side by side. A host with neither a cluster nor a name may
+// belong to any installation.
 func (o *origin) rivals(other *origin) bool {
-	return o.overlaps(other) && o.isCluster() && other.isCluster() && (o.name() == "" || o.name() != other.name())
+	if o.name() != "" && o.name() == other.name() {
+		return o.overlaps(other) && len(o.clusters) > 0 && len(other.clusters) > 0
+	}
+	return o.overlaps(other) && !o.isAnonymous() && !other.isAnonymous()
 }
+
+func (o *origin) isAnonymous() bool { return len(o.clusters)+len(o.names) == 0 }
 
 // allOrigins returns each origin once.
 func (c *Catalog) allOrigins() []*origin {
@@ -156,13 +178,16 @@ func (c *Catalog) InstallationOf(s Series) string {
 func (c *Catalog) AskForName() string {
 	all, labels := c.allOrigins(), map[string]bool{}
 	for _, o := range all {
-		if slices.ContainsFunc(all, o.rivals) {
+		isUnclear := func(other *origin) bool {
+			return o.rivals(other) && (c.Installation == "" || o.names[c.Installation] && other.names[c.Installation])
+		}
+		if slices.ContainsFunc(all, isUnclear) {
 			labels[o.String()] = true
 		}
 	}
-	if c.Installation != "" || len(labels) == 0 {
+	if len(labels) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("several installations have written to the repository side by side (%s), so a rebuilt cluster could not tell which backups are its own: "+
-		"set installation in the backup target of each", strings.Join(slices.Sorted(maps.Keys(labels)), ", "))
+		"set installation to a different name in the backup target of each", strings.Join(slices.Sorted(maps.Keys(labels)), ", "))
 }

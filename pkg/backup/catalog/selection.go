@@ -83,7 +83,7 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 	for _, s := range rivals {
 		switch {
 		case len(last) == 0 || s[0].UUID != last[0].UUID || len(s.Until(at).Undamaged()) == 0:
-		case last[0].Backup.Standing.IsUncertain() && !v.IsNamed(sel, s):
+		case last[0].Backup.Standing.IsUncertain() && !v.IsNamed(sel, s) && !v.origins[s[0].UUID].isAnonymous():
 			return nil, v.InstallationError([]Series{s})
 		default:
 			return s.Until(at), nil

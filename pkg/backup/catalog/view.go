@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,9 +11,7 @@ import (
 
 // Reader describes the machine that reads a catalog. It is zero for a machine without pools.
 type Reader struct {
-	HasPools bool
-	// HasOwnVolumes is true if a volume was not made from a backup.
-	HasOwnVolumes bool
+	HasPools, HasVolumes bool
 	// Parents has the GUIDs of the pools' parent datasets, and Volumes the UUIDs of the volumes.
 	Clusters, Parents, Volumes []string
 	// Sources has the UUIDs of the volumes from whose backups those were restored.
@@ -24,17 +23,11 @@ type Reader struct {
 // View tells a reader's backups from those of other installations.
 type View struct {
 	*Catalog
+	reader Reader
+	// own has the origins with the reader's cluster, pools or volumes.
 	all, own []*origin
-	// isCaretaker is true for a machine that has neither pools nor a name, and so can maintain any installation.
-	isCaretaker bool
-	// isNew is true if the reader has no backups, and only restored volumes.
-	isNew bool
-	// isShared is true if clusters have written side by side, and no name tells them apart for this reader.
-	isShared bool
 	// since is a time at which the reader existed, or zero. An earlier cluster has no later backups.
 	since time.Time
-	// inherited has the origins of the reader's Sources.
-	inherited map[*origin]bool
 }
 
 // View returns the view of a reader.
@@ -45,75 +38,74 @@ func (c *Catalog) View(r Reader) View {
 			keys = append(keys, prefix+value)
 		}
 	}
-	v := View{Catalog: c, all: c.allOrigins(), since: r.Since, isCaretaker: !r.HasPools && c.Installation == ""}
+	v := View{Catalog: c, reader: r, all: c.allOrigins(), since: r.Since}
 	for _, o := range v.all {
-		if o.names[c.Installation] && len(o.names) == 1 || slices.ContainsFunc(keys, func(key string) bool { return o.keys[key] }) {
+		if slices.ContainsFunc(keys, func(key string) bool { return o.keys[key] }) {
 			if v.own = append(v.own, o); v.since.IsZero() || o.first.Before(v.since) {
 				v.since = o.first
 			}
 		}
 	}
-	unclear := slices.DeleteFunc(slices.Clone(v.all), func(o *origin) bool { return c.Installation != "" && len(o.names) > 0 })
-	v.isShared = slices.ContainsFunc(unclear, func(o *origin) bool { return slices.ContainsFunc(unclear, o.rivals) })
-	v.isNew = len(v.own) == 0 && !r.HasOwnVolumes
-	v.inherited = map[*origin]bool{}
-	for _, uuid := range r.Sources {
-		v.inherited[c.origins[uuid]] = true
-	}
 	return v
 }
 
-// Standing returns the relation between a volume's backups and the reader.
+// Standing returns the relation between a volume's backups and the reader. Only a name makes backups foreign.
 func (v View) Standing(s Series) transfer.Standing {
-	o, name := v.origins[s[0].UUID], s.installation()
-	if name == "" && slices.Contains(v.own, o) {
+	o := v.origins[s[0].UUID]
+	name := cmp.Or(s.installation(), o.name())
+	isOurName := name != "" && name == v.Installation
+	switch isOwn := slices.Contains(v.own, o); {
+	case isOwn && (s.installation() == "" || isOurName), isOurName && v.reliesOnName(o):
 		return transfer.Own
-	}
-	isConcurrent := o.isCluster() && !v.since.IsZero() && o.last.After(v.since)
-	switch {
-	case name != "" && name == v.Installation:
-		return transfer.Own
-	case v.Installation != "" && (name != "" || len(o.names) > 0 || isConcurrent):
+	case v.Installation != "" && name != "" && !isOurName:
 		return transfer.Foreign
-	case isConcurrent:
-		return transfer.Concurrent
-	case cmp.Or(name, o.name()) != "" && !(v.isCaretaker && v.hasOneInstallation()):
+	case isOwn:
 		return transfer.Doubtful
-	case v.isShared:
+	case !v.since.IsZero() && o.last.After(v.since):
+		return transfer.Concurrent
+	case v.isShared(isOurName):
 		return transfer.Doubtful
 	}
 	return transfer.Earlier
 }
 
-// hasOneInstallation reports whether all origins can be one installation that was rebuilt.
-func (v View) hasOneInstallation() bool {
-	names := map[string]bool{}
-	for _, o := range v.all {
-		for name := range o.names {
-			names[name] = true
-		}
-		if slices.ContainsFunc(v.all, func(other *origin) bool { return o.overlaps(other) && (o.name() == "" || o.name() != other.name()) }) {
-			return false
-		}
-	}
-	return len(names) <= 1
+// reliesOnName reports whether only the name can connect an origin with the reader, because neither has a cluster.
+func (v View) reliesOnName(o *origin) bool {
+	hasCluster := slices.ContainsFunc(v.reader.Clusters, func(id string) bool { return id != "" })
+	return !v.reader.HasPools || !hasCluster && len(o.clusters) == 0
 }
 
-// MayRemove reports whether backups are the reader's, although nobody has named their installation. Those of an
-// earlier cluster are if the reader has taken over its data. That looks like a trial until the cluster has missed a backup.
+// isShared reports whether an origin that has stopped may be another installation's.
+func (v View) isShared(hasOurName bool) bool {
+	list := slices.DeleteFunc(slices.Clone(v.all), func(o *origin) bool { return hasOurName && !o.names[v.Installation] })
+	names := map[string]bool{}
+	for _, o := range list {
+		if maps.Copy(names, o.names); slices.ContainsFunc(list, o.rivals) {
+			return true
+		}
+	}
+	if v.IsCaretaker() {
+		return len(names) > 1
+	}
+	delete(names, v.Installation)
+	return !hasOurName && len(names) > 0
+}
+
+// MayRemove reports whether backups are the reader's, although nobody has named their installation. An earlier cluster
+// looks like a living one with a trial, until it has missed a backup. A machine without volumes must trust its user.
 func (v View) MayRemove(s Series, now time.Time) bool {
-	switch v.Standing(s) {
+	switch o := v.origins[s[0].UUID]; v.Standing(s) {
 	case transfer.Own:
 		return true
 	case transfer.Earlier:
-		o := v.origins[s[0].UUID]
-		return v.inherited[o] && now.After(o.overdue) || v.isNew && v.hasOneInstallation()
+		isInherited := o.names[v.Installation] || slices.ContainsFunc(v.reader.Sources, func(uuid string) bool { return v.origins[uuid] == o })
+		return isInherited && now.After(o.overdue) || len(v.own) == 0 && !v.reader.HasVolumes && !slices.ContainsFunc(v.all, o.overlaps)
 	}
 	return false
 }
 
-// IsCaretaker reports whether the reader has neither pools nor a name.
-func (v View) IsCaretaker() bool { return v.isCaretaker }
+// IsCaretaker reports whether the reader has neither pools nor a name, and so can maintain any installation.
+func (v View) IsCaretaker() bool { return !v.reader.HasPools && v.Installation == "" }
 
 // AllInstallations is the value of Selection.Installation that selects every installation.
 const AllInstallations = "all"
@@ -137,10 +129,10 @@ func (v View) isForeignData(tags []string) bool {
 func (v View) Abandoned(installation string, now time.Time) []string {
 	return slices.DeleteFunc(v.Catalog.Abandoned(now), func(id string) bool {
 		switch name := tagValue(v.Data[id], installationTag); {
-		case installation == AllInstallations, installation == "" && v.isCaretaker:
+		case installation == AllInstallations, installation == "" && v.IsCaretaker():
 			return false
 		case name == "":
-			return installation != "" || !v.hasOneInstallation()
+			return installation != "" || v.isShared(false) || slices.ContainsFunc(v.all, func(o *origin) bool { return slices.ContainsFunc(v.all, o.overlaps) })
 		default:
 			return name != cmp.Or(installation, v.Installation)
 		}

@@ -34,15 +34,10 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 	if err != nil {
 		return nil, err
 	}
-	if b.Use.IsUnused && b.Owner.HasClaimOf(owner) { // an earlier copy may have been backed up already
-		if v, isIntact, err := h.inspect(ctx, req.ID(), b); err != nil || isIntact {
-			return v, err
-		}
-	}
 	for n := range maxCopies {
 		owner.Volume = copyName(b, owner, n)
 		req.Name, req.Owner = owner.Volume, owner
-		if v, isIntact, err := h.inspect(ctx, req.ID(), b); err != nil || v == nil || isIntact {
+		if v, isIntact, err := h.inspect(ctx, req.ID()); err != nil || v == nil || isIntact {
 			return v, err
 		}
 	}
@@ -50,9 +45,12 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 }
 
 func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup, o Options) (*record.Volume, error) {
-	v, isIntact, err := h.inspect(ctx, id, b)
-	if err != nil || v == nil || isIntact || o.KeepsWritten && record.ReadRestored(v.Dataset).Backup == b.ID() || o.Resumes && v.UUID == b.UUID {
-		return v, err
+	v, isIntact, err := h.inspect(ctx, id)
+	if err != nil || v == nil {
+		return nil, err
+	}
+	if record.ReadRestored(v.Dataset).Backup == b.ID() && (isIntact || o.KeepsWritten) || v.UUID == b.UUID && (isIntact || o.Resumes) {
+		return v, nil
 	}
 	return nil, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
 }
@@ -68,18 +66,19 @@ func ownerFor(b catalog.Backup, as string) (volume.Owner, error) {
 	return o, nil
 }
 
-// copyName returns the name for a claim's copy of a backup, after n earlier ones.
+// copyName returns the name for a claim's copy of a backup, after n earlier ones. The backups of an idle volume
+// give the same name.
 func copyName(b catalog.Backup, o volume.Owner, n int) string {
-	sum := sha256.Sum256([]byte(b.ID() + " " + o.String() + strings.Repeat(" again", n)))
+	sum := sha256.Sum256([]byte(b.Data + " " + o.String() + strings.Repeat(" again", n)))
 	return fmt.Sprintf("%s%x", catalog.CopyPrefix, sum[:8])
 }
 
-// inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume with the data of b.
-func (h *Host) inspect(ctx context.Context, id volume.ID, b catalog.Backup) (v *record.Volume, isIntact bool, err error) {
+// inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume that nothing has written.
+func (h *Host) inspect(ctx context.Context, id volume.ID) (v *record.Volume, isIntact bool, err error) {
 	if v, err = h.load(ctx, id); err != nil {
 		return nil, false, fault.IgnoreNotFound(err)
 	}
-	if !v.Use(time.Now()).IsUnused || record.ReadRestored(v.Dataset).Backup != b.ID() && v.UUID != b.UUID {
+	if !v.Use(time.Now()).IsUnused {
 		return v, false, nil
 	}
 	const written = "written#" + record.RestoredBookmark

@@ -56,6 +56,8 @@ type Options struct {
 	Resumes bool `json:"-"`
 	// KeepsWritten accepts an earlier restore of the same backup although it has been written since. It has no effect with As.
 	KeepsWritten bool `json:"-"`
+	// Earlier has the UUIDs of the volumes of each claim. A restored volume replaces them once it is used.
+	Earlier map[string][]string `json:"-"`
 	// Plan makes Restore a dry run, which only checks the space and returns no new volume.
 	Plan *room.Plan `json:"-"`
 	// Cluster is the cluster that asks for a rebind. Other restores keep the cluster of the backup.
@@ -130,6 +132,7 @@ func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.F
 		}
 	}
 	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...), Use: record.Use{CopyOf: b.Time, IsUnused: true}}
+	req.Restored = req.Restored.Replacing(o.Earlier[req.Owner.String()]...)
 	req.Tenure = record.Tenure{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
 	return nil
 }

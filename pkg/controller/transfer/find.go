@@ -18,7 +18,7 @@ import (
 
 // Find returns the live, deleted and evicted volumes of a claim in one pool. Unless isThorough is set, it starts
 // from the index, and can miss a volume that another process has added since the last reconcile.
-// Each retry of a waiting claim calls Find, so Find also holds the claim's volumes in the trash.
+// Each retry of a waiting claim calls Find, so Find also holds the claim's last volumes in the trash.
 func (g *Registry) Find(ctx context.Context, poolName string, o volume.Owner, isThorough bool) ([]Candidate, error) {
 	p, err := g.open(ctx, poolName)
 	if err != nil {
@@ -40,6 +40,18 @@ func (g *Registry) Find(ctx context.Context, poolName string, o volume.Owner, is
 	})
 }
 
+// Hold keeps all of a waiting claim's volumes in the trash, because its user may choose any of them.
+func (g *Registry) Hold(ctx context.Context, poolName string, o volume.Owner) error {
+	p, err := g.open(ctx, poolName)
+	if err != nil {
+		return err
+	}
+	return g.pools.Operation(p.Name, lockOf("hold earlier volumes", p.Name, o)).Do(ctx, func(ctx context.Context) error {
+		_, err := g.findAndHold(ctx, p, o, true)
+		return err
+	})
+}
+
 func (g *Registry) open(ctx context.Context, name string) (*pool.Pool, error) {
 	p, err := g.pools.Usable(name)
 	if err != nil {
@@ -50,6 +62,10 @@ func (g *Registry) open(ctx context.Context, name string) (*pool.Pool, error) {
 
 // find needs the claim's lock. It also locks the volumes, because a deletion or a restore renames them.
 func (g *Registry) find(ctx context.Context, p *pool.Pool, o volume.Owner) ([]Candidate, error) {
+	return g.findAndHold(ctx, p, o, false)
+}
+
+func (g *Registry) findAndHold(ctx context.Context, p *pool.Pool, o volume.Owner, holdsAll bool) ([]Candidate, error) {
 	before, err := p.Index.DatasetsOf(p.Name, o)
 	if err != nil {
 		return nil, err
@@ -72,7 +88,7 @@ func (g *Registry) find(ctx context.Context, p *pool.Pool, o volume.Owner) ([]Ca
 		}
 		for i, c := range list {
 			// Without the second condition, a claim that often starts empty would hold all its volumes.
-			if c.Place == record.InTrash && !slices.ContainsFunc(list, c.isFollowedBy) {
+			if c.Place == record.InTrash && (holdsAll || !slices.ContainsFunc(list, c.isFollowedBy)) {
 				g.bin.Hold(ctx, records[i])
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -92,7 +93,7 @@ func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, d zfs.Dataset, po
 	if point.Until = point.At.Add(rebind.Keep); rebind.Keep == 0 {
 		point.Until = point.At.Add(class.KeepForRebind)
 	}
-	points.Kept, points.Last = append(points.Without(point.Name()).Kept, point), record.Saving{Volume: rebind.To.Component, Savepoint: point}
+	points.Kept, points.Last = slices.Concat(points.Without(point.Name()).Kept, []record.Savepoint{point}), record.Saving{Volume: rebind.To.Component, Savepoint: point}
 	if err := b.storeSavepoints(ctx, d.Name, points); err != nil {
 		return err
 	}

@@ -21,12 +21,13 @@ import (
 // Search selects what a Query reads.
 type Search string
 
-// The kinds of searches. The methods of transfer.Registry explain the first four.
+// The kinds of searches. The methods of transfer.Registry explain the first five.
 const (
 	Peek           Search = "peek"
 	Find           Search = "find"
 	FindThoroughly Search = "find-thoroughly"
 	List           Search = "list"
+	Hold           Search = "hold"
 	Backups        Search = "backups"
 )
 
@@ -115,6 +116,8 @@ func (h *Host) Ask(ctx context.Context, q Query) (a Answer, err error) {
 		if err == nil && q.WithExpired {
 			a.Candidates, err = h.registry.WithExpired(ctx, q.Pool, q.Owner, a.Candidates)
 		}
+	case Hold:
+		err = h.registry.Hold(ctx, q.Pool, q.Owner)
 	case Backups:
 		return h.findBackups(ctx, q)
 	default:
