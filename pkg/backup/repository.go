@@ -23,7 +23,7 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 		r.warn(v.Damage())
 		r.warn(v.AskForName())
 		if n := len(v.Abandoned(scope.Installation, s.cfg.Now())); n > 0 {
-			r.warn(fmt.Sprintf("target %s has %d restic snapshots of volumes without a complete backup: remove them with `tarn backup forget --damaged`", l.Name, n))
+			r.warn(fmt.Sprintf("target %s has %d restic snapshots without a receipt: remove them with `tarn backup forget --damaged`", l.Name, n))
 		}
 		list := v.Select(scope.Selection)
 		for _, series := range list {

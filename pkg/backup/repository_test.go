@@ -144,7 +144,7 @@ func TestDataWithoutAnyReceiptIsRemovedOnlyOnRequest(t *testing.T) {
 	h.forget(h.machine(), ForgetRequest{Damaged: true}).ok().warns("") // the run might still be active
 	h.step(8 * day)
 	h.forget(h.backups, ForgetRequest{Scope: named("a"), Damaged: true}).ok().warns("")
-	h.list().warns("1 restic snapshots of volumes without a complete backup")
+	h.list().warns("1 restic snapshots without a receipt")
 	h.forget(h.backups, ForgetRequest{Damaged: true}).ok().warns("1 restic snapshots without a receipt")
 	h.wantSaved("a2 a2")
 	h.wantTidy()

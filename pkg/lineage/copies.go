@@ -30,7 +30,7 @@ func hasDataAfter(c transfer.Candidate, t time.Time) bool {
 	case c.Place == record.InBackup && c.Restored.IsUnused && c.Backup.Changed.Equal(c.Since):
 		return copyTime(c).After(t)
 	case c.Place == record.InBackup:
-		return c.Backup.Changed.After(t)
+		return cmp.Or(c.Backup.Changed, c.Time).After(t) // a host of version 0.4.0 sends only Time
 	case IsAtHand(c) && c.Restored.IsUnused:
 		return copyTime(c).After(t)
 	case c.Place == record.InTrash:

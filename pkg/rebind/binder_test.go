@@ -133,6 +133,7 @@ func TestOnlyASuccessorReplacesAVolume(t *testing.T) {
 		"a backup age=2, b trash age=1":                       "takes b, EarlierVolume: .*instead of a ",
 		"a backup age=1, b trash age=2":                       both,
 		"a backup age=2 cluster=x, b trash age=1":             both,
+		"a backup age=1, b pool unused=2 replaces=a":          "takes a",
 		"a pool, b expired replaces=a":                        both,
 		"a trash age=2, b evicted age=1 replaces=a":           "waits: .*p/b was destroyed early",
 		"a pool, b pool replaces=a":                           both,
