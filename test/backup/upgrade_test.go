@@ -97,7 +97,6 @@ func TestUpgrade(t *testing.T) {
 	}
 	h.backup("run", 3)
 	shared := h.backup("run", 3)
-	receipts := h.snapshots("tarn-receipt")
 	lost.deepFile(5000)
 	h.refuses("backup run shop/lost", "lacks")
 	incomplete := h.rows("list shop/lost")
@@ -110,10 +109,15 @@ func TestUpgrade(t *testing.T) {
 		t.Error("version 0.4.0 lists the incomplete backup")
 	}
 	want[pooled] = pooled.change()
+	receipts := h.snapshots("tarn-receipt")
 	h.backup("run shop/pooled", 1)
-	if slices.Contains(h.snapshots("tarn-receipt"), receipts[len(receipts)-1]) {
-		t.Error("the shared receipt was not rewritten")
+	written := ""
+	for _, id := range h.snapshots("tarn-receipt") {
+		if !slices.Contains(receipts, id) {
+			written += h.follow("restic dump " + id + " /receipt.json")
+		}
 	}
+	h.wantText(written, `"claim":"trashed"`, `"claim":"lost"`)
 
 	t.Log("The backups keep their installation.")
 	h.switchTo("")
