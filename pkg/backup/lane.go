@@ -10,6 +10,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup/queue"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -125,9 +126,14 @@ const maxPostponement = 7 * 24 * time.Hour
 // postponement measures how long some work has waited for an upload.
 type postponement struct{ since time.Time }
 
+// isPostponed includes a lock, because the upload of another host holds it until its end.
+func isPostponed(err error) bool {
+	return errors.Is(err, target.ErrUnfinished) || errors.Is(err, restic.ErrLocked)
+}
+
 // problem returns the result of an attempt, unless that is a recent postponement.
 func (p *postponement) problem(err error, now time.Time) error {
-	if !errors.Is(err, target.ErrUnfinished) {
+	if !isPostponed(err) {
 		p.since = time.Time{}
 		return err
 	}

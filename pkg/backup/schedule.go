@@ -48,6 +48,8 @@ type schedule struct {
 	lastStart, lastRun time.Time
 	tried              map[string]bool
 	pause              time.Duration
+	// incomplete has the time of each newest backup that lacks files, by UUID. The volume's mark omits it.
+	incomplete map[string]time.Time
 	// background has the slow uploads and the upkeep.
 	background sync.WaitGroup
 }
@@ -69,7 +71,7 @@ func (s *schedule) step(ctx context.Context) {
 				continue
 			}
 			isUsed, protected[v.UUID] = true, true
-			if rule := v.Policy.BackupRule(); rule.IsDue(v.LastBackup(), now) && uploading[v.UUID] == nil {
+			if rule := v.Policy.BackupRule(); rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now) && uploading[v.UUID] == nil {
 				if due[v.UUID] = true; !s.tried[v.UUID] || rule.IsDue(s.lastStart, now) {
 					pause = min(pause, firstPause)
 				}
@@ -119,8 +121,12 @@ func (s *Service) activePools() (list []*pool.Pool) {
 func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 	// A new repository gets no upkeep, so that the first backups of other hosts do not meet its lock.
 	l, isNew := s.lane, true
+	s.incomplete = map[string]time.Time{}
 	done, err := s.backUp(ctx, l, pools, silently, func(v *record.Volume, series catalog.Series) bool {
 		isNew = isNew && (len(series) == 0 || s.cfg.Now().Sub(series[0].Time).Abs() < minHistory)
+		if e := series.Newest(); !e.IsComplete() && !e.Damaged {
+			s.incomplete[v.UUID] = e.Time
+		}
 		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
 	l.set(&l.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)

@@ -143,12 +143,12 @@ func TestFailuresAreRetriedWithPauses(t *testing.T) {
 		attempts                 int
 		pause                    time.Duration
 	}{
-		{"read", "lock", "", 7, maxPause}, {"forget", "", "lock", 7, maxPause}, {"check", "", "lock", 1, upkeepPause}, {"prune", "", "lock", 1, upkeepPause},
+		{"read", "network", "", 7, maxPause}, {"forget", "", "network", 7, maxPause}, {"check", "", "network", 1, upkeepPause}, {"prune", "", "network", 1, upkeepPause},
 	} {
 		t.Run(c.verb, func(t *testing.T) {
 			h := withTwoBackups(t, nfs)
 			h.write("a", "a3")
-			h.repo.Fail(c.verb, restic.ErrLocked)
+			h.repo.Fail(c.verb, errNetwork)
 			clear(h.repo.Calls)
 			h.step(day)
 			for range 120 {
@@ -188,4 +188,37 @@ func TestScheduleEndsWithItsContext(t *testing.T) {
 	wait()
 	h.wantSaved("")
 	h.wantTidy()
+}
+
+func TestLockOfAnotherHostsUploadIsAProblemOnlyAfterAWeek(t *testing.T) {
+	for _, verb := range []string{"forget", "prune"} {
+		h := newHost(t)
+		h.create("a", nfs, "backups", "daily=1")
+		h.step(0)
+		h.write("a", "a2")
+		h.repo.Fail(verb, restic.ErrLocked)
+		h.step(day)
+		h.wantStatus("", "", "")
+		h.step(maxPostponement)
+		h.wantStatus("", "locked", "")
+		clear(h.repo.Hooks)
+		h.step(day)
+		h.wantStatus("", "", "")
+		h.wantSaved("a2")
+	}
+}
+
+func TestIncompleteVolumeCausesNoConstantListings(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.repo.Unreadable = lacking("/deep")
+	h.step(0)
+	h.step(firstPause)
+	clear(h.repo.Calls)
+	for range 23 {
+		h.step(time.Hour)
+	}
+	h.wantCalls("list", 0)
+	h.step(time.Hour - firstPause)
+	h.wantCalls("read", 1)
 }

@@ -374,3 +374,21 @@ func TestBackupStartsWhenAPruneEnds(t *testing.T) {
 		h.wantSaved("small1 small1 small1")
 	})
 }
+
+// A Helm reinstall during a first upload, while the weekly prune waits for that upload.
+func TestUploadOfAVolumeWithRebindOutlastsTheTrash(t *testing.T) {
+	for rebind, prunes := range map[string]int{"true": 0, "false": 1} {
+		onSlowLink(t, func(t *testing.T, h *liveHost) {
+			h.create("small", nfs, "backups", "hourly=2")
+			h.create("large", nfs, "rebind", rebind, "keepDeleted", "7d")
+			h.start()
+			h.pass(70 * time.Minute)
+			h.wantCalls("check", 1)
+			h.wantCalls("prune", 0)
+			h.DeleteAll("large")
+			h.pass(time.Minute)
+			h.WantTrash("large")
+			h.wantCalls("prune", prunes)
+		})
+	}
+}

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -12,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
@@ -36,7 +36,7 @@ func (u *upkeep) attempt(work func() error) {
 		return
 	}
 	err := work()
-	if errors.Is(err, target.ErrUnfinished) && u.pruning.since.IsZero() {
+	if isPostponed(err) && u.pruning.since.IsZero() {
 		u.cfg.Log.WithError(err).WithField("target", l.Name).Info("postponing the prune")
 	}
 	if err = u.pruning.problem(err, u.cfg.Now()); err != nil {
@@ -95,17 +95,25 @@ func (s *Service) prune(ctx context.Context, l *lane, c *catalog.Catalog) error 
 }
 
 // hasGivenUp reports whether an upload is proven to be that of a volume of this host that no longer has the target.
+// A volume with rebind keeps it in the trash. Only the UUID outlasts the renaming.
 func (s *Service) hasGivenUp(ctx context.Context, l *lane, u target.Upload) bool {
 	if s.cfg.Volumes == nil {
 		return false
 	}
 	for _, p := range s.activePools() {
 		if p.ImportState().GUID == u.PoolGUID && p.Parent == path.Dir(u.Dataset) {
+			before := guarded(p) // the volume can enter or leave the trash during the listing
 			volumes, err := op.Get(ctx, s.cfg.Volumes.Pools().Read("list", p.Name), p.ListVolumes)
+			volumes = slices.Concat(before, volumes, guarded(p))
 			return err == nil && !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.UUID == u.UUID && v.Policy.Backup == l.Name })
 		}
 	}
 	return false
+}
+
+// guarded returns the volumes in the trash that a claim can get back.
+func guarded(p *pool.Pool) []*record.Volume {
+	return slices.DeleteFunc(slices.Clone(p.Index.ListTombstones()), func(v *record.Volume) bool { return v.Trash == nil || !v.IsGuarded() })
 }
 
 // expire applies the pending retention. The caller must have the turn.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 )
@@ -35,12 +36,21 @@ func (r *run) keepAnnouncing(ctx context.Context, it *item) (stop func()) {
 }
 
 // announceFailures protects the data of failed uploads from a prune, so that their next attempts resume.
+// A full target needs that prune instead.
 func (r *run) announceFailures(ctx context.Context, items []*item) error {
 	var uploads []target.Upload
 	for _, it := range items {
-		if it.isUnfinished && ctx.Err() == nil {
-			uploads = append(uploads, r.uploadOf(it))
+		if !it.isUnfinished || ctx.Err() != nil {
+			continue
 		}
+		if restic.IsFull(it.Err) {
+			// An error would stop the upkeep, which frees space.
+			if err := r.Target.VoidNotices(ctx, r.Now()); err != nil {
+				r.Pools.Log(it.Volume.ID).WithError(err).Warn("cannot let other hosts prune a full target")
+			}
+			return nil
+		}
+		uploads = append(uploads, r.uploadOf(it))
 	}
 	if len(uploads) == 0 {
 		return nil

@@ -18,13 +18,15 @@ const (
 	// Share is the time after which an upload leaves the shared slot to a waiting one. restic records its
 	// progress every ten minutes, so most of the uploaded data still counts.
 	Share = 30 * time.Minute
+	// maxTurn limits the time for which an upload keeps the shared slot from a displaced one.
+	maxTurn = 24 * time.Hour
 )
 
 // Queue holds the uploads in the background. It is safe for concurrent use.
 type Queue struct {
 	shared, unlimited chan struct{}
-	// wanted has a sender while an upload waits for the shared slot.
-	wanted chan struct{}
+	// The holder of the shared slot passes it to a sender by receiving. Displaced uploads send on wantedAgain.
+	wanted, wantedAgain chan struct{}
 
 	mu      sync.Mutex
 	volumes map[string]<-chan struct{}
@@ -32,7 +34,10 @@ type Queue struct {
 
 // New returns an empty queue.
 func New() *Queue {
-	return &Queue{shared: make(chan struct{}, 1), unlimited: make(chan struct{}, 1), wanted: make(chan struct{}), volumes: map[string]<-chan struct{}{}}
+	return &Queue{
+		shared: make(chan struct{}, 1), unlimited: make(chan struct{}, 1), wanted: make(chan struct{}), wantedAgain: make(chan struct{}),
+		volumes: map[string]<-chan struct{}{},
+	}
 }
 
 // Enter records that a volume's backup continues in the background, until the call of leave.
@@ -70,15 +75,23 @@ func (q *Queue) Run(ctx context.Context, upload func(context.Context) error, onS
 		if a.stop() {
 			return a.err
 		}
-		if slot = q.await(ctx); slot == nil {
+		if slot = q.await(ctx, q.wanted); slot == nil {
 			return context.Cause(ctx)
 		}
 		a = start(ctx, upload)
 	}
-	if slot == q.shared {
-		return q.runShared(ctx, a, upload)
+	// The turns grow, because each attempt reads a disk from its start.
+	for turn := 2 * Share; slot == q.shared; turn = min(2*turn, maxTurn) {
+		if q.runShared(a, turn) {
+			return a.err
+		}
+		if slot = q.await(ctx, q.wantedAgain); slot == nil {
+			return context.Cause(ctx)
+		}
+		a = start(ctx, upload)
 	}
-	return q.runUnlimited(a)
+	q.runUnlimited(a)
+	return a.err
 }
 
 // takeFree returns the slot that it has taken, or nil.
@@ -93,52 +106,48 @@ func (q *Queue) takeFree() chan struct{} {
 	return nil
 }
 
-// await returns the slot that it has taken, or nil if ctx ends first.
-func (q *Queue) await(ctx context.Context) chan struct{} {
-	for {
-		select {
-		case q.unlimited <- struct{}{}:
-			return q.unlimited
-		case q.shared <- struct{}{}:
-			return q.shared
-		case q.wanted <- struct{}{}:
-		case <-ctx.Done():
-			return nil
-		}
+// await returns the slot that it has taken, or nil if ctx ends first. request is wanted or wantedAgain.
+func (q *Queue) await(ctx context.Context, request chan<- struct{}) chan struct{} {
+	select {
+	case q.unlimited <- struct{}{}:
+		return q.unlimited
+	case q.shared <- struct{}{}:
+		return q.shared
+	case request <- struct{}{}:
+		return q.shared
+	case <-ctx.Done():
+		return nil
 	}
 }
 
-func (q *Queue) runShared(ctx context.Context, a *attempt, upload func(context.Context) error) error {
-	var wanted chan struct{}
-	for limit := time.After(Share); ; {
+// runShared gives up the shared slot, and reports whether the upload is over. A displaced upload can take
+// the slot only after turn.
+func (q *Queue) runShared(a *attempt, turn time.Duration) (isOver bool) {
+	var wanted, wantedAgain chan struct{}
+	for shareEnd, turnEnd := time.After(Share), time.After(turn); ; {
 		select {
 		case <-a.ended:
 			<-q.shared
-			return a.err
+			return true
 		case q.unlimited <- struct{}{}:
 			<-q.shared
-			return q.runUnlimited(a)
-		case <-limit:
+			q.runUnlimited(a)
+			return true
+		case <-shareEnd:
 			wanted = q.wanted
+		case <-turnEnd:
+			wantedAgain = q.wantedAgain
 		case <-wanted:
-			isOver := a.stop()
-			if <-q.shared; isOver {
-				return a.err
-			}
-			select {
-			case q.unlimited <- struct{}{}:
-				return q.runUnlimited(start(ctx, upload))
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
+			return a.stop()
+		case <-wantedAgain:
+			return a.stop()
 		}
 	}
 }
 
-func (q *Queue) runUnlimited(a *attempt) error {
+func (q *Queue) runUnlimited(a *attempt) {
 	<-a.ended
 	<-q.unlimited
-	return a.err
 }
 
 // attempt is one call of an upload.

@@ -50,11 +50,14 @@ func TestUploadsWaitOnlyForTheirLike(t *testing.T) {
 		minutes []int
 		want    []string
 	}{
-		"quick after slow":      {[]int{900, 0}, []string{"900/1", "1/1"}},
-		"two slow ones":         {[]int{900, 900, 0}, []string{"900/1", "901/1", "2/1"}},
-		"medium after slow":     {[]int{900, 900, 5, 0}, []string{"900/1", "1800/2", "37/2", "3/1"}},
-		"a free slot is used":   {[]int{10, 900, 20, 5}, []string{"10/1", "901/1", "30/2", "35/2"}},
-		"three slow and medium": {[]int{900, 900, 900, 5}, []string{"900/1", "1800/2", "937/2", "37/2"}},
+		"quick after slow":         {[]int{900, 0}, []string{"900/1", "1/1"}},
+		"two slow ones":            {[]int{900, 900, 0}, []string{"900/1", "901/1", "2/1"}},
+		"medium after slow":        {[]int{900, 900, 5, 0}, []string{"900/1", "937/2", "37/2", "3/1"}},
+		"a free slot is used":      {[]int{10, 900, 20, 5}, []string{"10/1", "901/1", "30/2", "35/2"}},
+		"three slow and medium":    {[]int{900, 900, 900, 5}, []string{"900/1", "1687/4", "1800/5", "67/2"}},
+		"displaced by a quick one": {[]int{4320, 40, 2}, []string{"4320/1", "74/2", "34/2"}},
+		"displaced by a slow one":  {[]int{4320, 40, 900}, []string{"4320/1", "132/2", "1032/3"}},
+		"turns grow":               {[]int{4320, 900, 100}, []string{"4320/1", "1212/3", "312/3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

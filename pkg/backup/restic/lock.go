@@ -36,6 +36,9 @@ func (r *Repository) locked(ctx context.Context, c command) (out *output, err er
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("restic %s was stopped: %w", c.args[0], ctx.Err())
 	}
+	if c.args[0] != "backup" {
+		return out, fmt.Errorf("cannot remove data while another host uploads or prunes: %w", err)
+	}
 	return out, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
@@ -45,6 +46,8 @@ type Target struct {
 	// receipts saves a process for each receipt. The content of an ID never changes.
 	receipts map[string]catalog.Receipt
 	damage   string
+	// void has the IDs of the notices that existed when the target was last full.
+	void atomic.Pointer[[]string]
 }
 
 // Load lists the repository, and reads the receipts that are new to this process.

@@ -79,12 +79,21 @@ func (t *Target) notices(ctx context.Context) ([]restic.Snapshot, error) {
 	return slices.DeleteFunc(list, func(s restic.Snapshot) bool { return s.IsCorrupt }), err
 }
 
+func (t *Target) saveNotice(ctx context.Context, now time.Time, tags []string) error {
+	tags = append(tags, catalog.Tag, noticeTag, timeTag+now.UTC().Format(time.RFC3339))
+	_, err := t.Repository.SaveBytes(ctx, "unfinished.txt", []byte(strings.Join(tags, "\n")+"\n"), tags)
+	return err
+}
+
 // Announce keeps all hosts from pruning for a week, or until the uploads have finished. It is idempotent.
 func (t *Target) Announce(ctx context.Context, now time.Time, uploads ...Upload) error {
 	notices, err := t.notices(ctx)
 	var known []Upload
+	void := t.voidAmong(notices)
 	for _, s := range notices {
-		known = append(known, readNotice(s, now, noticeInterval)...)
+		if !slices.Contains(void, s.ID) {
+			known = append(known, readNotice(s, now, noticeInterval)...)
+		}
 	}
 	var tags []string
 	for _, u := range uploads {
@@ -93,8 +102,7 @@ func (t *Target) Announce(ctx context.Context, now time.Time, uploads ...Upload)
 		}
 	}
 	if err == nil && len(tags) > 0 {
-		tags = append(tags, catalog.Tag, noticeTag, timeTag+now.UTC().Format(time.RFC3339))
-		_, err = t.Repository.SaveBytes(ctx, "unfinished.txt", []byte(strings.Join(tags, "\n")+"\n"), tags)
+		err = t.saveNotice(ctx, now, tags)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record an unfinished upload in backup target %s: %w", t.Name, err)
@@ -108,9 +116,10 @@ func (t *Target) Prune(ctx context.Context, c *catalog.Catalog, now time.Time, i
 	notices, err := t.notices(ctx)
 	var obsolete []string
 	var unfinished error
+	void := t.voidAmong(notices)
 	for _, s := range notices {
 		uploads := slices.DeleteFunc(readNotice(s, now, noticeLife), func(u Upload) bool { return u.hasFinished(c) || isGivenUp(u) })
-		if len(uploads) == 0 {
+		if len(uploads) == 0 || slices.Contains(void, s.ID) {
 			obsolete = append(obsolete, s.ID)
 		} else {
 			unfinished = fmt.Errorf("%w: let the backup of %s finish, or give it up with `tarn protect --backup none` on its host", ErrUnfinished, uploads[0].Dataset)
