@@ -82,7 +82,7 @@ func TestRetriesOfAClaimDoNotFillThePoolAgain(t *testing.T) {
 	h.forgetAllocations()
 	h.repo.During("restore", func(context.Context) error {
 		err := h.Pool.Write(h.zfs.Opened, 60*rig.MiB)
-		if free := h.freeBytes(); free < 4*rig.MiB {
+		if free := h.freeBytes(); free < 3*rig.MiB {
 			t.Errorf("the restore has left %d bytes", free)
 		}
 		return err

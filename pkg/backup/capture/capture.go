@@ -94,13 +94,8 @@ type item struct {
 	// state and bookmark come from ZFS.Effective.
 	state, bookmark zfs.Dataset
 	// draft becomes Outcome.Backup with the next receipt, if it has its data.
-	draft catalog.Backup
-	// snapshot is temporary, and release destroys it. unwatch must follow.
-	snapshot string
-	release  func(snapshots ...string)
-	unwatch  func()
-	// watched ends before the snapshot fills the pool. It is nil if the snapshot is not read.
-	watched context.Context
+	draft    catalog.Backup
+	snapshot *temporary
 	// isUnfinished is true if the upload has failed, and may have left data that the next one can use.
 	isUnfinished bool
 }

@@ -22,14 +22,16 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 	volumes := map[string]*record.Volume{}
 	for _, it := range items {
 		// Each snapshot has its own ID, because a slow upload keeps only its own.
-		id, release := r.Scratch.Reserve(ctx, r.Pool)
-		it.snapshot, it.release = it.Volume.Dataset.Name+"@"+record.BackupPrefix+id, release
-		volumes[it.snapshot], it.unwatch = it.Volume, func() {}
+		it.snapshot = r.newTemporary(ctx, it.Volume)
+		volumes[it.snapshot.name] = it.Volume
 	}
 	now := wholeSeconds(r.Now())
 	var failures map[string]error
 	err := cmp.Or(r.reach.err(), ctx.Err())
-	defer r.releaseSnapshots(items, err == nil)
+	mayExist := err == nil
+	defer func() { releaseSnapshots(r.inForeground(items), mayExist) }()
+	// The snapshots of thick volumes take their space before they are watched.
+	resumeEvictions := r.Room.PauseEvictions(r.Pool)
 	if err == nil {
 		failures, err = op.Get(ctx, r.Pools.ChangeHistory("backup", r.Pool.Name), func(ctx context.Context) (map[string]error, error) {
 			admitted, refused, err := r.Room.AdmitSnapshots(ctx, r.Pool, volumes)
@@ -44,16 +46,19 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 	if err == nil {
 		err = r.inspectIdleAgain(ctx, items)
 	}
+	unread := slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return err == nil && it.hasChanged() })
+	releaseSnapshots(unread, mayExist)
 	for _, it := range items {
-		if err == nil && failures[it.snapshot] == nil && it.hasChanged() {
-			it.watched, it.unwatch = r.Room.WatchSnapshot(ctx, r.Pool, it.snapshot)
+		if err == nil && failures[it.snapshot.name] == nil && it.hasChanged() {
+			r.watch(ctx, it)
 		}
 	}
+	resumeEvictions()
 	// Small volumes come first, so that they do not wait for a large one.
 	slices.SortStableFunc(items, func(a, b *item) int { return cmp.Compare(a.draft.DataBytes, b.draft.DataBytes) })
 	for _, it := range items {
 		it.draft.Time = now
-		switch failure := failures[it.snapshot]; {
+		switch failure := failures[it.snapshot.name]; {
 		case err != nil:
 			it.Err = err
 		case !it.hasChanged():
@@ -65,32 +70,13 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 		case failure != nil:
 			it.Err = pool.WrapError(failure, "take a snapshot")
 		default:
-			r.save(ctx, it, it.snapshot, func(err error) error {
+			r.save(ctx, it, it.snapshot.name, func(err error) error {
 				if err == nil {
-					r.moveBookmark(ctx, it, it.snapshot)
+					r.moveBookmark(ctx, it, it.snapshot.name)
 				}
 				return err
 			})
 		}
-	}
-}
-
-// releaseSnapshots destroys with one command the snapshots that no slow upload needs.
-func (r *run) releaseSnapshots(items []*item, mayExist bool) {
-	var names []string
-	items = r.inForeground(items)
-	for i, it := range items {
-		if mayExist {
-			names = append(names, it.snapshot)
-		}
-		if i < len(items)-1 {
-			it.release()
-		} else {
-			it.release(names...)
-		}
-	}
-	for _, it := range items {
-		it.unwatch()
 	}
 }
 
@@ -117,7 +103,7 @@ func (r *run) saveOlderState(ctx context.Context, it *item) {
 		if !strings.HasPrefix(d.Name, dataset+"@") || record.IsRoundSnapshot(d.Name) || record.IsBackupSnapshot(d.Name) {
 			continue
 		}
-		if it.draft.Time = time.Unix(d.Bytes("creation"), 0).UTC(); !it.draft.Time.After(it.series.Sound().Newest().Time) {
+		if it.draft.Time = time.Unix(d.Bytes("creation"), 0).UTC(); !it.draft.Time.After(it.series.Undamaged().Newest().Time) {
 			break
 		}
 		r.save(ctx, it, d.Name, func(err error) error {

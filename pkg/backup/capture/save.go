@@ -1,7 +1,6 @@
 package capture
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -29,7 +28,9 @@ func (r *run) save(ctx context.Context, it *item, snapshot string, conclude func
 	// The upload has its own run, because it can outlast this one.
 	own := &run{Host: r.Host, Request: r.Request, items: r.items, done: r.done, reach: r.reach}
 	slow, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- own.upload(cmp.Or(it.watched, ctx), it, snapshot, slow) }()
+	go func() {
+		ended <- it.snapshot.read(ctx, func(ctx context.Context) error { return own.upload(ctx, it, snapshot, slow) })
+	}()
 	r.done++
 	for receiptDue := time.After(receiptDelay); ; {
 		select {
@@ -62,8 +63,7 @@ func (r *run) finish(ctx context.Context, it *item, ended <-chan error, conclude
 	stop := r.keepAnnouncing(ctx, it)
 	r.accept(it, <-ended, conclude)
 	stop()
-	it.release(it.snapshot)
-	it.unwatch()
+	releaseSnapshots([]*item{it}, true)
 	r.confirm(ctx)
 	it.Err = errors.Join(it.Err, r.announceFailures(ctx, []*item{it}))
 }

@@ -5,9 +5,9 @@
 //   - [Guard.Check] does the same for a dry run, and adds up several jobs in a [Plan].
 //   - [Guard.AdmitSnapshots] and [Guard.WatchSnapshot] cover temporary snapshots.
 //
-// All of them leave half of the pool's headroom free (space.go). When jobs in IncomingDir come near that limit,
-// a quota on that dataset makes ZFS enforce it. A lease also polls the free space, because pods keep writing, and
-// because no quota can limit the other jobs.
+// All of them leave half of the pool's headroom free (space.go). A lease polls the free space, and stops its job
+// at that limit. When jobs in IncomingDir could reach it, a quota on that dataset also stops those that outrun
+// the polls.
 //
 // That quota is the only stored state. In memory, one mutex for each ZFS pool protects its leases and the sizes
 // of stopped jobs. A lease pauses the evictions of the trash, which a failed job would have emptied in vain.

@@ -46,6 +46,8 @@ type ledger struct {
 	leases []*Lease
 	// stops is keyed by Job.Key.
 	stops map[string]stop
+	// snapshots has its own mutex.
+	snapshots holdings
 }
 
 // stop describes a job that has run out of space.
@@ -61,7 +63,7 @@ const stopLifetime = 24 * time.Hour
 func New(cfg Config, pools *pool.Set, bin *trash.Bin) *Guard {
 	g := &Guard{cfg: cfg, pools: pools, bin: bin, ledgers: map[string]*ledger{}}
 	for _, p := range pools.All() {
-		g.ledgers[zfs.PoolOf(p.Parent)] = &ledger{stops: map[string]stop{}}
+		g.ledgers[zfs.PoolOf(p.Parent)] = &ledger{stops: map[string]stop{}, snapshots: holdings{bytes: map[string]int64{}}}
 	}
 	return g
 }
@@ -117,7 +119,7 @@ func (l *Lease) read(ctx context.Context) (r reading, err error) {
 			return r, err
 		}
 		r.taken, r.promised, r.most = r.taken+other.taken, r.promised+max(other.job.Bytes, other.taken), r.most+max(other.job.MostBytes, other.taken)
-		r.isUnbounded = r.isUnbounded || other.job.MostBytes == 0
+		r.isUnbounded = r.isUnbounded || other.job.Bytes == 0
 	}
 	if l.isVacant = l.isVacant && !l.guard.isInUse(l.job.Pool); l.isVacant {
 		r.total = 0
@@ -153,7 +155,7 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 	}
 	r.available -= plannedBytes
 	if r.isTight() || needed > r.left() {
-		if l.isVacant, err = l.guard.isVacant(ctx, l.job.Pool); err != nil {
+		if l.isVacant, err = l.guard.isVacant(ctx, l.job.Pool, r.space); err != nil {
 			return r, err
 		} else if l.isVacant {
 			r.total = 0

@@ -78,7 +78,7 @@ func (l *Lease) enter(ctx context.Context) (err error) {
 }
 
 func (l *Lease) start() {
-	l.resumeEvictions = l.guard.pauseEvictions(l.job.Pool)
+	l.resumeEvictions = l.guard.PauseEvictions(l.job.Pool)
 	interval := pollInterval
 	if len(l.job.Datasets) == 0 {
 		interval = fastInterval
@@ -142,15 +142,22 @@ func (l *Lease) review(ctx context.Context, marginBytes int64) error {
 			return err
 		}
 	}
-	if l.last = r; left > marginBytes || l.stopped != nil {
-		return nil
+	if l.last = r; left <= marginBytes {
+		l.stop(r)
+	}
+	return nil
+}
+
+// stop ends the job, and remembers its size. The caller must hold the ledger's mutex.
+func (l *Lease) stop(r reading) {
+	if l.stopped != nil {
+		return
 	}
 	l.stopped = exhausted(l.job.Pool, fmt.Errorf("it was stopped after %s, because pool %q has only %s of space left", rounded(l.taken), l.job.Pool.Name, rounded(r.available)))
 	if l.job.Key != "" {
 		l.ledger.stops[l.job.Key] = stop{max(l.taken, l.ledger.stops[l.job.Key].takenBytes), time.Now()}
 	}
 	l.cancel(l.stopped)
-	return nil
 }
 
 // blockBytes is the largest block that Tarn's volumes normally write. A failed write can leave that much unused.

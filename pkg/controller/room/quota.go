@@ -12,6 +12,10 @@ import (
 
 // The quota is on IncomingDir, because a zvol cannot have one, and because it must cover all jobs together.
 
+// slack returns the bytes by which the quota exceeds the jobs' limit, which is half of the way to the bottom.
+// A poll must find the limit exceeded, because ZFS can stall a writer just below a quota instead of failing it.
+func (r reading) slack() int64 { return max(0, r.available-r.left()-r.bottom()) / 2 }
+
 // limit makes the quota follow a reading, and returns the bytes that the jobs can still write. The caller must hold
 // the ledger's mutex.
 func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err error) {
@@ -25,7 +29,7 @@ func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err erro
 	}
 	have, used := d.Bytes("quota"), d.Bytes("used")
 	l.hasQuota = l.hasQuota || have > 0
-	switch wanted := used + r.left(); {
+	switch wanted := used + r.left() + r.slack(); {
 	case have == 0 && (l.isVacant || !r.isTight()):
 		return r.left(), nil
 	case l.isVacant:

@@ -105,7 +105,7 @@ func (h host) wantNoQuota() {
 	}
 }
 
-func awaitStop(t *testing.T, ctx context.Context, words ...string) {
+func awaitStop(ctx context.Context, t *testing.T, words ...string) {
 	t.Helper()
 	poll.Within(20*time.Second).Until(t, "the job is stopped", func() bool { return ctx.Err() != nil })
 	rig.WantKind(t, context.Cause(ctx), fault.Exhausted, words...)
@@ -160,17 +160,17 @@ func TestJobsAddUp(t *testing.T) {
 	rig.Must(t, h.Pool.Rename(t.Context(), a.dataset, rig.Parent+"/a"))
 	a.End()
 	rig.WantKind(t, b.write(rig.GiB), fault.Exhausted)
-	h.wantFree(50 * mib)
+	h.wantFree(35 * mib)
 	b.discard()
 	h.wantNoQuota()
 }
 
-func TestUnknownSizeStopsAtTheFloorOnlyOnce(t *testing.T) {
+func TestUnknownSizeIsStoppedOnlyOnce(t *testing.T) {
 	h := newHost(t, 250*mib)
 	job := h.job("a", 0, 900*mib)
 	r := h.begin(job)
-	rig.WantKind(t, r.write(300*mib), fault.Exhausted, "stopped after 200Mi")
-	h.wantFree(50 * mib)
+	rig.WantKind(t, r.write(300*mib), fault.Exhausted, "stopped after 215Mi")
+	h.wantFree(35 * mib)
 	r.discard()
 	h.wantNoQuota()
 	h.refuses(job, "an earlier attempt")
@@ -195,9 +195,9 @@ func TestJobYieldsToTheWritesOfPods(t *testing.T) {
 	r := h.begin(h.job("a", 300*mib, 0))
 	defer r.End()
 	rig.Must(t, errors.Join(r.write(100*mib), h.Pool.Write(neighbour, 200*mib)))
-	poll.Within(20*time.Second).Until(t, "the quota follows", func() bool { return h.number(incoming, "quota")/mib == 200 })
+	poll.Within(20*time.Second).Until(t, "the quota follows", func() bool { return h.number(incoming, "quota")/mib == 215 })
 	rig.Must(t, h.Pool.Write(neighbour, 110*mib))
-	awaitStop(t, r.ctx, "only 40Mi")
+	awaitStop(r.ctx, t, "only 40Mi")
 }
 
 func TestVacantPoolCanBeFilled(t *testing.T) {
@@ -290,7 +290,7 @@ func TestJobBesideThePoolIsPolled(t *testing.T) {
 	ctx, lease, err := h.Room().BeginBelow(t.Context(), standby, 0)
 	rig.Must(t, errors.Join(err, h.Pool.Make(standby), h.Pool.Write(standby, 205*mib)))
 	defer lease.End()
-	awaitStop(t, ctx, "after 205Mi")
+	awaitStop(ctx, t, "after 205Mi")
 }
 
 func TestFullCopyLeavesTheFloor(t *testing.T) {
@@ -302,7 +302,7 @@ func TestFullCopyLeavesTheFloor(t *testing.T) {
 	// Only an attempt shows whether compression helps.
 	request = rig.With(request, "zfs.compression", "zstd")
 	_, err = h.Create(t.Context(), request)
-	rig.WantKind(t, err, fault.Exhausted, "stopped after 460Mi")
+	rig.WantKind(t, err, fault.Exhausted, "stopped after 475Mi")
 	_, err = h.Create(t.Context(), request)
 	rig.WantKind(t, err, fault.Exhausted, "an earlier attempt")
 	h.wantFree(510 * mib)
@@ -355,7 +355,7 @@ func TestTrashDoesNotYieldToASnapshot(t *testing.T) {
 	rig.Must(t, errors.Join(ctx.Err(), h.Trash().CheckHeadroom(t.Context(), h.tank())))
 	h.WantTrash("deleted")
 	rig.Must(t, h.Pool.Write(neighbour, 30*mib))
-	awaitStop(t, ctx, "holds 200Mi")
+	awaitStop(ctx, t, "holds 200Mi")
 	end()
 	rig.Must(t, h.Trash().CheckHeadroom(t.Context(), h.tank()))
 	h.WantTrash()

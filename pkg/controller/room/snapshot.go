@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -53,36 +54,64 @@ func (g *Guard) snapshotAllowance(p *pool.Pool, s space, heldBytes int64) int64 
 	return max(s.allowance(heldBytes), free/4)
 }
 
-// WatchSnapshot returns a context that ends with the cause fault.Exhausted if a temporary snapshot holds space that
-// the volumes need. The caller must destroy the snapshot before it calls end.
+// WatchSnapshot returns a context that ends with the cause fault.Exhausted if the temporary snapshots of a ZFS pool
+// hold space that the volumes need, and this one is among the largest. The caller must destroy the snapshot before
+// it calls end.
 func (g *Guard) WatchSnapshot(ctx context.Context, p *pool.Pool, name string) (_ context.Context, end func()) {
-	w := &snapshotWatch{guard: g, pool: p, name: name}
+	w := &snapshotWatch{guard: g, pool: p, name: name, all: &g.ledgerOf(p).snapshots}
 	ctx, w.cancel = context.WithCancelCause(ctx)
 	g.logPoll(p.Name, w.poll(ctx)) // the trash must not yield to a thick volume's snapshot meanwhile
 	endWatch := g.watch(ctx, p.Name, pollInterval, w.poll)
 	return ctx, func() {
 		endWatch()
 		w.cancel(nil)
-		w.pauseEvictions(false)
+		if sum, _ := w.all.set(name, 0); sum == 0 {
+			w.pauseEvictions(false)
+		}
 	}
+}
+
+// holdings has the space that the temporary snapshots of a ZFS pool hold.
+type holdings struct {
+	mu    sync.Mutex
+	bytes map[string]int64
+	// resumeEvictions is nil unless evictions are paused.
+	resumeEvictions func()
+}
+
+// set stores the bytes of one snapshot, and returns the sum and the number of all that hold any.
+func (h *holdings) set(name string, bytes int64) (sum, count int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.bytes[name] = bytes; bytes == 0 {
+		delete(h.bytes, name)
+	}
+	for _, n := range h.bytes {
+		sum += n
+	}
+	return sum, int64(len(h.bytes))
 }
 
 type snapshotWatch struct {
 	guard  *Guard
 	pool   *pool.Pool
 	name   string
+	all    *holdings
 	cancel context.CancelCauseFunc
-	last   space
-	// resumeEvictions is nil unless evictions are paused.
-	resumeEvictions func()
+	// last and held are from the last reading.
+	last space
+	held int64
 }
 
 func (w *snapshotWatch) pauseEvictions(isWanted bool) {
-	if isWanted && w.resumeEvictions == nil {
-		w.resumeEvictions = w.guard.pauseEvictions(w.pool)
-	} else if !isWanted && w.resumeEvictions != nil {
-		w.resumeEvictions()
-		w.resumeEvictions = nil
+	h := w.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if isWanted && h.resumeEvictions == nil {
+		h.resumeEvictions = w.guard.PauseEvictions(w.pool)
+	} else if !isWanted && h.resumeEvictions != nil {
+		h.resumeEvictions()
+		h.resumeEvictions = nil
 	}
 }
 
@@ -94,26 +123,25 @@ func (w *snapshotWatch) poll(ctx context.Context) error {
 	}
 	usedBytes, availableBytes := p.Usage()
 	if available > 2*trash.Headroom(max(w.last.total, usedBytes+availableBytes)) {
-		w.pauseEvictions(false)
 		return nil
 	}
-	if change := available - w.last.available; max(change, -change) < w.last.step() {
-		return nil
+	if change := available - w.last.available; max(change, -change) >= w.last.step() {
+		held, err := w.heldBytes(ctx)
+		var room space
+		if err == nil {
+			room, err = g.readSpace(ctx, p, p.Parent)
+		}
+		if err != nil {
+			w.pauseEvictions(false)
+			return err
+		}
+		w.last, w.held = room, held
 	}
-	held, err := w.heldBytes(ctx)
-	var room space
-	if err == nil {
-		room, err = g.readSpace(ctx, p, p.Parent)
-	}
-	if err != nil {
-		w.pauseEvictions(false)
-		return err
-	}
-	w.last = room
-	// The trash need not yield while the pool lacks its headroom only because of this snapshot.
-	w.pauseEvictions(held > 0 && room.available+held >= room.headroom())
-	if held > g.snapshotAllowance(p, room, held) {
-		w.cancel(exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(held), p.Name, rounded(room.available))))
+	sum, count := w.all.set(w.name, w.held)
+	// The trash need not yield while the pool lacks its headroom only because of the snapshots.
+	w.pauseEvictions(sum > 0 && w.last.available+sum >= w.last.headroom())
+	if sum > g.snapshotAllowance(p, w.last, sum) && w.held*count >= sum {
+		w.cancel(exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(w.held), p.Name, rounded(w.last.available))))
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package room
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -15,6 +17,8 @@ import (
 type space struct {
 	// total is the size on which the headroom depends. It is zero in a vacant pool.
 	available, total int64
+	// isShared is false if a quota keeps the jobs from filling the ZFS pool.
+	isShared bool
 }
 
 func (s space) headroom() int64 { return trash.Headroom(s.total) }
@@ -78,11 +82,12 @@ func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space,
 	if err != nil {
 		return space{}, wrapRead(p, err)
 	}
-	if root.Bytes("refquota") == 0 && root.Bytes("available")/2 <= available {
+	isShared := root.Bytes("refquota") > 0 || root.Bytes("available")/2 <= available
+	if isShared && root.Bytes("refquota") == 0 {
 		top = root.Name
 	}
 	d, err := g.get(ctx, top)
-	return space{available, d.Bytes("used") + available}, wrapRead(p, err)
+	return space{available, d.Bytes("used") + available, isShared}, wrapRead(p, err)
 }
 
 func wrapRead(p *pool.Pool, err error) error {
@@ -99,8 +104,8 @@ func (g *Guard) sharing(dataset string) (list []*pool.Pool) {
 	return list
 }
 
-// pauseEvictions pauses the trash of each pool that shares its space with p. resume must be called once.
-func (g *Guard) pauseEvictions(p *pool.Pool) (resume func()) {
+// PauseEvictions pauses the trash of each pool that shares its space with p. resume must be called once.
+func (g *Guard) PauseEvictions(p *pool.Pool) (resume func()) {
 	var resumes []func()
 	for _, q := range g.sharing(p.Parent) {
 		resumes = append(resumes, g.bin.PauseEvictions(q))
@@ -130,9 +135,14 @@ func (g *Guard) isInUse(p *pool.Pool) bool {
 
 // isVacant reports whether the ZFS pool of p has only restored volumes that are not in use. Such a pool needs no
 // floor, so a new host can get back all that a full one had.
-func (g *Guard) isVacant(ctx context.Context, p *pool.Pool) (bool, error) {
+func (g *Guard) isVacant(ctx context.Context, p *pool.Pool, s space) (bool, error) {
 	if g.isInUse(p) {
 		return false, nil
+	}
+	if s.isShared {
+		if has, err := g.hasOtherUsers(ctx, zfs.PoolOf(p.Parent)); has || err != nil {
+			return false, wrapRead(p, err)
+		}
 	}
 	for _, q := range g.sharing(p.Parent) {
 		if q.Err() != nil {
@@ -149,4 +159,33 @@ func (g *Guard) isVacant(ctx context.Context, p *pool.Pool) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// emptyBytes is the most that a filesystem without files takes.
+const emptyBytes = 1 << 20
+
+// hasOtherUsers reports whether a ZFS pool has files or datasets outside the parents of the pools.
+func (g *Guard) hasOtherUsers(ctx context.Context, root string) (bool, error) {
+	all, err := op.Get(ctx, g.runner(), func(ctx context.Context) ([]zfs.Dataset, error) { return g.cfg.ZFS.Inventory(ctx, root) })
+	if err != nil {
+		return false, err
+	}
+	names := map[string]bool{root: true}
+	for _, d := range all {
+		name, _, _ := strings.Cut(d.Name, "@")
+		names[name] = true
+	}
+	pools := g.sharing(root)
+	for name := range names {
+		if slices.ContainsFunc(pools, func(p *pool.Pool) bool { return strings.HasPrefix(name+"/", p.Parent+"/") }) {
+			continue
+		}
+		if !slices.ContainsFunc(pools, func(p *pool.Pool) bool { return strings.HasPrefix(p.Parent, name+"/") }) {
+			return true, nil
+		}
+		if d, err := g.lookup(ctx, name); err != nil || d.Bytes("usedbydataset") > emptyBytes {
+			return true, err
+		}
+	}
+	return false, nil
 }
