@@ -52,7 +52,7 @@ var (
 
 	trashVolumes   = desc("tarn_trash_volumes", "Deleted volumes that can be restored.", "pool")
 	trashBytes     = desc("tarn_trash_freeable_bytes", "Bytes that emptying the trash would free.", "pool")
-	trashEvictions = desc("tarn_trash_evictions_total", "Deleted volumes that were destroyed early because the pool needed the space.", "pool")
+	trashEvictions = desc("tarn_trash_evictions_total", "Deleted volumes and snapshots of rebinds that were destroyed early because the pool needed the space.", "pool")
 
 	reconciles        = desc("tarn_reconcile_rounds_total", "Completed reconciles.")
 	reconcilesFailed  = desc("tarn_reconcile_failures_total", "Reconciles that found an unusable pool, NFS server or iSCSI server.")
