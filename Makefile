@@ -208,7 +208,7 @@ router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and
 
 .PHONY: backup
 backup: SCENARIOS ?= .*
-backup: build bin/tarn-0.4.0 ## [1 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
+backup: build bin/tarn-0.4.0 ## [2 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
 	CGO_ENABLED=0 $(GO) test -tags guest,long -c -o bin/backup.test ./test/backup
 	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" \
 		--share "$$(hack/vm/jq)" $(VM_FLAGS) -- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'

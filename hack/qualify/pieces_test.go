@@ -29,6 +29,25 @@ var leftOut = map[string]string{
 	"TestProcesses":                       "it is a measurement",
 	"TestMemory":                          "it is a measurement",
 	"TestSpeed":                           "it is a measurement",
+
+	"TestWritesDuringTheSnapshot":                   onlyMakeBackup,
+	"TestLongPaths":                                 onlyMakeBackup,
+	"TestResticAlone":                               onlyMakeBackup,
+	"TestRepeatedRestore":                           onlyMakeBackup,
+	"TestInstallations":                             onlyMakeBackup,
+	"TestUpgrade":                                   onlyMakeBackup,
+	"TestPassword":                                  onlyMakeBackup,
+	"TestDoubtfulSetup":                             onlyMakeBackup,
+	"TestZoneWithoutFiles":                          onlyMakeBackup,
+	"TestRoomForRestores":                           onlyMakeBackup,
+	"TestRoomForCopies":                             onlyMakeBackup,
+	"TestRoomForASlowBackup":                        onlyMakeBackup,
+	"TestRoomOnAnEmptyPool":                         onlyMakeBackup,
+	"TestSlowUploadDelaysNoOtherVolume":             onlyMakeBackup,
+	"TestUnfinishedUploadOutlastsThePrune":          onlyMakeBackup,
+	"TestHostsShareARepository":                     onlyMakeBackup,
+	"TestScheduleNamesTheSnapshotsThatHoldTheSpace": onlyMakeBackup,
+	"TestForgetMakesRoomInAFullTarget":              onlyMakeBackup,
 }
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
@@ -114,3 +133,5 @@ func TestHelpListsTheTargetsOfEachPiece(t *testing.T) {
 		}
 	}
 }
+
+const onlyMakeBackup = "the eight hours have no room for it, so a release also runs make backup"

@@ -45,7 +45,7 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 	for _, c := range list {
 		isStale := c.Restored.IsUnused && (!HasData(c) || c.Backup.IsDamaged && !IsAtHand(c) || list.has(func(other transfer.Candidate) bool {
 			if !other.Restored.IsUnused {
-				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && c.Backup.IsCopy && isOriginal(other, c)
+				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && (c.Backup.IsCopy || c.Restored.LacksFiles) && isOriginal(other, c)
 			}
 			return isTwin(other, c) && rank(other) < rank(c)
 		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))

@@ -101,12 +101,27 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 		return isSuccessor && !hasDataAfter(old, copyTime(next))
 	case isSuccessor && !next.Restored.Last.IsZero() && end(old).After(next.Restored.Last):
 		return false
+	case isSuccessor && isSameCluster(next, old) && !next.Restored.Last.IsZero():
+		return true
+	case isOutlived(old, next):
+		return true
 	case isSuccessor:
 		return next.Place == record.InPool || !end(old).After(start(next)) && !mayBeTrial(next, old)
 	case next.Place == record.InPool && !old.HasRebind:
 		return true
 	}
 	return outranksBackup(next, old)
+}
+
+func isSameCluster(a, b transfer.Candidate) bool {
+	isSameWriter := a.Backup.Installation == "" || b.Backup.Installation == "" || a.Backup.Installation == b.Backup.Installation
+	return a.Tenure.OwnCluster() != "" && a.Tenure.OwnCluster() == b.Tenure.OwnCluster() && isSameWriter
+}
+
+// isOutlived reports whether a user has gone back from a successor that has left its pool since.
+func isOutlived(successor, earlier transfer.Candidate) bool {
+	isRelated := isSameCluster(successor, earlier) || earlier.Tenure.Former != "" && earlier.Tenure.Former == successor.Tenure.Cluster
+	return !IsAtHand(successor) && HasData(earlier) && isRelated && Follows(successor, earlier) && earlier.Restored.Last.After(end(successor))
 }
 
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster

@@ -16,24 +16,18 @@ func rank(c transfer.Candidate) int {
 	return map[record.Place]int{record.InPool: 0, record.InTrash: 1, record.InBackup: 2, record.Evicted: 4, record.Expired: 4}[c.Place]
 }
 
-// doubt is lowest for the host that has made a backup.
-func doubt(c transfer.Candidate) int {
-	if c.Backup.Standing == transfer.Own {
-		return 0
-	}
-	return 1
+// precedence orders the answers of hosts about one backup. A host with few volumes has the fewest doubts.
+func precedence(c transfer.Candidate) int {
+	return -slices.Index([]transfer.Standing{transfer.Earlier, transfer.Doubtful, transfer.Concurrent, transfer.Own}, c.Backup.Standing)
 }
 
 // Merge returns each volume once, at the best place for its data. Only two datasets with one UUID both remain.
 func Merge(list Volumes) (merged Volumes) {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b transfer.Candidate) int {
-		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(doubt(a), doubt(b)))
+		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(precedence(a), precedence(b)))
 	})
 	for _, c := range list {
-		if c.Place == record.InTrash { // its claim may have used it on a host with version 0.4.0, which sets no mark
-			c.Restored.IsUnused = false
-		}
 		if len(merged) == 0 || merged[len(merged)-1].UUID != c.UUID || IsAtHand(c) {
 			merged = append(merged, c)
 			continue

@@ -57,6 +57,13 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 		list = append(list, fmt.Sprintf("the claim's backup is of %s, but another claim of its namespace has one of %s: if they must match, restore both with `tarn backup restore --at`",
 			lineage.Stamp(from.Time), lineage.Stamp(from.Backup.Ahead)))
 	}
+	for _, c := range s.backups {
+		if saved := chosen.Backup.Saved; c.UUID == chosen.UUID && lineage.IsAtHand(*chosen) && !saved.IsZero() && c.Backup.Changed.After(saved) && c.Backup.Standing == transfer.Own {
+			list = append(list, fmt.Sprintf("the claim's volume may be an older state, as on a standby: its last backup was of %s, but backup target %s has other data from %s; "+
+				"for that data, run `tarn backup restore %s --as %s`", lineage.Stamp(saved), c.Target, lineage.Stamp(c.Time), c.UUID, s.owner))
+			break
+		}
+	}
 	dataTime := timeOfData(*chosen)
 	for _, c := range lineage.Merge(s.all()) {
 		if c.Place == record.InBackup && c.Backup.Standing != transfer.Concurrent && !c.Restored.IsUnused && c.Backup.Skipped.After(dataTime) {

@@ -116,7 +116,7 @@ func TestAnAnnotationInGitAfterASecondLoss(t *testing.T) {
 	})
 }
 
-func TestACopyThatAnOlderHostHasUsedDoesNotLose(t *testing.T) {
+func TestACopyThatOnlyAnOlderHostHasUsedIsNamed(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		name := s.mustRestore(time.Time{})
 		s.deleteClaim()
@@ -124,7 +124,7 @@ func TestACopyThatAnOlderHostHasUsedDoesNotLose(t *testing.T) {
 		s.WriteData(name, volume.NFS, "work") // version 0.4.0 publishes and unpublishes without a mark
 		s.sleep(2)
 		s.deleteClaim()
-		s.getsOrWaits("work")
+		s.gets("", "orders", warned, name)
 	})
 }
 

@@ -12,7 +12,18 @@ import (
 func (s Series) Expired() []Entry {
 	complete := slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !e.IsComplete() })
 	incomplete := slices.DeleteFunc(s.beyondRule(), func(e Entry) bool { return e.IsComplete() })
-	return append(complete.beyondRule(), incomplete...)
+	last := s.lastBeforePromotion()
+	return slices.DeleteFunc(append(complete.beyondRule(), incomplete...), func(e Entry) bool {
+		return last.Generation < s.Newest().Generation && e.ID() == last.ID() && s.Newest().Time.Sub(e.Time) < promotionGrace
+	})
+}
+
+// promotionGrace is how long the last backup before a promotion stays, because the standby may have had older data.
+const promotionGrace = 30 * 24 * time.Hour
+
+// lastBeforePromotion returns the newest sound backup of an earlier generation, or the zero value.
+func (s Series) lastBeforePromotion() Entry {
+	return slices.DeleteFunc(s.Sound(), func(e Entry) bool { return e.Generation == s.Newest().Generation }).Newest()
 }
 
 // beyondRule returns the backups that the rule of the newest one does not keep. A damaged backup takes no place

@@ -164,3 +164,16 @@ func TestDamagedBackupExpiresAfterItsNeighbors(t *testing.T) {
 		t.Errorf("of %v, %v expire, want %v", idsOf(s), got, want)
 	}
 }
+
+func TestTheLastBackupBeforeAPromotionStaysForAMonth(t *testing.T) {
+	entry := func(generation uint64, day int64) Entry {
+		b := Backup{Generation: generation, Serial: day, Time: time.Unix(day*86400, 0)}
+		b.Policy.Backups.Daily = 1
+		return Entry{Backup: b}
+	}
+	for today, want := range map[int64]int{29: 1, 33: 2} {
+		if got := (Series{entry(1, 1), entry(1, 2), entry(2, today)}).Expired(); len(got) != want || got[0].Serial != 1 {
+			t.Errorf("on day %d, these backups expire: %+v", today, got)
+		}
+	}
+}

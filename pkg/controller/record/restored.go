@@ -25,8 +25,11 @@ type Use struct {
 	CopyOf time.Time `json:"copyOf,omitzero"`
 	// IsUnused is true from a restore until the first publication.
 	IsUnused bool `json:"unused,omitempty"`
-	// Last is the last time at which a node got or lost access. Only a volume with predecessors has it.
+	// Last is the last time at which a node got or lost access. Only a volume with predecessors or rebind has it.
+	// A new claim counts as a use too.
 	Last time.Time `json:"lastUse,omitzero"`
+	// LacksFiles is true if the restore has left out files.
+	LacksFiles bool `json:"lacksFiles,omitempty"`
 }
 
 // RestoredBookmark marks the state of a volume at the end of its restore.
@@ -38,14 +41,14 @@ func (r *Volume) Use(now time.Time) Use {
 	if len(r.Publications) > 0 {
 		u.IsUnused, u.Last = false, now.UTC()
 	}
-	u.IsUnused = u.IsUnused && r.Tenure().Turn == 0
+	u.IsUnused, u.LacksFiles = u.IsUnused && r.Tenure().Turn == 0, r.MissingFiles() != ""
 	return u
 }
 
-// UseSettings returns the property that records a use, or nil if the volume has no predecessors.
+// UseSettings returns the property that records a use, or nil if no later claim can need it.
 func (r *Volume) UseSettings(now time.Time) ([]zfs.Setting, error) {
 	restored := ReadRestored(r.Dataset)
-	if len(restored.Predecessors) == 0 {
+	if len(restored.Predecessors) == 0 && !r.Policy.Rebind {
 		return nil, nil
 	}
 	restored.IsUnused, restored.Last = false, now.UTC()

@@ -14,6 +14,8 @@ type Backup struct {
 	Host         string `json:"host,omitempty"`
 	// Changed is the time of the first backup that has the newest data.
 	Changed time.Time `json:"changed,omitzero"`
+	// Saved is the time of the last backup that a volume in a pool has recorded.
+	Saved time.Time `json:"saved,omitzero"`
 	// Overdue is the time by which a living host would have made the next backup.
 	Overdue time.Time `json:"overdue,omitzero"`
 	// Skipped is the time of a newer, damaged backup. Ahead is that of a newer backup of another claim in the namespace.

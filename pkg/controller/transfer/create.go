@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -22,6 +23,7 @@ func WantsRebind(req provision.CreateRequest) bool {
 // Create carries out an order that needs no backup.
 func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, order Order) (volume.Volume, error) {
 	req.Tenure, req.Restored = record.Tenure{Cluster: order.Cluster, Turn: order.Turn}, record.Restored{}.Replacing(order.Replaces...)
+	req.Restored.Last = time.Now().UTC()
 	if !WantsRebind(req) || req.Source != (volume.Source{}) {
 		return g.provisioner.Create(ctx, req)
 	}

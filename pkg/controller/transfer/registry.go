@@ -86,7 +86,7 @@ func CandidateOf(r *record.Volume) Candidate {
 	return Candidate{
 		Place: record.InPool, Volume: r.ID.String(), UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Tenure: r.Tenure(), HasRebind: r.Policy.Rebind,
 		SizeBytes: r.SizeBytes, Nodes: r.Nodes(), Restored: restored, Dataset: r.Dataset.Name,
-		Backup: Backup{Lacks: r.MissingFiles()}, Saving: r.Saving(),
+		Backup: Backup{Lacks: r.MissingFiles(), Saved: r.LastBackup()}, Saving: r.Saving(),
 	}
 }
 

@@ -36,6 +36,9 @@ func (d deed) settings(r *record.Volume) ([]zfs.Setting, error) {
 	marks, err1 := record.VolumeSettings(d.name, r.UUID, d.params, d.caps, r.CreatedBytes)
 	restored := record.ReadRestored(r.Dataset)
 	restored.Use = r.Use(time.Now()) // the transfer ends the publications, which show a use
+	if !d.tenure.IsWaiting {
+		restored.Last = time.Now().UTC()
+	}
 	claim, err2 := record.ClaimSettings(d.owner, d.tenure, restored.Replacing(others...))
 	policy, err3 := r.ChangedPolicy(d.policy, time.Now())
 	identity, err4 := record.NewIdentity(r.Dataset, volume.NewUUID())

@@ -46,10 +46,18 @@ func guardedVolumes(p *pool.Pool) []*record.Volume {
 
 func hasGuarded(p *pool.Pool) bool { return len(guardedVolumes(p)) > 0 }
 
-// Admit returns zfs.ErrNoSpace if a call would push the pool below its floor, and thereby evict a volume with rebind.
-// Otherwise the needs count against other calls until release. Admit runs no command unless the trash has such a volume.
+// needsFloor reports whether p, or a pool that shares its space, has an only copy that would go below the floor.
+// It runs no command.
+func (b *Bin) needsFloor(p *pool.Pool) bool {
+	return slices.ContainsFunc(b.pools.All(), func(other *pool.Pool) bool {
+		return zfs.PoolOf(other.Parent) == zfs.PoolOf(p.Parent) && (hasGuarded(other) || b.hasSavepoints(other))
+	})
+}
+
+// Admit returns zfs.ErrNoSpace if a call would push the pool below its floor, and thereby evict a volume with rebind
+// or the snapshot of a rebind. Otherwise the needs count against other calls until release. Without those, it runs no command.
 func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (release func(), err error) {
-	if !hasGuarded(p) {
+	if !b.needsFloor(p) {
 		return func() {}, nil
 	}
 	needs, err := compute(ctx)
@@ -60,7 +68,7 @@ func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (relea
 	all, release := admitted.Add(needs[p]), func() { admitted.Add(-needs[p]) }
 	room, err := b.readSpace(ctx, p)
 	if usable := room.expected - room.floor() - metadataBytes; err == nil && all > usable {
-		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind: free up space, or remove them with `tarn trash empty`",
+		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind and their snapshots: free up space, run `tarn trash empty`, or request a smaller size",
 			zfs.ErrNoSpace, volume.Size(needs[p]).Rounded(), p.Name, volume.Size(max(0, usable-all+needs[p])).Rounded())
 	}
 	if err != nil {
