@@ -222,7 +222,8 @@ func (h *host) saved(names ...string) string {
 	h.T.Helper()
 	var texts []string
 	for _, b := range h.answer(h.machine().List(h.T.Context(), named(names...), silent)).ok().Backups {
-		text := h.repo.Stored[b.Data].Content
+		stored, _ := h.repo.Get(b.Data)
+		text := stored.Content
 		if _, err := h.repo.Read(b.Data); b.Damaged {
 			text += "!"
 		} else if err != nil {
@@ -250,7 +251,7 @@ func (h *host) wantRestored(a answer, want string) {
 
 func (h *host) wantCalls(verb string, want int) {
 	h.T.Helper()
-	wantEqual(h.T, "commands to "+verb, h.repo.Calls[verb], want)
+	wantEqual(h.T, "commands to "+verb, h.repo.Count(verb), want)
 }
 
 func (h *host) wantStatus(failure, retention, damage string) {

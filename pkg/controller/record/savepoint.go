@@ -41,8 +41,13 @@ type Saving struct {
 }
 
 // ReadSavepoints returns the zero value if the property is missing or invalid.
-func ReadSavepoints(d zfs.Dataset) (s Savepoints) {
-	if raw, _ := d.Own(volume.PropSavepoints); json.Unmarshal([]byte(raw), &s) != nil {
+func ReadSavepoints(d zfs.Dataset) Savepoints {
+	raw, ok := d.Own(volume.PropSavepoints)
+	if !ok { // each reconcile calls this for each volume, so it must not allocate
+		return Savepoints{}
+	}
+	var s Savepoints
+	if json.Unmarshal([]byte(raw), &s) != nil {
 		return Savepoints{}
 	}
 	return s

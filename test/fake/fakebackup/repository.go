@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
@@ -18,8 +19,9 @@ import (
 )
 
 // Repository is a restic repository in memory. As in restic, snapshots with equal content share one blob.
-// It is not safe for concurrent use, so tests act from its hooks.
+// Its methods are safe for concurrent use, but its fields are not, so tests act from its hooks.
 type Repository struct {
+	mu     sync.Mutex
 	ZFS    *ZFS
 	Stored map[string]Snapshot
 	saves  int
@@ -58,22 +60,48 @@ func NewRepository() *Repository {
 
 // Fail makes all commands with a verb return err.
 func (r *Repository) Fail(verb string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.Hooks[verb] = func(context.Context) error { return err }
 }
 
 // During calls a function within the next command with a verb.
 func (r *Repository) During(verb string, call Hook) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.Hooks[verb] = func(ctx context.Context) error {
-		delete(r.Hooks, verb)
+		r.locked(func() { delete(r.Hooks, verb) })
 		return call(ctx)
 	}
 }
 
+func (r *Repository) locked(access func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	access()
+}
+
+// Count returns the number of commands with a verb.
+func (r *Repository) Count(verb string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.Calls[verb]
+}
+
+// Get returns a snapshot, even a damaged one.
+func (r *Repository) Get(id string) (s Snapshot, exists bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, exists = r.Stored[id]
+	return s, exists
+}
+
 // command passes the pool's gate before and after its effect, so that the pool's faults also hit restic.
 func (r *Repository) command(ctx context.Context, verb string, effect func() error) error {
-	r.Calls[verb]++
+	var call Hook
+	r.locked(func() { r.Calls[verb]++ })
 	err := r.ZFS.gate(ctx)
-	if call := r.Hooks[verb]; err == nil && call != nil {
+	if r.locked(func() { call = r.Hooks[verb] }); err == nil && call != nil {
 		err = call(ctx)
 	}
 	if err == nil {
@@ -100,6 +128,8 @@ func (r *Repository) onDataset(ctx context.Context, verb string, m restic.Mount,
 
 // Add stores a snapshot, and returns its ID.
 func (r *Repository) Add(s Snapshot, parent string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if parent == "" || r.Stored[parent].Content != s.Content {
 		delete(r.Lost, s.Content)
 	}
@@ -111,6 +141,8 @@ func (r *Repository) Add(s Snapshot, parent string) string {
 
 // Read returns the content of a snapshot, unless it is damaged.
 func (r *Repository) Read(id string) ([]byte, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	s, ok := r.Stored[id]
 	if !ok || r.Rotten[s.Content] || r.Lost[s.Content] {
 		return nil, fmt.Errorf("cannot load snapshot %.8s", id)
@@ -120,6 +152,8 @@ func (r *Repository) Read(id string) ([]byte, error) {
 
 // Tagged returns the IDs of the snapshots with a tag.
 func (r *Repository) Tagged(tag string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stored)), func(id string) bool { return !slices.Contains(r.Stored[id].Tags, tag) })
 }
 
@@ -132,7 +166,8 @@ func (r *Repository) Init(ctx context.Context) error {
 func (r *Repository) Snapshots(ctx context.Context, tag string) (list []restic.Snapshot, err error) {
 	err = r.command(ctx, "list", func() error {
 		for _, id := range r.Tagged(tag) {
-			list = append(list, restic.Snapshot{ID: id, Tags: r.Stored[id].Tags})
+			s, _ := r.Get(id)
+			list = append(list, restic.Snapshot{ID: id, Tags: s.Tags})
 		}
 		return nil
 	})
@@ -142,11 +177,12 @@ func (r *Repository) Snapshots(ctx context.Context, tag string) (list []restic.S
 // SaveFiles implements target.Repository.
 func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, _ restic.Progress) (id string, err error) {
 	err = r.onDataset(ctx, "read", m, func(dataset string) error {
-		if _, ok := r.Stored[parent.ID]; !ok && parent.ID != "" {
+		if _, ok := r.Get(parent.ID); !ok && parent.ID != "" {
 			return errors.New("the parent is missing")
 		}
 		content := r.ZFS.Read(dataset)
-		id, r.Parents = r.Add(Snapshot{tags, content, len(content)}, parent.ID), append(r.Parents, parent)
+		id = r.Add(Snapshot{tags, content, len(content)}, parent.ID)
+		r.locked(func() { r.Parents = append(r.Parents, parent) })
 		return nil
 	})
 	return id, orIncomplete(err, r.Unreadable)
@@ -216,7 +252,7 @@ func (r *Repository) Forget(ctx context.Context, ids []string) error {
 	}
 	return r.command(ctx, "forget", func() error {
 		for _, id := range ids {
-			delete(r.Stored, id)
+			r.locked(func() { delete(r.Stored, id) })
 			if err := r.ZFS.gate(ctx); err != nil {
 				return err
 			}
@@ -238,6 +274,8 @@ func (r *Repository) Prune(ctx context.Context) error {
 // Check implements target.Repository.
 func (r *Repository) Check(ctx context.Context, subset string) (d restic.Damage, err error) {
 	err = r.command(ctx, "check", func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		r.Subsets = append(r.Subsets, subset)
 		for _, s := range r.Stored {
 			if r.Lost[s.Content] || r.Rotten[s.Content] && (subset == "" || !r.Hidden[s.Content]) {
@@ -252,6 +290,8 @@ func (r *Repository) Check(ctx context.Context, subset string) (d restic.Damage,
 // Repair implements target.Repository.
 func (r *Repository) Repair(ctx context.Context, _ restic.Damage) (damaged []string, err error) {
 	err = r.command(ctx, "repair", func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		maps.Copy(r.Lost, r.Rotten)
 		clear(r.Rotten)
 		for id, s := range r.Stored {
