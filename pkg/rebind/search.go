@@ -145,14 +145,10 @@ func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
 	return c, s.checkBackup(*c)
 }
 
-// needsNoMore reports whether a choice is at hand, and can stand even if a repository is silent. A deleted namespace
-// or a lost etcd must not depend on the repositories. A copy or a retained volume may well have a successor there.
+// needsNoMore reports whether a choice is at hand, and can stand even if a repository is silent. A used volume must
+// not depend on the repositories, but a copy may well have newer data there.
 func (s *search) needsNoMore(c *transfer.Candidate) bool {
-	if c == nil || !lineage.IsAtHand(*c) {
-		return false
-	}
-	isRecovered := c.Tenure.IsWaiting || c.Tenure.Cluster != s.cluster
-	return s.unsearched == nil || s.wanted != "" || !lineage.MayBeUnused(*c) && (c.Place == record.InTrash || isRecovered)
+	return c != nil && lineage.IsAtHand(*c) && (s.unsearched == nil || s.wanted != "" || !lineage.MayBeUnused(*c))
 }
 
 // checkEmpty returns the reason why the claim must not start empty. lost is its last volume, or nil.
