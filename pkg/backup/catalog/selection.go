@@ -81,9 +81,11 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 		return nil, ambiguousError(rivals[0], last)
 	}
 	for _, s := range rivals {
+		// Without clusters and names, nothing tells another installation from another host of this one.
+		mayBeNeighbor := v.origins[s[0].UUID].isAnonymous() && !v.reader.hasCluster()
 		switch {
 		case len(last) == 0 || s[0].UUID != last[0].UUID || len(s.Until(at).Undamaged()) == 0:
-		case last[0].Backup.Standing.IsUncertain() && !v.IsNamed(sel, s) && !v.origins[s[0].UUID].isAnonymous():
+		case last[0].Backup.Standing.IsUncertain() && !v.IsNamed(sel, s) && !mayBeNeighbor:
 			return nil, v.InstallationError([]Series{s})
 		default:
 			return s.Until(at), nil

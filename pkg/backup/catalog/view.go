@@ -20,6 +20,10 @@ type Reader struct {
 	Since time.Time
 }
 
+func (r Reader) hasCluster() bool {
+	return slices.ContainsFunc(r.Clusters, func(id string) bool { return id != "" })
+}
+
 // View tells a reader's backups from those of other installations.
 type View struct {
 	*Catalog
@@ -61,7 +65,7 @@ func (v View) Standing(s Series) transfer.Standing {
 		return transfer.Foreign
 	case isOwn:
 		return transfer.Doubtful
-	case !v.since.IsZero() && o.last.After(v.since):
+	case v.isConcurrent(o):
 		return transfer.Concurrent
 	case v.isShared(isOurName):
 		return transfer.Doubtful
@@ -69,10 +73,14 @@ func (v View) Standing(s Series) transfer.Standing {
 	return transfer.Earlier
 }
 
+// isConcurrent reports whether another origin has written since the reader began.
+func (v View) isConcurrent(o *origin) bool {
+	return !slices.Contains(v.own, o) && !v.since.IsZero() && o.last.After(v.since)
+}
+
 // reliesOnName reports whether only the name can connect an origin with the reader, because neither has a cluster.
 func (v View) reliesOnName(o *origin) bool {
-	hasCluster := slices.ContainsFunc(v.reader.Clusters, func(id string) bool { return id != "" })
-	return !v.reader.HasPools || !hasCluster && len(o.clusters) == 0
+	return !v.reader.HasPools || !v.reader.hasCluster() && len(o.clusters) == 0
 }
 
 // isShared reports whether an origin that has stopped may be another installation's.
@@ -80,7 +88,7 @@ func (v View) isShared(hasOurName bool) bool {
 	list := slices.DeleteFunc(slices.Clone(v.all), func(o *origin) bool { return hasOurName && !o.names[v.Installation] })
 	names := map[string]bool{}
 	for _, o := range list {
-		if maps.Copy(names, o.names); slices.ContainsFunc(list, o.rivals) {
+		if maps.Copy(names, o.names); slices.ContainsFunc(list, o.rivals) || len(o.clusters) > 0 && v.isConcurrent(o) {
 			return true
 		}
 	}
