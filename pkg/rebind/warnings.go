@@ -15,7 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 )
 
-// This file says what a claim does not get. Its texts have no ages, so that a retry creates no further event.
+// This file builds the warnings about data that a claim does not get. They contain dates instead of ages, so that
+// a retry creates no further event.
 
 // maxNamed limits the volumes in an event.
 const maxNamed = 3
