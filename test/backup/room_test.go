@@ -79,8 +79,7 @@ func TestRoomForRestores(t *testing.T) {
 	filler := bytes.Repeat([]byte("data"), 6*mib)
 	check(t, writeAt(known.file(), 0, filler))
 	// These volumes are small only because of a former compression, so their backups understate their sizes.
-	// Near a quota, ZFS accepts few pages of a zvol in each transaction group, and fewest with large blocks.
-	files, disk := h.create("files", "nfs", 32*mib, "zfs.compression=lz4"), h.create("disk", "block", 32*mib, "zfs.compression=zstd", "zfs.volblocksize=16K", "encryption=on")
+	files, disk := h.create("files", "nfs", 32*mib, "zfs.compression=lz4"), h.create("disk", "block", 32*mib, "zfs.compression=zstd", "encryption=on")
 	for _, c := range []*claim{files, disk} {
 		check(t, writeAt(c.file(), 0, filler))
 		h.sh("zpool", "sync", h.pool.Name)

@@ -1,14 +1,10 @@
 package restore
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -51,66 +47,32 @@ func (d data) writeFiles(ctx context.Context, dataset string) error {
 	return d.zfs.Sync(ctx, dataset) // the quota depends on the final size
 }
 
+// writeImage bypasses the page cache, whose writeback sends each page to the zvol by itself. Near a quota, ZFS accepts
+// only a few writes in each transaction group (dsl_dir_tempreserve_impl), so a stopped restore would then wait
+// for minutes until its dirty pages have failed.
 func (d data) writeImage(ctx context.Context, zvol string) (isBlank bool, err error) {
-	device, err := d.zfs.OpenDevice(ctx, zvol, os.O_WRONLY)
+	device, err := d.zfs.OpenDevice(ctx, zvol, os.O_WRONLY|unix.O_DIRECT)
 	if err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, device.Close()) }()
-	w := &sparseWriter{to: device, checkpoint: func(offset int64) error {
-		d.progress(offset)
-		// This limits the dirty pages, for which an interruption would wait, and shows a full pool early.
-		return unix.SyncFileRange(int(device.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
-	}}
-	buffered := bufio.NewWriterSize(w, 1<<20)
-	err = d.repository.Dump(ctx, d.backup.Data, restic.ImageName, buffered)
-	if failure := errors.Join(buffered.Flush(), device.Sync()); failure != nil {
-		return false, fmt.Errorf("cannot write the disk: %w: check the free space and the health of the pool", failure)
+	// O_DIRECT needs aligned memory, and mmap returns whole pages.
+	buffer, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return false, fmt.Errorf("cannot allocate a buffer: %w", err)
 	}
-	if err == nil && w.offset != d.backup.DataBytes {
-		err = fmt.Errorf("the image has %d bytes instead of %d: run `tarn backup verify`", w.offset, d.backup.DataBytes)
-	}
-	return !w.hasData, err
-}
+	defer func() { err = errors.Join(err, unix.Munmap(buffer)) }()
 
-const checkpointBytes = 32 << 20
-
-var zeros [4096]byte
-
-// sparseWriter skips zeros, so that a thin volume stays thin. The destination must read as zeros.
-type sparseWriter struct {
-	to io.WriterAt
-	// checkpoint is called after each checkpointBytes.
-	checkpoint func(offset int64) error
-	offset     int64
-	hasData    bool
-}
-
-func (w *sparseWriter) Write(p []byte) (int, error) {
-	start, end := 0, 0 // the data that has yet to be written
-	for block := range slices.Chunk(p, len(zeros)) {
-		if bytes.Equal(block, zeros[:len(block)]) {
-			if err := w.writeAt(p[start:end], start); err != nil {
-				return start, err
-			}
-			start = end + len(block)
-		}
-		end += len(block)
+	w := &sparseWriter{to: device, buffer: buffer[:0], progress: d.progress}
+	err = d.repository.Dump(ctx, d.backup.Data, restic.ImageName, w)
+	if err == nil && w.length() != d.backup.DataBytes {
+		err = fmt.Errorf("the image has %d bytes instead of %d: run `tarn backup verify`", w.length(), d.backup.DataBytes)
 	}
-	if err := w.writeAt(p[start:], start); err != nil {
-		return start, err
+	if err != nil && w.err == nil {
+		return false, err
 	}
-	before := w.offset
-	if w.offset += int64(len(p)); before/checkpointBytes != w.offset/checkpointBytes {
-		return len(p), w.checkpoint(w.offset)
+	if err := errors.Join(w.flush(), device.Sync()); err != nil {
+		return false, fmt.Errorf("cannot write the disk: %w: check the free space and the health of the pool", err)
 	}
-	return len(p), nil
-}
-
-func (w *sparseWriter) writeAt(p []byte, at int) (err error) {
-	if len(p) > 0 {
-		w.hasData = true
-		_, err = w.to.WriteAt(p, w.offset+int64(at))
-	}
-	return err
+	return !w.hasData, nil
 }

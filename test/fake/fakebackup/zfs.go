@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -168,5 +169,5 @@ func (z *ZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, 
 	z.Extra++
 	z.SyncOfDevice, _ = d.Value("sync")
 	z.Restored[z.host.Disk(zfs.DevicePath(zvol))] = file
-	return os.OpenFile(file, flag, 0)
+	return os.OpenFile(file, flag&^syscall.O_DIRECT, 0) // the content of a fake disk has any length
 }
