@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
 const (
@@ -86,22 +88,23 @@ func (l *Lease) start() {
 	l.endWatch = l.guard.watch(l.ctx, l.job.Pool.Name, interval, l.poll)
 }
 
-// watch calls poll after each interval. end waits for a running call.
+// pauseAfter keeps costly polls, such as those that start a process, to about a tenth of the time. They would
+// otherwise starve the threads that sync the pool, which have the lowest priority.
+func pauseAfter(poll, interval time.Duration) time.Duration {
+	return max(interval, min(10*poll, pollInterval))
+}
+
+// watch calls poll repeatedly, with pauses of at least interval. end waits for a running call.
 func (g *Guard) watch(ctx context.Context, pool string, interval time.Duration, poll func(context.Context) error) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		tick := time.NewTicker(interval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
+		for pause := interval; retry.Sleep(ctx, pause); {
+			began := time.Now()
 			// A canceled command could set the quota after its removal.
 			g.logPoll(pool, poll(context.WithoutCancel(ctx)))
+			pause = pauseAfter(time.Since(began), interval)
 		}
 	}()
 	return func() {
