@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -47,6 +48,12 @@ func (s *Service) RestoreBackup(ctx context.Context, target string, b catalog.Ba
 	defer l.restores.Add(-1)
 	v, _, err := s.restore.Restore(ctx, l.Target, b, o, progress)
 	return v, err
+}
+
+// IsIntact reports whether a volume has been restored, and nothing has used or written it since.
+func (s *Service) IsIntact(ctx context.Context, id volume.ID) (bool, error) {
+	_, isIntact, err := s.restore.Inspect(ctx, id)
+	return isIntact, err
 }
 
 // Reader returns what identifies this machine's backups. It omits the pools that are elsewhere or have failed.

@@ -85,6 +85,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 		r.Warnings = append(r.Warnings, req.Plan.Doubts...)
 	}
 	s.warnOfTakenClaims(ctx, &r)
+	s.warnOfTrash(&r)
 	return r, nil
 }
 
@@ -237,6 +238,23 @@ func (s *Service) warnOfTakenClaims(ctx context.Context, r *Result) {
 	for _, v := range volumes {
 		if o := record.ReadOwner(v.Dataset); o.Claim != "" && restored[o.String()] != "" && restored[o.String()] != v.ID.String() {
 			r.warn(fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it from these manifests", o, v.ID))
+		}
+	}
+}
+
+// warnOfTrash names the deleted volumes of the restored claims that may have newer data than the backups.
+func (s *Service) warnOfTrash(r *Result) {
+	for _, row := range r.Backups {
+		if row.Restored == nil {
+			continue
+		}
+		for _, p := range s.activePools() {
+			for _, v := range p.Index.ListTombstones() {
+				if o := row.Restored.Owner; v.Trash != nil && v.Trash.At.After(row.Time) && record.ReadOwner(v.Dataset).HasClaimOf(o) {
+					r.warn(fmt.Sprintf("claim %s also has the volume %s in the trash, with its data of %s: a claim with rebind prefers it to an unused copy",
+						o, v.UUID, lineage.Stamp(v.Trash.At)))
+				}
+			}
 		}
 	}
 }

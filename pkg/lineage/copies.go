@@ -47,7 +47,8 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 			if !other.Restored.IsUnused {
 				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && (c.Backup.IsCopy || c.Restored.LacksFiles) && isOriginal(other, c)
 			}
-			return isTwin(other, c) && rank(other) < rank(c)
+			// A restore is repeated only if its first copy has been written on the host.
+			return isTwin(other, c) && (rank(other) < rank(c) || rank(other) == rank(c) && Follows(other, c) && !Follows(c, other))
 		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
 		if !isStale {
 			kept = append(kept, c)
@@ -58,7 +59,12 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 
 // isOriginal reports whether c has backups from which a copy was made.
 func isOriginal(c, copied transfer.Candidate) bool {
-	return c.Place == record.InBackup && !c.Backup.IsDamaged && slices.Index(copied.Restored.Predecessors, c.UUID) == 0
+	return c.Place == record.InBackup && !c.Backup.IsDamaged && IsCopyOf(copied, c)
+}
+
+// IsCopyOf reports whether a restored volume has its data from a backup of c.
+func IsCopyOf(copied, c transfer.Candidate) bool {
+	return slices.Index(copied.Restored.Predecessors, c.UUID) == 0
 }
 
 // isTwin reports whether two volumes were restored from the same volume.

@@ -97,6 +97,9 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 	switch {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
 		return false
+	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !IsCopyOf(next, old):
+		// Another volume's backup lacks old's data, however long ago that was written.
+		return isSuccessor && end(old).Before(copyTime(next))
 	case MayBeUnused(next):
 		return isSuccessor && !hasDataAfter(old, copyTime(next))
 	case isSuccessor && !next.Restored.Last.IsZero() && end(old).After(next.Restored.Last):

@@ -91,6 +91,8 @@ func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 	if s.wanted != "" {
 		last = lineage.Last(s.all(), s.cluster)
 	}
+	// An unused copy whose original has never had this claim can be a forgotten trial.
+	isImported := chosen.Restored.IsUnused && !slices.ContainsFunc(s.all(), func(c transfer.Candidate) bool { return lineage.IsCopyOf(chosen, c) })
 	return lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool {
 		switch {
 		case c.UUID == chosen.UUID || !lineage.HasData(c):
@@ -103,7 +105,7 @@ func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 			return false
 		}
 		isFromElsewhere := chosen.Place == record.InBackup && c.Place == record.InBackup && chosen.Backup.Standing == transfer.Earlier && c.Backup.Installation != chosen.Backup.Installation
-		return !lineage.Follows(chosen, c) || isFromElsewhere && !c.Restored.IsUnused
+		return !lineage.Follows(chosen, c) || (isFromElsewhere || isImported) && !c.Restored.IsUnused
 	})
 }
 

@@ -52,20 +52,25 @@ func (h *host) create(name, kind string, sizeBytes int64, parameters ...string) 
 func (h *host) createFrom(source *csi.VolumeContentSource, name, kind string, sizeBytes int64, parameters ...string) *claim {
 	h.Helper()
 	c := &claim{host: h, name: name, kind: kind}
+	check(h, c.provision("pvc-"+name, source, sizeBytes, parameters))
+	return c
+}
+
+// provision calls CreateVolume.
+func (c *claim) provision(volume string, source *csi.VolumeContentSource, sizeBytes int64, parameters []string) error {
 	class := map[string]string{"protocol": harness.DiskProtocol(), "backup": "offsite", "backups": "last=100,yearly=1",
-		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": name, "csi.storage.k8s.io/pv/name": "pvc-" + name}
-	if kind == "nfs" {
-		class["protocol"] = kind
+		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": c.name, "csi.storage.k8s.io/pv/name": volume}
+	if c.kind == "nfs" {
+		class["protocol"] = c.kind
 	}
 	for _, p := range parameters {
 		key, value, _ := strings.Cut(p, "=")
 		class[key] = value
 	}
-	r, err := h.controller().CreateVolume(h.deadline(), &csi.CreateVolumeRequest{Name: "pvc-" + name, Parameters: class, VolumeContentSource: source,
+	r, err := c.controller().CreateVolume(c.deadline(), &csi.CreateVolumeRequest{Name: volume, Parameters: class, VolumeContentSource: source,
 		CapacityRange: &csi.CapacityRange{RequiredBytes: sizeBytes}, VolumeCapabilities: []*csi.VolumeCapability{c.capability()}})
-	check(h, err)
 	c.id, c.context = r.GetVolume().GetVolumeId(), r.GetVolume().GetVolumeContext()
-	return c
+	return err
 }
 
 func (c *claim) capability() *csi.VolumeCapability {

@@ -177,3 +177,22 @@ func TestResticAlone(t *testing.T) {
 		t.Error("a receipt has needed its own process")
 	}
 }
+
+// restic restores only large holes.
+func TestSmallHolesTakeNoSpace(t *testing.T) {
+	h := newHost(t, newStore(t))
+	h.sh("zfs", "set", "compression=off", h.pool.Parent())
+	for name, parameters := range map[string][]string{"own": {"zfs.compression=off"}, "inherited": nil} {
+		c := h.create(name, "nfs", 8*mib, parameters...)
+		for i := range int64(24) {
+			check(t, writeAt(c.file(), i*512<<10, random(4096)))
+		}
+		h.backup("run shop/"+name, 1)
+		copied := c.from(h.backup("restore --as trial/ shop/"+name, 1)[0])
+		h.wantContent(copied.path(), h.content(c.path()))
+		copied.wantProperty("refquota", fmt.Sprint(8*mib))
+		if got, want := h.sh("zfs", "get", "-Ho", "value,source", "compression", copied.dataset()), h.sh("zfs", "get", "-Ho", "value,source", "compression", c.dataset()); got != want {
+			t.Errorf("the copy's compression is %q, want %q", got, want)
+		}
+	}
+}

@@ -95,7 +95,7 @@ func TestRoomForRestores(t *testing.T) {
 		h.refuses("backup restore shop/known --as trial/", "it needs 24.*can spare only")
 		_, err := h.controller().CreateVolume(h.deadline(), &csi.CreateVolumeRequest{
 			Name: "copy", Parameters: map[string]string{"protocol": "nfs", "cloneMode": "full", "zfs.compression": "off"},
-			VolumeCapabilities: []*csi.VolumeCapability{known.capability()}, VolumeContentSource: sourceOf(known),
+			VolumeCapabilities: []*csi.VolumeCapability{known.capability()}, VolumeContentSource: known.source(),
 		})
 		h.wantError(err, "ResourceExhausted.*it needs 24")
 	})
@@ -118,10 +118,6 @@ func TestRoomForRestores(t *testing.T) {
 	disk.wantBackup(h.content(disk.path()))
 }
 
-func sourceOf(c *claim) *csi.VolumeContentSource {
-	return &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: c.id}}}
-}
-
 func TestRoomForCopies(t *testing.T) {
 	h := newCrowdedHost(t)
 	claims := []*claim{h.create("files", "nfs", 32*mib, withoutBackups()...), h.create("disk", "block", 32*mib, withoutBackups()...)}
@@ -135,7 +131,7 @@ func TestRoomForCopies(t *testing.T) {
 				// The copy starts, because another compression could make it fit.
 				_, err := h.controller().CreateVolume(h.deadline(), &csi.CreateVolumeRequest{
 					Name: "copy-" + c.name, Parameters: map[string]string{"cloneMode": "full", "zfs.compression": "zle"},
-					VolumeCapabilities: []*csi.VolumeCapability{c.capability()}, VolumeContentSource: sourceOf(c),
+					VolumeCapabilities: []*csi.VolumeCapability{c.capability()}, VolumeContentSource: c.source(),
 				})
 				h.wantError(err, "ResourceExhausted.*"+want)
 			}

@@ -3,56 +3,13 @@
 package backup
 
 import (
-	"fmt"
-	"net/http"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/container-storage-interface/spec/lib/go/csi"
-
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/test/fake/fakekube"
-	"github.com/tarn-csi/tarn/test/harness"
 )
 
 const released = "../../bin/tarn-0.4.0"
-
-// clusterHost is a host whose cluster has claims, but no PersistentVolumes.
-type clusterHost struct {
-	*host
-	cluster fakekube.Cluster
-	claims  int
-}
-
-func (h *clusterHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if strings.HasSuffix(r.URL.Path, "/events") {
-		fmt.Fprint(w, `{"items":[]}`)
-		return
-	}
-	h.cluster.ServeHTTP(w, r)
-}
-
-// claim replaces a claim with rebind, and waits for its volume.
-func (h *clusterHost) claim(name, kind, backups string) *claim {
-	const collection = "/api/v1/namespaces/shop/persistentvolumeclaims"
-	h.claims++
-	h.cluster.Delete(collection, name)
-	h.cluster.PutObject(collection, fakekube.Object{Metadata: fakekube.Metadata{Name: name, UID: fmt.Sprint(h.claims)}})
-	c, volume := &claim{host: h.host, name: name, kind: kind}, fmt.Sprint("pvc-", h.claims)
-	class := map[string]string{"protocol": harness.DiskProtocol(), "rebind": "true", "backup": "offsite", "backups": backups,
-		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": name, "csi.storage.k8s.io/pv/name": volume}
-	if kind == "nfs" {
-		class["protocol"] = kind
-	}
-	patiently.Retry(h, "the claim "+name, func() error {
-		r, err := h.controller().CreateVolume(h.deadline(), &csi.CreateVolumeRequest{Name: volume, Parameters: class,
-			CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * mib}, VolumeCapabilities: []*csi.VolumeCapability{c.capability()}})
-		c.id, c.context = r.GetVolume().GetVolumeId(), r.GetVolume().GetVolumeContext()
-		return err
-	})
-	return c
-}
 
 // switchTo restarts the daemon with another program. Version 0.4.0 refuses the name of an installation.
 func (h *clusterHost) switchTo(binary string) {
@@ -71,12 +28,10 @@ func (h *host) wantUnchanged(name string, want bool) {
 }
 
 func TestUpgrade(t *testing.T) {
-	h := &clusterHost{host: newHost(t, newStore(t))}
-	h.cluster.PutObject("/api/v1/namespaces", fakekube.Object{Metadata: fakekube.Metadata{Name: "kube-system", UID: "cluster"}})
-	h.daemon.Args = append(h.daemon.Args, "--kubeconfig", fakekube.Kubeconfig(t, h))
+	h := inCluster(newHost(t, newStore(t)))
 	h.switchTo(released)
-	const all, one = "last=100,yearly=1", "yearly=1"
-	pooled, trashed, lost := h.claim("pooled", "nfs", one), h.claim("trashed", "block", all), h.claim("lost", "nfs", all)
+	const all, one = "backups=last=100,yearly=1", "backups=yearly=1"
+	pooled, trashed, lost := h.claim("pooled", "nfs", 2*mib, one), h.claim("trashed", "block", 2*mib, all), h.claim("lost", "nfs", 2*mib, all)
 	want := map[*claim]string{pooled: pooled.change(), trashed: trashed.change(), lost: lost.change()}
 	h.backup("run", 3)
 	lost.remove()
@@ -90,7 +45,7 @@ func TestUpgrade(t *testing.T) {
 	h.wantUnchanged("pooled", false)
 	h.wantUnchanged("pooled", true)
 	for c, backups := range map[*claim]string{pooled: one, trashed: all, lost: all} {
-		*c = *h.claim(c.name, c.kind, backups)
+		*c = *h.claim(c.name, c.kind, 2*mib, backups)
 		c.publish()
 		h.stopPods()
 		h.wantContent(c.path(), want[c])

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
@@ -357,4 +358,79 @@ func TestForgetSparesAnInstallationThatItHasNeverMet(t *testing.T) {
 		_, err := staging.forget(catalog.Selection{Namespace: "shop"})
 		rig.WantKind(t, err, fault.Precondition, "--installation", s.cluster.Name)
 	})
+}
+
+// importTestData makes an unused copy of another claim's backup under the name of the claim.
+func (s *site) importTestData() {
+	own := s.bound
+	rig.Must(s.t, s.try(s.request(s.newName("pvc"), "csi.storage.k8s.io/pvc/namespace", "test"), ""))
+	s.write("test data")
+	_, err := s.backups.BackUp(s.t.Context(), backup.Scope{Selection: catalog.Selection{Namespace: "test"}}, silent)
+	rig.Must(s.t, err)
+	if r := s.restoreAs("test/data", "shop/data"); len(r.Failures) > 0 {
+		s.t.Fatal(r.Failures)
+	}
+	s.bound = own
+}
+
+func TestAnIdleClaimWaitsBesideACopyOfAnotherClaim(t *testing.T) {
+	for name, lose := range map[string]func(*site){
+		"site":  (*site).loseSite,
+		"trash": func(s *site) { s.deleteClaim(); s.sleep(9) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOrders(t, "production", func(s *site) {
+				uuid := s.uuid()
+				// The monthly backups show that the claim has not changed since the copy was made.
+				rig.Must(t, s.Modify(s.t.Context(), s.id(), map[string]string{"backups": "last=3,monthly=6"}))
+				s.sleep(45)
+				s.importTestData()
+				s.sleep(45)
+				lose(s)
+				if name == "site" {
+					wantWords(t, strings.Join(s.restoreAs("shop/data", "").Failures, ""), "several volumes", uuid)
+				}
+				s.waits("2 earlier volumes", "an unused copy of a backup", uuid)
+				s.gets(uuid, "orders", "from its backup")
+			})
+		})
+	}
+}
+
+func TestANewerCopyOfAnotherClaimBindsWithAWarning(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		uuid := s.uuid()
+		s.deleteClaim()
+		s.importTestData()
+		s.gets("", "test data", warned, uuid)
+	})
+}
+
+func TestARepeatedRestoreReplacesACopyThatWasWrittenOnTheHost(t *testing.T) {
+	for range 8 { // the order of the UUIDs must not matter
+		withOrders(t, "", func(s *site) {
+			s.loseSite()
+			s.WriteData(s.mustRestore(time.Time{}), volume.NFS, "ruined")
+			s.mustRestore(time.Time{})
+			s.recoverCluster()
+			rig.Must(t, s.try(s.request(s.newName("pvc")), ""))
+			s.wantClaim("orders", "from its backup")
+		})
+	}
+}
+
+func TestOnlyACopyThatWasWrittenOnTheHostGetsASnapshot(t *testing.T) {
+	for text, want := range map[string]bool{"orders": false, "repaired": true} {
+		withOrders(t, "", func(s *site) {
+			s.loseSite()
+			if name := s.mustRestore(time.Time{}); want {
+				s.WriteData(name, volume.NFS, text)
+			}
+			s.recoverCluster()
+			s.gets("", text)
+			if names := strings.Join(s.Pool.Names(), " "); strings.Contains(names, "@tarn-auto.") != want {
+				t.Errorf("with the text %q, the pool has %s", text, names)
+			}
+		})
+	}
 }

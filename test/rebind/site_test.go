@@ -23,15 +23,17 @@ const day = 24 * time.Hour
 
 var targets = []string{"offsite", "attic"}
 
-// offsite holds what outlives a site: two repositories, and the numbers for new names. It needs a synctest bubble.
+// offsite holds what outlives a site: two repositories, and the numbers for new names.
 type offsite struct {
 	t            *testing.T
 	repositories map[string]*fakebackup.Repository
 	names        int
+	// pause is the time between two actions. It must be zero outside a synctest bubble.
+	pause time.Duration
 }
 
 func newOffsite(t *testing.T) *offsite {
-	o := &offsite{t: t, repositories: map[string]*fakebackup.Repository{}}
+	o := &offsite{t: t, repositories: map[string]*fakebackup.Repository{}, pause: time.Minute}
 	for _, name := range targets {
 		o.repositories[name] = fakebackup.NewRepository()
 	}
@@ -75,7 +77,7 @@ func (s *site) loseCluster() {
 }
 
 func (s *site) connect() {
-	cfg := backup.Config{Now: time.Now, Log: storage.Quiet(), Volumes: s.Service, Driver: rig.Driver, ZFS: s.zfs, ReleaseDevice: s.zfs.ReleaseDevice}
+	cfg := backup.Config{Now: time.Now, Log: storage.Quiet(), Volumes: s.Service, Driver: rig.Driver, KMS: s.Config.KMS.Names(), ZFS: s.zfs, ReleaseDevice: s.zfs.ReleaseDevice}
 	for _, name := range targets {
 		cfg.Targets = append(cfg.Targets, &target.Target{Name: name, Repository: s.repositories[name], Installation: s.installation})
 	}
@@ -83,9 +85,9 @@ func (s *site) connect() {
 	s.cluster.Connect(s.Env, s.backups, time.Minute)
 }
 
-// act lets a minute pass, and gives the repositories to this site.
+// act lets some time pass, and gives the repositories to this site.
 func (s *site) act() {
-	time.Sleep(time.Minute)
+	time.Sleep(s.pause)
 	for _, r := range s.repositories {
 		r.ZFS = s.zfs
 	}
@@ -159,6 +161,17 @@ func (s *site) restore(selection catalog.Selection, at time.Time) (string, error
 		return "", fmt.Errorf("the restore failed: %v %q", err, r.Failures)
 	}
 	return r.Backups[0].Restored.Name, nil
+}
+
+// restoreAs restores the last backup of a claim, with its former ID if as is empty.
+func (s *site) restoreAs(claim, as string) backup.Result {
+	s.t.Helper()
+	s.act()
+	req := backup.RestoreRequest{Scope: backup.Scope{Selection: catalog.Selection{Names: []string{claim}}, Target: s.target}}
+	req.As = as
+	r, err := s.backups.Restore(s.t.Context(), req, silent)
+	rig.Must(s.t, err)
+	return r
 }
 
 // forget confirms what the command lists.

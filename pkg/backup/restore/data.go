@@ -28,7 +28,29 @@ func (d data) writeTo(ctx context.Context, dataset string) (isBlank bool, err er
 	if d.backup.Kind() == volume.Disk {
 		return d.writeImage(ctx, dataset)
 	}
-	return false, d.writeFiles(ctx, dataset)
+	return false, d.withHoles(ctx, dataset, d.writeFiles)
+}
+
+// withHoles calls write while ZFS stores no blocks of zeros, which needs any compression (zfsprops(7)). restic restores
+// only large holes, so sparse files would otherwise grow.
+func (d data) withHoles(ctx context.Context, dataset string, write func(ctx context.Context, dataset string) error) error {
+	before, err := d.zfs.Get(ctx, dataset)
+	if err != nil {
+		return err
+	}
+	if value, _ := before.Value("compression"); value != "off" {
+		return write(ctx, dataset)
+	}
+	if err := d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: "compression", Value: "zle"}}); err != nil {
+		return err
+	}
+	if err := write(ctx, dataset); err != nil {
+		return err
+	}
+	if _, isOwn := before.Own("compression"); !isOwn {
+		return d.zfs.Inherit(ctx, dataset, "compression")
+	}
+	return d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: "compression", Value: "off"}})
 }
 
 // writeFiles records the missing files on the dataset, so that no volume exists without that record.

@@ -37,7 +37,7 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 	for n := range maxCopies {
 		owner.Volume = copyName(b, owner, n)
 		req.Name, req.Owner = owner.Volume, owner
-		if v, isIntact, err := h.inspect(ctx, req.ID()); err != nil || v == nil || isIntact {
+		if v, isIntact, err := h.Inspect(ctx, req.ID()); err != nil || v == nil || isIntact && v.Params.Encrypted == req.Params.Encrypted {
 			return v, err
 		}
 	}
@@ -45,7 +45,7 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 }
 
 func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup, o Options) (*record.Volume, error) {
-	v, isIntact, err := h.inspect(ctx, id)
+	v, isIntact, err := h.Inspect(ctx, id)
 	if err != nil || v == nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ func copyName(b catalog.Backup, o volume.Owner, n int) string {
 	return fmt.Sprintf("%s%x", catalog.CopyPrefix, sum[:8])
 }
 
-// inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume that nothing has written.
-func (h *Host) inspect(ctx context.Context, id volume.ID) (v *record.Volume, isIntact bool, err error) {
+// Inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume that nothing has written.
+func (h *Host) Inspect(ctx context.Context, id volume.ID) (v *record.Volume, isIntact bool, err error) {
 	if v, err = h.load(ctx, id); err != nil {
 		return nil, false, fault.IgnoreNotFound(err)
 	}
@@ -92,7 +92,7 @@ func (h *Host) inspect(ctx context.Context, id volume.ID) (v *record.Volume, isI
 	return v, states[v.Dataset.Name].Bytes(written) == 0, pool.WrapError(err, "read the changes of volume %s", id)
 }
 
-// markUnwritten creates the bookmark by which inspect detects writes on the storage host.
+// markUnwritten creates the bookmark by which Inspect detects writes on the storage host.
 func (h *Host) markUnwritten(ctx context.Context, p *pool.Pool, v *record.Volume) {
 	id, release := h.Scratch.Reserve(ctx, p)
 	var snapshots []string

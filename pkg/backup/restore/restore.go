@@ -27,6 +27,7 @@ import (
 type ZFS interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	SetAll(ctx context.Context, name string, settings []zfs.Setting) error
+	Inherit(ctx context.Context, name, property string) error
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
 	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	Bookmark(ctx context.Context, snapshot, name string) error
@@ -60,6 +61,9 @@ type Options struct {
 	Earlier map[string][]string `json:"-"`
 	// Plan makes Restore a dry run, which only checks the space and returns no new volume.
 	Plan *room.Plan `json:"-"`
+	// Check can refuse the parameters before any download. They include the key that a volume needs if it has inherited
+	// its encryption, and its new parent has none. Check can be nil.
+	Check func(class.Params) error `json:"-"`
 	// Cluster is the cluster that asks for a rebind. Other restores keep the cluster of the backup.
 	Cluster string `json:"-"`
 }
@@ -75,12 +79,23 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	if req.Params, err = class.FromCanonical(class.Merge(b.Request.Parameters, map[string]string{class.ParamPool: p.Name})); err != nil {
 		return nil, false, err
 	}
+	parent, err := op.Get(ctx, h.Pools.Read("restore", p.Name), func(ctx context.Context) (zfs.Dataset, error) { return h.ZFS.Get(ctx, p.Parent) })
+	if err != nil {
+		return nil, false, pool.WrapParentError(p, err, "read pool %q", p.Name)
+	}
+	req.Params.Encrypted = req.Params.Encrypted || b.Encrypted && parent.EncryptionRoot() == ""
+	if o.Check != nil {
+		if err := o.Check(req.Params); err != nil {
+			return nil, false, err
+		}
+	}
+	req.Params.Encrypted = (req.Params.Encrypted || o.KMS != "") && !o.Plaintext
 	if v, err := h.identify(ctx, &req, b, o); v != nil || err != nil {
 		return v, false, err
 	}
 	req.Policy = b.Policy
 	req.Policy.Backup = t.Name // this host may have another name for the repository
-	if err := h.addProperties(ctx, p, &req, b, o); err != nil {
+	if err := h.addProperties(parent, &req, b, o); err != nil {
 		return nil, false, err
 	}
 	if o.Plan != nil {
@@ -113,13 +128,8 @@ func (h *Host) poolFor(b catalog.Backup, o Options) (*pool.Pool, error) {
 	return h.Pools.Usable(name)
 }
 
-func (h *Host) addProperties(ctx context.Context, p *pool.Pool, req *provision.FillRequest, b catalog.Backup, o Options) error {
-	parent, err := op.Get(ctx, h.Pools.Read("restore", p.Name), func(ctx context.Context) (zfs.Dataset, error) { return h.ZFS.Get(ctx, p.Parent) })
-	if err != nil {
-		return pool.WrapParentError(p, err, "read pool %q", p.Name)
-	}
-	needsKey := req.Params.Encrypted || o.KMS != "" || b.Encrypted && parent.EncryptionRoot() == ""
-	if req.Params.Encrypted = needsKey && !o.Plaintext; !req.Params.Encrypted {
+func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b catalog.Backup, o Options) (err error) {
+	if !req.Params.Encrypted {
 		req.Params.Encryption = class.Encryption{}
 	} else if req.Params.KMS, err = h.chooseKMS(o.KMS, req.Params.KMS); err != nil {
 		return err

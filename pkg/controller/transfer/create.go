@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // WantsRebind reports whether a request has the parameter rebind.
@@ -77,7 +79,7 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 					err = g.leaveTrash(ctx, p, r)
 				}
 			}
-			if equalsBackup := to.tenure.From == record.InBackup && record.ReadRestored(r.Dataset).IsUnused; err == nil && !equalsBackup {
+			if equalsBackup := to.tenure.From == record.InBackup && record.ReadRestored(r.Dataset).IsUnused && !order.IsWritten; err == nil && !equalsBackup {
 				err = g.save(ctx, p, r, id, w, to.params)
 			}
 			if err != nil {
@@ -99,12 +101,33 @@ func (g *Registry) save(ctx context.Context, p *pool.Pool, r *record.Volume, to 
 }
 
 func (g *Registry) leaveTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := g.freeName(ctx, p, r); err != nil {
+		return err
+	}
 	restored, err := g.bin.RestoreLocked(ctx, p, r)
 	for _, warning := range restored.Warnings {
 		g.pools.Log(r.ID).WithField("cause", warning).Warn("volume from the trash needs attention")
 	}
 	r.Dataset.Name = p.Dataset(r.ID.Component)
 	return err
+}
+
+// freeName renames an unused copy that a restore has made under the ID of a volume in the trash. The caller of
+// CreateVolume has checked that no PersistentVolume has that ID.
+func (g *Registry) freeName(ctx context.Context, p *pool.Pool, deleted *record.Volume) error {
+	d, err := g.zfs.Get(ctx, p.Dataset(deleted.ID.Component))
+	if errors.Is(err, zfs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return pool.WrapError(err, "read volume %s", deleted.ID)
+	}
+	r, c := parse(p, d)
+	if r == nil || r.Err != nil || r.PolicyErr != nil || !c.Restored.IsUnused || !c.IsRestoredFrom(deleted.UUID) {
+		return nil
+	}
+	to := deed{name: "restored-" + volume.NewUUID()[:16], owner: c.Owner, tenure: c.Tenure, params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
+	to.owner.Volume, to.tenure.Former = to.name, c.Tenure.Cluster
+	return g.transfer(ctx, p, r, to)
 }
 
 // adjust gives a rebound volume the request's mutable parameters, and at least its size.

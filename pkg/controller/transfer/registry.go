@@ -45,6 +45,8 @@ type Order struct {
 	Turn int `json:"turn,omitempty"`
 	// Take is nil for a new volume.
 	Take *Candidate `json:"take,omitempty"`
+	// IsWritten is true if Take is an unused copy that has been changed on its host, which also sets this field.
+	IsWritten bool `json:"-"`
 }
 
 // CheckCovers refuses a further volume if the claim has got one since the order was made.
@@ -109,7 +111,8 @@ func (c Candidate) IsRestoredFrom(uuid string) bool {
 // TenureFor returns the tenure that the volume has once the request with this name has got it.
 func (c Candidate) TenureFor(cluster, name string) record.Tenure {
 	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, From: c.Place, Time: c.Time, Turn: c.Tenure.Turn}
-	if c.IsNamed(name) || c.Place == record.InPool && c.Tenure.IsWaiting {
+	isBoundByHand := c.Tenure.From == record.InBackup && c.Tenure.Turn == 0 && !c.Restored.Last.IsZero()
+	if c.IsNamed(name) || c.Place == record.InPool && c.Tenure.IsWaiting && !isBoundByHand {
 		t.From, t.Time = c.Tenure.From, c.Tenure.Time
 	}
 	return t

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restore"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
@@ -23,6 +24,7 @@ type Targets interface {
 	Catalog(ctx context.Context, target string) (*catalog.Catalog, error)
 	Reader(ctx context.Context) (catalog.Reader, error)
 	RestoreBackup(ctx context.Context, target string, b catalog.Backup, o restore.Options, progress func(doneBytes int64)) (*record.Volume, error)
+	IsIntact(ctx context.Context, id volume.ID) (bool, error)
 }
 
 // maxRestores limits the memory and bandwidth that the claims of a rebuilt cluster take.
@@ -121,20 +123,23 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 	if err != nil {
 		return nil, err
 	}
-	if _, err := w.Fit(b.Volume, b.Request, b.SizeBytes); err != nil {
-		return nil, err
-	}
 	found, err := h.registry.Find(ctx, w.Pool(), w.Owner, false)
 	if err = cmp.Or(err, order.CheckCovers(found)); err != nil {
 		return nil, err
 	}
+	var misfit error
 	options := restore.Options{As: w.Owner.String(), Pool: w.Pool(), KMS: w.Parameters["kms"], Cluster: order.Cluster}
+	options.Check = func(params class.Params) error {
+		params.KMS = cmp.Or(params.KMS, "any") // the restore chooses it later, and no claim depends on it
+		_, misfit = w.Fit(b.Volume, record.Request{Parameters: params.Canonical(), Capabilities: b.Request.Capabilities}, b.SizeBytes)
+		return misfit
+	}
 	b.Policy.Rebind, b.Predecessors = true, record.Restored{Predecessors: []string{b.UUID}}.Replacing(slices.Concat(order.Replaces, b.Predecessors)...).Predecessors[1:]
 	v, err := h.cfg.Backups.RestoreBackup(ctx, order.Take.Target, b, options, func(bytes int64) {
 		report(fmt.Sprintf("the claim's backup is being restored: %s of %s", volume.Size(bytes).Rounded(), volume.Size(b.DataBytes).Rounded()))
 	})
 	if err != nil {
-		return nil, fmt.Errorf("cannot restore the claim's backup from backup target %s: %w", order.Take.Target, err)
+		return nil, cmp.Or(misfit, fmt.Errorf("cannot restore the claim's backup from backup target %s: %w", order.Take.Target, err))
 	}
 	return []transfer.Candidate{transfer.CandidateOf(v)}, nil
 }

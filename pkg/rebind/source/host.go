@@ -152,6 +152,12 @@ func (h *Host) Create(ctx context.Context, req provision.CreateRequest, order tr
 			return volume.Volume{}, err
 		}
 		order.Take = &restored
+	} else if c := order.Take; c != nil && c.Place == record.InPool && c.Restored.IsUnused {
+		isIntact, err := h.cfg.Backups.IsIntact(ctx, c.ID())
+		if err != nil {
+			return volume.Volume{}, fault.Pending(err)
+		}
+		order.IsWritten = !isIntact
 	}
 	return h.registry.Create(ctx, req, order)
 }
