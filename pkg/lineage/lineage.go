@@ -130,7 +130,8 @@ func isOutlived(successor, earlier transfer.Candidate) bool {
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster
 // was lost. A rebuilt cluster differs only in that it continues when old's next backup is missing.
 func mayBeTrial(next, old transfer.Candidate) bool {
-	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster || next.Backup.Installation != old.Backup.Installation
+	hasSamePool := next.Backup.Origin != "" && next.Backup.Origin == old.Backup.Origin
+	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster && !hasSamePool || next.Backup.Installation != old.Backup.Installation
 	return next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
 		next.Backup.Standing != transfer.Own && !next.Time.After(old.Backup.Overdue)
 }

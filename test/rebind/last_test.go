@@ -434,3 +434,20 @@ func TestOnlyACopyThatWasWrittenOnTheHostGetsASnapshot(t *testing.T) {
 		})
 	}
 }
+
+// The second cluster has the first one's pool, so it cannot be a trial.
+func TestAReplacedVolumeStaysReplacedAfterTwoLosses(t *testing.T) {
+	for _, installation := range []string{"", "production"} {
+		withOrders(t, installation, func(s *site) {
+			s.deleteClaim()
+			s.gets(transfer.Empty, "", warned)
+			s.write("new orders")
+			s.loseCluster()
+			s.recoverCluster()
+			s.gets("", "new orders")
+			s.backUp()
+			s.loseSite()
+			s.gets("", "new orders")
+		})
+	}
+}

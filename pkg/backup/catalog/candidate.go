@@ -19,7 +19,7 @@ func (v View) Candidate(all Series, at time.Time) transfer.Candidate {
 		HasRebind: newest.Policy.Rebind, SizeBytes: newest.SizeBytes, Time: cmp.Or(usable.Newest().Time, newest.Time), Since: s[0].Time,
 		Restored: record.Restored{Predecessors: newest.Predecessors, Use: newest.Use},
 		Backup: transfer.Backup{
-			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host,
+			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host, Origin: v.origins[newest.UUID].label,
 			Changed: usable.changed(), Overdue: newest.overdue(), IsDamaged: len(usable) == 0, IsCopy: s.mayBeUnusedCopy(),
 		},
 	}

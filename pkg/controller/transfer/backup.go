@@ -12,6 +12,8 @@ type Backup struct {
 	// Installation is a name, or else identifies a cluster or host.
 	Installation string `json:"installation,omitempty"`
 	Host         string `json:"host,omitempty"`
+	// Origin is equal for volumes that have shared a cluster or a pool, also through other volumes.
+	Origin string `json:"origin,omitempty"`
 	// Changed is the time of the first backup that has the newest data.
 	Changed time.Time `json:"changed,omitzero"`
 	// Saved is the time of the last backup that a volume in a pool has recorded.
