@@ -32,6 +32,9 @@ var leftOut = map[string]string{
 
 	"TestWritesDuringTheSnapshot":                   onlyMakeBackup,
 	"TestLongPaths":                                 onlyMakeBackup,
+	"TestSmallHolesTakeNoSpace":                     onlyMakeBackup,
+	"TestRebindOfADisk":                             onlyMakeBackup,
+	"TestRebindWithAnInheritedKey":                  onlyMakeBackup,
 	"TestResticAlone":                               onlyMakeBackup,
 	"TestRepeatedRestore":                           onlyMakeBackup,
 	"TestInstallations":                             onlyMakeBackup,

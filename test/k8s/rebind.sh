@@ -258,4 +258,8 @@ its-successor-shows-both-volumes() {
   for uuid in "$(<diary.uuid)" "$(<empty.uuid)"; do eventually prints "2 earlier volumes.*$uuid" events diary Warning ProvisioningFailed; done
 }
 
-that-claim-has-its-earlier-data() { ssh storage-1 cat "$(property diary mountpoint)/file" | diff diary.uuid -; }
+# The host would mount the restored volume only for its first pod.
+that-claim-has-its-earlier-data() {
+  ssh storage-1 zfs mount "$(property diary name)"
+  ssh storage-1 cat "$(property diary mountpoint)/file" | diff diary.uuid -
+}
