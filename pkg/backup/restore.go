@@ -124,6 +124,9 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if r.fail(err); err != nil {
 			continue
 		}
+		if s := v.Standing(series); s != transfer.Own && s != transfer.Earlier {
+			b.Use.IsImported = true // the copy inherits this
+		}
 		if list = append(list, b); b.Time.After(newest[b.Owner.Namespace]) {
 			newest[b.Owner.Namespace] = b.Time
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const (
@@ -51,8 +50,6 @@ type schedule struct {
 	pause              time.Duration
 	// incomplete has the time of each newest backup that lacks files, by UUID. The volume's mark omits it.
 	incomplete map[string]time.Time
-	// ids has the IDs of the volumes at the start of the last run, by UUID.
-	ids map[string]volume.ID
 	// background has the slow uploads and the upkeep.
 	background sync.WaitGroup
 }
@@ -66,7 +63,6 @@ func (s *schedule) step(ctx context.Context) {
 	l, now := s.lane, s.cfg.Now()
 	var pools []*pool.Pool
 	protected, due, uploading, pause := map[string]bool{}, map[string]bool{}, l.queue.Volumes(), s.pause
-	ids := map[string]volume.ID{}
 	for _, p := range s.activePools() {
 		s.capture.Scratch.Sweep(ctx, p, now)
 		isUsed := false
@@ -75,13 +71,7 @@ func (s *schedule) step(ctx context.Context) {
 				continue
 			}
 			isUsed, protected[v.UUID] = true, true
-			if uploading[v.UUID] != nil {
-				ids[v.UUID] = s.ids[v.UUID]
-				continue
-			}
-			ids[v.UUID] = v.ID
-			isRebound := v.Tenure().Turn > 0 && s.ids[v.UUID] != v.ID
-			if rule := v.Policy.BackupRule(); isRebound || rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now) {
+			if rule := v.Policy.BackupRule(); rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now) && uploading[v.UUID] == nil {
 				if due[v.UUID] = true; !s.tried[v.UUID] || rule.IsDue(s.lastStart, now) {
 					pause = min(pause, firstPause)
 				}
@@ -106,7 +96,7 @@ func (s *schedule) step(ctx context.Context) {
 		return
 	}
 	err := l.holding(ctx, l.turn, silently, func() error { s.runDue(ctx, pools); return nil })
-	if s.lastStart, s.lastRun, s.tried, s.ids = now, s.cfg.Now(), due, ids; err != nil || l.hasFailed() {
+	if s.lastStart, s.lastRun, s.tried = now, s.cfg.Now(), due; err != nil || l.hasFailed() {
 		s.pause = min(2*max(s.pause, firstPause), maxPause)
 	} else {
 		s.pause = firstPause
@@ -137,9 +127,7 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 		if e := series.Newest(); !e.IsComplete() && !e.Damaged {
 			s.incomplete[v.UUID] = e.Time
 		}
-		// A restore into a cluster that has survived needs the ID that a rebind has given the volume.
-		isRebound := series.Newest().Volume != v.ID.String() && !v.Tenure().IsWaiting
-		return series.Newest().Damaged || isRebound || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
+		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
 	l.set(&l.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
 	for _, outcome := range done.Background {

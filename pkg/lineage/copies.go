@@ -59,11 +59,11 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 
 // isOriginal reports whether c has backups from which a copy was made.
 func isOriginal(c, copied transfer.Candidate) bool {
-	return c.Place == record.InBackup && !c.Backup.IsDamaged && IsCopyOf(copied, c)
+	return c.Place == record.InBackup && !c.Backup.IsDamaged && isCopyOf(copied, c)
 }
 
-// IsCopyOf reports whether a restored volume has its data from a backup of c.
-func IsCopyOf(copied, c transfer.Candidate) bool {
+// isCopyOf reports whether a restored volume has its data from a backup of c.
+func isCopyOf(copied, c transfer.Candidate) bool {
 	return slices.Index(copied.Restored.Predecessors, c.UUID) == 0
 }
 

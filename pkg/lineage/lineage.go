@@ -97,9 +97,10 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 	switch {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
 		return false
-	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !IsCopyOf(next, old):
-		// Another volume's backup lacks old's data, however long ago that was written.
-		return isSuccessor && end(old).Before(copyTime(next))
+	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !isCopyOf(next, old):
+		// Another volume's backup lacks old's data, however long ago that was written. Backups do not show whether old
+		// has ended, so they never yield to the data of another claim.
+		return isSuccessor && end(old).Before(copyTime(next)) && !(next.Restored.IsImported && isOnlyBackup(old))
 	case MayBeUnused(next):
 		return isSuccessor && !hasDataAfter(old, copyTime(next))
 	case isSuccessor && !next.Restored.Last.IsZero() && end(old).After(next.Restored.Last):
@@ -130,8 +131,7 @@ func isOutlived(successor, earlier transfer.Candidate) bool {
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster
 // was lost. A rebuilt cluster differs only in that it continues when old's next backup is missing.
 func mayBeTrial(next, old transfer.Candidate) bool {
-	hasSamePool := next.Backup.Origin != "" && next.Backup.Origin == old.Backup.Origin
-	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster && !hasSamePool || next.Backup.Installation != old.Backup.Installation
+	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster && next.Tenure.First != old.Tenure.Cluster || next.Backup.Installation != old.Backup.Installation
 	return next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
 		next.Backup.Standing != transfer.Own && !next.Time.After(old.Backup.Overdue)
 }

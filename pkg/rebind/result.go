@@ -33,7 +33,7 @@ func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, ch
 		if from := s.backupOf(*chosen); from != nil && lineage.Origin(*from) != "" {
 			message += ", made by " + lineage.Origin(*from)
 		}
-		if b.tell(ctx, claim, kube.ReasonRebound, message); t.From != record.InBackup {
+		if b.tell(ctx, claim, kube.ReasonRebound, message); chosen.Place != record.InBackup {
 			b.warnUnsaved(ctx, s, claim, chosen.ID().Pool)
 		}
 	}

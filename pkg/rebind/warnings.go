@@ -58,12 +58,9 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 		list = append(list, fmt.Sprintf("the claim's backup is of %s, but another claim of its namespace has one of %s: if they must match, restore both with `tarn backup restore --at`",
 			lineage.Stamp(from.Time), lineage.Stamp(from.Backup.Ahead)))
 	}
-	for _, c := range s.backups {
-		if saved := chosen.Backup.Saved; c.UUID == chosen.UUID && lineage.IsAtHand(*chosen) && !saved.IsZero() && c.Backup.Changed.After(saved) && c.Backup.Standing == transfer.Own {
-			list = append(list, fmt.Sprintf("the claim's volume may be an older state, as on a standby: its last backup was of %s, but backup target %s has other data from %s; "+
-				"for that data, run `tarn backup restore %s --as %s`", lineage.Stamp(saved), c.Target, lineage.Stamp(c.Time), c.UUID, s.owner))
-			break
-		}
+	if missed := s.missedBackup(*chosen); !missed.IsZero() {
+		list = append(list, fmt.Sprintf("the claim's volume may be an older state, as on a standby: its backup of %[1]s has data that the pool has not recorded; "+
+			"for that data, run `tarn backup restore %[2]s --at %[1]s --as %[3]s`", lineage.Stamp(missed), chosen.UUID, s.owner))
 	}
 	dataTime := timeOfData(*chosen)
 	for _, c := range lineage.Merge(s.all()) {
@@ -85,14 +82,29 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 	return list
 }
 
+// missedLifetime is the time for which retention keeps the last backup before a promotion.
+const missedLifetime = 30 * 24 * time.Hour
+
+// missedBackup returns the time of a backup that may have newer data than its own volume, or zero. The host notes
+// such a backup in its first run of backups, which may not have ended yet.
+func (s *search) missedBackup(chosen transfer.Candidate) time.Time {
+	for _, c := range s.backups {
+		if saved := chosen.Backup.Saved; c.UUID == chosen.UUID && lineage.IsAtHand(chosen) && !saved.IsZero() && c.Backup.Changed.After(saved) && c.Backup.Standing == transfer.Own {
+			return c.Time
+		}
+	}
+	if time.Since(chosen.Backup.Missed) < missedLifetime {
+		return chosen.Backup.Missed
+	}
+	return time.Time{}
+}
+
 // passedOver returns the volumes that a user may have expected instead of chosen.
 func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 	var last lineage.Volumes
 	if s.wanted != "" {
 		last = lineage.Last(s.all(), s.cluster)
 	}
-	// An unused copy whose original has never had this claim can be a forgotten trial.
-	isImported := chosen.Restored.IsUnused && !slices.ContainsFunc(s.all(), func(c transfer.Candidate) bool { return lineage.IsCopyOf(chosen, c) })
 	return lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool {
 		switch {
 		case c.UUID == chosen.UUID || !lineage.HasData(c):
@@ -103,9 +115,11 @@ func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 			return len(last) == 1 && last[0].UUID == c.UUID || c.UUID == input.Word(s.wanted)
 		case c.Backup.Standing == transfer.Concurrent:
 			return false
+		case chosen.Restored.IsUnused && c.Restored.IsUnused && c.Place == record.InPool:
+			return true // it may have been repaired on the host
 		}
 		isFromElsewhere := chosen.Place == record.InBackup && c.Place == record.InBackup && chosen.Backup.Standing == transfer.Earlier && c.Backup.Installation != chosen.Backup.Installation
-		return !lineage.Follows(chosen, c) || (isFromElsewhere || isImported) && !c.Restored.IsUnused
+		return !lineage.Follows(chosen, c) || (isFromElsewhere || chosen.Restored.IsImported) && !c.Restored.IsUnused
 	})
 }
 

@@ -1,6 +1,7 @@
 package rebind
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/claims"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -397,6 +399,56 @@ func TestAnIdleClaimWaitsBesideACopyOfAnotherClaim(t *testing.T) {
 	}
 }
 
+func TestBackupsNeverYieldToACopyOfAnotherClaim(t *testing.T) {
+	withOrders(t, "production", func(s *site) {
+		uuid := s.uuid()
+		s.importTestData()
+		s.runSchedule(5) // only the copy is due
+		s.loseSite()
+		wantWords(t, strings.Join(s.restoreAs("shop/data", "").Failures, ""), "several volumes", uuid)
+		s.waits("2 earlier volumes", uuid)
+	})
+}
+
+func TestACopyFromAnotherInstallationBindsWithAWarning(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		uuid, staging := s.uuid(), s.newSite("")
+		staging.gets(transfer.Empty, "", warned)
+		staging.write("staging")
+		s.sleep(2, staging)
+		s.deleteClaim()
+		staging.backUp()
+		s.restoreAs(staging.uuid(), "shop/data")
+		s.recoverCluster()
+		s.gets("", "staging", warned, uuid)
+	})
+}
+
+func TestASecondClusterOnThePoolReplacesNoVolume(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		uuid := s.uuid()
+		s.cluster = &claims.Cluster{T: s.t, Name: "staging"}
+		s.connect()
+		s.gets(transfer.Empty, "", warned)
+		s.write("staging")
+		s.runSchedule(5)
+		s.loseSite()
+		s.waits("2 earlier volumes", uuid)
+	})
+}
+
+func TestAWrittenCopyWithoutASnapshotHasAWarning(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.loseSite()
+		s.WriteData(s.mustRestore(time.Time{}), volume.NFS, "repaired")
+		s.recoverCluster()
+		parent, err := s.Pool.Get(s.t.Context(), rig.Parent)
+		rig.Must(s.t, err)
+		rig.Must(s.t, s.Pool.Put(rig.Parent, "quota", fmt.Sprint(parent.Bytes("used")+1024)))
+		s.gets("", "repaired", warned, "no snapshot")
+	})
+}
+
 func TestANewerCopyOfAnotherClaimBindsWithAWarning(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		uuid := s.uuid()
@@ -414,7 +466,7 @@ func TestARepeatedRestoreReplacesACopyThatWasWrittenOnTheHost(t *testing.T) {
 			s.mustRestore(time.Time{})
 			s.recoverCluster()
 			rig.Must(t, s.try(s.request(s.newName("pvc")), ""))
-			s.wantClaim("orders", "from its backup")
+			s.wantClaim("orders", "from its backup", warned, "instead of")
 		})
 	}
 }
@@ -435,7 +487,7 @@ func TestOnlyACopyThatWasWrittenOnTheHostGetsASnapshot(t *testing.T) {
 	}
 }
 
-// The second cluster has the first one's pool, so it cannot be a trial.
+// The first cluster has replaced the volume, so its successor cannot be a trial.
 func TestAReplacedVolumeStaysReplacedAfterTwoLosses(t *testing.T) {
 	for _, installation := range []string{"", "production"} {
 		withOrders(t, installation, func(s *site) {

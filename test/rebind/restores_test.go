@@ -1,9 +1,7 @@
 package rebind
 
 import (
-	"context"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -34,23 +32,69 @@ func TestACopyWithTheFormerIDYieldsToTheTrash(t *testing.T) {
 	})
 }
 
-func TestABackupSoonHasTheIDFromARebind(t *testing.T) {
+func TestACopyOfAPredecessorYieldsItsIDToTheTrash(t *testing.T) {
 	withOrders(t, "", func(s *site) {
-		ctx, stop := context.WithCancel(s.t.Context())
-		var schedule sync.WaitGroup
-		schedule.Go(func() { s.backups.Run(ctx) })
+		first := s.uuid()
+		s.losePool()
+		s.restoreAs("shop/data", "")
+		s.write("work")
+		s.deleteClaim()
+		s.restoreAs(first, "")
+		s.gets("", "work", "from the trash", warned)
+	})
+}
+
+func TestARenameOfACopyCanBeInterrupted(t *testing.T) {
+	for commands, isDone := 0, false; !isDone; commands++ {
+		withOrders(t, "", func(s *site) {
+			s.write("newer")
+			s.deleteClaim()
+			s.restoreAs("shop/data", "")
+			req := s.request(s.newName("pvc"))
+			s.act()
+			s.Pool.CutAfter(commands, errInjected)
+			_, err := s.cluster.Try(req)
+			isDone = err == nil || commands > 100
+			s.Pool.Heal()
+			s.Start()
+			s.connect()
+			if err := s.try(req, ""); err != nil || s.read() != "newer" || len(s.volumes()) != 2 {
+				t.Errorf("after %d commands, the claim has %q and the volumes %v: %v", commands, s.read(), s.volumes(), err)
+			}
+		})
+	}
+}
+
+// losePool keeps the cluster and its claim.
+func (s *site) losePool() {
+	cluster, bound := s.cluster.Name, s.bound
+	s.loseSite()
+	s.cluster.Name, s.bound = cluster, bound
+}
+
+// The backup has the ID from before the rebind, so restore.md asks for a new claim.
+func TestARestoreSoonAfterARebindNeedsANewClaim(t *testing.T) {
+	withOrders(t, "", func(s *site) {
 		s.deleteClaim()
 		s.gets("", "orders")
-		for range 10 {
-			s.act()
+		s.losePool()
+		if id := s.restoreAs("shop/data", "").Backups[0].Restored.ID; id == s.id() {
+			t.Errorf("the backup already has the ID %s", id)
 		}
-		stop()
-		schedule.Wait()
+		s.deleteClaim()
+		s.gets("", "orders", "from its backup")
+	})
+}
 
-		id, count := s.id(), len(s.list("").Backups)
-		s.loseSite()
-		if got := s.restoreAs("shop/data", "").Backups[0].Restored.ID; got != id || count != 2 {
-			t.Errorf("the last of %d backups is restored as %s, but the PersistentVolume has %s", count, got, id)
+// A further backup would take the day's place in the retention.
+func TestARebindExpiresNoBackup(t *testing.T) {
+	withOrders(t, "", func(s *site) {
+		s.deleteClaim()
+		s.gets("", "orders")
+		s.write("wiped")
+		s.runSchedule(10)
+		if list := s.list("").Backups; len(list) != 1 {
+			t.Errorf("the backups are %v", list)
 		}
 	})
 }

@@ -3,11 +3,13 @@ package rebind
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
@@ -69,19 +71,36 @@ func TestTheBackupOfAnUnusedCopyHidesNoMissingFiles(t *testing.T) {
 
 // The pool returns to an older state, with its properties, as after the promotion of a standby that lags.
 func TestAnOlderPoolWarnsOfNewerBackups(t *testing.T) {
-	withOrders(t, "production", func(s *site) {
-		t := s.t
-		name := rig.Parent + "/" + s.bound
-		mark := s.Property(name, volume.PropBackup)
-		s.sleep(30)
-		s.write("work")
-		s.sleep(2)
-		s.WriteData(s.bound, volume.NFS, "orders")
-		rig.Must(t, s.Pool.Put(name, volume.PropBackup, mark))
-		s.loseCluster()
-		s.recoverCluster()
-		s.gets("", "orders", warned, "may be an older state")
-	})
+	for name, wait := range map[string]func(*site){
+		"at once":               func(*site) {},
+		"after the first run":   func(s *site) { s.runSchedule(3) },
+		"after further backups": func(s *site) { s.sleep(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOrders(t, "production", func(s *site) {
+				dataset := rig.Parent + "/" + s.bound
+				mark := s.Property(dataset, volume.PropBackup)
+				s.sleep(30)
+				s.write("work")
+				s.sleep(2)
+				s.WriteData(s.bound, volume.NFS, "orders")
+				rig.Must(s.t, s.Pool.Put(dataset, volume.PropBackup, mark))
+				s.loseCluster()
+				wait(s)
+				s.recoverCluster()
+				s.gets("", "orders", warned, "may be an older state")
+
+				command := regexp.MustCompile(`restore (\S+) --at (\S+)`).FindStringSubmatch(s.cluster.Event)
+				at, err := time.Parse(time.RFC3339, command[2])
+				rig.Must(s.t, err)
+				s.backUp()
+				s.bound, err = s.restore(catalog.Selection{Names: command[1:2]}, at)
+				if rig.Must(s.t, err); s.read() != "work" {
+					s.t.Errorf("the command of the event restores %q", s.read())
+				}
+			})
+		})
+	}
 }
 
 type twoHosts struct {

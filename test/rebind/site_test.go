@@ -1,7 +1,9 @@
 package rebind
 
 import (
+	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -223,4 +225,16 @@ func (s *site) list(installation string) backup.Result {
 func (s *site) verify() {
 	_, err := s.backups.Verify(s.t.Context(), backup.VerifyRequest{Scope: backup.Scope{Target: s.target}}, silent)
 	rig.Must(s.t, err)
+}
+
+// runSchedule runs the schedule of backups for some minutes, as a real host always does.
+func (s *site) runSchedule(minutes int) {
+	ctx, stop := context.WithCancel(s.t.Context())
+	var schedule sync.WaitGroup
+	schedule.Go(func() { s.backups.Run(ctx) })
+	defer schedule.Wait()
+	defer stop()
+	for range minutes {
+		s.act()
+	}
 }

@@ -121,6 +121,8 @@ type run struct {
 	// background has the items that this run must no longer use, and skipped the volumes of earlier runs.
 	background map[*item]<-chan Outcome
 	skipped    []*record.Volume
+	// missed has the new values of record.Volume.MissedBackup, by UUID.
+	missed map[string]time.Time
 }
 
 // Run backs up the wanted volumes. One volume's failure is only in its outcome.
@@ -187,6 +189,7 @@ func (r *run) choose(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.missed = map[string]time.Time{}
 	corrections, holders := map[*record.Volume]time.Time{}, r.countUUIDs()
 	for _, v := range volumes {
 		if uploading[v.UUID] != nil {
@@ -201,6 +204,7 @@ func (r *run) choose(ctx context.Context) error {
 			it.series = nil // the backups can be those of another volume
 		} else if last := it.series.Sound().Newest().Time; !last.Equal(v.LastBackup()) {
 			corrections[v] = last
+			r.noteMissed(v, it.series.Sound())
 		}
 		if r.Wants(v, it.series) {
 			r.items = append(r.items, it)
@@ -208,6 +212,15 @@ func (r *run) choose(ctx context.Context) error {
 	}
 	r.mark(ctx, corrections)
 	return nil
+}
+
+// noteMissed keeps the evidence that a volume may be older than its backups, before its mark is corrected.
+func (r *run) noteMissed(v *record.Volume, series catalog.Series) {
+	newest, recorded := series.Newest(), v.LastBackup()
+	if !recorded.IsZero() && newest.Time.After(recorded) && newest.Data != series.Until(recorded).Newest().Data {
+		r.missed[v.UUID] = newest.Time
+		r.Pools.Log(v.ID).WithField("backup", newest.Time).Warn("volume may be older than its last backup")
+	}
 }
 
 // countUUIDs finds the copies that `zfs send` has made. Their backups would push out those of their originals.
@@ -252,7 +265,7 @@ func (r *run) mark(ctx context.Context, times map[*record.Volume]time.Time) {
 	err := r.step().Do(ctx, func(ctx context.Context) (err error) {
 		settings := map[string]zfs.Setting{}
 		for v, last := range times {
-			if settings[v.Dataset.Name], err = v.BackupSetting(last); err != nil {
+			if settings[v.Dataset.Name], err = v.BackupSetting(last, r.missed[v.UUID]); err != nil {
 				return err
 			}
 		}

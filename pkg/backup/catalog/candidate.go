@@ -15,11 +15,11 @@ func (v View) Candidate(all Series, at time.Time) transfer.Candidate {
 	s := all.Until(at)
 	newest, usable := s.Newest(), s.Undamaged()
 	c := transfer.Candidate{
-		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Tenure: record.Tenure{Cluster: newest.Cluster},
+		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Tenure: record.Tenure{Cluster: newest.Cluster, First: newest.Tenure.First},
 		HasRebind: newest.Policy.Rebind, SizeBytes: newest.SizeBytes, Time: cmp.Or(usable.Newest().Time, newest.Time), Since: s[0].Time,
 		Restored: record.Restored{Predecessors: newest.Predecessors, Use: newest.Use},
 		Backup: transfer.Backup{
-			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host, Origin: v.origins[newest.UUID].label,
+			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host,
 			Changed: usable.changed(), Overdue: newest.overdue(), IsDamaged: len(usable) == 0, IsCopy: s.mayBeUnusedCopy(),
 		},
 	}

@@ -17,7 +17,7 @@ type origin struct {
 	keys map[string]bool
 	// names has the names of the installation, and clusters the IDs of its clusters.
 	names, clusters map[string]bool
-	// label identifies the origin. Users see it only if it has neither a name nor a cluster.
+	// label identifies an origin without a name.
 	label string
 	// The origin wrote from first to last. Its next backup was due by overdue.
 	first, last, overdue time.Time

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -74,20 +75,27 @@ type backupMark struct {
 	UUID   string    `json:"uuid"`
 	Target string    `json:"target"`
 	Time   time.Time `json:"time"`
+	Missed time.Time `json:"missed,omitzero"`
+}
+
+// backupMark returns the zero value unless the property belongs to the volume and its current target.
+func (r *Volume) backupMark() (m backupMark) {
+	if raw, _ := r.Dataset.Own(volume.PropBackup); json.Unmarshal([]byte(raw), &m) != nil || m.UUID != r.UUID || m.Target != r.Policy.Backup {
+		return backupMark{}
+	}
+	return m
 }
 
 // LastBackup returns the time of the volume's last backup to its current target, or the zero time.
-func (r *Volume) LastBackup() time.Time {
-	var m backupMark
-	if raw, _ := r.Dataset.Own(volume.PropBackup); json.Unmarshal([]byte(raw), &m) != nil || m.UUID != r.UUID || m.Target != r.Policy.Backup {
-		return time.Time{}
-	}
-	return m.Time
-}
+func (r *Volume) LastBackup() time.Time { return r.backupMark().Time }
 
-// BackupSetting returns the property that LastBackup reads.
-func (r *Volume) BackupSetting(last time.Time) (zfs.Setting, error) {
-	return jsonSetting(volume.PropBackup, backupMark{r.UUID, r.Policy.Backup, last.UTC()})
+// MissedBackup returns the time of the last backup that the volume had not recorded when Tarn found it in the
+// repository, or the zero time. After the promotion of a standby, such a backup can have newer data than the volume.
+func (r *Volume) MissedBackup() time.Time { return r.backupMark().Missed }
+
+// BackupSetting returns the property that LastBackup and MissedBackup read. If missed is zero, the stored value stays.
+func (r *Volume) BackupSetting(last, missed time.Time) (zfs.Setting, error) {
+	return jsonSetting(volume.PropBackup, backupMark{r.UUID, r.Policy.Backup, last.UTC(), cmp.Or(missed, r.MissedBackup()).UTC()})
 }
 
 // The leftovers of backups, besides the snapshots with BackupPrefix.

@@ -25,6 +25,8 @@ type Use struct {
 	CopyOf time.Time `json:"copyOf,omitzero"`
 	// IsUnused is true from a restore until the first publication.
 	IsUnused bool `json:"unused,omitempty"`
+	// IsImported is true for an unused copy whose data is from another claim, or may be from another installation.
+	IsImported bool `json:"imported,omitempty"`
 	// Last is the last time at which a node got or lost access. Only a volume with predecessors or rebind has it.
 	// A new claim counts as a use too.
 	Last time.Time `json:"lastUse,omitzero"`
@@ -42,6 +44,7 @@ func (r *Volume) Use(now time.Time) Use {
 		u.IsUnused, u.Last = false, now.UTC()
 	}
 	u.IsUnused, u.LacksFiles = u.IsUnused && r.Tenure().Turn == 0, r.MissingFiles() != ""
+	u.IsImported = u.IsImported && u.IsUnused
 	return u
 }
 
@@ -51,7 +54,7 @@ func (r *Volume) UseSettings(now time.Time) ([]zfs.Setting, error) {
 	if len(restored.Predecessors) == 0 && !r.Policy.Rebind {
 		return nil, nil
 	}
-	restored.IsUnused, restored.Last = false, now.UTC()
+	restored.IsUnused, restored.IsImported, restored.Last = false, false, now.UTC()
 	s, err := restored.Setting()
 	return []zfs.Setting{s}, err
 }

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 
@@ -28,6 +29,8 @@ type Tenure struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Former is the cluster before the last change of the volume's name.
 	Former string `json:"former,omitempty"`
+	// First is the cluster that has created the volume, if another has taken it over since.
+	First string `json:"first,omitempty"`
 	// From and Time describe the data that the claim gets. From is empty for a volume that has had one claim.
 	From Place     `json:"from,omitempty"`
 	Time time.Time `json:"time,omitzero"`
@@ -75,4 +78,12 @@ func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) 
 	}
 	s, err := r.Setting()
 	return append(list, s), err
+}
+
+// FirstFor returns the value of First after a cluster has taken the volume.
+func (t Tenure) FirstFor(cluster string) string {
+	if first := cmp.Or(t.First, t.OwnCluster()); first != cluster {
+		return first
+	}
+	return ""
 }

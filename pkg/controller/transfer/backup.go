@@ -12,12 +12,11 @@ type Backup struct {
 	// Installation is a name, or else identifies a cluster or host.
 	Installation string `json:"installation,omitempty"`
 	Host         string `json:"host,omitempty"`
-	// Origin is equal for volumes that have shared a cluster or a pool, also through other volumes.
-	Origin string `json:"origin,omitempty"`
 	// Changed is the time of the first backup that has the newest data.
 	Changed time.Time `json:"changed,omitzero"`
-	// Saved is the time of the last backup that a volume in a pool has recorded.
-	Saved time.Time `json:"saved,omitzero"`
+	// Saved is the time of the last backup that a volume in a pool has recorded. Missed is its record.Volume.MissedBackup.
+	Saved  time.Time `json:"saved,omitzero"`
+	Missed time.Time `json:"missed,omitzero"`
 	// Overdue is the time by which a living host would have made the next backup.
 	Overdue time.Time `json:"overdue,omitzero"`
 	// Skipped is the time of a newer, damaged backup. Ahead is that of a newer backup of another claim in the namespace.

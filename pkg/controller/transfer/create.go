@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -122,8 +123,11 @@ func (g *Registry) freeName(ctx context.Context, p *pool.Pool, deleted *record.V
 		return pool.WrapError(err, "read volume %s", deleted.ID)
 	}
 	r, c := parse(p, d)
-	if r == nil || r.Err != nil || r.PolicyErr != nil || !c.Restored.IsUnused || !c.IsRestoredFrom(deleted.UUID) {
+	if !c.Restored.IsUnused || !c.Owner.HasClaimOf(record.ReadOwner(deleted.Dataset)) {
 		return nil
+	}
+	if err := cmp.Or(r.Err, r.PolicyErr); err != nil {
+		return err
 	}
 	to := deed{name: "restored-" + volume.NewUUID()[:16], owner: c.Owner, tenure: c.Tenure, params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
 	to.owner.Volume, to.tenure.Former = to.name, c.Tenure.Cluster

@@ -88,7 +88,7 @@ func CandidateOf(r *record.Volume) Candidate {
 	return Candidate{
 		Place: record.InPool, Volume: r.ID.String(), UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Tenure: r.Tenure(), HasRebind: r.Policy.Rebind,
 		SizeBytes: r.SizeBytes, Nodes: r.Nodes(), Restored: restored, Dataset: r.Dataset.Name,
-		Backup: Backup{Lacks: r.MissingFiles(), Saved: r.LastBackup()}, Saving: r.Saving(),
+		Backup: Backup{Lacks: r.MissingFiles(), Saved: r.LastBackup(), Missed: r.MissedBackup()}, Saving: r.Saving(),
 	}
 }
 
@@ -110,7 +110,7 @@ func (c Candidate) IsRestoredFrom(uuid string) bool {
 
 // TenureFor returns the tenure that the volume has once the request with this name has got it.
 func (c Candidate) TenureFor(cluster, name string) record.Tenure {
-	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, From: c.Place, Time: c.Time, Turn: c.Tenure.Turn}
+	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, First: c.Tenure.FirstFor(cluster), From: c.Place, Time: c.Time, Turn: c.Tenure.Turn}
 	isBoundByHand := c.Tenure.From == record.InBackup && c.Tenure.Turn == 0 && !c.Restored.Last.IsZero()
 	if c.IsNamed(name) || c.Place == record.InPool && c.Tenure.IsWaiting && !isBoundByHand {
 		t.From, t.Time = c.Tenure.From, c.Tenure.Time

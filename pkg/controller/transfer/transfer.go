@@ -132,7 +132,7 @@ func (g *Registry) Recover(ctx context.Context, c Candidate, cluster string) (st
 	id := volume.ID{Pool: c.ID().Pool, Component: "recovered-" + volume.NewUUID()[:16]}
 	if c.Place == record.InTrash {
 		return c.Volume, g.withLocked(ctx, "recover", c, id, func(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-			list, err := record.Tenure{Cluster: cluster, Former: cluster, From: c.Place, Time: c.Time, IsWaiting: true, Turn: r.Tenure().Turn}.Settings()
+			list, err := record.Tenure{Cluster: cluster, Former: cluster, First: r.Tenure().FirstFor(cluster), From: c.Place, Time: c.Time, IsWaiting: true, Turn: r.Tenure().Turn}.Settings()
 			if err == nil {
 				err = g.zfs.SetAll(ctx, r.Dataset.Name, list)
 			}
