@@ -93,5 +93,6 @@ func TestRebindWithAnInheritedKey(t *testing.T) {
 	h.restart()
 	c := h.claim("data", "nfs", 8*mib, "encryption=on")
 	c.wantProperty("encryption", "aes-256-gcm")
+	c.publish() // mounts the dataset
 	h.wantContent(c.path(), want)
 }
