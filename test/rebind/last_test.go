@@ -403,7 +403,7 @@ func TestBackupsNeverYieldToACopyOfAnotherClaim(t *testing.T) {
 	withOrders(t, "production", func(s *site) {
 		uuid := s.uuid()
 		s.importTestData()
-		s.runSchedule(5) // only the copy is due
+		s.runSchedule(5 * time.Minute) // only the copy is due
 		s.loseSite()
 		wantWords(t, strings.Join(s.restoreAs("shop/data", "").Failures, ""), "several volumes", uuid)
 		s.waits("2 earlier volumes", uuid)
@@ -431,7 +431,7 @@ func TestASecondClusterOnThePoolReplacesNoVolume(t *testing.T) {
 		s.connect()
 		s.gets(transfer.Empty, "", warned)
 		s.write("staging")
-		s.runSchedule(5)
+		s.runSchedule(5 * time.Minute)
 		s.loseSite()
 		s.waits("2 earlier volumes", uuid)
 	})

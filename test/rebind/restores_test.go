@@ -92,7 +92,7 @@ func TestARebindExpiresNoBackup(t *testing.T) {
 		s.deleteClaim()
 		s.gets("", "orders")
 		s.write("wiped")
-		s.runSchedule(10)
+		s.runSchedule(10 * time.Minute)
 		if list := s.list("").Backups; len(list) != 1 {
 			t.Errorf("the backups are %v", list)
 		}

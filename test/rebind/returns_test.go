@@ -73,7 +73,7 @@ func TestTheBackupOfAnUnusedCopyHidesNoMissingFiles(t *testing.T) {
 func TestAnOlderPoolWarnsOfNewerBackups(t *testing.T) {
 	for name, wait := range map[string]func(*site){
 		"at once":               func(*site) {},
-		"after the first run":   func(s *site) { s.runSchedule(3) },
+		"after the first run":   func(s *site) { s.runSchedule(3 * time.Minute) },
 		"after further backups": func(s *site) { s.sleep(1) },
 	} {
 		t.Run(name, func(t *testing.T) {

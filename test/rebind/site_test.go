@@ -227,14 +227,13 @@ func (s *site) verify() {
 	rig.Must(s.t, err)
 }
 
-// runSchedule runs the schedule of backups for some minutes, as a real host always does.
-func (s *site) runSchedule(minutes int) {
+// runSchedule runs the schedule of backups for a while, as a real host always does.
+func (s *site) runSchedule(duration time.Duration) {
+	s.act() // it changes the repositories, so it must not run beside the schedule
 	ctx, stop := context.WithCancel(s.t.Context())
 	var schedule sync.WaitGroup
 	schedule.Go(func() { s.backups.Run(ctx) })
 	defer schedule.Wait()
 	defer stop()
-	for range minutes {
-		s.act()
-	}
+	time.Sleep(duration)
 }
