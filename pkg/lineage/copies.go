@@ -47,7 +47,7 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 			if !other.Restored.IsUnused {
 				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && (c.Backup.IsCopy || c.Restored.LacksFiles) && isOriginal(other, c)
 			}
-			// A restore is repeated only if its first copy has been written on the host.
+			// The later copy wins, because the first one has been written on the host, or has another encryption.
 			return isTwin(other, c) && (rank(other) < rank(c) || rank(other) == rank(c) && Follows(other, c) && !Follows(c, other))
 		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
 		if !isStale {

@@ -98,8 +98,8 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
 		return false
 	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !isCopyOf(next, old):
-		// Another volume's backup lacks old's data, however long ago that was written. Backups do not show whether old
-		// has ended, so they never yield to the data of another claim.
+		// next is a copy of a third volume, so it lacks old's data even if old was idle. It wins only if it is newer.
+		// An imported copy also needs proof that old was deleted, which backups alone do not give.
 		return isSuccessor && end(old).Before(copyTime(next)) && !(next.Restored.IsImported && isOnlyBackup(old))
 	case MayBeUnused(next):
 		return isSuccessor && !hasDataAfter(old, copyTime(next))

@@ -28,23 +28,23 @@ func (d data) writeTo(ctx context.Context, dataset string) (isBlank bool, err er
 	if d.backup.Kind() == volume.Disk {
 		return d.writeImage(ctx, dataset)
 	}
-	return false, d.withHoles(ctx, dataset, d.writeFiles)
+	if d.backup.Properties["compression"] == "off" {
+		return false, d.writeUncompressed(ctx, dataset)
+	}
+	return false, d.writeFiles(ctx, dataset)
 }
 
-// withHoles calls write while ZFS stores no blocks of zeros, which needs any compression (zfsprops(7)). restic restores
-// only large holes, so sparse files would otherwise grow.
-func (d data) withHoles(ctx context.Context, dataset string, write func(ctx context.Context, dataset string) error) error {
+// writeUncompressed fills a filesystem that has compression=off. restic writes small holes as zeros, and ZFS turns
+// zeros into holes only with compression (zfsprops(7)). The filesystem therefore has zle during the restore.
+func (d data) writeUncompressed(ctx context.Context, dataset string) error {
 	before, err := d.zfs.Get(ctx, dataset)
 	if err != nil {
 		return err
 	}
-	if value, _ := before.Value("compression"); value != "off" {
-		return write(ctx, dataset)
-	}
 	if err := d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: "compression", Value: "zle"}}); err != nil {
 		return err
 	}
-	if err := write(ctx, dataset); err != nil {
+	if err := d.writeFiles(ctx, dataset); err != nil {
 		return err
 	}
 	if _, isOwn := before.Own("compression"); !isOwn {

@@ -45,7 +45,7 @@ type Order struct {
 	Turn int `json:"turn,omitempty"`
 	// Take is nil for a new volume.
 	Take *Candidate `json:"take,omitempty"`
-	// IsWritten is true if Take is an unused copy that has been changed on its host, which also sets this field.
+	// IsWritten is true if Take is an unused copy that was changed on the storage host. Only that host sets the field.
 	IsWritten bool `json:"-"`
 }
 
