@@ -7,7 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
-// recheckInterval is the time between two checks of a connected client's certificate.
+// recheckInterval is the time between two checks of a connected peer's certificate.
 const recheckInterval = time.Minute
 
 // Recheck verifies an open connection regularly, because TLS does so only in the handshake. It returns

@@ -1,4 +1,4 @@
-// Package grpctls adapts a TLS configuration to a gRPC server whose connections last long.
+// Package grpctls adapts a TLS configuration to gRPC servers and clients whose connections last long.
 package grpctls
 
 import (

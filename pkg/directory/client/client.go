@@ -17,12 +17,12 @@ import (
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
 )
@@ -77,7 +77,7 @@ func Query(ctx context.Context, o Options) []directory.Answer {
 func (o Options) connect(server string, use func(*grpc.ClientConn) error) error {
 	security := insecure.NewCredentials()
 	if o.TLS != nil {
-		security = credentials.NewTLS(o.TLS(server))
+		security = grpctls.Client(o.TLS(server))
 	}
 	if o.dial == nil {
 		o.dial = (&net.Dialer{Timeout: wire.SilenceLimit}).DialContext

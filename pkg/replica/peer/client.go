@@ -14,11 +14,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // ErrSilent means that no machine answers at an address. A machine that refuses the connection is not silent.
 var ErrSilent = errors.New("the host does not answer")
+
+var errDistrusted = errors.New("closed the connection")
 
 // Client calls one host.
 type Client struct {
@@ -52,14 +55,14 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 		body = io.MultiReader(body, data)
 	}
 	// Closing the response waits for a running Read of the data, unless the context has ended.
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+c.Address+"/"+method, body)
 	if err != nil {
 		return err
 	}
 	r.Header.Set(digestHeader, digest(message))
-	transport := &http.Transport{TLSClientConfig: c.TLS.Clone(), TLSHandshakeTimeout: handshakeTimeout, DialContext: c.dial, DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: c.recheckedTLS(ctx, cancel), TLSHandshakeTimeout: handshakeTimeout, DialContext: c.dial, DisableKeepAlives: true}
 	transport.Protocols, transport.HTTP2 = settings()
 	if data != nil {
 		// Wait for the server's settings. net/http chooses the frame size when the body begins, and the
@@ -68,6 +71,9 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 		transport.ExpectContinueTimeout = handshakeTimeout
 	}
 	response, err := transport.RoundTrip(r)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errDistrusted) {
+		return cause
+	}
 	if errors.Is(err, ErrSilent) || err != nil && ctx.Err() != nil {
 		return err
 	}
@@ -75,13 +81,30 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 		return fmt.Errorf("%w: check that Tarn runs there with replication.hosts, and that both hosts have a host certificate from the same CA", err)
 	}
 	defer func() {
-		cancel()
+		cancel(nil)
 		_ = response.Body.Close() // it was only read
 	}()
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("it does not offer %s (%s): use the same version of Tarn on both hosts", method, response.Status)
 	}
 	return json.NewDecoder(io.LimitReader(response.Body, maxMessageBytes)).Decode(answer)
+}
+
+// recheckedTLS returns a configuration that cancels a call once its host is no longer trusted, because a stream can take hours.
+func (c Client) recheckedTLS(ctx context.Context, cancel context.CancelCauseFunc) *tls.Config {
+	config := c.TLS.Clone()
+	if config == nil || config.VerifyConnection == nil {
+		return config
+	}
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		go func() {
+			if err := certs.Recheck(ctx, func() error { return c.TLS.VerifyConnection(state) }); err != nil {
+				cancel(fmt.Errorf("%w: %w", errDistrusted, err))
+			}
+		}()
+		return c.TLS.VerifyConnection(state)
+	}
+	return config
 }
 
 func (c Client) dial(ctx context.Context, network, address string) (net.Conn, error) {

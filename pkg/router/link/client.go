@@ -10,11 +10,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -36,7 +36,7 @@ func Dial(address string, config *tls.Config, options ...grpc.DialOption) (*grpc
 		return fault.New(fault.Unavailable, "there is no answer from the host at %s: %s", address, explain(err))
 	}
 	return grpc.NewClient("passthrough:///"+url.PathEscape(address), append([]grpc.DialOption{
-		grpc.WithTransportCredentials(credentials.NewTLS(config)),
+		grpc.WithTransportCredentials(grpctls.Client(config)),
 		grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second},
