@@ -199,7 +199,7 @@ func (d *daemon) startController(background context.Context) error {
 		return err
 	}
 	d.atExit(func() { _ = volumes.Close() }) // the process is exiting
-	if err := k8s.keepKeys(d.cfg, d.keys.master, volumes, d.log); err != nil {
+	if err := k8s.keepKeys(d.cfg, d.keys.master, volumes, d.member.enroller, d.log); err != nil {
 		return err
 	}
 	if s := d.member.settings; s != nil {

@@ -18,8 +18,8 @@ import (
 )
 
 // keepKeys sets k.keeper, which obtains the CHAP master key and serves the nodes' keys.
-// Without access to the Kubernetes API, k is nil and the master key must come from its file.
-func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller.Service, log logrus.FieldLogger) error {
+// Without access to the Kubernetes API, k is nil and the master key must come from its file. enroller can be nil.
+func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller.Service, enroller *keyservice.Enroller, log logrus.FieldLogger) error {
 	switch {
 	case !c.NeedsCHAPKey():
 		return nil
@@ -32,6 +32,7 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		return nil
 	}
 	k.keeper = k.newKeeper(c, master, volumes.Publisher())
+	k.keeper.Enroller = enroller
 	if own, isListed := c.Hosts.Find(c.HostName); isListed && own.ID() != c.KeyFounder() {
 		k.keeper.Founder = c.KeyFounder()
 	}

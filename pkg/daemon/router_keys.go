@@ -35,6 +35,7 @@ func (d *daemon) keepRouterKeys(background context.Context) error {
 	k.keeper = k.newKeeper(c, d.keys.master, pools)
 	if holder := d.member.holder; holder != nil {
 		k.keeper.Authority, pools.derive = holder.Pods(), holder.Pods().DeriveSecret
+		k.keeper.Founder = c.KeyFounder()
 	}
 	k.keeper.Router = pools
 	d.work.Go(func() error { k.keeper.Run(background); return nil })

@@ -2,6 +2,7 @@ package keybundle
 
 import (
 	"net"
+	"os"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
@@ -122,4 +123,17 @@ func TestHostTakesTheKeysOfAnotherOnlyOnRequest(t *testing.T) {
 	mentions(t, successor.open().Restore(t.Context(), b, Options{From: "c"}), `use one of ["a"]`)
 	check(t, successor.open().Restore(t.Context(), b, Options{From: "a"}))
 	mentions(t, successor.read("kms.keys"), host.kmsKey())
+}
+
+func TestAListedControllerLeavesTheSecretsToTheRouters(t *testing.T) {
+	old, host, _ := newInstallation(t)
+	b := old.save()
+	host.inCluster().KeyService.Dir = host.StateDir
+	mentions(t, host.restore(b), "the Secret master, because only routers may create Secrets: run the command in a router's pod")
+	host.secrets.Range(func(name, _ any) bool { t.Errorf("the controller has created the Secret %s", name); return true })
+
+	host.secrets.Store("master", entries{"master.key": []byte(host.read("master.key"))})
+	check(t, os.Remove(host.StateDir+"/certs/ca.pem"))
+	check(t, host.restore(b))
+	mentions(t, host.output, "kms is up to date", "ca.pem")
 }

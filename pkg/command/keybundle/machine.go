@@ -59,6 +59,11 @@ func (m Machine) isPod() bool {
 	return m.cluster != nil && (m.cfg.Mode == config.Router || hostroot.IsInContainer(m.cfg.HostRoot))
 }
 
+// leavesSecretsToRouters reports whether this is the pod of a listed host, whose account can create no Secret.
+func (m Machine) leavesSecretsToRouters() bool {
+	return len(m.cfg.Hosts) > 0 && m.cfg.KeyService.Dir != ""
+}
+
 // id returns the key of a storage host in Bundle.Hosts.
 func (m Machine) id() string {
 	if h, isListed := m.cfg.Hosts.Find(m.cfg.HostName); isListed {

@@ -62,7 +62,7 @@ func (m Machine) restoreSecret(ctx context.Context, item, name string, wanted, m
 		wanted = entries{provider.SecretEntry: []byte(all)}
 	}
 	isMounted := maps.EqualFunc(wanted, mounted, bytes.Equal)
-	if name == "" && isMounted { // a file of the host
+	if isMounted && (name == "" || m.leavesSecretsToRouters()) { // without a name, it is a file of the host
 		m.printf(unchanged, item)
 		return nil
 	} else if name == "" {
@@ -89,6 +89,9 @@ func (m Machine) restoreSecret(ctx context.Context, item, name string, wanted, m
 }
 
 func (m Machine) createSecret(ctx context.Context, name string, data entries) error {
+	if m.leavesSecretsToRouters() {
+		return fmt.Errorf("cannot restore the Secret %s, because only routers may create Secrets: run the command in a router's pod", name)
+	}
 	if err := m.cluster.CreateSecret(ctx, name, data); err != nil {
 		return fmt.Errorf("cannot create the Secret %s: %w", name, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -33,7 +34,7 @@ type Authority interface {
 
 // roleOf returns the role that a request asks for, and the service account that may have it.
 func (k *Keeper) roleOf(r *http.Request) (role, account string) {
-	if r.URL.Path == certificatePath && r.FormValue("role") == certs.Host {
+	if r.URL.Path == foundingPath || r.URL.Path == certificatePath && r.FormValue("role") == certs.Host {
 		return certs.Host, k.HostAccount
 	}
 	return certs.Node, k.NodeAccount
@@ -54,6 +55,8 @@ type Enroller struct {
 	// Enroll creates a key, calls fetch, and stores both.
 	Enroll func(fetch func(publicKey []byte) ([]byte, error)) error
 	Log    logrus.FieldLogger
+
+	hasEnrolled atomic.Bool
 }
 
 // Run enrolls at once, whenever the authority's stamp changes, and after renewInterval, until ctx ends.
@@ -72,6 +75,7 @@ func (e *Enroller) Run(ctx context.Context) {
 		})
 		if isNew := once.IsNewError("enroll", err); err == nil {
 			stamp, enrolled = published, time.Now()
+			e.hasEnrolled.Store(true)
 			e.Log.Info("fetched this machine's certificate")
 		} else if isNew && ctx.Err() == nil {
 			e.Log.WithError(err).Warn("cannot fetch this machine's certificate, will retry")

@@ -41,8 +41,10 @@ type Keeper struct {
 	// Authority is nil unless pods get certificates. Only those of HostAccount get that of a storage host.
 	Authority   Authority
 	HostAccount string
-	// Founder is the name of another host, if only that host may create the master key.
+	// Founder is the name of another host, if only that host may decide to create the master key.
 	Founder string
+	// Enroller is set in the pod of a listed host. Such a pod may create no Secret, so a router creates the master key for it.
+	Enroller *Enroller
 	// Master is the key from the key file. If Master is nil, Run reads or creates the Kubernetes
 	// Secret named by Secret, and passes its key to Pools.
 	Master chap.Key
@@ -100,6 +102,9 @@ func (k *Keeper) keyOrSharedSecret(ctx context.Context) chap.Key {
 		}
 		return shared
 	}
+	if errors.Is(err, errNotEnrolled) { // normal in the first minutes, and the Enroller logs its failures
+		return nil
+	}
 	if k.report(ctx, status.MasterKeyMissing, err); err != nil {
 		return nil
 	}
@@ -144,13 +149,18 @@ func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
 	if k.Router != nil && k.Secret == "" {
 		return nil, errNoMaster
 	}
-	data, err := k.API.ReadSecret(ctx, k.Secret)
-	if kube.StatusCode(err) == http.StatusNotFound {
-		if k.Router != nil {
-			return nil, errNoMaster
-		}
-		return k.createMaster(ctx)
+	key, err := k.readMaster(ctx)
+	switch {
+	case kube.StatusCode(err) != http.StatusNotFound:
+		return key, err
+	case k.Router != nil:
+		return nil, errNoMaster
 	}
+	return k.createMaster(ctx)
+}
+
+func (k *Keeper) readMaster(ctx context.Context) (chap.Key, error) {
+	data, err := k.API.ReadSecret(ctx, k.Secret)
 	if err != nil {
 		return nil, apiError("read the Secret "+k.Secret, err)
 	}
@@ -161,7 +171,7 @@ func (k *Keeper) obtainMaster(ctx context.Context) (chap.Key, error) {
 	return key, nil
 }
 
-// createMaster generates a master key and creates the Secret for it. The request can fail
+// createMaster creates the Secret if no pool has used another key. The request can fail
 // although the Secret exists, if the response is lost or another controller was faster. The
 // next attempt of Run then reads that Secret.
 func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
@@ -175,6 +185,16 @@ func (k *Keeper) createMaster(ctx context.Context) (chap.Key, error) {
 	if pool != "" {
 		return nil, fmt.Errorf("the Secret %s is missing, and a new key would cut the iSCSI sessions of pool %q: restore the Secret from your backup, or follow \"Rotate CHAP keys\" in the manual", k.Secret, pool)
 	}
+	if k.Enroller == nil {
+		return k.storeNewMaster(ctx)
+	}
+	if err := k.Enroller.requestMaster(ctx); err != nil {
+		return nil, fmt.Errorf("cannot create the Secret %s through a router: %w", k.Secret, err)
+	}
+	return k.readMaster(ctx)
+}
+
+func (k *Keeper) storeNewMaster(ctx context.Context) (chap.Key, error) {
 	key := make(chap.Key, chap.KeySize)
 	if _, err := rand.Read(key); err != nil {
 		return nil, err

@@ -58,7 +58,11 @@ func (w *world) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	answer := "{}"
 	switch r.Method + " " + path.Base(r.URL.Path) {
 	case "POST secrets":
-		w.secret = body
+		if w.secret != nil {
+			out.WriteHeader(http.StatusConflict)
+		} else {
+			w.secret = body
+		}
 	case "GET tarn-master-key":
 		if answer = string(w.secret); answer == "" {
 			out.WriteHeader(http.StatusNotFound)

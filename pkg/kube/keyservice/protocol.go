@@ -28,6 +28,8 @@ const (
 	keyPath         = "/v1/node-key"
 	zonePath        = "/v1/node-zone"
 	certificatePath = "/v1/certificate"
+	// foundingPath makes a router create the master key. The response has no key.
+	foundingPath = "/v1/found-master-key"
 
 	// These files are in a node pod's projected volume. The first three are keys of the ConfigMap.
 	certificateFile = "ca.crt"

@@ -7,8 +7,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 )
 
-// Router is what a Keeper needs to serve for many storage hosts. Such a Keeper never creates a master
-// key, because the hosts have theirs already.
+// Router is what a Keeper needs to serve for many storage hosts. Such a Keeper creates a master
+// key only at the request of its Founder, because a host can have one already.
 type Router interface {
 	// CheckKey returns an error while the hosts have not confirmed the master key. Unlike
 	// Pools.MasterKeyError, it lets nodes get their keys although a further host has a wrong one.

@@ -70,6 +70,7 @@ func (k *Keeper) serve(ctx context.Context, identity chap.Key) error {
 	mux.HandleFunc("GET "+zonePath, handle)
 	if k.Authority != nil {
 		mux.HandleFunc("GET "+certificatePath, handle)
+		mux.HandleFunc("GET "+foundingPath, handle)
 	}
 	server := &http.Server{
 		Handler: mux, ReadTimeout: limit.HandshakeTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: maxMessageBytes, ConnState: limit.TrackHTTP,
@@ -130,6 +131,9 @@ func (k *Keeper) answer(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == certificatePath:
 		subject = "certificate"
 		g.Identity, err = k.certificateOf(r, role, g.Node)
+	case r.URL.Path == foundingPath:
+		subject = "confirmation of the master key"
+		err = k.foundMaster(r.Context(), g.Node)
 	default:
 		g.Key, err = k.keyOf(g.Node)
 	}

@@ -44,6 +44,18 @@ func TestEachPodDerivesItsSettingsFromHosts(t *testing.T) {
 	}
 }
 
+// Whoever creates a Secret can request the token of any account in the namespace.
+func TestWithHostsOnlyRoutersCreateSecrets(t *testing.T) {
+	for _, protocol := range []string{"nfs", "iscsi", "nvme"} {
+		objects := validChart(t, listed(innerHost, outerHost)+"protocols: "+protocol)
+		for account, want := range map[string]bool{"tarn-router": true, "tarn-controller": false, "tarn-node": false} {
+			if got := rights(objects, account); slices.Contains(got, "create secrets") != want {
+				t.Errorf("%s: %s can %q", protocol, account, got)
+			}
+		}
+	}
+}
+
 func TestPodsAcceptTheExampleOfHosts(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(render.Chart(), "ci/hosts-values.yaml"))
 	if err != nil {

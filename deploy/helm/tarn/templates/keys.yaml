@@ -24,10 +24,13 @@ rules:
   verbs: [get, patch]
 {{- end }}
 {{- if .Values.controller.enabled }}
+{{- /* With `hosts`, a router creates the key. Whoever creates a Secret can obtain the routers' token, and so the CA. */}}
+{{- if not .Values.hosts }}
 # The controller creates the master key once. Kubernetes cannot limit `create` to one name.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
+{{- end }}
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [{{ .Values.chap.masterKeySecret | quote }}]

@@ -35,7 +35,7 @@ rules:
   resources: [secrets]
   resourceNames: [{{ .Values.chap.nodeKeysSecret | quote }}]
   verbs: [get]
-# The routers create the CA, and record the machines beside it. Kubernetes cannot limit `create` to one name.
+# The routers create the CA and the master key, and record the machines. Kubernetes cannot limit `create` to one name.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
