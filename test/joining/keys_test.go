@@ -120,6 +120,16 @@ func TestAJoinWaitsForTheKeysOfAPod(t *testing.T) {
 	})
 }
 
+func TestAJoinWaitsForTheMasterKeyOfAPod(t *testing.T) {
+	simulate(t, func(s *site) {
+		list := strings.Replace(twoHosts, "name: a,", "name: a, inCluster: true,", 1)
+		r, b := s.router(list), s.host("b")
+		s.must(s.firstHost(list).enroll(r))
+		time.AfterFunc(round/2, func() { r.write("master.key", ownKey.Hex()) })
+		s.equal("master key", r.add(b).read("master.key"), ownKey.Hex())
+	})
+}
+
 func TestOnlyAPoolThatCannotExistElsewhereIsCreated(t *testing.T) {
 	simulate(t, func(s *site) {
 		r, a := s.router(twoHosts), s.host("a")

@@ -125,6 +125,9 @@ func (a *Service) chapKey(ctx context.Context, s *state, i invitation) (chap.Key
 		// The first host can have volumes already, so its key must become that of all.
 		if founder := s.shared.KeyFounder(); founder != "" && (founder != i.Name || i.Role != certs.Host) {
 			err = fmt.Errorf("the master key comes from the first host: start or join %s first", founder)
+			if h, _ := s.shared.Hosts.Find(founder); h.InCluster { // its pod requests the key after its certificate
+				err = fmt.Errorf("%w: the master key comes from the first host: read the log of the controller on %s, or restore the saved keys", errEarly, founder)
+			}
 		}
 		return nil, err
 	}
