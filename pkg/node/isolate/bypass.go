@@ -23,9 +23,21 @@ func findBypass(links []link, root fs.FS) string {
 	return ""
 }
 
+// ciliumConfig holds the fields of Cilium's DaemonConfig (pkg/option/config.go) that select the host routing.
+type ciliumConfig struct {
+	// Cilium 1.20 moved EnableHostLegacyRouting into UnsafeDaemonConfigOption.
+	EnableHostLegacyRouting  bool
+	UnsafeDaemonConfigOption struct{ EnableHostLegacyRouting bool }
+
+	EnableIPv4Masquerade, EnableIPv6Masquerade, EnableBPFMasquerade bool
+}
+
 // ciliumUsesNetfilter reports whether Cilium's settings rule out eBPF host routing. Masquerading by iptables does so.
 func ciliumUsesNetfilter(root fs.FS) bool {
-	s := struct{ EnableHostLegacyRouting, EnableIPv4Masquerade, EnableBPFMasquerade bool }{EnableBPFMasquerade: true}
-	text, err := fs.ReadFile(root, ciliumSettings)
-	return err == nil && json.Unmarshal(text, &s) == nil && (s.EnableHostLegacyRouting || s.EnableIPv4Masquerade && !s.EnableBPFMasquerade)
+	c := ciliumConfig{EnableBPFMasquerade: true}
+	if text, err := fs.ReadFile(root, ciliumSettings); err != nil || json.Unmarshal(text, &c) != nil {
+		return false
+	}
+	masqueradesByIptables := (c.EnableIPv4Masquerade || c.EnableIPv6Masquerade) && !c.EnableBPFMasquerade
+	return c.EnableHostLegacyRouting || c.UnsafeDaemonConfigOption.EnableHostLegacyRouting || masqueradesByIptables
 }
