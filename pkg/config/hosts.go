@@ -44,6 +44,8 @@ type HostPool struct {
 	Cordoned     bool              `yaml:"cordoned"`
 }
 
+func (p HostPool) parent() string { return cmp.Or(p.Parent, p.Name+"/csi") }
+
 // Failover makes a host half of a pair. A join writes these settings into ha.yaml.
 type Failover struct {
 	Disks          []string `yaml:"disks"`
@@ -136,6 +138,9 @@ func (l Hosts) Pair(h Host) Hosts {
 	}
 	return slices.DeleteFunc(l.Around(h), func(other Host) bool { return !other.Failover.IsSet() })
 }
+
+// replicates reports whether a host shares a pool with another host than its failover partner.
+func (l Hosts) replicates(h Host) bool { return len(l.Around(h)) > max(1, len(l.Pair(h))) }
 
 // chapOf returns the CHAP mode that any host states for a pool.
 func (l Hosts) chapOf(pool string) (mode volume.CHAPMode) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -28,52 +29,88 @@ func (l Hosts) normalize() {
 	}
 }
 
-// checkHosts validates all entries, so that a mistake appears where the list was written.
+// checkHosts validates all entries, so that a mistake appears where the list was written. It checks
+// the values of all hosts before it compares them, so that no host is blamed for the value of another.
 func (c *Config) checkHosts() error {
 	if len(c.Hosts) > maxHosts {
 		return fault.New(fault.Invalid, "hosts has %d entries, and the limit is %d", len(c.Hosts), maxHosts)
 	}
 	for i, h := range c.Hosts {
 		if _, err := volume.NodeName(h.Name); err != nil {
-			return invalidSetting("hosts.name", h.Name, "the host's name, such as storage-1")
+			return fmt.Errorf("hosts: entry %d: %w", i+1, invalidSetting("name", h.Name, "the host's name, such as storage-1"))
 		}
-		if err := c.checkHost(h, c.Hosts[:i]); err != nil {
-			return fault.New(fault.Invalid, "hosts: %s: %w", h.Name, err)
+		if err := c.checkHostValues(h); err != nil {
+			return h.Invalid(err)
 		}
 	}
-	router := Config{Mode: Router, RetiredPools: c.RetiredPools, Routing: c.Hosts.routing()}
-	return router.checkRouting()
+	for i, h := range c.Hosts {
+		if err := c.checkHostRelations(h, c.Hosts[:i]); err != nil {
+			return h.Invalid(err)
+		}
+	}
+	return nil
 }
 
-func (c *Config) checkHost(h Host, earlier Hosts) error {
-	for _, a := range h.Addresses() {
-		if _, err := volume.ParseAddress(a); err != nil {
-			return fmt.Errorf("%w: %s", err, addressAdvice)
+// Invalid returns an error that places a mistake in the host's entry of the list.
+func (h Host) Invalid(mistake error) error {
+	return fault.New(fault.Invalid, "hosts: %s: %w", volume.Printable(h.Name), mistake)
+}
+
+// checkHostValues validates the values in one entry. Package ha validates those of Failover.
+func (c *Config) checkHostValues(h Host) error {
+	for _, a := range [][2]string{{"address", h.Address}, {"replicationAddress", h.replicationAddress()}} {
+		if _, err := volume.ParseAddress(a[1]); err != nil {
+			return fmt.Errorf("%s: %w: %s", a[0], err, addressAdvice)
 		}
 	}
 	if len(h.Pools) == 0 {
 		return errors.New("pools is empty: list each pool that the host has or can get, such as {name: tank, parent: tank/csi}")
 	}
+	if h.InCluster && h.Failover.IsSet() {
+		return errors.New("inCluster and failover are both set: run a failover pair outside the cluster")
+	}
+	for _, p := range h.Pools {
+		if err := c.checkHostPool(h, p); err != nil {
+			return err
+		}
+	}
+	alone := Default()
+	alone.Hosts = Hosts{h}
+	err := cmp.Or(alone.derivePools(h), alone.completePools())
+	if err == nil && c.Serves(volume.NVMe) {
+		return alone.checkNVMePorts()
+	}
+	return err
+}
+
+// checkHostPool validates what completePools does not see, or would report under a key that the list lacks.
+func (c *Config) checkHostPool(h Host, p HostPool) error {
+	switch {
+	case p.Parent == "" && volume.ValidPool(p.Name) && !parentPattern.MatchString(p.parent()):
+		return fmt.Errorf("pools.name is %q, which cannot be the name of a ZFS pool: set pools.parent too", p.Name)
+	case slices.Contains(c.RetiredPools, p.Name):
+		return fmt.Errorf("pools.name is %q, which is retired: remove the pool from hosts or from retiredPools", p.Name)
+	case p.StandbyEvery != 0 && len(c.Hosts.Of(p.Name)) < 2:
+		return fmt.Errorf("pool %q has pools.standbyEvery, but no other host: list the pool under the host that has it too", p.Name)
+	case p.StandbyEvery != 0 && c.Hosts.replicates(h):
+		if err := checkStandbyInterval("pools.standbyEvery", p.StandbyEvery); err != nil {
+			return err
+		}
+	}
+	return Hosts{{Pools: []HostPool{p}}}.routing().Pools[0].checkPlacement("pools")
+}
+
+// checkHostRelations compares an entry with the others.
+func (c *Config) checkHostRelations(h Host, earlier Hosts) error {
 	for _, other := range earlier {
 		if err := h.checkBeside(other); err != nil {
 			return err
 		}
 	}
-	for _, p := range h.Pools {
-		if p.StandbyEvery != 0 && len(c.Hosts.Of(p.Name)) < 2 {
-			return fmt.Errorf("pool %q has standbyEvery, but no other host: list the pool under the host that has it too", p.Name)
-		}
+	if pair := c.Hosts.Pair(h); pair != nil && (len(pair) != 2 || len(pair.routing().Pools) != len(h.Pools)) {
+		return errors.New("failover needs exactly two hosts: give both the same pools, and their failover.disks")
 	}
-	if pair := c.Hosts.Pair(h); pair != nil && (len(pair) != 2 || h.InCluster || len(pair.routing().Pools) != len(h.Pools)) {
-		return errors.New("failover needs exactly two hosts outside the cluster: give both the same pools, and their failover.disks")
-	}
-	its := Default()
-	its.Hosts, its.Directory.Address = c.Hosts, h.Directory()
-	err := cmp.Or(its.derivePools(h), its.completePools(), its.deriveReplication(h), its.completeReplication())
-	if err == nil && c.Serves(volume.NVMe) {
-		return its.checkNVMePorts()
-	}
-	return err
+	return (&Config{Hosts: c.Hosts}).deriveReplication(h)
 }
 
 func (h Host) checkBeside(other Host) error {

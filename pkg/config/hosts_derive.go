@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -99,7 +98,7 @@ func (c *Config) derivePools(h Host) error {
 		chap := c.Hosts.chapOf(p.Name)
 		switch old, has := first(own, func(o Pool) bool { return o.Name == p.Name }); {
 		case !has:
-			c.Pools = append(c.Pools, Pool{p.Name, cmp.Or(p.Parent, p.Name+"/csi"), slices.Clone(h.portals(p)), p.ISCSIPort, chap, p.NVMePort, p.Multipath})
+			c.Pools = append(c.Pools, Pool{p.Name, p.parent(), slices.Clone(h.portals(p)), p.ISCSIPort, chap, p.NVMePort, p.Multipath})
 		case contradict(old.Parent, p.Parent) || contradict(cmp.Or(old.CHAP, volume.CHAPDerived), chap):
 			return fault.New(fault.Invalid, "pool %q has another parent or chap in hosts than in this host's pools: correct one of them", p.Name)
 		case p.Multipath && !old.Multipath:
@@ -111,10 +110,11 @@ func (c *Config) derivePools(h Host) error {
 
 func (c *Config) deriveReplication(h Host) error {
 	r, around := &c.Replication, c.Hosts.Around(h)
-	if r.Hosts = nil; len(around) <= max(1, len(c.Hosts.Pair(h))) {
+	if r.Hosts = nil; !c.Hosts.replicates(h) {
 		return nil
 	}
 	var standby Standby
+	var standbyName string
 	for _, other := range around {
 		address := other.replicationAddress()
 		if slices.ContainsFunc(around, func(a Host) bool { return a.Failover.IsSet() }) {
@@ -126,9 +126,10 @@ func (c *Config) deriveReplication(h Host) error {
 				continue
 			}
 			if contradict(standby.Host, address) || contradict(standby.Interval, p.StandbyEvery) {
-				return errors.New("the pools of a host need one standby host and one interval: set the same standbyEvery, on only one of their hosts")
+				return fmt.Errorf("its pools need one standby host and one interval, but pools.standbyEvery is %s on %s and %s on %s: set the same value, on only one host",
+					standby.Interval, standbyName, p.StandbyEvery, other.Name)
 			}
-			standby = Standby{address, append(standby.Pools, p.Name), p.StandbyEvery}
+			standby, standbyName = Standby{address, append(standby.Pools, p.Name), p.StandbyEvery}, other.Name
 		}
 	}
 	if standby.Host != "" {

@@ -239,11 +239,24 @@ func (r *reader) list(key string, n *yaml.Node, to reflect.Value) error {
 		}
 		element := reflect.New(to.Type().Elem()).Elem()
 		if err := r.value(key, item, element); err != nil {
-			return err
+			return withHostName(key, item, err)
 		}
 		to.Set(reflect.Append(to, element))
 	}
 	return nil
+}
+
+// withHostName adds the host's name to an error about an item of the list of hosts.
+func withHostName(key string, item *yaml.Node, err error) error {
+	if key != "hosts" || item.Kind != yaml.MappingNode {
+		return err
+	}
+	for pair := range slices.Chunk(item.Content, 2) {
+		if pair[0].Value == "name" && pair[1].Value != "" {
+			return Host{Name: pair[1].Value}.Invalid(err)
+		}
+	}
+	return err
 }
 
 func (r *reader) scalar(key string, n *yaml.Node, to reflect.Value) error {

@@ -66,10 +66,15 @@ func (c *Config) completeReplication() error {
 		return invalidSetting("replication.port", "0", "a port from 1 to 65535, such as 9803")
 	case r.BandwidthBytes != 0 && r.BandwidthBytes < minBandwidthBytes:
 		return invalidSetting("replication.bandwidthBytes", strconv.FormatInt(r.BandwidthBytes, 10), "at least 64Ki per second, such as 50Mi, or 0 for no limit")
-	case r.Standby.Interval < 10*time.Second || r.Standby.Interval > 7*24*time.Hour:
-		return invalidSetting("replication.standby.interval", r.Standby.Interval.String(), "from 10s to 7d")
 	case c.Replicates() && !c.HasMovablePools():
 		return fault.New(fault.Invalid, "replication needs the directory, through which nodes find the active copy: set directory.address")
+	}
+	return checkStandbyInterval("replication.standby.interval", r.Standby.Interval)
+}
+
+func checkStandbyInterval(setting string, d time.Duration) error {
+	if d < 10*time.Second || d > 7*24*time.Hour {
+		return invalidSetting(setting, d.String(), "from 10s to 7d")
 	}
 	return nil
 }

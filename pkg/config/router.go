@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -90,13 +91,19 @@ func (p RoutedPool) check() error {
 		return invalidSetting("router.pools.name", p.Name, "the name of a pool in the configuration of its host")
 	case len(p.Hosts) == 0:
 		return fault.New(fault.Invalid, "router.pools.hosts of %q is empty: list the address of each host that can have the pool", p.Name)
-	case p.Zone != "" && !segment.MatchString(p.Zone):
-		return invalidSetting("router.pools.zone", p.Zone, "a value of the nodes' label "+volume.ZoneKey)
+	}
+	return cmp.Or(p.checkPlacement("router.pools"), checkServers("router.pools.hosts", p.Hosts))
+}
+
+// checkPlacement validates the zone and the labels. list is the setting in which the user wrote them.
+func (p RoutedPool) checkPlacement(list string) error {
+	if p.Zone != "" && !segment.MatchString(p.Zone) {
+		return invalidSetting(list+".zone", p.Zone, "a value of the nodes' label "+volume.ZoneKey)
 	}
 	for key, value := range p.Labels {
 		if !label.Valid(key) || !label.Valid(value) {
-			return invalidSetting("router.pools.labels", key+": "+value, "a key and a value of "+label.Form)
+			return invalidSetting(list+".labels", key+": "+value, "a key and a value of "+label.Form)
 		}
 	}
-	return checkServers("router.pools.hosts", p.Hosts)
+	return nil
 }

@@ -115,42 +115,60 @@ func invalid(setting, value, want string) error {
 }
 
 func (c *Cluster) complete() error {
-	c.Pool, c.Watchdog = strings.TrimSpace(c.Pool), strings.TrimSpace(c.Watchdog)
-	if word := input.Word(c.Watchdog); word == Softdog || word == NoWatchdog {
-		c.Watchdog = word
-	} else if !devicePath().MatchString(c.Watchdog) {
-		return invalid("watchdog", c.Watchdog, "a device such as /dev/watchdog, softdog, or none if Pacemaker has your own fence device")
+	c.Pool = strings.TrimSpace(c.Pool)
+	if err := cmp.Or(completeWatchdog("watchdog", &c.Watchdog), checkPool("pool", c.Pool), checkTimeout("timeout", c.Timeout)); err != nil {
+		return err
 	}
-	switch {
-	case !poolName().MatchString(c.Pool):
-		return invalid("pool", c.Pool, "the name of a ZFS pool: a letter, and up to 49 letters, digits, '-' and '_'")
-	case c.Timeout < minTimeout || c.Timeout > maxTimeout || c.Timeout%time.Second != 0:
-		return invalid("timeout", c.Timeout.String(), fmt.Sprintf("whole seconds, from %s to %s", minTimeout, maxTimeout))
-	case len(c.Hosts) != 2:
+	if len(c.Hosts) != 2 {
 		return fmt.Errorf("hosts has %d entries: list exactly two storage hosts, and put the third machine under witness", len(c.Hosts))
 	}
-	if err := cmp.Or(c.Hosts[0].complete(), c.Hosts[1].complete(), completeAddress("witness", &c.Witness)); err != nil {
+	if err := cmp.Or(c.Hosts[0].complete("hosts.", "hosts.disks"), c.Hosts[1].complete("hosts.", "hosts.disks"), completeAddress("witness", &c.Witness)); err != nil {
 		return err
 	}
 	return cmp.Or(c.checkMachines(), c.checkDisks())
 }
 
-func (h *Host) complete() error {
+func completeWatchdog(setting string, watchdog *string) error {
+	*watchdog = strings.TrimSpace(*watchdog)
+	if word := input.Word(*watchdog); word == Softdog || word == NoWatchdog {
+		*watchdog = word
+	} else if !devicePath().MatchString(*watchdog) {
+		return invalid(setting, *watchdog, "a device such as /dev/watchdog, softdog, or none if Pacemaker has your own fence device")
+	}
+	return nil
+}
+
+func checkPool(setting, zpool string) error {
+	if !poolName().MatchString(zpool) {
+		return invalid(setting, zpool, "the name of a ZFS pool: a letter, and up to 49 letters, digits, '-' and '_'")
+	}
+	return nil
+}
+
+func checkTimeout(setting string, d time.Duration) error {
+	if d < minTimeout || d > maxTimeout || d%time.Second != 0 {
+		return invalid(setting, d.String(), fmt.Sprintf("whole seconds, from %s to %s", minTimeout, maxTimeout))
+	}
+	return nil
+}
+
+// complete validates the host. An error names disksKey for a disk, and puts prefix before any other key.
+func (h *Host) complete(prefix, disksKey string) error {
 	if h.Name = strings.TrimSpace(h.Name); !hostName().MatchString(h.Name) {
-		return invalid("hosts.name", h.Name, "the output of `uname -n` on that host")
+		return invalid(prefix+"name", h.Name, "the output of `uname -n` on that host")
 	}
 	for i, disk := range h.Disks {
 		disk = filepath.Clean(strings.TrimSpace(disk))
 		if !devicePath().MatchString(disk) || filepath.Dir(disk) == "/dev" {
-			return invalid("hosts.disks", h.Disks[i], "a name that stays the same after a reboot, such as one in /dev/disk/by-id")
+			return invalid(disksKey, h.Disks[i], "a name that stays the same after a reboot, such as one in /dev/disk/by-id")
 		}
 		if slices.Contains(h.Disks[:i], disk) {
-			return fmt.Errorf("%s has the disk %s twice: remove one entry", h.Name, disk)
+			return fmt.Errorf("%s of %s has the disk %s twice: remove one entry", disksKey, h.Name, disk)
 		}
 		h.Disks[i] = disk
 	}
 	h.ReplicationAddress = cmp.Or(strings.TrimSpace(h.ReplicationAddress), h.Address)
-	return cmp.Or(completeAddress("hosts.address", &h.Address), completeAddress("hosts.replicationAddress", &h.ReplicationAddress))
+	return cmp.Or(completeAddress(prefix+"address", &h.Address), completeAddress(prefix+"replicationAddress", &h.ReplicationAddress))
 }
 
 func completeAddress(setting string, address *string) error {
@@ -168,12 +186,16 @@ func IsIPv6(address string) bool { return strings.Contains(address, ":") }
 func (c *Cluster) checkMachines() error {
 	a, b := c.Hosts[0], c.Hosts[1]
 	switch {
-	case strings.EqualFold(a.Name, b.Name) || a.Address == b.Address || a.ReplicationAddress == b.ReplicationAddress:
+	case strings.EqualFold(a.Name, b.Name) || a.Address == b.Address:
 		return errors.New("the two hosts have the same name or address: give each host its own")
+	case a.ReplicationAddress == b.ReplicationAddress:
+		return errors.New("the two hosts have the same replicationAddress: give each host its own")
 	case slices.Contains([]string{a.Address, b.Address, a.ReplicationAddress, b.ReplicationAddress}, c.Witness):
 		return fmt.Errorf("the witness %s is a storage host, and would be lost with that host: use a third machine", c.Witness)
-	case IsIPv6(a.Address) != IsIPv6(b.Address) || IsIPv6(a.ReplicationAddress) != IsIPv6(b.ReplicationAddress):
+	case IsIPv6(a.Address) != IsIPv6(b.Address):
 		return errors.New("one host has an IPv4 address where the other has an IPv6 address: use the same IP version on both")
+	case IsIPv6(a.ReplicationAddress) != IsIPv6(b.ReplicationAddress):
+		return errors.New("one host has an IPv4 replicationAddress where the other uses IPv6: use the same IP version on both")
 	}
 	return nil
 }

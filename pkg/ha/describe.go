@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -17,7 +19,11 @@ func Listed(c config.Config) (string, error) {
 	if !c.HasPools() || !h.Failover.IsSet() {
 		return "", nil
 	}
-	return Describe(c.Hosts.Pair(h), zfs.PoolOf(c.Pools[0].Parent))
+	zpool := zfs.PoolOf(c.Pools[0].Parent)
+	if err := checkPool("the start of pools.parent", zpool); err != nil {
+		return "", h.Invalid(err)
+	}
+	return Describe(c.Hosts.Pair(h), zpool)
 }
 
 // CheckListed returns an error if the list of hosts describes the pair differently. Only the setup applies such a
@@ -38,7 +44,11 @@ func Describe(pair config.Hosts, zpool string) (string, error) {
 	a, b := pair[0].Failover, pair[1].Failover
 	var hosts []Host
 	for _, h := range pair {
-		hosts = append(hosts, Host{h.Name, h.Address, h.ReplicationAddress, h.Failover.Disks, h.Failover.ProtectedCache})
+		host := Host{h.Name, h.Address, h.ReplicationAddress, h.Failover.Disks, h.Failover.ProtectedCache}
+		if err := cmp.Or(checkListedHost(host), checkListedSettings(h.Failover)); err != nil {
+			return "", h.Invalid(err)
+		}
+		hosts = append(hosts, host)
 	}
 	settings := map[string]any{"pool": zpool, "hosts": hosts, "sharedDisks": a.SharedDisks || b.SharedDisks}
 	for key, both := range map[string][]string{
@@ -56,4 +66,35 @@ func Describe(pair config.Hosts, zpool string) (string, error) {
 		return "", fmt.Errorf("hosts: failover of %s and %s: %w", pair[0].Name, pair[1].Name, err)
 	}
 	return listedHeader + text, nil
+}
+
+// checkListedHost validates a copy of the host, and names the keys of the list instead of those of File.
+func checkListedHost(h Host) error {
+	h.Disks = slices.DeleteFunc(slices.Clone(h.Disks), func(disk string) bool { return disk == "" }) // config.Encode omits these
+	return h.complete("", "failover.disks")
+}
+
+// checkListedSettings validates the settings of the pair that one host states.
+func checkListedSettings(f config.Failover) error {
+	if f.Witness != "" {
+		if err := completeAddress("failover.witness", &f.Witness); err != nil {
+			return err
+		}
+	}
+	if f.Watchdog != "" {
+		if err := completeWatchdog("failover.watchdog", &f.Watchdog); err != nil {
+			return err
+		}
+	}
+	if _, ok := input.Bool(f.NFSLocks); f.NFSLocks != "" && !ok {
+		return invalid("failover.nfsLocks", f.NFSLocks, input.WantBool)
+	}
+	if f.Timeout == "" {
+		return nil
+	}
+	timeout, ok := input.Duration(f.Timeout)
+	if !ok {
+		return invalid("failover.timeout", f.Timeout, "a duration such as "+defaultTimeout.String())
+	}
+	return checkTimeout("failover.timeout", timeout)
 }
