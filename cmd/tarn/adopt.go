@@ -14,8 +14,9 @@ import (
 
 func adoptCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "adopt DATASET [--protocol PROTOCOL]",
-		Short: "Turn an existing ZFS dataset into a volume, keeping its data",
+		Use:        "adopt DATASET [--protocol PROTOCOL]",
+		Short:      "Turn an existing ZFS dataset into a volume, keeping its data",
+		SuggestFor: []string{"import"},
 		Long: `Turn a ZFS filesystem or zvol into a volume, and print the volume's ID and size.
 
 DATASET is moved under the parent dataset of a configured pool with "zfs rename",

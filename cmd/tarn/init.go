@@ -15,8 +15,9 @@ func initCommand() *cobra.Command {
 	var o setup.Options
 	var fixGroups, raiseThreads bool
 	c := &cobra.Command{
-		Use:   "init",
-		Short: "Set up this host and start Tarn",
+		Use:        "init",
+		Short:      "Set up this host and start Tarn",
+		SuggestFor: []string{"setup"},
 		Long: `Check this host, and ask for the pool and the address unless flags give them. Then
 create the parent dataset, the master key and /etc/tarn/tarn.yaml, start
 tarn.service and run "tarn check".

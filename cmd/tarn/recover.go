@@ -19,8 +19,9 @@ import (
 
 func recoverCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "recover [VOLUME...]",
-		Short: "Give the volumes of a lost cluster to this one",
+		Use:        "recover [VOLUME...]",
+		Short:      "Give the volumes of a lost cluster to this one",
+		SuggestFor: []string{"restore"},
 		Long: `List the volumes of other clusters, and ask whether those clusters are lost. Each
 volume then loses its publications, gets a new ID, and goes to the claim with its
 namespace and name. The class of that claim needs the parameter rebind.

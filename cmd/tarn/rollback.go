@@ -21,8 +21,9 @@ import (
 
 func rollbackCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "rollback VOLUME SNAPSHOT",
-		Short: "Return an unpublished volume to one of its snapshots",
+		Use:        "rollback VOLUME SNAPSHOT",
+		Short:      "Return an unpublished volume to one of its snapshots",
+		SuggestFor: []string{"restore"},
 		Long: `Return an unpublished volume to one of its snapshots. The volume keeps its claim, its
 size and its reservation, but every change since the snapshot is lost. The command
 shows the loss and asks for confirmation.

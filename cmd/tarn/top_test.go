@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -61,7 +62,7 @@ func TestTopRefusesWrongFlags(t *testing.T) {
 func TestTopMeasuresOnceOutsideATerminal(t *testing.T) {
 	for format, want := range map[string]string{"": "No volumes found.", "json": `"volumes": []`} {
 		out, err := command(t, "top", "--interval", "0.1", "-o", format, "--pool", "p=absent/csi", "--address", "192.0.2.10", "--run-dir", t.TempDir()).CombinedOutput()
-		if err == nil || strings.Count(string(out), want) != 1 || !strings.Contains(string(out), "run `zpool import absent`") {
+		if err == nil || strings.Count(string(out), want) != 1 || !regexp.MustCompile("run `(zpool import absent|modprobe zfs)`").Match(out) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}

@@ -37,8 +37,8 @@ func explainUsage(root *cobra.Command) {
 		if len(args) == 0 {
 			return nil
 		}
-		if nearest := input.Nearest(args[0], names); nearest != "" {
-			return fmt.Errorf("unknown command %q: use `%s %s`", args[0], root.CommandPath(), nearest)
+		if meant := meantCommands(root, args[0]); len(meant) > 0 {
+			return fmt.Errorf("unknown command %q: use %s", args[0], describeCommands(meant))
 		}
 		if root.HasParent() {
 			return fmt.Errorf("unknown command %q: use `%s` with one of %s", args[0], root.CommandPath(), strings.Join(names, ", "))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -31,6 +32,41 @@ func TestMistakesOnTheCommandLineAreExplained(t *testing.T) {
 		"adopt t/a --size=1.5Gi --block=no --mode=node --max-volumes-per-node=0100": "tarn: warning: --max-volumes-per-node is 0100",
 	} {
 		if out, err := command(t, strings.Fields(args)...).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("tarn %s: %v: %s", args, err, out)
+		}
+	}
+}
+
+func TestUnknownCommandsSuggestTheRightOnes(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"restore":                "rollback, recover, backup restore, pool restore, keys restore, trash restore",
+		"migrate tank --to nas2": "pool migrate",
+		"migrat":                 "pool migrate",
+		"status":                 "check, pool status, ha status, keys status",
+		"import tank/data":       "adopt, keys import",
+		"setup":                  "init, ha setup",
+		"serv":                   "serve",
+		"pool stats":             "pool status",
+	} {
+		out, err := command(t, strings.Fields(args)...).CombinedOutput()
+		var got []string
+		for _, match := range regexp.MustCompile("(?:`|\n  )tarn (.+?)(?:`|  )").FindAllStringSubmatch(string(out), -1) {
+			got = append(got, match[1])
+		}
+		if err == nil || strings.Join(got, ", ") != want {
+			t.Errorf("tarn %s: %v: %s", args, err, out)
+		}
+	}
+}
+
+func TestCommandsForPoolsReportMissingZFS(t *testing.T) {
+	t.Parallel()
+	_, statErr := os.Stat("/proc/spl/kstat/zfs")
+	for _, args := range []string{"volumes", "volumes --pv-yaml", "snapshots", "top --interval=0.1", "orphans", "adopt absent/data", "keys status", "trash list"} {
+		dir := t.TempDir()
+		out, err := command(t, append(strings.Fields(args), "--pool=p=absent/csi", "--address=192.0.2.10", "--run-dir="+dir, "--state-dir="+dir)...).CombinedOutput()
+		if blamesZFS := strings.Contains(string(out), "ZFS module is not loaded") && !strings.Contains(string(out), "import"); err == nil || blamesZFS != (statErr != nil) {
 			t.Errorf("tarn %s: %v: %s", args, err, out)
 		}
 	}

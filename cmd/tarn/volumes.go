@@ -14,8 +14,9 @@ import (
 
 func volumesCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "volumes",
-		Short: "List the volumes on this storage host and their export state",
+		Use:        "volumes",
+		Short:      "List the volumes on this storage host and their export state",
+		SuggestFor: []string{"list"},
 		Long: `List the volumes on this storage host and the actual state of their exports. DATA,
 SNAPSHOTS and RESERVED add up to the space that a volume takes from its pool.
 

@@ -35,6 +35,9 @@ func OpenPassive(c config.Config, log logrus.FieldLogger) (*Passive, error) {
 	if err := hostroot.Enter(c.HostRoot); err != nil {
 		return nil, err
 	}
+	if err := checkModule(); err != nil {
+		return nil, err
+	}
 	volumes, err := assemble.CommandVolumes(c, nil, log, true)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -34,7 +35,13 @@ func OpenInventory(ctx context.Context, c config.Config, log logrus.FieldLogger,
 func OpenRates(ctx context.Context, c config.Config, log logrus.FieldLogger, warnings io.Writer) (func(context.Context, time.Duration) (report.Usage, error), error) {
 	if c.Mode != config.Router {
 		source, err := OpenMeter(ctx, c, log)
-		return source.Rates, err
+		return func(ctx context.Context, interval time.Duration) (report.Usage, error) {
+			usage, err := source.Rates(ctx, interval)
+			if usage.Err != nil {
+				usage.Err = cmp.Or(checkModule(), usage.Err)
+			}
+			return usage, err
+		}, err
 	}
 	set, err := openAndWarn(ctx, c, log, warnings)
 	if err != nil {
