@@ -26,7 +26,6 @@ func (c *Checker) pool(ctx context.Context, p config.Pool, add func(...Finding))
 	if state.Status == Fail {
 		return // zfs commands would hang or repeat the error
 	}
-	// This timeout applies to the whole process, which is the daemon if a router has asked.
 	client, err := zfs.New(c.run, c.cfg.OperationTimeout)
 	if err != nil {
 		add(fail("parent "+p.Parent, "run it again", "%v", err))

@@ -5,9 +5,6 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
-
-	gozfs "github.com/mistifyio/go-zfs/v4"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -31,12 +28,4 @@ func TestSlowListingsAreNoFailure(t *testing.T) {
 		want(t, named(t, list, "encryption of tank/csi"), OK)
 		want(t, named(t, list, "nfs exports of tank"), OK)
 	})
-}
-
-func TestCheckKeepsTheTimeoutOfTheDaemon(t *testing.T) {
-	c := newTestChecker(t, storageFiles, healthy(""))
-	c.cfg.OperationTimeout = time.Hour
-	if look1(c); gozfs.Default().Timeout != time.Hour {
-		t.Errorf("zfs destroy now ends after %s", gozfs.Default().Timeout)
-	}
 }

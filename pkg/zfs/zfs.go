@@ -35,6 +35,8 @@ type Runner interface {
 // Client runs ZFS commands on this host.
 type Client struct {
 	run Runner
+	// library holds the time limits of the commands that go-zfs runs.
+	library gozfs.Runner
 	// module is nil until UseModule is called.
 	module module
 	// events is the last reading of the event queue, or nil.
@@ -44,15 +46,13 @@ type Client struct {
 // New returns a client. The timeout applies to the commands that go-zfs runs, because that
 // library does not accept a context.
 //
-// New affects the whole process: it sets the global go-zfs timeout and the environment
-// variable LC_ALL=C. The variable makes zfs print untranslated error messages, which this
-// package needs to recognize the errors.
+// New sets the environment variable LC_ALL=C for the whole process. The variable makes zfs print
+// untranslated error messages, which this package needs to recognize the errors.
 func New(r Runner, timeout time.Duration) (*Client, error) {
 	if err := os.Setenv("LC_ALL", "C"); err != nil {
 		return nil, err
 	}
-	gozfs.SetRunner(&gozfs.Runner{Timeout: timeout, Grace: killGrace})
-	return &Client{run: maskingRunner{r}}, nil
+	return &Client{run: maskingRunner{r}, library: gozfs.Runner{Timeout: timeout, Grace: killGrace}}, nil
 }
 
 // zfs runs zfs(8) with args and returns the output. The remaining arguments are the names of
@@ -74,6 +74,9 @@ func (c *Client) viaLibrary(ctx context.Context, verb, name string, call func() 
 	}
 	defer ended()
 	done := c.run.Track(ctx, "zfs", verb, "zfs "+verb+" "+name)
+	// go-zfs has one timeout for the process, and reads it when a command starts. So two clients can
+	// get each other's timeout only if both start a command through the library at the same instant.
+	gozfs.SetRunner(&c.library)
 	err = call()
 	done(err)
 	return classify(err, name)
