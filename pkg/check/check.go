@@ -102,7 +102,7 @@ func New(c config.Config, r Runner) *Checker {
 		cfg: c, run: r, host: host{root: "/"},
 		lookPath:   exec.LookPath,
 		checkCache: writecache.Check,
-		dial:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		dial:       new(net.Dialer).DialContext,
 		addresses:  InterfaceAddresses,
 		clock:      kernelClock,
 		euid:       os.Geteuid,

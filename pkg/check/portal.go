@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
 )
@@ -79,8 +80,18 @@ func (c *Checker) portal(address string, port uint16, protocol protocolChecks) p
 	}}
 }
 
+// connect retries once after a timeout, with a longer limit. On a starved machine, the first limit can
+// pass before either end has run. Both limits together are below hostProbeTimeout.
 func (c *Checker) connect(ctx context.Context, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	err := c.connectWithin(ctx, to, dialTimeout)
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && ctx.Err() == nil {
+		return c.connectWithin(ctx, to, 3*dialTimeout)
+	}
+	return err
+}
+
+func (c *Checker) connectWithin(ctx context.Context, to string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	conn, err := c.dial(ctx, "tcp", to)
 	if err != nil {

@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -47,6 +51,27 @@ func TestPortals(t *testing.T) {
 		}
 		want(t, named(t, list, "portal 192.0.2.10:2049"), r.nfs)
 		want(t, named(t, list, "portal 192.0.2.10:3260"), r.iscsi)
+	}
+}
+
+func TestASlowPortalIsReachable(t *testing.T) {
+	for delay, status := range map[time.Duration]Status{8 * time.Second: OK, time.Hour: Fail} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestChecker(t, nil, nil)
+			c.timeout = hostProbeTimeout
+			c.dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+				if !retry.Sleep(ctx, delay) {
+					return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+				}
+				here, there := net.Pipe()
+				return here, there.Close()
+			}
+			began := time.Now()
+			want(t, c.runProbe(t.Context(), c.portal("192.0.2.10", 2049, nfsChecks{c}))[0], status)
+			if took := time.Since(began); took >= hostProbeTimeout {
+				t.Errorf("the probe took %s, which is too long for a router", took)
+			}
+		})
 	}
 }
 
