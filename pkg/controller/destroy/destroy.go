@@ -3,6 +3,7 @@ package destroy
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -126,5 +127,15 @@ func (ds *Destroyer) destroyWhenIdle(ctx context.Context, r *record.Volume) erro
 			released = true
 		}
 	}
-	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `fuser -v %s`", r.ID, err, r.Device())
+	return fault.New(fault.Precondition, "volume %s is still in use on the storage host: %w; find the process with `%s`", r.ID, err, findUsersCommand(r))
+}
+
+// findUsersCommand returns a shell command that lists the processes that keep an unmounted volume busy.
+// A filesystem has no device, and fuser cannot find it, because only other mount namespaces still have it mounted.
+func findUsersCommand(r *record.Volume) string {
+	if r.Dataset.Type() == zfs.Volume {
+		return "fuser -v '" + r.Device() + "'"
+	}
+	// The kernel writes a space in the name as \040 (mangle in fs/proc_namespace.c).
+	return "grep -lsF ' zfs " + strings.ReplaceAll(r.Dataset.Name, " ", `\040`) + " ' /proc/*/mountinfo"
 }
