@@ -29,7 +29,8 @@ import (
 const (
 	// stepTimeout limits each command and each wait.
 	stepTimeout = 5 * time.Minute
-	dialTimeout = 5 * time.Second
+	// dialTimeout is long enough for a starved machine at either end.
+	dialTimeout = 15 * time.Second
 )
 
 // Options holds the command's flags.
@@ -189,7 +190,13 @@ func (s *setup) do(ctx context.Context, tool string, args ...string) error {
 func (s *setup) output(ctx context.Context, tool string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	out, err := s.runner.Run(ctx, run.Cmd{Tool: tool, Args: args})
+	c := run.Cmd{Tool: tool, Args: args}
+	// Debian also enables each unit's SysV script, and reloads systemd twice for it despite --no-reload. That takes
+	// minutes on a starved host. Disabling must still reach the script, because a package upgrade starts an enabled one.
+	if tool == "systemctl" && args[0] == "enable" {
+		c.Env = append(os.Environ(), "LC_ALL=C", "SYSTEMCTL_SKIP_SYSV=1")
+	}
+	out, err := s.runner.Run(ctx, c)
 	return string(out), err
 }
 

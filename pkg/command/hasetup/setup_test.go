@@ -99,6 +99,9 @@ func (m *machine) addMetadata(i int) {
 
 func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 	line := strings.Replace(c.Tool+" "+strings.Join(c.Args, " "), "--config-file="+drbdFile+" ", "", 1)
+	if skipsSysV := slices.Contains(c.Env, "SYSTEMCTL_SKIP_SYSV=1"); skipsSysV != strings.HasPrefix(line, "systemctl enable") {
+		m.t.Errorf("%s: skipping the SysV scripts is %t", line, skipsSysV)
+	}
 	switch {
 	case c.Tool == "crm_mon":
 		return m.cluster.XML(), nil
