@@ -47,7 +47,7 @@ func TestEachPodDerivesItsSettingsFromHosts(t *testing.T) {
 // Whoever creates a Secret can request the token of any account in the namespace.
 func TestWithHostsOnlyRoutersCreateSecrets(t *testing.T) {
 	for _, protocol := range []string{"nfs", "iscsi", "nvme"} {
-		objects := validChart(t, listed(innerHost, outerHost)+"protocols: "+protocol)
+		objects := validChart(t, listed(innerHost)+"protocols: "+protocol)
 		for account, want := range map[string]bool{"tarn-router": true, "tarn-controller": false, "tarn-node": false} {
 			if got := rights(objects, account); slices.Contains(got, "create secrets") != want {
 				t.Errorf("%s: %s can %q", protocol, account, got)
