@@ -36,6 +36,8 @@ type Lease struct {
 	// hasQuota is true if IncomingDir may have a quota.
 	hasQuota bool
 	stopped  error
+	// hasReturned is true once the job's writer has ended.
+	hasReturned bool
 }
 
 func (g *Guard) newLease(job Job) *Lease {
@@ -85,7 +87,7 @@ func (l *Lease) start() {
 	if len(l.job.Datasets) == 0 {
 		interval = fastInterval
 	}
-	l.endWatch = l.guard.watch(l.ctx, l.job.Pool.Name, interval, l.poll)
+	l.endWatch = l.guard.watch(context.WithoutCancel(l.ctx), l.job.Pool.Name, interval, l.poll)
 }
 
 // pauseAfter keeps costly polls, such as those that start a process, to about a tenth of the time. They would
@@ -121,6 +123,9 @@ func (g *Guard) logPoll(pool string, err error) {
 
 // poll stops the job if it has too much. It starts processes only after a notable change of the free space.
 func (l *Lease) poll(ctx context.Context) error {
+	if l.ctx.Err() != nil {
+		return l.failWrites(ctx)
+	}
 	available, err := l.guard.available(ctx, l.job.Pool, l.job.top())
 	if err != nil {
 		return err
@@ -169,11 +174,14 @@ const blockBytes = 1 << 20
 // Explain replaces the error of a job that has run out of space with fault.Exhausted, because a zvol reports its
 // quota only as an I/O error. The job's data must still exist.
 func (l *Lease) Explain(err error) error {
-	if l == nil || err == nil {
+	if l == nil {
 		return err
 	}
 	l.ledger.mu.Lock()
 	defer l.ledger.mu.Unlock()
+	if l.hasReturned = true; err == nil {
+		return nil
+	}
 	if l.ctx.Err() == nil && l.last.isTight() {
 		if failure := l.review(l.ctx, min(blockBytes, l.last.allowance(l.last.taken)/8)); failure != nil {
 			return errors.Join(err, failure)

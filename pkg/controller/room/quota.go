@@ -2,6 +2,7 @@ package room
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -46,6 +47,27 @@ func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err erro
 		l.hasQuota = true
 		return r.left(), g.setQuota(ctx, p, max(wanted, 1))
 	}
+}
+
+// failWrites ends a stopped job that still waits in the kernel, by lowering the quota to the space in use.
+// A killed `zfs receive` first writes its queue. In a nearly full pool, the writes of a busy pod can win
+// every transaction group, so the job would wait as long as the pod writes (dsl_dir_tempreserve_impl).
+func (l *Lease) failWrites(ctx context.Context) error {
+	l.ledger.mu.Lock()
+	defer l.ledger.mu.Unlock()
+	if l.stopped == nil || l.hasReturned || len(l.job.Datasets) == 0 {
+		return nil
+	}
+	d, err := l.guard.get(ctx, l.job.Pool.Dataset(record.IncomingDir))
+	if have := d.Bytes("quota"); err != nil || have > 0 && have <= d.Bytes("used") {
+		return wrapRead(l.job.Pool, err)
+	}
+	l.hasQuota = true
+	// If a write has come in between, ZFS refuses the quota, and the next poll tries again.
+	if err := l.guard.setQuota(ctx, l.job.Pool, d.Bytes("used")); !errors.Is(err, zfs.ErrBadValue) {
+		return err
+	}
+	return nil
 }
 
 // setQuota removes the quota if bytes is zero.

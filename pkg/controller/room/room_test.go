@@ -200,6 +200,17 @@ func TestJobYieldsToTheWritesOfPods(t *testing.T) {
 	awaitStop(r.ctx, t, "only 40Mi")
 }
 
+func TestStoppedJobThatLingersCannotWrite(t *testing.T) {
+	h := newHost(t, 450*mib)
+	r := h.begin(h.job("a", 300*mib, 0))
+	rig.Must(t, errors.Join(h.Pool.Write(r.dataset, 100*mib), h.Pool.Write(neighbour, 310*mib)))
+	awaitStop(r.ctx, t)
+	poll.Within(20*time.Second).Until(t, "the quota leaves no room", func() bool { return h.number(incoming, "quota") == h.number(incoming, "used") })
+	rig.WantKind(t, r.Explain(context.Canceled), fault.Exhausted)
+	r.discard()
+	h.wantNoQuota()
+}
+
 func TestVacantPoolCanBeFilled(t *testing.T) {
 	h := emptyHost(t)
 	h.refuses(h.job("a", 1001*mib, 0))
