@@ -27,9 +27,11 @@ type command struct {
 	skipsLock bool
 	// skipsCache prevents a sound copy in the cache from hiding a damaged file.
 	skipsCache bool
-	mount      Mount
-	stdin      []byte
-	device     *os.File
+	// isAlone hides all other processes from restic.
+	isAlone bool
+	mount   Mount
+	stdin   []byte
+	device  *os.File
 	// data receives stdout, which is then not parsed.
 	data     io.Writer
 	progress Progress
@@ -37,18 +39,26 @@ type command struct {
 	onStdout, onStderr func(line string)
 }
 
+func (c command) takesLock() bool { return !c.isRead && !c.skipsLock && c.args[0] != "unlock" }
+
 // attempt runs one process. The output can be nil only after an error.
 func (r *Repository) attempt(ctx context.Context, c command) (out *output, err error) {
 	cmd, v, err := r.config.Program.command(ctx, r.config.Runner)
 	if err != nil {
 		return nil, err
 	}
+	if c.takesLock() {
+		if err := r.lockers.Acquire(ctx, 1); err != nil {
+			return nil, fmt.Errorf("restic %s was stopped: %w", c.args[0], err)
+		}
+		defer r.lockers.Release(1)
+	}
 	scratch, err := r.newScratch()
 	if err != nil {
 		return nil, fmt.Errorf("cannot create restic's temporary directory: %w", err)
 	}
 	defer func() {
-		if leftLock := out != nil && out.wasKilled && !c.isRead && !c.skipsLock && c.args[0] != "unlock"; !leftLock {
+		if leftLock := out != nil && out.wasKilled && c.takesLock(); !leftLock {
 			err = cmp.Or(err, os.RemoveAll(scratch.Name()))
 		}
 		// Another child shares the lock between its fork and its exec, so closing is not enough.
@@ -59,7 +69,7 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		return nil, err
 	}
 	cmd.Args, cmd.Env, cmd.Dir = r.arguments(c), append(cmd.Env, env...), scratch.Name()
-	cmd.Stdin, cmd.InputFile, cmd.EndsWithThread = c.stdin, c.device, true
+	cmd.Stdin, cmd.InputFile, cmd.EndsWithThread, cmd.IsAlone = c.stdin, c.device, true, c.isAlone
 	out = &output{command: c, secrets: secrets}
 	return out, run.OnOwnThread(func() error {
 		if c.mount == nil {

@@ -72,9 +72,3 @@ func (r *Repository) tryLocked(ctx context.Context, c command) (*output, error) 
 	}
 	return r.attempt(ctx, c)
 }
-
-// Unlock removes only stale locks.
-func (r *Repository) Unlock(ctx context.Context) error {
-	_, err := r.attempt(ctx, command{args: []string{"unlock"}})
-	return err
-}

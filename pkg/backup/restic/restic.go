@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
@@ -56,6 +58,8 @@ type Config struct {
 	Timeout time.Duration
 	// LockWait limits the time that a save waits for another's lock. The default is an hour.
 	LockWait time.Duration
+	// Uptime returns the time since the host's boot. It can be nil.
+	Uptime func() (time.Duration, error)
 	// CacheDir holds the cache and temporary files, and WorkDir a mount point. Both are absolute paths
 	// and are created on demand. Repositories can share them.
 	CacheDir, WorkDir string
@@ -73,12 +77,14 @@ type Mount func(dir string) error
 type Repository struct {
 	config Config
 	uplink uplink
+	// lockers counts the running processes that take a lock.
+	lockers *semaphore.Weighted
 }
 
 // New returns a Repository without accessing it.
 func New(c Config) *Repository {
 	c.Timeout, c.LockWait = cmp.Or(c.Timeout, defaultTimeout), cmp.Or(c.LockWait, defaultLockWait)
-	return &Repository{config: c, uplink: uplink{turn: make(chan struct{}, 1)}}
+	return &Repository{config: c, uplink: uplink{turn: make(chan struct{}, 1)}, lockers: semaphore.NewWeighted(allLockers)}
 }
 
 // Init creates the repository, or returns ErrExists.

@@ -37,6 +37,9 @@ func (r *Runner) start(ctx context.Context, c Cmd, stdin io.Reader, stdout io.Wr
 	if c.EndsWithThread {
 		k.cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	}
+	if c.IsAlone {
+		k.cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID
+	}
 	k.cmd.Cancel = func() error { return killGroup(k.cmd.Process.Pid) }
 	k.cmd.WaitDelay = pipeGrace
 	k.cmd.ExtraFiles = c.ExtraFiles

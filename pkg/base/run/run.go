@@ -54,6 +54,8 @@ type Cmd struct {
 	// EndsWithThread makes the kernel kill the child when the calling thread or this process ends.
 	// It requires OnOwnThread.
 	EndsWithThread bool
+	// IsAlone gives the child a PID namespace, in which it finds no other process.
+	IsAlone bool
 	// Started optionally receives the child's process ID.
 	Started func(pid int)
 }

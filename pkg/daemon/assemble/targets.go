@@ -25,7 +25,7 @@ func OpenBackupTargets(c config.Config) func(*run.Runner) BackupTargets {
 	for _, t := range c.Backup.Targets {
 		source := secrets.Open(t.Secrets)
 		configs[t.Name] = restic.Config{
-			Program: program, Repository: t.Repository, Options: t.Options, BytesPerSecond: t.BandwidthBytes, Timeout: t.Timeout,
+			Program: program, Repository: t.Repository, Options: t.Options, BytesPerSecond: t.BandwidthBytes, Timeout: t.Timeout, Uptime: restic.Uptime,
 			CacheDir: filepath.Join(c.StateDir, "restic", t.Name), WorkDir: filepath.Join(c.RunDir, "restic", t.Name),
 			Secrets: func() (restic.Secrets, error) {
 				v, err := source.Read()
