@@ -14,7 +14,7 @@ import (
 // systemd.service(5) and systemd.exec(5). systemd ignores misspelled names.
 var directives = map[string]string{
 	"Unit": "Description Documentation After Before Wants StartLimitIntervalSec",
-	"Service": "Type EnvironmentFile ExecStart Restart RestartSec KillMode TimeoutStopSec OOMScoreAdjust OOMPolicy " +
+	"Service": "Type Environment EnvironmentFile ExecStart Restart RestartSec KillMode TimeoutStopSec OOMScoreAdjust OOMPolicy " +
 		"RuntimeDirectory RuntimeDirectoryMode RuntimeDirectoryPreserve StateDirectory StateDirectoryMode " +
 		"NoNewPrivileges LockPersonality MemoryDenyWriteExecute RestrictRealtime RestrictNamespaces RestrictSUIDSGID RestrictAddressFamilies " +
 		"SystemCallArchitectures SystemCallFilter SystemCallErrorNumber CapabilityBoundingSet LimitCORE " +
@@ -61,6 +61,24 @@ func TestUnitsSayOnlyWhatSystemdKnows(t *testing.T) {
 		for _, s := range unit(t, name) {
 			if !slices.Contains(strings.Fields(directives[s.section]), s.name) {
 				t.Errorf("%s: [%s] has no %s", name, s.section, s.name)
+			}
+		}
+	}
+}
+
+// systemd logs a warning if a command line uses a variable that is not set.
+func TestUnitsSetTheirVariables(t *testing.T) {
+	for _, name := range units {
+		settings := unit(t, name)
+		for _, s := range settings {
+			for _, word := range strings.Fields(s.value) {
+				variable, isVariable := strings.CutPrefix(word, "$")
+				if isVariable && !slices.ContainsFunc(settings, func(s setting) bool {
+					isRequiredFile := s.name == "EnvironmentFile" && !strings.HasPrefix(s.value, "-")
+					return isRequiredFile || s.name == "Environment" && strings.HasPrefix(s.value, variable+"=")
+				}) {
+					t.Errorf("%s can start without a value of %s", name, word)
+				}
 			}
 		}
 	}
