@@ -151,7 +151,10 @@ host has not confirmed. Such a host gets the removal when it returns.`,
 		for _, text := range o.Missed {
 			lines = append(lines, "missed "+text)
 		}
-		if _, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(lines, "\n")); err != nil || len(lines) == 1 {
+		for _, text := range o.Warnings {
+			lines = append(lines, "warning: "+text)
+		}
+		if _, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(lines, "\n")); err != nil || len(o.Open)+len(o.Missed) == 0 {
 			return err
 		}
 		return fmt.Errorf("%s is not completely locked out: follow the advice above", name)

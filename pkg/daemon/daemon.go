@@ -249,6 +249,9 @@ func (d *daemon) startNode(background context.Context) error {
 	if err := d.startIsolation(background, n, pools); err != nil {
 		return err
 	}
+	if err := d.watchNodeID(n.ID()); err != nil {
+		return err
+	}
 	health := newHealth(n.Ready)
 	d.mon.addNode(n, health)
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
@@ -291,6 +294,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		return errors.Join(err, listener.Close())
 	}
 	d.startMembership(background, hosted)
+	listener = d.yieldWhenRemoved(background, listener)
 	if hosted != nil {
 		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer

@@ -29,6 +29,9 @@ func (d *daemon) completeSources() {
 	if holder := d.member.holder; holder != nil {
 		s.Machines = holder.Problem
 	}
+	if settings := d.member.settings; settings != nil {
+		s.CutOff = settings.Problem
+	}
 	if d.cluster != nil && d.cluster.keeper != nil {
 		s.Keys = d.cluster.keeper.Problems
 	}

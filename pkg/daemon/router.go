@@ -2,7 +2,10 @@ package daemon
 
 import (
 	"context"
+	"net"
+	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/router"
@@ -28,6 +31,28 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 		d.work.Go(func() error { d.janitor.Run(background); return nil })
 	}
 	d.identity.Ready, d.identity.Topology = d.router.Ready, d.identity.Topology || d.cfg.Routing.HasZones()
+	if holder := d.member.holder; holder != nil {
+		d.identity.Ready = chainChecks(holder.Removal, d.router.Ready)
+	}
 	d.work.Go(func() error { d.router.Run(background); return nil })
 	return nil
+}
+
+// yieldWhenRemoved disconnects the sidecars of a router once it is removed. They then lose their Leases to
+// those of another router, and wait for this one to be ready.
+func (d *daemon) yieldWhenRemoved(background context.Context, socket net.Listener) net.Listener {
+	holder := d.member.holder
+	if d.router == nil || holder == nil {
+		return socket
+	}
+	sidecars := &dismissingListener{Listener: socket}
+	d.work.Go(func() error {
+		op.Every(background, time.Second, func() bool {
+			isRemoved := holder.Removal() != nil
+			sidecars.update(!isRemoved, isRemoved)
+			return true
+		})
+		return nil
+	})
+	return sidecars
 }

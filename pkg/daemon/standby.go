@@ -7,7 +7,7 @@ import (
 
 // dismissingListener remembers its open connections, so that they can be closed together.
 //
-// A host that has lost its last pool uses this to stop its CSI sidecars from sending calls. A
+// A host that has lost its last pool, or a removed router, uses this to stop its CSI sidecars from sending calls. A
 // sidecar exits when it loses its connection. After its restart, the sidecar waits until Probe
 // reports that the driver is ready.
 type dismissingListener struct {

@@ -43,6 +43,8 @@ type Receipt struct {
 	Shared []string `json:"shared,omitempty"`
 	// Refusal is the reason why the host keeps its previous settings.
 	Refusal string `json:"refusal,omitempty"`
+	// IsCAReplaced is true if the host has known a successor of its present CA.
+	IsCAReplaced bool `json:"isCAReplaced,omitempty"`
 }
 
 // HostKeys holds the secrets that a host passes on to a joining host.
@@ -76,11 +78,15 @@ type Proposal struct {
 	Settings string    `json:"settings"`
 	// KeyFingerprint identifies the CHAP key that the machine would get. It is empty while no master key exists.
 	KeyFingerprint string `json:"keyFingerprint,omitempty"`
+	// Challenge is a random text for Application.Proof. Version 0.4.0 sends neither.
+	Challenge string `json:"challenge,omitempty"`
 }
 
 // Application accepts a proposal.
 type Application struct {
 	PublicKey []byte `json:"publicKey"`
+	// Proof is the result of certs.Key.Prove. It shows that the machine has the private key.
+	Proof []byte `json:"proof,omitempty"`
 	// MasterKey is the host's own, if the proposal had none.
 	MasterKey  []byte `json:"masterKey,omitempty"`
 	HasPairKey bool   `json:"hasPairKey,omitempty"`

@@ -8,16 +8,19 @@ package machines
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/json"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// Record is one statement of the CA. It has a Machine, a Removal or Settings. Other versions read it, so
-// the only allowed change is a new optional field.
+// Record is one statement of the CA. It has a Machine, a Removal, Settings or Predecessors. Other versions read
+// it, so the only allowed change is a new optional field.
 type Record struct {
 	// Serial orders the records with one key. It is the time of the statement in milliseconds, or later.
 	Serial  int64    `json:"serial"`
@@ -25,15 +28,19 @@ type Record struct {
 	Removal *Removal `json:"removal,omitempty"`
 	// Settings is the result of config.Config.SharedText.
 	Settings string `json:"settings,omitempty"`
+	// Predecessors has the fingerprints of the CAs that this one has replaced, oldest first.
+	Predecessors []string `json:"predecessors,omitempty"`
 }
 
 // Machine states that a machine has a certificate for one role.
 type Machine struct {
 	certs.Subject
-	// Certificate is the newest one. It is empty for a pod that gets its certificates from the key service.
+	// Certificate is the newest one. It is empty for a machine that obtains its renewals itself, as a pod does.
 	Certificate []byte `json:"certificate,omitempty"`
 	WasInvited  bool   `json:"wasInvited,omitempty"`
 	HoldsCA     bool   `json:"holdsCA,omitempty"`
+	// Token is the start of the ID of the token with which the machine has joined.
+	Token string `json:"token,omitempty"`
 }
 
 // Removal locks out a name in all roles.
@@ -44,8 +51,9 @@ type Removal struct {
 }
 
 const (
-	settingsKey = "settings"
-	removalKind = "removal"
+	settingsKey     = "settings"
+	removalKind     = "removal"
+	predecessorsKey = "predecessors"
 )
 
 // key returns "" for a record of a later version.
@@ -57,13 +65,16 @@ func (r Record) key() string {
 		return removalKind + "/" + r.Removal.Name
 	case r.Settings != "":
 		return settingsKey
+	case r.Predecessors != nil:
+		return predecessorsKey
 	}
 	return ""
 }
 
-// IsNodePod reports whether the record only lists a node of the cluster. No other machine needs it.
-func (r Record) IsNodePod() bool {
-	return r.Machine != nil && r.Machine.Role == certs.Node && !r.Machine.WasInvited
+// IsOnlyListed reports whether the record is of a node or router that has needed no token, which is usually a
+// pod. Only `tarn machines` reads such a record, so it stays with the holder and can be dropped.
+func (r Record) IsOnlyListed() bool {
+	return r.Machine != nil && r.Machine.Role != certs.Host && !r.Machine.WasInvited
 }
 
 // Signed is a record with the CA's signature. It never changes.
@@ -126,6 +137,9 @@ func (r Roster) Select(matches func(Record) bool) Roster {
 	return selected
 }
 
+// Shared returns the records that all machines store. Version 0.4.0 also sends others.
+func (r Roster) Shared() Roster { return r.Select(func(r Record) bool { return !r.IsOnlyListed() }) }
+
 // Removed returns the removals that are not lifted. Only they outlast a change of the CA.
 func (r Roster) Removed() Roster {
 	return r.Select(func(r Record) bool { return r.Removal != nil && !r.Removal.IsLifted })
@@ -134,17 +148,31 @@ func (r Roster) Removed() Roster {
 // Settings returns the shared settings, or "".
 func (r Roster) Settings() string { return r[settingsKey].Settings }
 
+// Predecessors returns the list of Record.Predecessors.
+func (r Roster) Predecessors() []string { return r[predecessorsKey].Predecessors }
+
+// Fingerprint identifies a CA, whose certificate is given in DER form.
+func Fingerprint(ca []byte) string { return fmt.Sprintf("%.16x", sha256.Sum256(ca)) }
+
+// HasReplaced reports whether the roster's CA is a successor of another one.
+func (r Roster) HasReplaced(ca []byte) bool {
+	return slices.Contains(r.Predecessors(), Fingerprint(ca))
+}
+
+// Removal returns the newest removal of a name, or the zero value.
+func (r Roster) Removal(name string) Record { return r[removalKind+"/"+name].Record }
+
 // Machine returns nil unless the machine has ever had a certificate for the role.
 func (r Roster) Machine(role, name string) *Machine { return r[role+"/"+name].Machine }
 
 // Subject returns the subject for a new certificate.
 func (r Roster) Subject(role, name string) certs.Subject {
-	return certs.Subject{Role: role, Name: name, Epoch: r[removalKind+"/"+name].Serial}
+	return certs.Subject{Role: role, Name: name, Epoch: r.Removal(name).Serial}
 }
 
 // IsRemoved reports whether a name is locked out.
 func (r Roster) IsRemoved(name string) bool {
-	removal := r[removalKind+"/"+name].Removal
+	removal := r.Removal(name).Removal
 	return removal != nil && !removal.IsLifted
 }
 

@@ -26,14 +26,14 @@ func (s Sources) State() status.Host {
 	h := status.Host{
 		Stuck: valueOf(s.Stuck), NotReady: valueOf(s.Ready), CSIDriver: valueOf(s.CSIDriver), Certificate: valueOf(s.Certificate), Keys: valueOf(s.Keys), Machines: valueOf(s.Machines),
 		Replication: status.Replication{Replicas: valueOf(s.Replicas), Standby: s.Standby}, Backups: valueOf(s.Backups),
-		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet), Schedules: valueOf(s.Schedules),
+		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet), Schedules: valueOf(s.Schedules), CutOff: valueOf(s.CutOff),
 	}
 	for _, k := range valueOf(s.KMS) {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})
 	}
 	if stats := partOf(s.NodeStats); stats != nil {
 		h.Node = &status.Node{LostSessions: stats.Lost, Locations: valueOf(s.Locations), UsedPools: slices.Collect(maps.Keys(stats.Direct)), Isolation: valueOf(s.Isolation)}
-		h.Node.MissingPaths = valueOf(s.MissingPaths)
+		h.Node.MissingPaths, h.Node.AddressChange = valueOf(s.MissingPaths), valueOf(s.AddressChange)
 	}
 	for _, operations := range s.Operations {
 		for _, running := range operations() {

@@ -43,6 +43,8 @@ type Sources struct {
 	NodeStats func() sweep.Stats
 	// MissingPaths returns the portals that each of the node's working disks lacks.
 	MissingPaths func() map[string][]string
+	// AddressChange returns an error if the node's ID has an outdated address.
+	AddressChange func() error
 	// Isolation is nil unless the node isolates its pods.
 	Isolation func() status.Isolation
 	// Trims returns the totals of the node's trimming.
@@ -70,7 +72,9 @@ type Sources struct {
 	Certificate func() status.Certificate
 	// Machines returns the failures of the last delivery, on a holder of the CA.
 	Machines func() error
-	Keys     func() status.Keys
+	// CutOff returns the reason why a machine that has joined by token gets no updates.
+	CutOff func() error
+	Keys   func() status.Keys
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
 	CSIDriver func() []status.DriverField
 	// Children lists the running child processes, with secrets masked.

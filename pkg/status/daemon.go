@@ -19,7 +19,9 @@ type Host struct {
 	CSIDriver   []DriverField
 	Certificate Certificate
 	// Machines is the reason why this holder of the CA has left a machine out of date.
-	Machines    error
+	Machines error
+	// CutOff is the reason why this machine gets no updates from the others.
+	CutOff      error
 	Keys        Keys
 	KMS         []KMS
 	Reconcile   *report.Reconcile
@@ -73,7 +75,8 @@ func (h Host) Examine(now time.Time) Results {
 	l := slices.Concat(
 		Results{rule("daemon", when(h.Stuck != nil, DaemonStuck, "stuck", "%v", h.Stuck)), ready, h.Certificate.examine(now)},
 		h.Keys.Examine(), h.Replication.Examine(now), h.Failover.Examine(now), h.Fleet.examine())
-	l = append(l, rule("machines", when(h.Machines != nil, MachineOutdated, "machine outdated", "%v", h.Machines)))
+	l = append(l, rule("machines", when(h.Machines != nil, MachineOutdated, "machine outdated", "%v", h.Machines),
+		when(h.CutOff != nil, MachineCutOff, "machine cut off", "%v", h.CutOff)))
 	for _, k := range h.KMS {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}

@@ -18,6 +18,8 @@ type Node struct {
 	Locations directory.Locations
 	UsedPools []string
 	Isolation Isolation
+	// AddressChange describes an address that the node has lost since its start.
+	AddressChange error
 }
 
 // IsolationSubject is the subject of the problems of Isolation.
@@ -60,7 +62,7 @@ func (n *Node) examine() (l Results) {
 			when(isUnknown && slices.Contains(n.UsedPools, pool), PoolNotReported, "pool "+pool+" not reported", "%s", unknown)))
 	}
 	l = append(l, n.Isolation.examine()...)
-	l = append(l, n.examinePaths())
+	l = append(l, n.examinePaths(), rule("node address", when(n.AddressChange != nil, NodeAddressChanged, "node address changed", "%v", n.AddressChange)))
 	sessions := count(n.LostSessions, "disk session")
 	return append(l, rule("iscsi sessions", when(n.LostSessions > 0, SessionsLost, sessions+" lost", "%s cannot reach the storage host", sessions)))
 }

@@ -21,6 +21,7 @@ const (
 	CertificateExpired    Reason = "CertificateExpired"
 	CertificateMissing    Reason = "CertificateMissing"
 	MachineOutdated       Reason = "MachineOutdated"
+	MachineCutOff         Reason = "MachineCutOff"
 	MasterKeyMissing      Reason = "MasterKeyMissing"
 	MasterKeyRefused      Reason = "MasterKeyRefused"
 	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
@@ -79,14 +80,15 @@ const (
 
 // The reasons about nodes and routers.
 const (
-	PathsMissing     Reason = "PathsMissing"
-	SessionsLost     Reason = "SessionsLost"
-	PoolClaimedTwice Reason = "PoolClaimedTwice"
-	PoolNotServed    Reason = "PoolNotServed"
-	PoolNotReported  Reason = "PoolNotReported"
-	HostNotAnswering Reason = "HostNotAnswering"
-	MasterKeyDiffers Reason = "MasterKeyDiffers"
-	PlacementUnbound Reason = "PlacementUnbound"
+	PathsMissing       Reason = "PathsMissing"
+	NodeAddressChanged Reason = "NodeAddressChanged"
+	SessionsLost       Reason = "SessionsLost"
+	PoolClaimedTwice   Reason = "PoolClaimedTwice"
+	PoolNotServed      Reason = "PoolNotServed"
+	PoolNotReported    Reason = "PoolNotReported"
+	HostNotAnswering   Reason = "HostNotAnswering"
+	MasterKeyDiffers   Reason = "MasterKeyDiffers"
+	PlacementUnbound   Reason = "PlacementUnbound"
 )
 
 // The reasons about the isolation of pods.
@@ -105,10 +107,11 @@ var reasons = map[Reason]struct {
 	NotReady:              {Critical, "see the daemon's log"},
 	OperationOverdue:      {Critical, "find their commands on the status page or with `tarn report`"},
 	CSIDriverDiffers:      {Warning, "recreate the CSIDriver object"},
-	CertificateExpiring:   {Warning, "renew it with `tarn cert` or your own CA"},
-	CertificateExpired:    {Critical, "renew it with `tarn cert` or your own CA"},
+	CertificateExpiring:   {Warning, "renew it with `tarn cert` or your own CA; with the setting hosts, check the clock and `tarn machines list`"},
+	CertificateExpired:    {Critical, "renew it with `tarn cert` or your own CA; with the setting hosts, check the clock and `tarn machines list`"},
 	CertificateMissing:    {Critical, "read the log of this pod, and run `tarn machines list` in a router's pod"},
 	MachineOutdated:       {Warning, "see `tarn machines list`"},
+	MachineCutOff:         {Warning, ""},
 	MasterKeyMissing:      {Critical, ""},
 	MasterKeyRefused:      {Critical, ""},
 	KeyServiceUnavailable: {Critical, ""},
@@ -152,14 +155,15 @@ var reasons = map[Reason]struct {
 	CopiesNotVerified:  {Warning, "see `journalctl -u tarn-ha-verify`, and run `tarn ha verify`"},
 	PoolAtRisk:         {Warning, ""},
 
-	PathsMissing:     {Warning, "check the link to that address, and the log of the node"},
-	SessionsLost:     {Critical, "check the network, and for iSCSI `iscsiadm -m session -P 1`"},
-	PoolClaimedTwice: {Critical, "see `tarn directory`"},
-	PoolNotServed:    {Critical, "see `tarn directory`"},
-	PoolNotReported:  {Warning, "see `tarn directory`"},
-	HostNotAnswering: {Critical, "run `tarn check` on that host"},
-	MasterKeyDiffers: {Critical, "use one master key on all hosts"},
-	PlacementUnbound: {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
+	NodeAddressChanged: {Critical, "restart Tarn on this node, and then drain the node or stop its pods once"},
+	PathsMissing:       {Warning, "check the link to that address, and the log of the node"},
+	SessionsLost:       {Critical, "check the network, and for iSCSI `iscsiadm -m session -P 1`"},
+	PoolClaimedTwice:   {Critical, "see `tarn directory`"},
+	PoolNotServed:      {Critical, "see `tarn directory`"},
+	PoolNotReported:    {Warning, "see `tarn directory`"},
+	HostNotAnswering:   {Critical, "run `tarn check` on that host"},
+	MasterKeyDiffers:   {Critical, "use one master key on all hosts"},
+	PlacementUnbound:   {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
 
 	IsolationFailed:        {Warning, ""},
 	IsolationBypassed:      {Warning, "deny the storage hosts' NFS, iSCSI and NVMe ports in a policy of that plugin"},

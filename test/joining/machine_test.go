@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
@@ -45,14 +46,17 @@ type machine struct {
 	volumes                  []report.Entry
 	isPoolMissing            atomic.Bool
 	restarts, unpublishes    atomic.Int32
+	// warnings counts the warnings of the listener for routers.
+	warnings warningCount
 
 	// start sets the parts of the daemon.
 	*authority.Service
-	config config.Config
-	id     *member.Identity
-	tls    *certs.Source
-	cancel func()
-	loops  sync.WaitGroup
+	config   config.Config
+	id       *member.Identity
+	tls      *certs.Source
+	settings *member.Settings
+	cancel   func()
+	loops    sync.WaitGroup
 
 	// join sets its results.
 	output          string
@@ -136,7 +140,7 @@ func (m *machine) start() *machine {
 		s.Fatalf("%s has the shared settings, but no certificate", m.name)
 	}
 	settings := &member.Settings{Identity: m.id, Running: c, Restart: func() { m.restarts.Add(1) }}
-	if c.HasPools() {
+	if m.settings = settings; c.HasPools() {
 		m.serve(ctx, settings)
 	} else if c.SharedSettings != "" {
 		m.loops.Go(func() { settings.Poll(ctx, quiet.Logger(), s.network()...) })
@@ -151,7 +155,9 @@ func (m *machine) start() *machine {
 }
 
 func (m *machine) serve(ctx context.Context, settings *member.Settings) {
-	routers, directory := link.NewServer(m.tls.RouterServer(), quiet.Logger()), server.New(quiet.Logger())
+	log := logrus.New()
+	log.SetOutput(&m.warnings)
+	routers, directory := link.NewServer(m.tls.RouterServer(), log), server.New(quiet.Logger())
 	directory.Roster = func() any { return settings.Identity.Roster() }
 	member.Host{Settings: settings, Publisher: m, Keys: member.OpenKeys(m.config, m.path(pairKey))}.Handle(routers)
 	for port, serve := range map[string]func(net.Listener) error{
@@ -198,7 +204,7 @@ func (m *machine) CheckPublicationsKnown() error {
 // enroll fetches the certificate of a pod.
 func (m *machine) enroll(router *machine) error {
 	return m.id.EnrollJSON(func(publicKey []byte) ([]byte, error) {
-		return router.Pods().Issue(m.s.Context(), m.role, m.name, publicKey)
+		return router.Pods().Issue(m.s.Context(), m.role, m.name, publicKey, m.id.CA() != nil)
 	})
 }
 
@@ -222,4 +228,11 @@ func (m *machine) yearsLeft() int {
 	cert, err := m.tls.Server().GetCertificate(&tls.ClientHelloInfo{})
 	m.s.must(err)
 	return int(time.Until(cert.Leaf.NotAfter).Round(year) / year)
+}
+
+type warningCount struct{ atomic.Int32 }
+
+func (w *warningCount) Write(line []byte) (int, error) {
+	w.Add(1)
+	return len(line), nil
 }

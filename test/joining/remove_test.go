@@ -5,7 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/machines"
@@ -136,8 +135,11 @@ func TestAHostKeepsTheRemovalsOfALostCA(t *testing.T) {
 		n := s.node("n").announce(oneHost)
 		s.must(n.enroll(r))
 		s.has(n.connect(a), "was removed")
-		s.pass(time.Second)
+		s.pass(round)
+		s.has(r.Problem(), "a refuses n, which an earlier CA has removed")
 		s.must(errors.Join(r.Allow(s.Context(), "n"), n.enroll(r), n.connect(a)))
+		s.pass(round)
+		s.must(r.Problem())
 	})
 }
 

@@ -63,7 +63,7 @@ func TestACertificateFromASlowClockIsRefused(t *testing.T) {
 		r, n := s.router(oneHost), s.node("n").announce(oneHost)
 		r.stop()
 		s.has(n.id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
-			text, err := r.Pods().Issue(s.Context(), n.role, n.name, publicKey)
+			text, err := r.Pods().Issue(s.Context(), n.role, n.name, publicKey, false)
 			s.must(errors.Join(err, json.Unmarshal(text, &g)))
 			s.pass(30 * year)
 			return g, nil

@@ -67,7 +67,11 @@ func TestADeletedSecretReturns(t *testing.T) {
 
 func TestARemovedRouterCannotRemoveTheLastHolder(t *testing.T) {
 	s, _, q, r := twoRouters(t)
-	s.has(r.remove("q").Open, "q had the CA")
+	o := r.remove("q")
+	s.has(o.Open, "q had the CA")
+	s.has(o.Warnings, "q has run a router, which now stops serving")
+	poll.Until(t, "the router has noticed its removal", func() bool { return q.Removal() != nil })
+	s.must(r.Removal())
 	s.has(errorOf(q.Remove(t.Context(), authority.Target{Name: "r"})), "q was removed")
 }
 

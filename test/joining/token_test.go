@@ -109,7 +109,7 @@ func TestJoinNamesTheMistake(t *testing.T) {
 			"driverName: other.example": "driverName is",
 			"polls: []":                 "polls",
 			"sharedSettings: " + a.path("deleted.yaml"):                                    "remove that setting and repeat",
-			"pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.1]}]\nhostName: b": "no entry for this host",
+			"pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.1]}]\nhostName: b": "has hostName: b",
 		} {
 			a.configure(settings).cannotJoin(request, want)
 		}

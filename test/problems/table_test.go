@@ -27,6 +27,8 @@ var errCause = errors.New("the cause")
 
 // state is a daemon that has the parts of all modes. Its volume has a protocol that no view names.
 type state struct {
+	cutOff, addressChange error
+
 	stuck, notReady error
 	operation       op.Running
 	field           status.DriverField
@@ -82,6 +84,7 @@ func (s *state) sources() monitoring.Sources {
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires, IsMissing: s.expires.IsZero()}), Machines: always(s.machines),
+		CutOff: always(s.cutOff), AddressChange: always(s.addressChange),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
@@ -255,6 +258,8 @@ var table = []row{
 	{"IsolationFailed", warning, "pods not isolated", local, func(s *state) { s.isolation.Err = errCause }},
 	{"IsolationBypassed", warning, "pod isolation bypassed", local, func(s *state) { s.isolation.Bypass = "the cause" }},
 	{"IsolationHasExceptions", warning, "pod isolation has exceptions", local, func(s *state) { s.isolation.Allowed = make([]netip.Prefix, 1) }},
+	{"MachineCutOff", warning, "machine cut off", local, func(s *state) { s.cutOff = errors.New("worker-1 has reached no storage host") }},
+	{"NodeAddressChanged", critical, "node address changed", local, func(s *state) { s.addressChange = errors.New("192.0.2.20 is gone") }},
 	{"PathsMissing", warning, "1 volume with a missing path", local, func(s *state) { s.paths = map[string][]string{"tank/data": {"192.0.2.11:3260"}} }},
 	{"SessionsLost", critical, "1 disk session lost", local, func(s *state) { s.node.Lost = 1 }},
 	{"PoolClaimedTwice", critical, "pool tank claimed twice", local, func(s *state) { s.location = directory.Conflict }},

@@ -45,6 +45,9 @@ func (a *Authority) UnmarshalText(text []byte) (err error) {
 // Certificate returns the public part.
 func (a *Authority) Certificate() *x509.Certificate { return a.pair.Leaf }
 
+// Created returns the time at which the CA was created, rounded down to a second.
+func (a *Authority) Created() time.Time { return a.pair.Leaf.NotAfter.Add(-caLife) }
+
 // Issue returns a machine's certificate for a public key. Both are in DER form.
 func (a *Authority) Issue(s Subject, publicKey []byte, addresses []string) ([]byte, error) {
 	public, err := x509.ParsePKIXPublicKey(publicKey)

@@ -48,6 +48,15 @@ func (h Host) readOwn() (p plan, err error) {
 	case len(c.Pools)+len(c.Hosts)+len(c.PortalHints)+len(c.NodeAddresses)+len(c.Directory.Followed())+len(c.Routing.Pools) == 0:
 		return p, nil
 	}
+	// A renamed host can have its new name already, which its stored list lacks.
+	if _, isListed := c.Hosts.Find(c.HostName); !isListed && c.SharedSettings != "" && c.Mode != config.Node && c.Mode != config.Router {
+		text, err := input.ReadText(c.SharedSettings, config.MaxFileBytes)
+		stored, parseErr := config.ParseShared(text)
+		if err := cmp.Or(err, parseErr); err != nil {
+			return p, err
+		}
+		c.HostName = stored.HostName
+	}
 	p.before = &c
 	return p, c.CompleteOnHost()
 }
@@ -68,6 +77,9 @@ func (p *plan) configure(path string, proposal machines.Proposal) error {
 	}
 	if written.SharedSettings == "" {
 		p.own += fmt.Sprintf("\nsharedSettings: %q\n", filepath.Join(written.StateDir, "shared.yaml"))
+	}
+	if id, _ := volume.NodeName(written.HostName); proposal.Role == certs.Host && written.HostName != "" && id != proposal.Name {
+		return fmt.Errorf("the token is for the host %s, but %s has hostName: %s: invite it as that, or to rename it, delete that line and repeat the command", proposal.Name, path, written.HostName)
 	}
 	if p.shared, err = member.SettingsFile(shared, modes[proposal.Role], proposal.Name); err != nil {
 		return err
@@ -90,8 +102,29 @@ func (p *plan) checkSameMachine(role string, shared config.Config) error {
 	if role == certs.Node {
 		name = present.NodeName
 	}
-	if id, _ := volume.NodeName(name); id != p.name || present.Role() != role {
-		return fmt.Errorf("the token is for the %s %s, but this machine is set up as the %s %s: invite it as that, or correct its configuration", role, p.name, present.Role(), name)
+	id, _ := volume.NodeName(name)
+	_, isStillListed := shared.Hosts.Find(name)
+	old, _ := present.Hosts.Find(name)
+	advice := ""
+	switch {
+	case present.Role() != role:
+		advice = "invite it as that, or correct its configuration"
+	case id == p.name:
+	case role == certs.Node:
+		advice = "invite it as that, or to rename it, stop its workloads, set nodeName: " + p.name + " and repeat the command"
+	case role == certs.Router:
+		advice = "invite it as that, or to rename it, set hostName: " + p.name + " and repeat the command"
+	case isStillListed:
+		advice = "invite it as that, or to rename it, delete the old name from hosts"
+	case old.Failover.IsSet():
+		advice = "keep that name in hosts, because Pacemaker and DRBD know the hosts of a pair by it"
+	default: // no volume has the name of its host
+		if member.CheckPools(*present, p.after) != nil {
+			advice = "to rename it, keep its pools as they are"
+		}
+	}
+	if advice != "" {
+		return fmt.Errorf("the token is for the %s %s, but this machine is set up as the %s %s: %s", role, p.name, present.Role(), name, advice)
 	}
 	return present.CheckNames(shared)
 }
@@ -118,7 +151,10 @@ func (h Host) review(ctx context.Context, p *plan, r Request, proposal machines.
 	if a.MasterKey, err = h.reviewKey(ctx, p, proposal.KeyFingerprint); err != nil {
 		return a, err
 	}
-	p.key, err = p.identity.KeyFor(r.Token.ID())
+	if p.key, err = p.identity.KeyFor(r.Token.ID()); err != nil {
+		return a, err
+	}
+	a.Proof, err = p.key.Prove(proposal.Challenge)
 	a.PublicKey, a.HasPairKey = p.key.Public, p.pair != "" && exists(filepath.Join(h.Root, ha.KeyFile))
 	return a, err
 }

@@ -37,7 +37,7 @@ func newInstallation(t *testing.T) (router, host *site, id *member.Identity) {
 	t.Cleanup(server.Stop)
 	router = newRouter(t, host.Hosts).withKeys("1")
 	check(t, id.EnrollJSON(func(publicKey []byte) ([]byte, error) {
-		return router.serve().Pods().Issue(t.Context(), certs.Host, "a", publicKey)
+		return router.serve().Pods().Issue(t.Context(), certs.Host, "a", publicKey, false)
 	}))
 	return router, host, id
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
@@ -166,7 +167,11 @@ func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) 
 		return fmt.Errorf("cannot restore the CA: %w", err)
 	}
 	m.printf("restored the CA: check the hosts with `tarn machines list`")
-	return nil
+	removed, err := authority.RemovedIn(saved)
+	if len(removed) > 0 {
+		m.printf("warning: the saved keys lock out %s: if you have allowed one of them since, and the list shows it as removed, repeat `tarn machines allow`", strings.Join(removed, ", "))
+	}
+	return err
 }
 
 // restoreCAFile does the work of a daemon that is not running.

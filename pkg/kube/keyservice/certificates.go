@@ -22,8 +22,8 @@ const renewInterval = 30 * 24 * time.Hour
 
 // Authority issues the certificates of pods.
 type Authority interface {
-	// Issue returns the JSON that an Enroller passes on.
-	Issue(ctx context.Context, role, node string, publicKey []byte) ([]byte, error)
+	// Issue returns the JSON that an Enroller passes on. isRepeated is true if the pod has enrolled since its start.
+	Issue(ctx context.Context, role, node string, publicKey []byte, isRepeated bool) ([]byte, error)
 	// Admit returns an error if a node may get nothing.
 	Admit(ctx context.Context, node string) error
 	// DeriveSecret returns a secret that only the holders of the CA have.
@@ -45,7 +45,7 @@ func (k *Keeper) certificateOf(r *http.Request, role, node string) ([]byte, erro
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the public key: %w", err)
 	}
-	return k.Authority.Issue(r.Context(), role, node, publicKey)
+	return k.Authority.Issue(r.Context(), role, node, publicKey, r.FormValue("repeated") == "true")
 }
 
 // Enroller keeps the certificate of a pod up to date. Dir and Node are like those of Fetcher.
@@ -70,7 +70,7 @@ func (e *Enroller) Run(ctx context.Context) {
 			continue
 		}
 		err = e.Enroll(func(publicKey []byte) ([]byte, error) {
-			r, err := ask(ctx, e.Dir, e.Node, fmt.Sprintf("%s?role=%s&key=%x", certificatePath, e.Role, publicKey))
+			r, err := ask(ctx, e.Dir, e.Node, fmt.Sprintf("%s?role=%s&key=%x&repeated=%t", certificatePath, e.Role, publicKey, !enrolled.IsZero()))
 			return r.Identity, err
 		})
 		if isNew := once.IsNewError("enroll", err); err == nil {

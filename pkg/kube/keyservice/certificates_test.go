@@ -23,8 +23,8 @@ func (echo) Stamp(context.Context) (string, error) { return "1", nil }
 
 func (echo) DeriveSecret(purpose string) ([]byte, error) { return []byte(purpose), nil }
 
-func (echo) Issue(_ context.Context, role, node string, publicKey []byte) ([]byte, error) {
-	return fmt.Appendf(nil, `"%s %s %s"`, role, node, publicKey), nil
+func (echo) Issue(_ context.Context, role, node string, publicKey []byte, isRepeated bool) ([]byte, error) {
+	return fmt.Appendf(nil, `"%s %s %s %t"`, role, node, publicKey, isRepeated), nil
 }
 
 func (echo) Admit(_ context.Context, node string) error {
@@ -71,7 +71,7 @@ func TestAPodEnrollsAgainAfterAFailureOrANewStamp(t *testing.T) {
 		}
 		return err
 	}}
-	if e.Run(ctx); !slices.Equal(got, slices.Repeat([]string{`"node worker-1 k"`}, 3)) {
+	if e.Run(ctx); !slices.Equal(got, []string{`"node worker-1 k false"`, `"node worker-1 k false"`, `"node worker-1 k true"`}) {
 		t.Errorf("the pod got %q", got)
 	}
 }

@@ -9,12 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // enforceTimeout lets a host end many publications.
@@ -25,6 +24,8 @@ type visit struct {
 	host config.Host
 	machines.Receipt
 	err error
+	// dissent is what the host knows better than this holder.
+	dissent error
 }
 
 func (v visit) problem() error {
@@ -34,7 +35,25 @@ func (v visit) problem() error {
 	case v.Refusal != "":
 		return fmt.Errorf("%s keeps its previous settings: %s", v.host.Name, v.Refusal)
 	}
-	return nil
+	return v.dissent
+}
+
+// compare returns an error if a host shows that the state is older than a replacement of the CA or a removal.
+// The holder cannot adopt such records, because another CA has signed them.
+func (s *state) compare(v visit) error {
+	if v.IsCAReplaced && !s.IsRevived {
+		return fmt.Errorf("%s has returned to a CA that was replaced: run `tarn keys restore` with the newest keys, or else repeat `tarn machines replace-ca`", v.host.Name)
+	}
+	var refused []string
+	for _, r := range v.Roster.Removed() {
+		if name := r.Removal.Name; !s.Roster.IsRemoved(name) && r.Serial >= s.Roster.Removal(name).Serial {
+			refused = append(refused, name)
+		}
+	}
+	if slices.Sort(refused); refused == nil {
+		return nil
+	}
+	return fmt.Errorf("%s refuses %s, which an earlier CA has removed: run `tarn keys restore`, or for each name `tarn machines remove --force` or `tarn machines allow`", v.host.Name, volume.ShortList(refused))
 }
 
 // deliver sends the roster to all hosts that are not removed, and stores any newer records that they have.
@@ -43,7 +62,7 @@ func (a *Service) deliver(ctx context.Context, s *state, enforce bool) ([]visit,
 	if enforce {
 		timeout = enforceTimeout
 	}
-	hosts, delivery := s.hosts(), machines.Delivery{Roster: s.forHosts(), Enforce: enforce}
+	hosts, delivery := s.hosts(), machines.Delivery{Roster: s.Roster.Shared(), Enforce: enforce}
 	visits := make([]visit, len(hosts))
 	var all sync.WaitGroup
 	for i, h := range hosts {
@@ -51,21 +70,26 @@ func (a *Service) deliver(ctx context.Context, s *state, enforce bool) ([]visit,
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			receipt, err := call(ctx, a, s, h, machines.Deliver, delivery)
-			visits[i] = visit{h, receipt, err}
+			visits[i] = visit{host: h, Receipt: receipt, err: err}
 		})
 	}
 	all.Wait()
 	learn := func(r machines.Roster, ca *certs.Authority) (changed bool) {
 		for _, v := range visits {
-			changed = r.Merge(ca.Certificate(), v.Roster) || changed
+			changed = r.Merge(ca.Certificate(), v.Roster.Shared()) || changed
 		}
 		return changed
 	}
-	if !learn(delivery.Roster, s.CA) {
-		return visits, nil
+	if learn(delivery.Roster, s.CA) {
+		var err error
+		if s, err = a.ledger.change(ctx, func(s *state) error { learn(s.Roster, s.CA); return nil }); err != nil {
+			return visits, err
+		}
 	}
-	_, err := a.ledger.change(ctx, func(s *state) error { learn(s.Roster, s.CA); return nil })
-	return visits, err
+	for i, v := range visits {
+		visits[i].dissent = s.compare(v)
+	}
+	return visits, nil
 }
 
 // hosts returns the listed hosts that are not removed.
@@ -75,13 +99,17 @@ func (s *state) hosts() config.Hosts {
 
 // call verifies the host by its name. It accepts an old address and an expired certificate, which a delivery corrects.
 func call[Request, Result any](ctx context.Context, a *Service, s *state, h config.Host, method link.Method[Request, Result], request Request) (result Result, err error) {
-	conn, err := a.dial(s, h.Link(), func(leaf *x509.Certificate) error {
+	client, err := s.CA.HolderClient(a.cfg.Name, func(leaf *x509.Certificate) error {
 		subject, _ := certs.SubjectOf(leaf)
 		if subject.Role != certs.Host || subject.Name != h.ID() || leaf.CheckSignatureFrom(s.CA.Certificate()) != nil {
-			return fmt.Errorf("the machine has no certificate for %s from this CA: invite it again", h.Name)
+			return fmt.Errorf("the machine has no certificate for %s from this CA: invite it again, or run `tarn keys restore` if this CA is not the newest", h.Name)
 		}
 		return s.Roster.Admit(subject)
 	})
+	if err != nil {
+		return result, err
+	}
+	conn, err := link.Dial(h.Link(), client, a.cfg.DialOptions...)
 	if err != nil {
 		return result, err
 	}
@@ -93,14 +121,6 @@ func call[Request, Result any](ctx context.Context, a *Service, s *state, h conf
 		err = fmt.Errorf("it has not joined: run `tarn machines invite %s`, or `tarn keys restore` if the CA was lost", h.Name)
 	}
 	return result, errors.Join(err, conn.Close())
-}
-
-func (a *Service) dial(s *state, address string, verify func(*x509.Certificate) error) (*grpc.ClientConn, error) {
-	client, err := s.CA.HolderClient(a.cfg.Name, verify)
-	if err != nil {
-		return nil, err
-	}
-	return link.Dial(address, client, a.cfg.DialOptions...)
 }
 
 // readKeys returns the keys of the hosts that answer, by their IDs, and an error for the others.

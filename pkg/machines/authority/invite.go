@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -116,7 +117,14 @@ func (a *Service) awaited(matches func(invitation) bool) (addresses []string) {
 
 const remedy = "create a new one with `tarn machines invite`"
 
-var errUnknownToken = errors.New("the token was replaced, withdrawn or has expired: " + remedy)
+var (
+	errUnknownToken = errors.New("the token was replaced, withdrawn or has expired: " + remedy)
+	errUsedToken    = errors.New("the token was already used: " + remedy)
+	errNoProof      = errors.New("the token was already used, and this machine's version of Tarn cannot prove that it has used the token itself: " + remedy)
+)
+
+// shortID returns the part of a token's ID for machines.Machine.Token.
+func shortID(tokenID string) string { return fmt.Sprintf("%.16s", tokenID) }
 
 // hasPartner reports whether another host holds the CA. Unlike routers, hosts do not share their tokens.
 func (a *Service) hasPartner() bool {
@@ -125,17 +133,35 @@ func (a *Service) hasPartner() bool {
 	})) > 0
 }
 
-// redeem returns the invitation of a token that a machine presents at an address. publicKey is nil while it is unknown.
-func (s *state) redeem(tokenID, address string, publicKey []byte) (invitation, error) {
-	switch i, isKnown := s.Invitations[tokenID]; {
+// applicant is a machine that has accepted a proposal.
+type applicant struct {
+	publicKey []byte
+	// isProven is true if the machine has shown that it has the private key.
+	isProven bool
+}
+
+// redeem returns the invitation of a token that a machine presents at an address. who is nil before the machine has applied.
+func (s *state) redeem(tokenID, address string, who *applicant) (invitation, error) {
+	i, isKnown := s.Invitations[tokenID]
+	// After a restore of etcd, only the record that a host has sent back shows that the token was used.
+	if m := s.Roster.Machine(i.Role, i.Name); i.UsedBy == nil && m != nil && m.Token == shortID(tokenID) {
+		leaf, err := x509.ParseCertificate(m.Certificate)
+		if err != nil {
+			return i, err
+		}
+		i.UsedBy = leaf.RawSubjectPublicKeyInfo
+	}
+	switch {
 	case !isKnown:
 		return i, errUnknownToken
 	case time.Now().After(i.Expires):
 		return i, fmt.Errorf("the token expired at %s: %s", i.Expires.UTC().Format(time.RFC3339), remedy)
 	case i.Address != address:
 		return i, fmt.Errorf("the token is for %s at %s: use it there, or %s", i.Name, i.Address, remedy)
-	case i.UsedBy != nil && publicKey != nil && !bytes.Equal(i.UsedBy, publicKey):
-		return i, errors.New("the token was already used: " + remedy)
+	case i.UsedBy != nil && who != nil && !bytes.Equal(i.UsedBy, who.publicKey):
+		return i, errUsedToken
+	case i.UsedBy != nil && who != nil && !who.isProven: // the public key is no secret
+		return i, errNoProof
 	default:
 		return i, s.Roster.Admit(s.Roster.Subject(i.Role, i.Name))
 	}

@@ -20,25 +20,30 @@ func (s *state) issue(m certs.Subject, publicKey []byte) (g machines.Grant, err 
 	if err := s.Roster.Admit(m); err != nil {
 		return g, err
 	}
-	g.CA, g.Roster = s.CA.Certificate().Raw, s.forHosts()
+	g.CA, g.Roster = s.CA.Certificate().Raw, s.Roster.Shared()
 	g.Certificate, err = s.CA.Issue(m, publicKey, s.addressesOf(m))
 	return g, err
 }
 
-// enter issues a certificate, and records it for renewal.
+// enter issues a certificate, and records it for renewal. A router that holds the CA renews its own.
 func (s *state) enter(m machines.Machine, publicKey []byte) (machines.Grant, error) {
 	g, err := s.issue(m.Subject, publicKey)
 	if err == nil {
-		m.Certificate = g.Certificate
-		err = s.put(machines.Record{Machine: &m})
+		r := machines.Record{Machine: &m}
+		if !r.IsOnlyListed() {
+			m.Certificate = g.Certificate
+		}
+		err = s.put(r)
 	}
-	g.Roster = s.forHosts()
+	g.Roster = s.Roster.Shared()
 	return g, err
 }
 
 // renew replaces the recorded certificates that are due. Their keys stay, so a machine need not take part.
 func (s *state) renew() error {
-	for _, r := range s.Roster.Select(func(r machines.Record) bool { return r.Machine != nil && r.Machine.Certificate != nil }) {
+	for _, r := range s.Roster.Select(func(r machines.Record) bool {
+		return r.Machine != nil && r.Machine.Certificate != nil && !r.IsOnlyListed()
+	}) {
 		m := *r.Machine
 		leaf, err := x509.ParseCertificate(m.Certificate)
 		if err != nil {

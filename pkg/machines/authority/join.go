@@ -3,6 +3,8 @@ package authority
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -15,32 +17,30 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
+	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 const joinTimeout = 2 * time.Minute
 
 // knock completes or refuses the join of a machine that waits at an address. Usually none does.
 func (a *Service) knock(ctx context.Context, address string) {
+	if a.Removal() != nil { // the hosts would not pass on their keys
+		return
+	}
 	if _, isBusy := a.knocking.LoadOrStore(address, true); isBusy {
 		return
 	}
 	defer a.knocking.Delete(address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	// gRPC can reconnect between two calls, so every handshake must prove the same token.
 	var tokenID atomic.Value
-	conn, err := a.dial(a.ledger.last.Load(), address, func(leaf *x509.Certificate) error {
-		if id := token.IDOf(leaf); id == "" || !tokenID.CompareAndSwap(nil, id) && tokenID.Load() != id {
-			return errors.New("the machine does not have the token")
-		}
-		return nil
-	})
+	conn, err := a.dialOnce(address, &tokenID)
 	if err == nil {
 		defer conn.Close() //nolint:errcheck // all calls have ended
 		_, err = machines.Greet.Call(ctx, conn, machines.None{})
 	}
 	log := a.cfg.Log.WithField("address", address)
-	if err != nil {
+	if err != nil || tokenID.Load() == "" {
 		log.WithError(err).Debug("no machine waits to join")
 		return
 	}
@@ -54,6 +54,29 @@ func (a *Service) knock(ctx context.Context, address string) {
 		return
 	}
 	log.Info("a machine has joined")
+}
+
+// dialOnce returns a connection that cannot reconnect, so the keys reach only the machine that gave the proof.
+// It stores the ID of the server's token. It accepts a daemon without a token, which would log a refused handshake.
+func (a *Service) dialOnce(address string, tokenID *atomic.Value) (*grpc.ClientConn, error) {
+	client, err := a.ledger.last.Load().CA.HolderClient(a.cfg.Name, func(leaf *x509.Certificate) error {
+		if id := token.IDOf(leaf); !tokenID.CompareAndSwap(nil, id) && tokenID.Load() != id {
+			return errors.New("another machine has answered")
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	own := client.Certificates[0]
+	var hasConnected atomic.Bool
+	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if hasConnected.Swap(true) {
+			return nil, errors.New("the connection was interrupted")
+		}
+		return &own, nil
+	}
+	return link.Dial(address, client, a.cfg.DialOptions...)
 }
 
 func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, address string) error {
@@ -72,13 +95,20 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 	if err != nil {
 		return err
 	}
-	proposal := machines.Proposal{Role: i.Role, Name: i.Name, Time: time.Now(), Settings: s.Roster.Settings()}
+	proposal := machines.Proposal{Role: i.Role, Name: i.Name, Time: time.Now(), Settings: s.Roster.Settings(), Challenge: rand.Text()}
 	if key != nil {
 		proposal.KeyFingerprint = key.Fingerprint()
 	}
 	application, err := machines.Propose.Call(ctx, conn, proposal)
-	if _, usedErr := s.redeem(tokenID, address, application.PublicKey); err != nil || usedErr != nil {
-		return cmp.Or(err, usedErr)
+	if err != nil {
+		return err
+	}
+	who := &applicant{application.PublicKey, certs.IsProven(application.PublicKey, proposal.Challenge, application.Proof)}
+	if application.Proof != nil && !who.isProven {
+		return errors.New("the machine does not have the private key that it has named")
+	}
+	if _, err := s.redeem(tokenID, address, who); err != nil {
+		return err
 	}
 	w := machines.Welcome{CHAPKey: key}
 	if i.Role == certs.Host {
@@ -87,7 +117,7 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 		}
 	}
 	_, err = a.ledger.change(ctx, func(s *state) (err error) {
-		if i, err = s.redeem(tokenID, address, application.PublicKey); err == nil {
+		if i, err = s.redeem(tokenID, address, who); err == nil {
 			w.Grant, err = s.use(tokenID, i, application.PublicKey, w.Authority != nil)
 		}
 		return err
@@ -115,7 +145,9 @@ func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool
 	}
 	i.UsedBy = publicKey
 	s.Invitations[tokenID] = i
-	return s.enter(machines.Machine{Subject: s.Roster.Subject(i.Role, i.Name), WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA}, publicKey)
+	return s.enter(machines.Machine{
+		Subject: s.Roster.Subject(i.Role, i.Name), WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA, Token: shortID(tokenID),
+	}, publicKey)
 }
 
 // chapKey returns the key for a machine, or nil if no master key exists and the machine may join without it.

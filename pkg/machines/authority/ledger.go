@@ -25,6 +25,8 @@ type state struct {
 	Roster machines.Roster  `json:"roster"`
 	// Invitations is keyed by the ID of the token.
 	Invitations map[string]invitation `json:"invitations,omitempty"`
+	// IsRevived is true if a restore has undone the replacement of this CA.
+	IsRevived bool `json:"isRevived,omitempty"`
 
 	// shared is the roster's settings.
 	shared config.Config
@@ -49,11 +51,6 @@ func newState() (*state, error) {
 }
 
 func (s *state) put(r machines.Record) error { return s.Roster.Put(s.CA, r) }
-
-// forHosts returns the records that other machines store.
-func (s *state) forHosts() machines.Roster {
-	return s.Roster.Select(func(r machines.Record) bool { return !r.IsNodePod() })
-}
 
 func (s *state) export() ([]byte, error) { return json.Marshal(state{CA: s.CA, Roster: s.Roster}) }
 

@@ -15,8 +15,8 @@ const (
 	maxStateBytes  = 1 << 20
 	maxInvitations = 200
 	maxRemovals    = 1000
-	// maxNodePods limits only the list. Further nodes work, but displace the oldest.
-	maxNodePods = 1000
+	// maxPods limits only the list. Further nodes and routers work, but displace the oldest.
+	maxPods = 1000
 	// maxLastingBytes leaves room for maxInvitations and maxRemovals.
 	maxLastingBytes = maxStateBytes / 2
 )
@@ -27,24 +27,31 @@ func (s *state) checkRoomFor(name string) error {
 	if _, isListed := s.shared.Hosts.Find(name); isListed {
 		return nil
 	}
-	data, err := json.Marshal(s.forHosts().Select(func(r machines.Record) bool { return r.Removal == nil || r.Removal.IsLifted }))
+	data, err := json.Marshal(s.Roster.Shared().Select(func(r machines.Record) bool { return r.Removal == nil || r.Removal.IsLifted }))
 	if len(data) > maxLastingBytes {
 		return fault.New(fault.Exhausted, "the records of invited and allowed names have reached the limit: drop those of former machines with `tarn machines replace-ca`")
 	}
 	return err
 }
 
-// encode returns the stored form. It first drops the oldest node pods that exceed a limit.
+// hasRoomForPod reports whether the record of another pod would displace none.
+func (s *state) hasRoomForPod() (bool, error) {
+	const recordBytes = 1 << 10
+	data, err := json.Marshal(s)
+	return len(s.Roster.Select(machines.Record.IsOnlyListed)) < maxPods && len(data)+recordBytes <= maxStateBytes, err
+}
+
+// encode returns the stored form. It first drops the oldest pods that exceed a limit.
 func (s *state) encode() ([]byte, error) {
-	pods := slices.SortedFunc(maps.Keys(s.Roster.Select(machines.Record.IsNodePod)), func(a, b string) int {
+	pods := slices.SortedFunc(maps.Keys(s.Roster.Select(machines.Record.IsOnlyListed)), func(a, b string) int {
 		return cmp.Compare(s.Roster[a].Serial, s.Roster[b].Serial)
 	})
 	data, err := json.Marshal(s)
 	excessBytes := len(data) - maxStateBytes
-	if err != nil || len(pods) <= maxNodePods && excessBytes <= 0 {
+	if err != nil || len(pods) <= maxPods && excessBytes <= 0 {
 		return data, err
 	}
-	for ; len(pods) > maxNodePods || len(pods) > 0 && excessBytes > 0; pods = pods[1:] {
+	for ; len(pods) > maxPods || len(pods) > 0 && excessBytes > 0; pods = pods[1:] {
 		record, err := json.Marshal(s.Roster[pods[0]])
 		if err != nil {
 			return nil, err

@@ -40,7 +40,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	}
 	settings, err := s.shared.SharedText()
 	must(errors.Join(err, s.put(machines.Record{Settings: settings})))
-	for i := range maxNodePods {
+	for i := range maxPods {
 		must(s.put(machines.Record{Serial: 1e12 + int64(i), Machine: &machines.Machine{Subject: s.Roster.Subject(certs.Node, name("n", i))}}))
 	}
 	for i := range maxRemovals {
@@ -56,7 +56,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	a := New(Config{Role: certs.Router, Name: "r", Identity: id, Log: quiet.Logger(), CA: file, DialOptions: []grpc.DialOption{offline}})
 	a.ledger.last.Store(s)
 
-	_, err = a.Pods().Issue(ctx, certs.Node, "new", key.Public)
+	_, err = a.Pods().Issue(ctx, certs.Node, "new", key.Public, false)
 	must(err)
 	if r := a.ledger.last.Load().Roster; r.Machine(certs.Node, "new") == nil || r.Machine(certs.Node, name("n", 0)) != nil {
 		t.Error("a new node has not displaced the oldest")
@@ -102,4 +102,71 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	s, err = a.ledger.change(ctx, (*state).replaceCA)
 	must(err)
 	must(s.checkRoomFor("further"))
+}
+
+// countingFile is a Store that counts its writes.
+type countingFile struct {
+	store.File
+	writes int
+}
+
+func (m *countingFile) Save(ctx context.Context, data []byte, version string) error {
+	m.writes++
+	return m.File.Save(ctx, data, version)
+}
+
+// crowded returns a router whose state has maxPods records from fill.
+func crowded(t *testing.T, fill func(s *state, i int, key certs.Key) error) (*Service, *countingFile, certs.Key) {
+	key, keyErr := certs.NewKey()
+	s, stateErr := newState()
+	id, err := member.Open(config.Config{StateDir: t.TempDir()}, &certs.Source{})
+	err = errors.Join(keyErr, stateErr, err)
+	for i := 0; i < maxPods && err == nil; i++ {
+		err = fill(s, i, key)
+	}
+	file := &countingFile{File: store.File(t.TempDir() + "/state")}
+	a := New(Config{Role: certs.Router, Name: "r", Identity: id, Log: quiet.Logger(), CA: file})
+	a.ledger.last.Store(s)
+	if _, maintainErr := a.maintain(t.Context()); err != nil || maintainErr != nil {
+		t.Fatal(err, maintainErr)
+	}
+	return a, file, key
+}
+
+func TestRoutersOnShortLivedNodesExpire(t *testing.T) {
+	// Version 0.4.0 has recorded each router with its certificate.
+	a, file, _ := crowded(t, func(s *state, i int, key certs.Key) error {
+		subject := certs.Subject{Role: certs.Router, Name: fmt.Sprintf("r%062d", i)}
+		g, err := s.issue(subject, key.Public)
+		return errors.Join(err, s.put(machines.Record{Serial: int64(1 + i), Machine: &machines.Machine{Subject: subject, Certificate: g.Certificate, HoldsCA: true}}))
+	})
+	if _, err := a.Invite(t.Context(), Guest{certs.Node, "new", "192.0.2.1", time.Hour}); err != nil {
+		t.Error(err)
+	}
+	data, _, err := file.Load(t.Context())
+	if err != nil || len(data) > maxStateBytes || a.cfg.Identity.CA() == nil || len(a.cfg.Identity.Roster()) > 0 {
+		t.Errorf("the state has %d bytes, and %d records would go to the hosts: %v", len(data), len(a.cfg.Identity.Roster()), err)
+	}
+}
+
+func TestALargeClusterEnrollsAgainWithoutAWrite(t *testing.T) {
+	a, file, key := crowded(t, func(s *state, i int, _ certs.Key) error {
+		return s.put(machines.Record{Serial: int64(1 + i), Machine: &machines.Machine{Subject: certs.Subject{Role: certs.Node, Name: fmt.Sprint("n", i)}}})
+	})
+	ctx := t.Context()
+	before, beforeErr := a.Pods().Stamp(ctx)
+	_, removeErr := a.Remove(ctx, Target{Name: "n500"})
+	if after, err := a.Pods().Stamp(ctx); errors.Join(beforeErr, removeErr, err) != nil || after != before {
+		t.Errorf("the removal of a node makes all pods enroll: %v", errors.Join(beforeErr, removeErr, err))
+	}
+	allowErr := a.Allow(ctx, "n500")
+	if after, err := a.Pods().Stamp(ctx); allowErr != nil || err != nil || after == before {
+		t.Errorf("an allowed node keeps its revoked certificate: %v", errors.Join(allowErr, err))
+	}
+	file.writes = 0
+	for _, name := range []string{"n0", "n999", "unlisted"} {
+		if _, err := a.Pods().Issue(ctx, certs.Node, name, key.Public, true); err != nil || file.writes > 0 {
+			t.Errorf("%s has caused %d writes: %v", name, file.writes, err)
+		}
+	}
 }

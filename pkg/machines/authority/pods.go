@@ -16,8 +16,9 @@ type Pods struct{ ledger *ledger }
 // Pods returns the service's part for the key service.
 func (a *Service) Pods() Pods { return Pods{&a.ledger} }
 
-// Issue returns a machines.Grant as JSON, for a pod whose node the caller has verified.
-func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte) ([]byte, error) {
+// Issue returns a machines.Grant as JSON, for a pod whose node the caller has verified. A pod that is not listed
+// displaces another only with its first request. Otherwise the pods of a large cluster would displace each other in turn.
+func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte, isRepeated bool) ([]byte, error) {
 	var g machines.Grant
 	_, err := p.ledger.change(ctx, func(s *state) (err error) {
 		if h, _ := s.shared.Hosts.Find(node); role == certs.Host && !h.InCluster {
@@ -27,8 +28,14 @@ func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte) ([
 		if g, err = s.issue(subject, publicKey); err != nil {
 			return err
 		}
-		if known := s.Roster.Machine(role, node); known != nil && known.Subject == subject {
+		known := s.Roster.Machine(role, node)
+		if known != nil && known.Subject == subject {
 			return nil
+		}
+		if known == nil && isRepeated && role == certs.Node {
+			if hasRoom, err := s.hasRoomForPod(); !hasRoom || err != nil {
+				return err
+			}
 		}
 		return s.put(machines.Record{Machine: &machines.Machine{Subject: subject}})
 	})
@@ -47,13 +54,21 @@ func (p Pods) Admit(ctx context.Context, node string) error {
 	return s.Roster.Admit(s.Roster.Subject(certs.Node, node))
 }
 
-// Stamp returns a text that changes whenever the pods must fetch a new grant.
+// Stamp returns a text that changes whenever the pods must fetch a new grant. The removal of a node or router does
+// not change it, because only hosts act on that, and they get a delivery.
 func (p Pods) Stamp(ctx context.Context) (string, error) {
 	s, err := p.ledger.read(ctx)
 	if err != nil {
 		return "", err
 	}
-	text, err := json.Marshal([]any{s.CA.Certificate().Raw, s.Roster.Settings(), s.Roster.Select(func(r machines.Record) bool { return r.Removal != nil })})
+	removals := s.Roster.Select(func(r machines.Record) bool {
+		if r.Removal == nil {
+			return false
+		}
+		_, isListed := s.shared.Hosts.Find(r.Removal.Name)
+		return r.Removal.IsLifted || isListed || s.Roster.Machine(certs.Host, r.Removal.Name) != nil
+	})
+	text, err := json.Marshal([]any{s.CA.Certificate().Raw, s.Roster.Settings(), removals})
 	return fmt.Sprintf("%x", sha256.Sum256(text)), err
 }
 

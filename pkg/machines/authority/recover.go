@@ -3,8 +3,11 @@ package authority
 import (
 	"bytes"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
 
@@ -26,30 +29,63 @@ func (a *Service) HostKeys(ctx context.Context) (map[string]machines.Secrets, er
 	return a.readKeys(ctx, s, s.hosts())
 }
 
-// Restore makes this machine a holder of a saved CA. It keeps all removals, and reads later ones from the hosts.
-// It replaces another CA only if no machine has joined that one by token.
+// RemovedIn returns the names that the result of Export locks out, in order.
+func RemovedIn(saved []byte) (names []string, _ error) {
+	s, err := parseState(saved)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range s.Roster.Removed() {
+		names = append(names, r.Removal.Name)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// Restore makes this machine a holder of a saved CA. It keeps all removals, and reads later records from the hosts.
+// It replaces a CA that a machine has joined by token only with a successor of that CA.
 func (a *Service) Restore(ctx context.Context, saved []byte) error {
 	id := a.cfg.Identity
 	return a.switchCA(ctx, func(s *state) error {
-		old, err := parseState(saved)
+		next, err := parseState(saved)
 		if err != nil {
 			return err
 		}
-		ca, known := old.CA.Certificate(), s.Roster
-		isSame := bytes.Equal(id.CA(), ca.Raw)
-		if s.CA == nil {
-			known = id.Roster()
-		} else if isSame = s.CA.Certificate().Equal(ca); isSame {
-			s.Roster.Merge(ca, old.Roster)
+		ca, present, known := next.CA.Certificate(), id.CA(), id.Roster()
+		if s.CA != nil {
+			present, known = s.CA.Certificate().Raw, s.Roster
+		}
+		if bytes.Equal(present, ca.Raw) && s.CA != nil {
+			s.Roster.Merge(ca, next.Roster)
 			return nil
 		}
-		for _, r := range known {
-			if r.Machine != nil && r.Machine.WasInvited && !isSame {
-				return fault.New(fault.Precondition, "the saved CA is not the one that %s has joined: restore newer keys, or invite the other machines too", r.Machine.Name)
+		isSuccessor := next.Roster.HasReplaced(present)
+		if invited := firstInvited(known); invited != "" && !isSuccessor && !bytes.Equal(present, ca.Raw) {
+			// Version 0.4.0 has recorded no predecessors, but a host shows that the keys belong to this installation.
+			if isSuccessor = s.CA != nil && next.CA.Created().After(s.CA.Created()) && a.hasMember(ctx, next, s.hosts()); !isSuccessor {
+				return fault.New(fault.Precondition, "the saved CA is not the one that %s has joined: restore newer keys, start a host that has the saved CA, or invite the other machines too", invited)
 			}
 		}
-		return s.become(old)
+		next.IsRevived = known.HasReplaced(ca.Raw)
+		return s.become(next, isSuccessor)
 	})
+}
+
+// firstInvited returns the name of a machine that has joined by token, or "".
+func firstInvited(roster machines.Roster) string {
+	for _, key := range slices.Sorted(maps.Keys(roster)) {
+		if m := roster[key].Machine; m != nil && m.WasInvited {
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// hasMember reports whether one of the hosts has a certificate from the CA of another state. It changes no host.
+func (a *Service) hasMember(ctx context.Context, other *state, hosts config.Hosts) bool {
+	found, err := a.readKeys(ctx, other, hosts)
+	a.cfg.Log.WithError(err).Debug("looked for hosts with the saved CA")
+	return len(found) > 0
 }
 
 // ReplaceCA creates a new CA. Pods follow by themselves, and all other machines must join again.
@@ -74,18 +110,36 @@ func (a *Service) switchCA(ctx context.Context, edit func(*state) error) error {
 	return err
 }
 
+// maxPredecessors limits the replacements that a restore can skip without the help of a host.
+const maxPredecessors = 16
+
 func (s *state) replaceCA() error {
 	next, err := newState()
 	if err != nil {
 		return err
 	}
-	return s.become(next)
+	if s.CA != nil {
+		list := append(slices.Clone(s.Roster.Predecessors()), machines.Fingerprint(s.CA.Certificate().Raw))
+		if err := next.put(machines.Record{Predecessors: list[max(0, len(list)-maxPredecessors):]}); err != nil {
+			return err
+		}
+	}
+	return s.become(next, false)
 }
 
-// become switches to the state of another CA, and carries over the removals and the settings.
-func (s *state) become(next *state) error {
+// become switches to the state of another CA, and carries over the settings and the removals.
+// isSuccessor means that the other CA has replaced this one before, so it has seen the removals up to then.
+func (s *state) become(next *state, isSuccessor bool) error {
 	for _, r := range s.Roster {
-		if r.Settings != "" || r.Removal != nil && !r.Removal.IsLifted {
+		isCarried := r.Settings != ""
+		switch {
+		case r.Removal == nil:
+		case !r.Removal.IsLifted:
+			isCarried = !isSuccessor || r.Serial >= next.CA.Created().UnixMilli()
+		case !isSuccessor: // the name was allowed after the keys were saved
+			isCarried = next.Roster.IsRemoved(r.Removal.Name) && r.Serial > next.Roster.Removal(r.Removal.Name).Serial
+		}
+		if isCarried {
 			if err := next.put(r.Record); err != nil {
 				return err
 			}

@@ -18,6 +18,8 @@ type Outcome struct {
 	// Open describes the access that the machine keeps, and Missed the hosts that have not confirmed the removal.
 	Open   []string `json:"open,omitempty"`
 	Missed []string `json:"missed,omitempty"`
+	// Warnings describes what else has stopped working.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Target names a machine to remove. Force accepts a name that never had a certificate.
@@ -52,6 +54,9 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 	a.cfg.Log.WithField("machine", name).Info("removed a machine")
 	visits, err := a.deliver(ctx, s, true)
 	o.Open = append(s.secretsOf(name), a.sharedNodeKeys(ctx)...)
+	if s.Roster.Machine(certs.Router, name) != nil {
+		o.Warnings = []string{name + " has run a router, which now stops serving: make sure that another one runs, and in a cluster set router.nodeNames to other nodes"}
+	}
 	for _, v := range visits {
 		if v.err == nil && !v.Roster.IsRemoved(name) {
 			v.err = errors.New("it has a later record that allows the machine: repeat the command")
@@ -63,7 +68,7 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 			o.Open = append(o.Open, v.host.Name+" "+text)
 		}
 	}
-	return o, errors.Join(err, a.cfg.Identity.Merge(s.forHosts()))
+	return o, errors.Join(err, a.cfg.Identity.Merge(s.Roster.Shared()))
 }
 
 func (a *Service) sharedNodeKeys(ctx context.Context) []string {

@@ -4,6 +4,7 @@ package authority
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -108,6 +110,14 @@ func (a *Service) Problem() error {
 	return nil
 }
 
+// Removal returns an error if the stored roster has removed this holder.
+func (a *Service) Removal() error {
+	if s := a.ledger.last.Load(); s == nil || !s.Roster.IsRemoved(a.cfg.Name) {
+		return nil
+	}
+	return fault.New(fault.Precondition, "machine %[1]s was removed, so all hosts refuse it: move its routers to other nodes with router.nodeNames, or run `tarn machines allow %[1]s`", a.cfg.Name)
+}
+
 // round delivers the roster, and returns the addresses of the hosts outside the cluster that did not take it.
 func (a *Service) round(ctx context.Context) (silent []string, err error) {
 	s, err := a.maintain(ctx)
@@ -122,7 +132,7 @@ func (a *Service) round(ctx context.Context) (silent []string, err error) {
 			silent = append(silent, v.host.Link())
 		}
 	}
-	return silent, err
+	return silent, cmp.Or(a.Removal(), err)
 }
 
 // maintain creates the CA if necessary, renews certificates, and keeps this machine's own identity current.
@@ -139,7 +149,7 @@ func (a *Service) maintain(ctx context.Context) (*state, error) {
 				return err
 			}
 		}
-		s.Roster.Merge(s.CA.Certificate(), id.Roster())
+		s.Roster.Merge(s.CA.Certificate(), id.Roster().Shared())
 		maps.DeleteFunc(s.Invitations, func(_ string, i invitation) bool { return time.Since(i.Expires) > time.Hour })
 		if a.cfg.Settings != "" && !a.isAnnounced.Load() {
 			return s.put(machines.Record{Settings: a.cfg.Settings})
@@ -150,9 +160,13 @@ func (a *Service) maintain(ctx context.Context) (*state, error) {
 		return nil, err
 	}
 	a.isAnnounced.Store(true)
+	if s.Roster.IsRemoved(a.cfg.Name) {
+		return s, nil // after a restore of older keys, a delivery can show that the name was allowed again
+	}
 	own := s.Roster.Machine(a.cfg.Role, a.cfg.Name)
-	if own != nil && own.HoldsCA && bytes.Equal(id.CA(), s.CA.Certificate().Raw) && id.Subject() == s.Roster.Subject(a.cfg.Role, a.cfg.Name) {
-		return s, id.Merge(s.forHosts())
+	needsRenewal := machines.Record{Machine: own}.IsOnlyListed() && id.IsDue()
+	if own != nil && own.HoldsCA && !needsRenewal && bytes.Equal(id.CA(), s.CA.Certificate().Raw) && id.Subject() == s.Roster.Subject(a.cfg.Role, a.cfg.Name) {
+		return s, id.Merge(s.Roster.Shared())
 	}
 	err = id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
 		s, err = a.ledger.change(ctx, func(s *state) (err error) {

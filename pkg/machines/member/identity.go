@@ -26,6 +26,8 @@ type state struct {
 	// JoinKey is the key for the token with the ID JoinToken.
 	JoinToken string    `json:"joinToken,omitempty"`
 	JoinKey   certs.Key `json:"joinKey,omitzero"`
+	// Former is ordered from the oldest CA to the newest.
+	Former []formerCA `json:"former,omitempty"`
 }
 
 // Identity is what a machine stores about itself and the others. It is safe for concurrent use.
@@ -99,6 +101,12 @@ func (id *Identity) Subject() (s certs.Subject) {
 	return s
 }
 
+// IsDue reports whether the certificate of a machine that serves no address should be renewed.
+func (id *Identity) IsDue() bool {
+	leaf, err := x509.ParseCertificate(id.state.Load().Certificate)
+	return err != nil || certs.IsDue(leaf, nil)
+}
+
 // Roster returns the records, which the caller must not change.
 func (id *Identity) Roster() machines.Roster { return id.state.Load().Roster }
 
@@ -145,12 +153,11 @@ func (id *Identity) EnrollJSON(fetch func(publicKey []byte) ([]byte, error)) err
 // Install stores a certificate. The removals stay, even if the CA is another one.
 func (id *Identity) Install(key certs.Key, g machines.Grant) error {
 	return id.change(func(s *state) (bool, error) {
-		if !bytes.Equal(s.CA, g.CA) {
-			s.Roster = s.Roster.Removed()
-		}
-		s.Key, s.CA, s.Certificate = key, g.CA, g.Certificate
+		remembered := s.switchCA(g.CA)
+		s.Key, s.Certificate = key, g.Certificate
+		_, oldErr := s.merge(remembered)
 		_, err := s.merge(g.Roster)
-		return true, cmp.Or(err, s.check(g.Certificate))
+		return true, cmp.Or(oldErr, err, s.check(g.Certificate))
 	})
 }
 
@@ -171,7 +178,8 @@ func (s *state) merge(r machines.Roster) (changed bool, err error) {
 	if err != nil {
 		return false, certs.ErrNoCertificate
 	}
-	return s.Roster.Merge(ca, r), nil
+	s.Roster = s.Roster.Shared()
+	return s.Roster.Merge(ca, r.Shared()), nil
 }
 
 // check returns an error if a certificate would not work on this machine.

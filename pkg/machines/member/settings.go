@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/input"
@@ -25,7 +26,8 @@ type Settings struct {
 	// Restart makes the daemon read its configuration again. It must not block.
 	Restart func()
 
-	mu sync.Mutex
+	mu      sync.Mutex
+	problem atomic.Pointer[error]
 }
 
 // Apply stores changed settings, and restarts the daemon. It refuses settings with which the daemon would not start.
@@ -49,7 +51,7 @@ func (s *Settings) Apply() error {
 		return err
 	}
 	after, err := config.TryShared(c.Origin.File, own, next)
-	if err := cmp.Or(err, c.CheckNames(shared), checkPools(c, after)); err != nil {
+	if err := cmp.Or(err, c.CheckNames(shared), CheckPools(c, after)); err != nil {
 		return err
 	}
 	if err := atomicfile.Replace(c.SharedSettings, []byte(next), 0o600); err != nil {
@@ -59,8 +61,8 @@ func (s *Settings) Apply() error {
 	return nil
 }
 
-// checkPools keeps a mistake in the list from cutting a host off from its volumes.
-func checkPools(before, after config.Config) error {
+// CheckPools keeps a mistake in the list from cutting a host off from its volumes.
+func CheckPools(before, after config.Config) error {
 	for _, p := range before.Pools {
 		isKept := slices.ContainsFunc(after.Pools, func(a config.Pool) bool { return a.Name == p.Name && a.Parent == p.Parent && a.CHAP == p.CHAP })
 		if !isKept && !slices.Contains(after.RetiredPools, p.Name) {

@@ -185,6 +185,13 @@ groups:
         annotations:
           summary: Disks of node {{ $labels.instance }} lack a path
           description: The loss of another link can stop them. Run `tarn check` on that node for the address and the volumes.
+      - alert: TarnNodeAddressChanged
+        expr: tarn_problems{reason="NodeAddressChanged"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The volumes of node {{ $labels.instance }} are exported to its former address
+          description: Restart Tarn on that node, and then drain the node or stop its pods once.
       - alert: TarnPodsNotIsolated
         expr: tarn_problems{reason=~"IsolationFailed|IsolationBypassed"} > 0
         for: 5m
@@ -352,6 +359,13 @@ groups:
         annotations:
           summary: A storage host gets no updates from {{ or $labels.storage_host $labels.instance }}
           description: It misses removals, renewals or settings. Run `tarn machines list`.
+      - alert: TarnMachineCutOff
+        expr: tarn_problems{reason="MachineCutOff"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: No storage host updates {{ $labels.instance }}
+          description: The hosts are down, have new addresses or refuse this machine. Run `tarn check` there for the remedy.
       - alert: TarnCHAPKeysUnusable
         expr: tarn_problems{reason=~"MasterKeyMissing|MasterKeyRefused|MasterKeyDiffers|KeyServiceUnavailable"} > 0
         for: 5m

@@ -1,0 +1,44 @@
+package member
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/machines"
+)
+
+// maxFormerCAs allows for a few attempts at a reinstallation before the keys are restored.
+const maxFormerCAs = 4
+
+// formerCA is what a machine remembers of a CA that it has left. A pod leaves its CA when the cluster is
+// reinstalled, and returns when the keys are restored. The saved keys can be older than these records.
+type formerCA struct {
+	Fingerprint string          `json:"fingerprint"`
+	Roster      machines.Roster `json:"roster"`
+}
+
+// switchCA drops all records of another CA but its removals. It returns the records that the machine remembers of ca.
+func (s *state) switchCA(ca []byte) (remembered machines.Roster) {
+	if bytes.Equal(s.CA, ca) {
+		return nil
+	}
+	var former []formerCA
+	for _, f := range s.Former {
+		if f.Fingerprint == machines.Fingerprint(ca) {
+			remembered = f.Roster
+		} else {
+			former = append(former, f)
+		}
+	}
+	if s.CA != nil {
+		former = append(former, formerCA{machines.Fingerprint(s.CA), s.Roster.Select(func(r machines.Record) bool { return r.Settings == "" })})
+	}
+	s.CA, s.Roster, s.Former = ca, s.Roster.Removed(), former[max(0, len(former)-maxFormerCAs):]
+	return remembered
+}
+
+// isCAReplaced reports whether the machine has returned to a CA whose successor it has known.
+func (id *Identity) isCAReplaced() bool {
+	s := id.state.Load()
+	return slices.ContainsFunc(s.Former, func(f formerCA) bool { return f.Roster.HasReplaced(s.CA) })
+}
