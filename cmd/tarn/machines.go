@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -69,7 +68,7 @@ func callHolder[Request, Result any](c *cobra.Command, flags *config.Flags, m ad
 	defer cancel()
 	err = context.Canceled
 	for range (retry.Backoff{First: 50 * time.Millisecond, Max: time.Second}).Attempts(starting) {
-		if result, err = m.Call(c.Context(), filepath.Join(cfg.HostRoot, api.SummarySocket(cfg)), r, nil); !errors.Is(err, admin.ErrNotRunning) {
+		if result, err = api.CallHolder(c.Context(), cfg, m, r); !errors.Is(err, admin.ErrNotRunning) {
 			break
 		}
 	}

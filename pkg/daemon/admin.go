@@ -43,17 +43,24 @@ func serveCommands(ctx context.Context, path string, commands *admin.Server, log
 }
 
 // serveSummary lets commands read the daemon's state and compare their configuration with the
-// daemon's, until ctx ends.
+// daemon's, until ctx ends. Sidecars can reach this socket, so no call may return a key or a token.
 func (d *daemon) serveSummary(ctx context.Context) {
 	var commands admin.Server
 	summary := d.cfg.Summary()
 	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
 	d.handleState(&commands)
 	d.handleProblems(&commands)
-	api.HandleMachines(&commands, d.member.holder)
-	api.HandleBundles(&commands, d.member.holder)
+	api.HandleSharedCalls(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)
+}
+
+// serveHolder serves the calls that need the CA until ctx ends.
+func (d *daemon) serveHolder(ctx context.Context) {
+	var commands admin.Server
+	api.HandleMachines(&commands, d.member.holder)
+	api.HandleBundles(&commands, d.member.holder)
+	serveCommands(ctx, api.HolderSocket(d.cfg), &commands, d.log)
 }
 
 // logTailBytes is how much of its log a daemon keeps for `tarn report`.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/ha"
@@ -88,6 +89,10 @@ func newHolder(c config.Config, cfg authority.Config, k8s *cluster) (*authority.
 			cfg.NodeKeys = store.Secret{API: k8s.client, Name: name}
 		}
 	}
+	// The holder's socket would otherwise create this directory, with a wider mode.
+	if err := atomicfile.MkdirAll(filepath.Join(c.HostRoot, c.StateDir), 0o700); err != nil {
+		return nil, fmt.Errorf("cannot create stateDir: %w", err)
+	}
 	return authority.New(cfg), nil
 }
 
@@ -99,6 +104,7 @@ func (d *daemon) startMembership(background context.Context, hosted *hostDirecto
 	}
 	if m.holder != nil {
 		d.work.Go(func() error { m.holder.Run(background); return nil })
+		d.work.Go(func() error { d.serveHolder(background); return nil })
 	}
 	switch {
 	case m.settings == nil:

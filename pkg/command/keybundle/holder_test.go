@@ -83,7 +83,7 @@ func TestCAWithAJoinedMachineStays(t *testing.T) {
 		other.serve()
 		other.record(machines.Record{Machine: &machines.Machine{Subject: certs.Subject{Role: certs.Host, Name: "b"}, WasInvited: true}})
 		if !isRunning {
-			other.RunDir += "/empty"
+			other.Endpoint += ".stopped"
 		}
 		if mentions(t, other.restore(old.save()), "not the one that b has joined"); other.hasCAOf(old) {
 			t.Error("the CA was replaced")

@@ -14,7 +14,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
@@ -52,8 +51,6 @@ func Open(c config.Config, report func(...any)) (Machine, error) {
 	m.cluster = kube.NewClient(account, "tarn/"+version.Version)
 	return m, nil
 }
-
-func (m Machine) socket() string { return filepath.Join(m.cfg.HostRoot, api.SummarySocket(m.cfg)) }
 
 func (m Machine) isPod() bool {
 	return m.cluster != nil && (m.cfg.Mode == config.Router || hostroot.IsInContainer(m.cfg.HostRoot))

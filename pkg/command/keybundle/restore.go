@@ -159,7 +159,7 @@ func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) 
 		m.printf("skipped the CA: restore it in a router's pod or on the first host, or pass --hold-ca on a host that has joined")
 		return nil
 	}
-	_, err := api.RestoreCA.Call(ctx, m.socket(), saved, nil)
+	_, err := api.CallHolder(ctx, m.cfg, api.RestoreCA, saved)
 	if errors.Is(err, admin.ErrNotRunning) && m.cfg.CASecret == "" {
 		err = m.restoreCAFile(ctx, saved)
 	}

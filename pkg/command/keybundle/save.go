@@ -57,7 +57,7 @@ func (m Machine) collect(ctx context.Context) Bundle {
 		b.lacks("the master key", cmp.Or(m.cfg.MasterKeySecret, m.cfg.MasterKeyFile)+" does not exist")
 	}
 	if len(m.cfg.Hosts) > 0 {
-		all, err := api.CollectSecrets.Call(ctx, m.socket(), admin.None{}, nil)
+		all, err := api.CallHolder(ctx, m.cfg, api.CollectSecrets, admin.None{})
 		if err != nil {
 			b.lacks("the CA and the keys of other hosts", err)
 		} else if all.Missed != "" {

@@ -159,7 +159,7 @@ func (s *site) serve() *authority.Service {
 	check(s.t, holder.Restore(s.t.Context(), text))
 	var commands admin.Server
 	api.HandleBundles(&commands, holder)
-	l, err := net.Listen("unix", api.SummarySocket(s.Config))
+	l, err := net.Listen("unix", api.HolderSocket(s.Config))
 	check(s.t, err)
 	server := commands.HTTP(s.t.Context())
 	go server.Serve(l)

@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 )
 
-// These are the calls of `tarn keys save` and `tarn keys restore`. They use SummarySocket.
+// These are the calls of `tarn keys save` and `tarn keys restore`. They use HolderSocket.
 const (
 	CollectSecrets admin.Method[admin.None, admin.None, Collection]      = "keys/collect"
 	RestoreCA      admin.Method[json.RawMessage, admin.None, admin.None] = "keys/restore-ca"
@@ -23,7 +23,7 @@ type Collection struct {
 	Missed string `json:"missed,omitempty"`
 }
 
-// HandleBundles registers the calls for saved keys. holder can be nil.
+// HandleBundles registers the calls for saved keys, for HolderSocket.
 func HandleBundles(commands *admin.Server, holder *authority.Service) {
 	onHolder(commands, holder, CollectSecrets, func(ctx context.Context, _ admin.None) (c Collection, err error) {
 		if c.Hosts, err = holder.HostKeys(ctx); err != nil {

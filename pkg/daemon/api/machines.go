@@ -7,7 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 )
 
-// These are the calls of `tarn machines`. They use SummarySocket, which a router has too.
+// These are the calls of `tarn machines`. ListMachines uses SummarySocket, and the others use HolderSocket.
 const (
 	ListMachines  admin.Method[admin.None, admin.None, []authority.Row]         = "machines/list"
 	InviteMachine admin.Method[authority.Guest, admin.None, string]             = "machines/invite"
@@ -16,9 +16,8 @@ const (
 	ReplaceCA     admin.Method[admin.None, admin.None, admin.None]              = "machines/replace-ca"
 )
 
-// HandleMachines registers the calls of `tarn machines`. holder can be nil.
+// HandleMachines registers the calls of `tarn machines` for HolderSocket.
 func HandleMachines(commands *admin.Server, holder *authority.Service) {
-	onHolder(commands, holder, ListMachines, func(ctx context.Context, _ admin.None) ([]authority.Row, error) { return holder.List(ctx) })
 	onHolder(commands, holder, InviteMachine, holder.Invite)
 	onHolder(commands, holder, RemoveMachine, holder.Remove)
 	onHolder(commands, holder, AllowMachine, func(ctx context.Context, name string) (admin.None, error) {
