@@ -1,9 +1,17 @@
 {{/* These templates add Tarn's KMS provider to the controller's pod. Each prints list items, or nothing. */}}
 
+{{/*
+tarn.kms.directory prints the host's directory for the socket, which unwraps keys. Sidecars mount /run/tarn, so it is another one.
+With `hosts`, the pod has no sidecars, and joining hosts copy its endpoint, which must be that of tarn-kms.service.
+*/}}
+{{- define "tarn.kms.directory" -}}
+/run/tarn{{ .Values.nameSuffix }}{{ if not .Values.hosts }}.kms{{ end }}
+{{- end }}
+
 {{/* tarn.kms.env names a host path, because the controller connects after its chroot. */}}
 {{- define "tarn.kms.env" -}}
 {{- if .Values.kmsProvider.enabled -}}
-- {name: TARN_KMS, value: "local=unix:///run/tarn{{ .Values.nameSuffix }}/kms.sock"}
+- {name: TARN_KMS, value: "local=unix://{{ include "tarn.kms.directory" . }}/kms.sock"}
 - {name: TARN_KMS_KEY_FILE, value: /etc/tarn/kms/kms.keys}
 {{- end }}
 {{- end }}
@@ -12,20 +20,22 @@
 {{- if .Values.kmsProvider.enabled -}}
 - name: kms
   {{- include "tarn.imageFields" . | nindent 2 }}
-  args: [kms, serve, "--endpoint=unix:///csi/kms.sock", --key-file=/etc/tarn/kms/kms.keys]
+  args: [kms, serve, "--endpoint=unix:///kms/kms.sock", --key-file=/etc/tarn/kms/kms.keys]
   securityContext: {{- include "tarn.unprivileged" .Values | nindent 4 }}
   resources: {{- toYaml .Values.controller.sidecarResources | nindent 4 }}
   volumeMounts:
-  - {name: socket, mountPath: /csi}
+  - {name: kms-socket, mountPath: /kms}
   - {name: kms-keys, mountPath: /etc/tarn/kms, readOnly: true}
 {{- end }}
 {{- end }}
 
-{{/* tarn.kms.volume is optional, so that the controller serves unencrypted volumes even without the Secret. */}}
+{{/* tarn.kms.volume makes the keys optional, so that the controller serves unencrypted volumes even without the Secret. */}}
 {{- define "tarn.kms.volume" -}}
 {{- if .Values.kmsProvider.enabled -}}
 - name: kms-keys
   secret: {secretName: {{ .Values.kmsProvider.secret | quote }}, optional: true, defaultMode: 0400}
+- name: kms-socket
+  hostPath: {path: {{ include "tarn.kms.directory" . }}, type: DirectoryOrCreate}
 {{- end }}
 {{- end }}
 
