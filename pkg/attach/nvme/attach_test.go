@@ -39,11 +39,11 @@ func TestARepeatedAttachOnlyRefreshesTheGuard(t *testing.T) {
 	w := newWorld(t, portalA, portalB)
 	w.target.ReadOnly = true
 	first := w.attach(nil)
-	w.sectors = 4096
+	w.resize(4096)
 	if again := w.attach(nil); again != first || len(w.options) != 2 {
 		t.Fatalf("got %v after %d connects, want %v", again, len(w.options), first)
 	}
-	w.sectors = 8192
+	w.resize(8192)
 	recovered, _ := w.a.TargetOfDevice(253, 3)
 	must(t, w.a.Rescan(t.Context(), recovered))
 	if got := w.guards[guardName(w.target)].Table; got != (mapper.Table{Sectors: 8192, Target: "delay", Params: "259:1 0 0", IsReadOnly: true}) {

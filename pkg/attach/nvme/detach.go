@@ -93,6 +93,11 @@ func (a *Attacher) disconnect(ctx context.Context, t attach.Target) error {
 // delete works in parallel, because one deletion can wait for I/O that another controller holds.
 func (a *Attacher) delete(all controllers) error {
 	return inParallel(all, func(c controller) error {
+		if c.isLive() {
+			// The deletion of a live controller stops its keep-alive, and then waits a minute for a silent target to
+			// confirm the shutdown (nvme_disable_ctrl). A request that times out marks the controller as lost first.
+			_, _ = a.driver.blocks(c) // the deletion follows in any case
+		}
 		if err := a.driver.set(c, "delete_controller", "1"); err != nil {
 			return fault.New(fault.Unavailable, "cannot delete controller %s of %s: %w", c.name, c.nqn, err)
 		}

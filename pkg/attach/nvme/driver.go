@@ -22,7 +22,8 @@ type driver interface {
 	connect(options string) (string, error)
 	// set writes an attribute. It does nothing if the controller is gone.
 	set(c controller, attribute, value string) error
-	// blocks requests the namespace's number of logical blocks from the target.
+	// blocks requests the namespace's number of logical blocks from the target. If the target does not
+	// respond within keepAliveSeconds, the kernel resets the controller (nvme_tcp_timeout).
 	blocks(c controller) (uint64, error)
 	// flush writes a device's dirty pages, and flushes the target's cache.
 	flush(device string) error
@@ -85,7 +86,9 @@ type adminCommand struct {
 	data      uint64
 	_         uint32
 	dataBytes uint32
-	_         [32]byte
+	_         [24]byte
+	timeoutMS uint32
+	_         uint32
 }
 
 func (kernelDriver) blocks(c controller) (uint64, error) {
@@ -95,6 +98,7 @@ func (kernelDriver) blocks(c controller) (uint64, error) {
 	pinner.Pin(&page[0])
 	defer pinner.Unpin()
 	command := adminCommand{opcode: identify, namespace: 1, data: uint64(uintptr(unsafe.Pointer(&page[0]))), dataBytes: uint32(len(page))}
+	command.timeoutMS = keepAliveSeconds * 1000
 	err := withOwnFile(c, "/dev/"+c.name, func(f *os.File) error {
 		status, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlAdminCommand, uintptr(unsafe.Pointer(&command)))
 		if errno != 0 {

@@ -128,6 +128,8 @@ type world struct {
 
 	mu          sync.Mutex
 	down        map[string]bool
+	silent      string
+	timeout     chan struct{}
 	refusal     error
 	requiresKey bool
 	uuid        string
@@ -238,6 +240,9 @@ func (w *world) set(c controller, attribute, text string) error {
 	defer w.lock()()
 	switch attribute {
 	case "delete_controller":
+		if c.portal.String() == w.silent && value(w.a.controller(c.nqn, c.name)).isLive() {
+			w.t.Errorf("the deletion of %s has waited a minute for its target", c.name)
+		}
 		w.free(c.name)
 		return os.RemoveAll(c.dir)
 	case "rescan_controller":
@@ -248,8 +253,34 @@ func (w *world) set(c controller, attribute, text string) error {
 	return nil
 }
 
-func (w *world) blocks(controller) (uint64, error) { return w.sectors, nil }
-func (w *world) flush(string) error                { return w.onFlush() }
+// silence drops a portal's packets. Its controllers remain live until the returned function lets a request time out.
+func (w *world) silence(portal string) (timeOut func()) {
+	defer w.lock()()
+	w.silent, w.timeout = portal, make(chan struct{})
+	return func() { close(w.timeout) }
+}
+
+func (w *world) resize(sectors uint64) {
+	defer w.lock()()
+	w.sectors = sectors
+}
+
+func (w *world) blocks(c controller) (uint64, error) {
+	unlock := w.lock()
+	sectors, isSilent := w.sectors, c.portal.String() == w.silent
+	if unlock(); !isSilent {
+		return sectors, nil
+	}
+	select {
+	case <-w.timeout:
+		defer w.lock()()
+		w.write("class/nvme/"+c.name, "state", "resetting")
+	case <-w.t.Context().Done():
+	}
+	return 0, unix.EINTR
+}
+
+func (w *world) flush(string) error { return w.onFlush() }
 
 func (w *world) Create(name, _ string, t mapper.Table) (mapper.Device, error) {
 	if _, err := w.Get(name); err == nil {

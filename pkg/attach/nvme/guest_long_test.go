@@ -5,6 +5,7 @@ package nvme
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -112,4 +113,33 @@ func TestGuestTheSpareOutlastsAMissingNamespace(t *testing.T) {
 	must(t, os.WriteFile(s.subsystem+"/namespaces/1/enable", []byte("1"), 0))
 	s.awaitRestored("path A, spare A")
 	must(t, wait())
+}
+
+// A controller counts as live for several seconds after its link has failed.
+func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
+	for _, portal := range []string{portalA, portalB} {
+		t.Run(portal, func(t *testing.T) {
+			s := serve(t, portalA, portalB)
+			s.target.Multipath = true
+			afterCut := func(what string, call func() error) {
+				s.awaitRestored("path A, path B, spare A")
+				defer s.cut(portal)()
+				start := time.Now()
+				err := call()
+				if t.Logf("%s took %s", what, time.Since(start)); err != nil || time.Since(start) > 20*time.Second {
+					t.Errorf("%s was too slow or failed: %v", what, err)
+				}
+			}
+			s.attach(nil)
+			afterCut("a detach", func() error { return s.a.Detach(t.Context(), s.target) })
+
+			guard := s.a.blockDir(filepath.Base(s.attach(nil).Path))
+			must(t, os.Truncate(s.file, 2*volumeBytes))
+			machine.Sh(t, "losetup", "--set-capacity", s.loop)
+			afterCut("an expansion", func() error { return s.a.Rescan(t.Context(), s.target) })
+			if size := value(number(guard, "size")) * 512; size != 2*volumeBytes {
+				t.Errorf("the device has %d bytes", size)
+			}
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package nvme
 
 import (
+	"context"
 	"os"
 	"testing"
 
@@ -102,4 +103,36 @@ func TestARestartDoesNotReturnToTheRecordedHost(t *testing.T) {
 	w.attach(nil)
 	w.target.Pool, w.target.Portals = "tank", []string{portalA}
 	w.wantRestored("path B, spare B")
+}
+
+func TestASilentPathDelaysNoRescan(t *testing.T) {
+	for _, portal := range []string{portalA, portalB} {
+		w := newWorld(t, portalA, portalB)
+		w.target.Multipath = true
+		w.attach(nil)
+		w.silence(portal)
+		w.resize(4096)
+		ctx, cancel := context.WithTimeout(t.Context(), poll.DefaultLimit)
+		err := w.a.Rescan(ctx, w.target)
+		cancel()
+		if got := w.guards[guardName(w.target)].Table.Sectors; err != nil || got != 4096 {
+			t.Errorf("without %s, the guard has %d sectors: %v", portal, got, err)
+		}
+	}
+}
+
+func TestARescanFailsIfNoPathResponds(t *testing.T) {
+	w := newWorld(t, portalA)
+	w.attach(nil)
+	w.silence(portalA)()
+	wantFault(t, w.a.Rescan(t.Context(), w.target), fault.Unavailable, "cannot read the size")
+}
+
+func TestASilentPathIsMarkedAsLostBeforeItsDeletion(t *testing.T) {
+	w := newWorld(t, portalA, portalB)
+	w.target.Multipath = true
+	w.attach(nil)
+	w.silence(portalB)()
+	must(t, w.a.Detach(t.Context(), w.target))
+	w.wantNothingLeft()
 }

@@ -32,13 +32,14 @@ func (a *Attacher) Rescan(ctx context.Context, t attach.Target) error {
 }
 
 // rescanDisk first requests the size itself, because the kernel does not report the end of a scan.
+// It uses all controllers, because one counts as live for several seconds after the loss of its link.
 func (a *Attacher) rescanDisk(ctx context.Context, working controllers) error {
 	dir := a.blockDir(working.disk())
 	blockBytes, err := number(dir, "queue/logical_block_size")
 	if err != nil {
 		return err
 	}
-	blocks, err := a.driver.blocks(working[0])
+	blocks, err := firstResult(working, a.driver.blocks)
 	if err != nil {
 		return err
 	}

@@ -45,6 +45,29 @@ func inParallel[T any](items []T, work func(T) error) error {
 	return errors.Join(failures...)
 }
 
+// firstResult calls work for all items at once, and returns the first success without waiting for the others.
+func firstResult[T, R any](items []T, work func(T) (R, error)) (result R, err error) {
+	type outcome struct {
+		result R
+		err    error
+	}
+	outcomes := make(chan outcome, len(items))
+	for _, item := range items {
+		go func() {
+			result, err := work(item)
+			outcomes <- outcome{result, err}
+		}()
+	}
+	for range items {
+		o := <-outcomes
+		if o.err == nil {
+			return o.result, nil
+		}
+		err = errors.Join(err, o.err)
+	}
+	return result, err
+}
+
 // hold runs work under a lock.
 func (a *Attacher) hold(ctx context.Context, key string, work func() error) error {
 	release, err := a.locks.Lock(ctx, key)
