@@ -48,8 +48,19 @@ func releaseID(osRelease string) string {
 // supportedDistribution adds a finding if Tarn cannot work on this distribution.
 func (c *Checker) supportedDistribution(_ context.Context, add func(...Finding)) {
 	if c.host.distribution() == talos && c.cfg.Mode != config.Node {
-		add(fail("distribution", talosStorageAdvice, "Talos Linux cannot be a storage host, because it has no iSCSI target and no exportfs"))
+		add(fail("distribution", talosStorageAdvice, "Talos Linux cannot be a storage host, because it has no iSCSI target, and Tarn does not support its extension nfs-server"))
 	}
+}
+
+// moduleAdvice returns instructions for getting a kernel module. Talos has no packages, and builds its kernel without dm-delay.
+func (c *Checker) moduleAdvice(name string) string {
+	switch {
+	case c.host.distribution() != talos:
+		return "install the kernel's full module package, and try `modprobe " + name + "`"
+	case name == "dm_delay":
+		return "remove nvme from protocols and use iSCSI, because Talos cannot attach NVMe volumes"
+	}
+	return "use a Talos image that has this module, or remove the protocol from protocols"
 }
 
 // nixSettings maps Debian packages to their equivalents in configuration.nix.

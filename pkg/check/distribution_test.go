@@ -31,6 +31,12 @@ func TestTalosNodeNeedsExtensionsOnlyForISCSI(t *testing.T) {
 	}
 }
 
+func TestTalosNodeCannotUseNVMe(t *testing.T) {
+	c := newTestChecker(t, files{"etc/os-release": "ID=talos\n", "sys/module/nvme_tcp/": ""}, nil)
+	f := named(t, collect(t, nvmeChecks{c}.nodeProbes()[0].do), "nvme host modules")
+	want(t, f, Fail, "dm_delay", "Talos cannot attach NVMe", "use iSCSI")
+}
+
 func TestTalosCannotBeAStorageHost(t *testing.T) {
 	c := newTestChecker(t, files{"etc/os-release": "ID=talos\n"}, nil)
 	want(t, named(t, collect(t, c.supportedDistribution), "distribution"), Fail, "cannot be a storage host", "another distribution")

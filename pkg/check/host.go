@@ -141,8 +141,7 @@ func (c *Checker) module(what string, names ...string) Finding {
 		case c.hasModule(name):
 			found = append(found, name+" can be loaded")
 		default:
-			return fail(what, "install the kernel's full module package, and try `modprobe "+name+"`",
-				"%s is neither loaded nor installed for this kernel", name)
+			return fail(what, c.moduleAdvice(name), "%s is neither loaded nor installed for this kernel", name)
 		}
 	}
 	return ok(what, "%s", strings.Join(found, ", "))

@@ -24,9 +24,13 @@ func (c *Checker) lvm(ctx context.Context, add func(...Finding)) {
 		add(warn("lvm", "deactivate the volume group with vgchange --activate n, and "+lvmFilter, "has activated logical volumes inside zvols: %s", volume.ShortList(held)))
 		return
 	}
+	add(c.judgeLVM(ctx, "lvm", func(conf lvmConfig, devices *string) Finding { return lvmFinding(conf, devices, c.zvolNames()) }))
+}
+
+// judgeLVM passes LVM's settings and the result of devicesFile to judge, if LVM is installed.
+func (c *Checker) judgeLVM(ctx context.Context, name string, judge func(conf lvmConfig, devices *string) Finding) Finding {
 	if _, err := c.lookPath("lvm"); err != nil {
-		add(ok("lvm", "is not installed"))
-		return
+		return ok(name, "is not installed")
 	}
 	conf := lvmConfig{}
 	for _, file := range []string{"etc/lvm/lvm.conf", "etc/lvm/lvmlocal.conf"} { // later files override earlier files
@@ -35,17 +39,15 @@ func (c *Checker) lvm(ctx context.Context, add func(...Finding)) {
 			continue
 		}
 		if err != nil {
-			add(fail("lvm", "see /"+file, "%v", err))
-			return
+			return fail(name, "see /"+file, "%v", err)
 		}
 		conf.parse(text)
 	}
 	used, err := c.devicesFile(ctx, conf)
 	if err != nil {
-		add(fail("lvm", "see `lvmconfig --typeconfig full`", "cannot determine whether LVM uses a devices file: %v", err))
-		return
+		return fail(name, "see `lvmconfig --typeconfig full`", "cannot determine whether LVM uses a devices file: %v", err)
 	}
-	add(lvmFinding(conf, used, c.zvolNames()))
+	return judge(conf, used)
 }
 
 // lvmFinding reports whether LVM scans zvols. devices is the content of LVM's devices file, or
@@ -58,13 +60,20 @@ func lvmFinding(conf lvmConfig, devices *string, zvols []string) Finding {
 		}
 		return ok("lvm", "uses a devices file, which has no zvol")
 	}
-	for _, key := range []string{"devices/global_filter", "devices/filter"} {
-		patterns, set := conf[key]
-		if set && !passesFilter(patterns, zvols) {
-			return ok("lvm", "%s excludes zvols", key)
-		}
+	if key := conf.filterAgainst(zvols); key != "" {
+		return ok("lvm", "%s excludes zvols", key)
 	}
 	return warn("lvm", lvmFilter, "scans zvols, so %s", lvmRisk)
+}
+
+// filterAgainst returns the setting that rejects the device with these names, or "".
+func (l lvmConfig) filterAgainst(names []string) string {
+	for _, key := range []string{"devices/global_filter", "devices/filter"} {
+		if patterns, set := l[key]; set && !passesFilter(patterns, names) {
+			return key
+		}
+	}
+	return ""
 }
 
 // devicesFile returns the content of the devices file, or nil if LVM does not use it

@@ -22,3 +22,19 @@ func TestNVMeHostAuthentication(t *testing.T) {
 		{"unknown", nil, nil, OK, []string{"not tested"}},
 	}, (*Checker).nvmeAuthentication)
 }
+
+func TestNVMeAndLVM(t *testing.T) {
+	lvm := tools{"lvm": {}}
+	filter := func(patterns string) files {
+		return files{"etc/lvm/lvm.conf": "devices { global_filter = [ " + patterns + " ] }"}
+	}
+	checkRows(t, []row{
+		{"not installed", nil, nil, OK, []string{"not installed"}},
+		{"as installed", nil, lvm, Warn, []string{nvmeLVMPattern, "twice"}},
+		{"only zvols", filter(`"r|^/dev/zd|"`), lvm, Warn, nil},
+		{"the advice", filter(`"r|^/dev/zd|", ` + nvmeLVMPattern), lvm, OK, []string{"global_filter"}},
+		{"accepted by another name", filter(nvmeLVMPattern + `, "a|.*|"`), lvm, Warn, []string{`remove any "a|.*|"`}},
+		{"only the system disk", filter(`"a|^/dev/sda|", "r|.*|"`), lvm, OK, nil},
+		{"devices file", files{"etc/lvm/devices/system.devices": "", "etc/lvm/lvm.conf": "devices { use_devicesfile = 1 }"}, lvm, OK, []string{"devices file"}},
+	}, func(c *Checker) Finding { return named(t, collect(t, c.nvmeLVM), nvmeLVMLine) })
+}

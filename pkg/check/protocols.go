@@ -38,9 +38,10 @@ type nfsChecks struct{ c *Checker }
 
 func (n nfsChecks) storageProbes() []probe {
 	c := n.c
+	cloning := probe{cloningLine, c.blockCloning}
 	if c.nfsStandsBy() {
 		standby := func() Finding { return ok("nfs server", "stopped, because it runs only on the active host") }
-		return append(c.tools("exportfs"), c.modules("nfs server module", "nfsd"), c.simpleProbe("nfs server", standby))
+		return append(c.tools("exportfs"), c.modules("nfs server module", "nfsd"), c.simpleProbe("nfs server", standby), cloning)
 	}
 	return append(c.tools("exportfs"),
 		c.modules("nfs server module", "nfsd"),
@@ -48,7 +49,8 @@ func (n nfsChecks) storageProbes() []probe {
 		c.simpleProbe("mountd", c.mountd),
 		c.simpleProbe("exports directory", c.exportsDir),
 		probe{"nfs settings", c.nfsSettings},
-		c.simpleProbe("boot order", c.bootOrder))
+		c.simpleProbe("boot order", c.bootOrder),
+		cloning)
 }
 
 func (n nfsChecks) nodeProbes() []probe {
@@ -130,6 +132,7 @@ func (n nvmeChecks) nodeProbes() []probe {
 		c.modules("nvme host modules", "nvme_tcp", "dm_delay"),
 		c.simpleProbe("nvme multipath", c.nvmeMultipath),
 		c.simpleProbe("nvme host authentication", c.nvmeAuthentication),
+		{nvmeLVMLine, c.nvmeLVM},
 	}
 	if !c.cfg.Serves(volume.ISCSI) {
 		list = append(list, c.filesystemProbes()...)

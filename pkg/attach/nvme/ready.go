@@ -18,7 +18,7 @@ func (a *Attacher) Ready(ctx context.Context) error {
 			continue
 		}
 		if _, err := a.host.Runner.Run(ctx, run.Cmd{Tool: "modprobe", Args: []string{module}}); err != nil {
-			return fault.New(fault.Unavailable, "NVMe volumes cannot be attached: cannot load the module %s: %w: install the kernel's full module package, or use iSCSI", module, err)
+			return fault.New(fault.Unavailable, "NVMe volumes cannot be attached: cannot load the module %s: %w: use iSCSI, or run `tarn check` on the node to see whether its system offers the module", module, err)
 		}
 	}
 	multipath, err := attribute(a.host.Sys, "module/nvme_core/parameters/multipath")
