@@ -190,3 +190,27 @@ func TestGuestPathsNameTheBlacklist(t *testing.T) {
 		})
 	}
 }
+
+// A session counts as logged in for several seconds after its link has failed.
+func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
+	withMultipathd(t, "")
+	d := newPathDisk(t)
+	afterCut := func(what string, call func()) {
+		d.awaitMissing()
+		cutOnly(t, linkA)
+		start := time.Now()
+		call()
+		if t.Logf("%s took %s", what, time.Since(start)); time.Since(start) > 20*time.Second {
+			t.Errorf("%s was too slow", what)
+		}
+		cutOnly(t)
+	}
+	d.attach()
+	machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+	afterCut("an expansion", func() { d.check(d.node.Rescan(t.Context(), d.published)) })
+	if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
+		t.Errorf("the map has %s bytes", got)
+	}
+	afterCut("a repeated attach", d.attach)
+	afterCut("a detach", func() { d.check(d.node.Detach(t.Context(), d.published)) })
+}
