@@ -71,6 +71,9 @@ func fakeMkfs(w fakeTools, args []string) int {
 	if len(args) == 0 {
 		return complain(1, "no device name given in argument list\nUsage: mkfs.xfs\n%s", w.get("usage"))
 	}
+	if name := w.get("unknown option"); name != "" && strings.Contains(strings.Join(args, " "), name) {
+		return complain(1, "\nBad option(s) specified: %s", name)
+	}
 	if name := w.get("unknown feature"); name != "" && strings.Contains(strings.Join(args, " "), name) {
 		return complain(1, "Invalid filesystem option set: %s", name)
 	}

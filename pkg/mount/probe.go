@@ -24,6 +24,9 @@ type Content struct {
 	// Blank is true if blkid finds no signature and every sampled region of the device contains
 	// only zeros. The samples include the first and the last MiB.
 	Blank bool
+	// Zeroed is true if the whole device contains only zeros. Probe never sets it, because samples cannot
+	// prove that. A caller that has proof sets it for Format.
+	Zeroed bool
 	// Description is a phrase for use in messages, such as "a filesystem of type ext4" or
 	// "unknown data".
 	Description string

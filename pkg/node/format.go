@@ -50,6 +50,11 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 		return err
 	}
 	if action == formatBlank || action == formatAgain {
+		isZeroed, err := s.takeZeroed(stage)
+		if err != nil {
+			return err
+		}
+		probed.Zeroed = isZeroed && action == formatBlank && stage.State != record.StateFormatting
 		stage.State = record.StateFormatting
 	}
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
@@ -62,6 +67,15 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 		return err
 	}
 	return s.mountSource(ctx, stage, d.Path)
+}
+
+// takeZeroed reports whether the disk still contains only zeros. It must precede the node's first write.
+// It returns true at most once for a disk, because the orchestrator repeats the publish context after that write.
+func (s *Service) takeZeroed(stage *stageOp) (bool, error) {
+	if !stage.zeroed {
+		return false, nil
+	}
+	return s.records.MarkBegun(stage.Target.Serial)
 }
 
 // mountAdditional mounts an already mounted filesystem at another staging path.

@@ -111,6 +111,9 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	if err := s.clearFormattingState(stage); err != nil {
 		return err
 	}
+	if _, err := s.takeZeroed(stage); err != nil {
+		return err
+	}
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}

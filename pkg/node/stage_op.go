@@ -35,6 +35,8 @@ type stageOp struct {
 	// new root directory. Both fields come from the publish context.
 	format volume.Format
 	root   *volume.Root
+	// zeroed is true if the publish context describes the disk as new. See takeZeroed.
+	zeroed bool
 }
 
 // newStageOp parses and validates a request. It does not inspect mounts, devices or records.
@@ -82,7 +84,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
 		return nil, c, err
 	}
-	stage.format, stage.root = c.Format, c.Root
+	stage.format, stage.root, stage.zeroed = c.Format, c.Root, c.Zeroed
 	stage.noWrites = c.ReadOnly || capability.Mode.ReaderOnly()
 	stage.ReadOnly = stage.noWrites
 	if err := stage.applyCapability(capability, attributes); err != nil {

@@ -6,6 +6,7 @@ import "fmt"
 const (
 	KeyFormat = "format"
 	KeyRoot   = "root"
+	KeyZeroed = "zeroed"
 )
 
 // Format controls whether a node may create a filesystem on a disk.
@@ -30,10 +31,13 @@ type Root struct{ UID, GID, Mode uint32 }
 // String returns UID:GID:MODE with an octal mode.
 func (r Root) String() string { return fmt.Sprintf("%d:%d:%04o", r.UID, r.GID, r.Mode) }
 
-// putDisk stores c.Format and c.Root in m, unless they have their default values.
+// putDisk stores the optional keys of a disk in m, unless they have their default values.
 func (c PublishContext) putDisk(m map[string]string) {
 	if c.Format != FormatIfBlank {
 		m[KeyFormat] = string(c.Format)
+	}
+	if c.Zeroed {
+		m[KeyZeroed] = "true"
 	}
 	if c.Multipath {
 		m[KeyMultipath] = "true"
@@ -48,6 +52,10 @@ func (p *parser) disk(c *PublishContext) {
 	if s, ok := p.m[KeyFormat]; ok {
 		c.Format = Format(s)
 		p.check(KeyFormat, s, c.Format == FormatResume || c.Format == FormatNever)
+	}
+	if s, ok := p.m[KeyZeroed]; ok {
+		p.check(KeyZeroed, s, s == "true" || s == "false")
+		c.Zeroed = s == "true"
 	}
 	if s, ok := p.m[KeyMultipath]; ok {
 		p.check(KeyMultipath, s, s == "true" || s == "false")

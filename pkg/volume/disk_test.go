@@ -14,6 +14,7 @@ func TestDiskKeysRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := iscsi()
 		c.Format = rapid.SampledFrom([]Format{FormatIfBlank, FormatResume, FormatNever}).Draw(t, "format")
+		c.Zeroed = rapid.Bool().Draw(t, "zeroed")
 		c.Root = &Root{rapid.Uint32().Draw(t, "uid"), rapid.Uint32().Draw(t, "gid"), rapid.Uint32Max(0o7777).Draw(t, "mode")}
 		if got, err := ParsePublishContext(c.Map()); err != nil || !cmp.Equal(c, got) {
 			t.Fatalf("got %+v, %v, want %+v", got, err, c)

@@ -44,6 +44,9 @@ type PublishContext struct {
 	Generation uint64
 	// Format controls whether the node may create a filesystem on a disk.
 	Format Format
+	// Zeroed is true if this is the first publication of a new disk, which contained only zeros at that time.
+	// Older controllers leave it unset, and older nodes ignore it.
+	Zeroed bool
 	// Root is the owner and mode of the root of a disk's new filesystem, or nil for the mkfs defaults.
 	Root *Root
 	// Multipath is true if the node must connect to all portals of a disk at once. Older nodes ignore it.

@@ -41,10 +41,10 @@ func (pb *Publisher) CheckContact(ctx context.Context, p *pool.Pool, r *record.V
 }
 
 // publishContext adds the keys that all protocols share to the result of contactFor.
-func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format volume.Format, contact map[string]string) map[string]string {
+func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format formatting, contact map[string]string) map[string]string {
 	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}
 	if r.Params.Kind() == volume.Disk {
-		c.Format, c.Root, c.Multipath = format, r.NewRoot(), p.Multipath
+		c.Format, c.Zeroed, c.Root, c.Multipath = format.rule, format.isZeroed, r.NewRoot(), p.Multipath
 	}
 	m := c.Map()
 	maps.Copy(m, contact)

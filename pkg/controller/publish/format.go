@@ -9,22 +9,28 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
+// formatting holds the parts of a publish context that control mkfs.
+type formatting struct {
+	rule     volume.Format
+	isZeroed bool
+}
+
 // formatRule decides whether a node is allowed to format the volume that is being published
 // to it. It also returns the properties that the caller must store together with the
 // publication.
-func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node string, pub record.Publication) (volume.Format, []zfs.Setting, error) {
+func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node string, pub record.Publication) (formatting, []zfs.Setting, error) {
 	if rec.Params.Kind() != volume.Disk || rec.HasUsedSource() {
-		return volume.FormatNever, nil, nil
+		return formatting{rule: volume.FormatNever}, nil, nil
 	}
 	c, err := pb.readContent(ctx, rec, node)
 	if err != nil && rec.Source != (record.Source{}) {
-		return volume.FormatNever, nil, pool.WrapError(err, "check whether volume %s is blank", rec.ID)
+		return formatting{rule: volume.FormatNever}, nil, pool.WrapError(err, "check whether volume %s is blank", rec.ID)
 	}
 	if err != nil {
 		// readContent can fail because the pool is full, and that must not prevent publishing.
 		// Continuing is safe, because the node checks that the disk is blank before formatting.
 		pb.pools.Log(rec.ID).WithError(err).Warn("cannot determine whether the volume was ever written; the node will check that the disk is blank before formatting")
-		return volume.FormatIfBlank, nil, ctx.Err()
+		return formatting{rule: volume.FormatIfBlank}, nil, ctx.Err()
 	}
 	if !pub.IsReadOnly() {
 		if pub.Type == volume.Mount && (!c.Written || c.Formatter == node) {
@@ -33,8 +39,10 @@ func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node st
 			c.Formatter = ""
 		}
 	}
+	_, isRepeated := rec.Publications[node]
+	c.Zeroed = (rec.IsNewDisk() || c.Zeroed && isRepeated) && !c.Written && c.Formatter == node
 	changed, err := c.ChangedSettings(rec.Dataset)
-	return c.Format(node), changed, err
+	return formatting{c.Format(node), c.Zeroed}, changed, err
 }
 
 // readContent determines whether a zvol has been written to. It compares the stored content

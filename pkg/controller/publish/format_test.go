@@ -1,9 +1,13 @@
 package publish_test
 
 import (
+	"errors"
+	"path"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -72,6 +76,51 @@ func TestOnlyANewDiskWithParametersGetsARoot(t *testing.T) {
 	} {
 		if got := e.MustPublish(rig.To(e.MustCreate(c.request), rig.NodeA))[volume.KeyRoot]; got != c.want {
 			t.Errorf("%s: root is %q, want %q", c.request.Name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyTheFirstPublicationOfANewDiskIsZeroed(t *testing.T) {
+	e := rig.New(t)
+	publishOnce := func(r publish.Request) {
+		e.MustPublish(r)
+		rig.Must(t, e.Unpublish(t.Context(), r.VolumeID, r.NodeID))
+	}
+	dataset := func(r *publish.Request) string { return rig.Parent + "/" + path.Base(r.VolumeID) }
+	raw := func(r publish.Request) publish.Request {
+		r.Capability.Type, r.Capability.FSType = volume.Block, ""
+		return r
+	}
+	copied := func(mode string) func(*publish.Request) {
+		return func(r *publish.Request) {
+			r.VolumeID = e.MustCreate(rig.With(rig.From(rig.Request("copy-"+mode, "iscsi"), rig.OfVolume(r.VolumeID)), "cloneMode", mode)).ID
+		}
+	}
+	for name, before := range map[string]func(*publish.Request){
+		"new":       func(*publish.Request) {},
+		"published": func(r *publish.Request) { publishOnce(*r) },
+		"once-raw":  func(r *publish.Request) { publishOnce(raw(*r)) },
+		"raw":       func(r *publish.Request) { *r = raw(*r) },
+		"read-only": func(r *publish.Request) { r.ReadOnly = true },
+		"linked":    copied("linked"),
+		"full":      copied("full"),
+		"written":   func(r *publish.Request) { rig.Must(t, e.Pool.Write(dataset(r), 256<<10)) },
+		"in-use": func(r *publish.Request) {
+			e.MustPublish(*r)
+			rig.Must(t, e.Pool.Write(dataset(r), 32<<10))
+		},
+		"adopted": func(r *publish.Request) { rig.Must(t, e.ZFS().Inherit(t.Context(), dataset(r), volume.PropContent)) },
+		"restored": func(r *publish.Request) {
+			mark, err := record.Restored{Backup: "5f70bf18"}.Setting()
+			rig.Must(t, errors.Join(err, e.ZFS().Set(t.Context(), dataset(r), mark)))
+		},
+	} {
+		r := rig.To(e.MustCreate(rig.Request(name, "iscsi")), rig.NodeA)
+		before(&r)
+		for range 2 {
+			if got := e.MustPublish(r); (got[volume.KeyZeroed] == "true") != (name == "new") {
+				t.Errorf("%s: the publish context is %v", name, got)
+			}
 		}
 	}
 }

@@ -15,6 +15,8 @@ const (
 	// MinWrittenBytes is the smallest growth of a zvol that is interpreted as a write. Smaller
 	// growth is ignored, because the metadata of an unwritten zvol varies in size.
 	MinWrittenBytes = 4 << 10
+	// maxNewBytes exceeds the metadata of a new zvol, which is about 28 KiB with sectors of 4 KiB.
+	maxNewBytes = 128 << 10
 )
 
 // NewContent marks a zvol that has never been published.
@@ -25,6 +27,14 @@ var NewContent = zfs.Setting{Name: volume.PropContent, Value: "{}"}
 func IsUnused(d zfs.Dataset) bool {
 	value, _ := d.Value(volume.PropContent)
 	return value == NewContent.Value
+}
+
+// IsNewDisk reports whether the volume is a zvol that was created empty in this pool, and never published.
+// Copies, restores, received volumes and adopted volumes are never new.
+func (r *Volume) IsNewDisk() bool {
+	_, isKnown := StoredContent(r.Dataset)
+	return isKnown && IsUnused(r.Dataset) && len(r.Publications) == 0 && r.Source == (Source{}) &&
+		ReadRestored(r.Dataset).Backup == "" && r.Dataset.Bytes("logicalreferenced") <= maxNewBytes
 }
 
 // HasUsedSource reports whether the volume was created from a source that might have had a
@@ -45,6 +55,9 @@ type Content struct {
 	// node can have written to the zvol, and that node used the zvol as a filesystem. Otherwise
 	// Formatter is empty.
 	Formatter string `json:"formatter,omitempty"`
+	// Zeroed is true if the latest publication is the first one of a new disk, and lets Formatter create a
+	// filesystem. It is stored so that a repeated request returns the same publish context.
+	Zeroed bool `json:"zeroed,omitempty"`
 }
 
 // StoredContent returns the content property of d. It returns false if the property is missing or

@@ -402,6 +402,7 @@ func TestFormat1Content(t *testing.T) {
 	for value, want := range map[string]record.Content{
 		`{}`: {},
 		`{"blankBytes":28672,"written":true,"formatter":"worker-a"}`: {BlankBytes: 28672, Written: true, Formatter: "worker-a"},
+		`{"blankBytes":28672,"formatter":"worker-a","zeroed":true}`:  {BlankBytes: 28672, Formatter: "worker-a", Zeroed: true},
 	} {
 		stored := properties{"tarn:content": value}
 		same(t, "encoded", stored, properties{}.add(must(want.ChangedSettings(zfs.Dataset{}))...))

@@ -42,7 +42,7 @@ func FilesystemIDSetting(id, uuid string) zfs.Setting {
 func NewIdentity(d zfs.Dataset, generation string) (list []zfs.Setting, err error) {
 	// Nodes remember formatted disks by their serial, which changes. No node may resume a mkfs without that memory.
 	if content, stored := StoredContent(d); stored {
-		content.Formatter = ""
+		content.Formatter, content.Zeroed = "", false
 		list, err = content.ChangedSettings(d)
 	}
 	if d.Type() == zfs.Filesystem {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -18,9 +19,15 @@ import (
 // send an outdated publish context that still allows formatting.
 const FormattedDir = "formatted"
 
+// begunSuffix names the marker of a new disk to which this node may have written. The disk's
+// ordinary marker replaces it.
+const begunSuffix = ".begun"
+
 // WasFormatted reports whether FormattedDir lists the disk with this serial.
-func (rs Store) WasFormatted(serial string) (bool, error) {
-	_, err := os.Lstat(filepath.Join(rs.Dir, FormattedDir, serial))
+func (rs Store) WasFormatted(serial string) (bool, error) { return rs.hasMarker(serial) }
+
+func (rs Store) hasMarker(name string) (bool, error) {
+	_, err := os.Lstat(filepath.Join(rs.Dir, FormattedDir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, fault.New(fault.Unavailable, "cannot read the list of formatted disks: %w", err)
 	}
@@ -29,18 +36,37 @@ func (rs Store) WasFormatted(serial string) (bool, error) {
 
 // MarkFormatted durably records that the disk with this serial has a filesystem.
 func (rs Store) MarkFormatted(serial string) error {
-	if marked, err := rs.WasFormatted(serial); err != nil || marked {
+	if _, err := rs.addMarker(serial); err != nil {
 		return err
 	}
+	if isBegun, err := rs.hasMarker(serial + begunSuffix); err != nil || !isBegun {
+		return err
+	}
+	return rs.remove(filepath.Join(rs.Dir, FormattedDir, serial+begunSuffix))
+}
+
+// MarkBegun durably records that this node may write to the new disk with this serial. It reports
+// whether the disk had no marker before.
+func (rs Store) MarkBegun(serial string) (isFirst bool, err error) {
+	if isFormatted, err := rs.WasFormatted(serial); err != nil || isFormatted {
+		return false, err
+	}
+	return rs.addMarker(serial + begunSuffix)
+}
+
+func (rs Store) addMarker(name string) (isAdded bool, err error) {
+	if marked, err := rs.hasMarker(name); err != nil || marked {
+		return false, err
+	}
 	dir := filepath.Join(rs.Dir, FormattedDir)
-	err := atomicfile.MkdirAll(dir, 0o700)
+	err = atomicfile.MkdirAll(dir, 0o700)
 	if err == nil {
-		err = rs.write(filepath.Join(dir, serial), nil)
+		err = rs.write(filepath.Join(dir, name), nil)
 	}
 	if err != nil {
-		return fault.New(fault.Unavailable, "cannot record the disk as formatted: check %s and retry: %w", dir, err)
+		return false, fault.New(fault.Unavailable, "cannot record the disk as formatted: check %s and retry: %w", dir, err)
 	}
-	return nil
+	return true, nil
 }
 
 // MarkOlderStages adds the missing marker files to FormattedDir for disks that an older
@@ -71,7 +97,7 @@ func (rs Store) PruneFormatted(keep int) error {
 	}
 	var idle []fs.FileInfo
 	for _, e := range entries {
-		if slices.ContainsFunc(staged, func(r *Stage) bool { return r.Target.Serial == e.Name() }) {
+		if slices.ContainsFunc(staged, func(r *Stage) bool { return r.Target.Serial == strings.TrimSuffix(e.Name(), begunSuffix) }) {
 			continue
 		}
 		if info, err := e.Info(); err == nil {
