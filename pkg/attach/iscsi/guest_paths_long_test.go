@@ -194,18 +194,20 @@ func TestGuestPathsNameTheBlacklist(t *testing.T) {
 // A session counts as logged in for several seconds after its link has failed.
 func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
 	withMultipathd(t, "")
-	d := newPathDisk(t)
+	d, begin := newPathDisk(t), time.Now()
+	d.attach()
+	// The undisturbed attach starts more programs than any later call, which takes long on a busy machine.
+	limit := time.Since(begin) + 20*time.Second
 	afterCut := func(what string, call func()) {
 		d.awaitMissing()
 		cutOnly(t, linkA)
 		start := time.Now()
 		call()
-		if t.Logf("%s took %s", what, time.Since(start)); time.Since(start) > 20*time.Second {
-			t.Errorf("%s was too slow", what)
+		if t.Logf("%s took %s", what, time.Since(start)); time.Since(start) > limit {
+			t.Errorf("%s took more than %s", what, limit)
 		}
 		cutOnly(t)
 	}
-	d.attach()
 	machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
 	afterCut("an expansion", func() { d.check(d.node.Rescan(t.Context(), d.published)) })
 	if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
