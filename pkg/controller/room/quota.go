@@ -55,7 +55,11 @@ func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err erro
 func (l *Lease) failWrites(ctx context.Context) error {
 	l.ledger.mu.Lock()
 	defer l.ledger.mu.Unlock()
-	if l.stopped == nil || l.hasReturned || len(l.job.Datasets) == 0 {
+	// The quota also applies to the other jobs. If the pool is still too full, their own polls stop them.
+	isRunning := func(other *Lease) bool {
+		return other.job.Pool == l.job.Pool && len(other.job.Datasets) > 0 && other.stopped == nil
+	}
+	if l.hasReturned || len(l.job.Datasets) == 0 || slices.ContainsFunc(l.ledger.leases, isRunning) {
 		return nil
 	}
 	d, err := l.guard.get(ctx, l.job.Pool.Dataset(record.IncomingDir))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -209,6 +210,21 @@ func TestStoppedJobThatLingersCannotWrite(t *testing.T) {
 	rig.WantKind(t, r.Explain(context.Canceled), fault.Exhausted)
 	r.discard()
 	h.wantNoQuota()
+}
+
+func TestStoppedJobDoesNotFailTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, 450*mib)
+		a := h.begin(h.job("a", 300*mib, 0))
+		defer a.discard()
+		rig.Must(t, errors.Join(h.Pool.Write(a.dataset, 100*mib), h.Pool.Write(neighbour, 310*mib)))
+		awaitStop(a.ctx, t)
+		rig.Must(t, h.Pool.Erase(neighbour))
+		b := h.begin(h.job("b", 50*mib, 0))
+		defer b.discard()
+		time.Sleep(time.Minute)
+		rig.Must(t, b.write(50*mib))
+	})
 }
 
 func TestVacantPoolCanBeFilled(t *testing.T) {

@@ -45,10 +45,10 @@ func (g *Guard) AdmitSnapshots(ctx context.Context, p *pool.Pool, volumes map[st
 }
 
 // snapshotAllowance has no bottom, because the volumes of a full pool still need their backups. It only keeps a
-// snapshot from taking the pool to the level at which the trash evicts a volume with rebind.
+// snapshot from taking the pool to the level at which the trash evicts a volume with rebind or its snapshot.
 func (g *Guard) snapshotAllowance(p *pool.Pool, s space, heldBytes int64) int64 {
 	free := s.available + heldBytes
-	if level := trash.Floor(s.total); free > level && slices.ContainsFunc(g.sharing(p.Parent), trash.HasVolumes) {
+	if level := trash.Floor(s.total); free > level && (g.bin.NeedsFloor(p) || slices.ContainsFunc(g.sharing(p.Parent), trash.HasVolumes)) {
 		free -= level
 	}
 	return max(s.allowance(heldBytes), free/4)

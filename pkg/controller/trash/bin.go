@@ -4,11 +4,13 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Config holds the settings and dependencies of a Bin.
@@ -33,15 +35,17 @@ type Bin struct {
 
 	// trashes holds the state of each pool's trash. The map never changes.
 	trashes map[*pool.Pool]*trashState
+	// saving has the turn of each ZFS pool for a snapshot that takes space. The map never changes.
+	saving  map[string]*semaphore.Weighted
 	logOnce op.LogOnce
 }
 
 // New returns a Bin.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, destroyer *destroy.Destroyer) *Bin {
 	b := &Bin{cfg: cfg, pools: pools, keys: keys, destroyer: destroyer}
-	b.trashes = map[*pool.Pool]*trashState{}
+	b.trashes, b.saving = map[*pool.Pool]*trashState{}, map[string]*semaphore.Weighted{}
 	for _, p := range pools.All() {
-		b.trashes[p] = &trashState{}
+		b.trashes[p], b.saving[zfs.PoolOf(p.Parent)] = &trashState{}, semaphore.NewWeighted(1)
 	}
 	return b
 }

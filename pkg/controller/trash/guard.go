@@ -44,20 +44,22 @@ func guardedVolumes(p *pool.Pool) []*record.Volume {
 	return slices.DeleteFunc(inTrash(p.Index.ListTombstones()), func(r *record.Volume) bool { return !r.IsGuarded() })
 }
 
-func hasGuarded(p *pool.Pool) bool { return len(guardedVolumes(p)) > 0 }
-
-// needsFloor reports whether p, or a pool that shares its space, has an only copy that would go below the floor.
+// NeedsFloor reports whether p, or a pool that shares its space, has an only copy that would go below the floor.
 // It runs no command.
-func (b *Bin) needsFloor(p *pool.Pool) bool {
+func (b *Bin) NeedsFloor(p *pool.Pool) bool { return b.needsFloorWithout(p, "") }
+
+// needsFloorWithout is like NeedsFloor, but ignores one dataset in the trash.
+func (b *Bin) needsFloorWithout(p *pool.Pool, dataset string) bool {
+	counts := func(r *record.Volume) bool { return r.Dataset.Name != dataset }
 	return slices.ContainsFunc(b.pools.All(), func(other *pool.Pool) bool {
-		return zfs.PoolOf(other.Parent) == zfs.PoolOf(p.Parent) && (hasGuarded(other) || b.hasSavepoints(other))
+		return zfs.PoolOf(other.Parent) == zfs.PoolOf(p.Parent) && (slices.ContainsFunc(guardedVolumes(other), counts) || b.hasSavepoints(other))
 	})
 }
 
 // Admit returns zfs.ErrNoSpace if a call would push the pool below its floor, and thereby evict a volume with rebind
 // or the snapshot of a rebind. Otherwise the needs count against other calls until release. Without those, it runs no command.
 func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (release func(), err error) {
-	if !b.needsFloor(p) {
+	if !b.NeedsFloor(p) {
 		return func() {}, nil
 	}
 	needs, err := compute(ctx)
@@ -78,13 +80,12 @@ func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (relea
 	return release, nil
 }
 
-// reserveAgain calls pool.Set.ReserveAgain, unless the reservation would evict another guarded volume. The caller must
-// hold the lock of the trash.
+// reserveAgain calls pool.Set.ReserveAgain, unless the reservation would evict another guarded volume or a
+// savepoint. The caller must hold the lock of the trash.
 func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, finalName string) (warning string, err error) {
 	warning, err = b.pools.ReserveAgain(ctx, r, finalName)
 	missing := r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes))
-	isOther := func(other *record.Volume) bool { return other.Dataset.Name != r.Dataset.Name }
-	if warning != "" || err != nil || r.Params.Thin || len(missing) == 0 || !slices.ContainsFunc(guardedVolumes(p), isOther) {
+	if warning != "" || err != nil || r.Params.Thin || len(missing) == 0 || !b.needsFloorWithout(p, r.Dataset.Name) {
 		return warning, err
 	}
 	// Only ZFS can compute the reservation of a zvol, so this check comes second.
@@ -93,6 +94,6 @@ func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, 
 		return "", nil
 	}
 	err = errors.Join(err, b.cfg.ZFS.Set(ctx, r.Dataset.Name, zfs.Setting{Name: "refreservation", Value: "none"}))
-	return fmt.Sprintf("the reservation of volume %s would evict a deleted volume with rebind: free up space and run `zfs set refreservation=%s %s`", r.ID, missing[0].Value, finalName),
+	return fmt.Sprintf("the reservation of volume %s would evict a deleted volume with rebind or the snapshot of a rebind: free up space and run `zfs set refreservation=%s %s`", r.ID, missing[0].Value, finalName),
 		pool.WrapError(err, "reserve the space of volume %s", r.ID)
 }

@@ -113,7 +113,7 @@ func (b *Bin) makeRoom(ctx context.Context, compute NeedsFunc) (bool, error) {
 func (b *Bin) readShortfall(ctx context.Context, p *pool.Pool, needed int64) (trashGraph, int64, error) {
 	room, err := b.readSpace(ctx, p)
 	shortfall := needed + metadataBytes - room.expected
-	if needed > 0 && b.needsFloor(p) {
+	if needed > 0 && b.NeedsFloor(p) {
 		shortfall += room.floor()
 	}
 	if err != nil || shortfall <= 0 {

@@ -42,6 +42,13 @@ func (b *Bin) save(ctx context.Context, p *pool.Pool, r *record.Volume, rebind R
 		}
 		points = points.Without(last.Savepoint.Name())
 	}
+	if d.Bytes("refreservation") > 0 { // simultaneous rebinds would all count on the same free space
+		turn := b.saving[zfs.PoolOf(p.Parent)]
+		if err := turn.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer turn.Release(1)
+	}
 	failure, err := b.checkSavepoint(ctx, p, d, points, rebind.GrowthBytes)
 	if failure == "" && err == nil {
 		if err = b.takeSavepoint(ctx, p, d, points, rebind); errors.Is(err, zfs.ErrNoSpace) {
