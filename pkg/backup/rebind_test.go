@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -258,6 +259,12 @@ func TestInterruptedRebindFromABackup(t *testing.T) {
 	}, func(h *host, _ answer) {
 		h.cluster("first").Bind(claim("pvc-2", nfs), fromBackup)
 		h.step(day)
+		// If the bookmark has failed, the copy may have been written, so the rebind keeps its state.
+		for _, name := range h.Pool.Names() {
+			if strings.Contains(name, "pvc-2@tarn-auto.") {
+				rig.Must(h.T, h.Pool.Destroy(h.T.Context(), name))
+			}
+		}
 		h.wantOnly("pvc-2", "orders")
 	})
 }

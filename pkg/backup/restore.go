@@ -67,6 +67,8 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	req.Earlier = s.volumesByClaim(ctx, c, &r)
 	if req.DryRun {
 		req.Plan = &room.Plan{}
+	} else if err := s.holdNewerTrash(ctx, chosen); err != nil {
+		return r, err
 	}
 	for i, b := range chosen {
 		report := func(bytes int64) {
@@ -76,9 +78,13 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 		report(0)
 		if made, err := s.restoreOne(ctx, l, b, req, &r, report); err != nil {
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
+			s.offerTrash(&r, b)
 		} else {
 			row := r.add(l, catalog.Entry{Backup: b})
 			row.Restored, row.Origin = made, c.InstallationOf(catalog.Series{row.Entry})
+			if req.DryRun {
+				s.offerTrash(&r, b)
+			}
 		}
 	}
 	if req.DryRun {
@@ -241,23 +247,6 @@ func (s *Service) warnOfTakenClaims(ctx context.Context, r *Result) {
 	for _, v := range volumes {
 		if o := record.ReadOwner(v.Dataset); o.Claim != "" && restored[o.String()] != "" && restored[o.String()] != v.ID.String() {
 			r.warn(fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it from these manifests", o, v.ID))
-		}
-	}
-}
-
-// warnOfTrash names the deleted volumes of the restored claims that may have newer data than the backups.
-func (s *Service) warnOfTrash(r *Result) {
-	for _, row := range r.Backups {
-		if row.Restored == nil {
-			continue
-		}
-		for _, p := range s.activePools() {
-			for _, v := range p.Index.ListTombstones() {
-				if o := row.Restored.Owner; v.Trash != nil && v.Trash.At.After(row.Time) && record.ReadOwner(v.Dataset).HasClaimOf(o) {
-					r.warn(fmt.Sprintf("claim %s also has the volume %s in the trash, with its data of %s: a claim with rebind prefers it to an unused copy",
-						o, v.UUID, lineage.Stamp(v.Trash.At)))
-				}
-			}
 		}
 	}
 }

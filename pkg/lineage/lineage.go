@@ -97,7 +97,7 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 	switch {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
 		return false
-	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !isCopyOf(next, old):
+	case next.Restored.IsUnused && !old.Restored.IsUnused && HasData(old) && !isCopyOf(next, old) && next.Restored.Original != old.UUID:
 		// next is a copy of a third volume, so it lacks old's data even if old was idle. It wins only if it is newer.
 		// An imported copy also needs proof that old was deleted, which backups alone do not give.
 		return isSuccessor && end(old).Before(copyTime(next)) && !(next.Restored.IsImported && isOnlyBackup(old))

@@ -157,3 +157,22 @@ func TestARepeatedRestoreHasTheRequestedEncryption(t *testing.T) {
 		}
 	})
 }
+
+func TestTheBackupOfAnUnusedCopyIsAsOldAsItsData(t *testing.T) {
+	for _, as := range []string{"data", ""} {
+		withOrders(t, "production", func(s *site) {
+			s.write("newer")
+			s.deleteClaim()
+			s.bound = s.restoreAs("shop/data", "").Backups[0].Restored.Name
+			if s.runSchedule(5 * time.Minute); as == "" {
+				s.deleteClaim()
+			}
+			if r := s.restoreAs("shop/data", as); !strings.Contains(strings.Join(r.Warnings, " "), "in the trash") {
+				s.t.Errorf("the second restore has the warnings %q", r.Warnings)
+			}
+			if rig.Must(s.t, s.try(s.request(s.newName("pvc")), "")); s.read() != "newer" {
+				s.t.Errorf("the claim has %q", s.read())
+			}
+		})
+	}
+}

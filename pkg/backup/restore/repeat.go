@@ -88,12 +88,14 @@ func (h *Host) Inspect(ctx context.Context, id volume.ID) (v *record.Volume, isI
 		}
 		return h.ZFS.Effective(ctx, []string{v.Dataset.Name}, []string{written})
 	})
-	// Without the bookmark, it must be enough that no node has had the volume.
-	return v, states[v.Dataset.Name].Bytes(written) == 0, pool.WrapError(err, "read the changes of volume %s", id)
+	// Without the bookmark, for which a full pool can lack the room, the volume may have been written.
+	bytes, _ := states[v.Dataset.Name].Value(written)
+	return v, bytes == "0", pool.WrapError(err, "read the changes of volume %s", id)
 }
 
 // markUnwritten creates the bookmark by which Inspect detects writes on the storage host.
 func (h *Host) markUnwritten(ctx context.Context, p *pool.Pool, v *record.Volume) {
+	defer h.Provisioner.Room().PauseEvictions(p)()
 	id, release := h.Scratch.Reserve(ctx, p)
 	var snapshots []string
 	err := h.Pools.ChangeHistory("restore", p.Name).Do(ctx, func(ctx context.Context) error {

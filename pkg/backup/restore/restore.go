@@ -141,7 +141,10 @@ func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b c
 			req.Properties[name] = value
 		}
 	}
-	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...), Use: record.Use{CopyOf: b.Time, IsUnused: true}}
+	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...), Use: record.Use{CopyOf: b.DataTime(), IsUnused: true}}
+	if b.Use.IsUnused && len(b.Predecessors) > 0 {
+		req.Restored.Original = cmp.Or(b.Use.Original, b.Predecessors[0])
+	}
 	req.Restored.IsImported = b.Use.IsImported || !req.Owner.HasClaimOf(b.Owner)
 	req.Restored = req.Restored.Replacing(o.Earlier[req.Owner.String()]...)
 	req.Tenure = record.Tenure{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}

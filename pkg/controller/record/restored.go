@@ -21,8 +21,10 @@ type Restored struct {
 
 // Use shows whether a volume has served its claim. Version 0.4.0 neither sets nor keeps it, so the zero value proves nothing.
 type Use struct {
-	// CopyOf is the time of the backup from which the volume was made.
+	// CopyOf is the time of the backup from which the volume was made, or that of the first one for a copy of an unused copy.
 	CopyOf time.Time `json:"copyOf,omitzero"`
+	// Original is the UUID of the volume that wrote the data. Only a copy of an unused copy has it.
+	Original string `json:"original,omitempty"`
 	// IsUnused is true from a restore until the first publication.
 	IsUnused bool `json:"unused,omitempty"`
 	// IsImported is true for an unused copy whose data is from another claim, or may be from another installation.
