@@ -12,6 +12,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -71,10 +72,15 @@ func (r Record) key() string {
 	return ""
 }
 
-// IsOnlyListed reports whether the record is of a node or router that has needed no token, which is usually a
-// pod. Only `tarn machines` reads such a record, so it stays with the holder and can be dropped.
-func (r Record) IsOnlyListed() bool {
-	return r.Machine != nil && r.Machine.Role != certs.Host && !r.Machine.WasInvited
+// IsNodePod reports whether the record only lists a node of the cluster. No other machine needs it.
+func (r Record) IsNodePod() bool {
+	return r.Machine != nil && r.Machine.Role == certs.Node && !r.Machine.WasInvited
+}
+
+// IsOwnRouter reports whether the record is of a router that issues its own certificate, as those in a cluster do.
+// The record shows which machines have had the CA.
+func (r Record) IsOwnRouter() bool {
+	return r.Machine != nil && r.Machine.Role == certs.Router && !r.Machine.WasInvited
 }
 
 // Signed is a record with the CA's signature. It never changes.
@@ -137,8 +143,30 @@ func (r Roster) Select(matches func(Record) bool) Roster {
 	return selected
 }
 
-// Shared returns the records that all machines store. Version 0.4.0 also sends others.
-func (r Roster) Shared() Roster { return r.Select(func(r Record) bool { return !r.IsOnlyListed() }) }
+// MaxRouters limits the records of IsOwnRouter, because routers can run on short-lived nodes.
+const MaxRouters = 100
+
+// Oldest returns the keys of the matching records, oldest first.
+func (r Roster) Oldest(matches func(Record) bool) []string {
+	return slices.SortedFunc(maps.Keys(r.Select(matches)), func(a, b string) int {
+		return cmp.Or(cmp.Compare(r[a].Serial, r[b].Serial), cmp.Compare(a, b))
+	})
+}
+
+// DropOldRouters keeps the newest MaxRouters records of routers. All machines choose the same ones.
+func (r Roster) DropOldRouters() {
+	keys := r.Oldest(Record.IsOwnRouter)
+	for _, key := range keys[:max(0, len(keys)-MaxRouters)] {
+		delete(r, key)
+	}
+}
+
+// Shared returns the records that all machines store.
+func (r Roster) Shared() Roster {
+	shared := r.Select(func(r Record) bool { return !r.IsNodePod() })
+	shared.DropOldRouters()
+	return shared
+}
 
 // Removed returns the removals that are not lifted. Only they outlast a change of the CA.
 func (r Roster) Removed() Roster {

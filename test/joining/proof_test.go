@@ -154,3 +154,26 @@ func TestAMissedDeliveryLeavesNoWarningOnTheHost(t *testing.T) {
 		s.equal("warnings", a.warnings.Load(), 0)
 	})
 }
+
+func TestThePartnerOfAHolderWithdrawsItsTokens(t *testing.T) {
+	for name, withdraw := range map[string]func(b, c *machine, first join.Request){
+		"a removal": func(b, c *machine, first join.Request) {
+			b.s.must(c.join(first))
+			b.s.pass(round)
+			b.remove("c")
+			b.s.must(b.Allow(b.s.Context(), "c"))
+		},
+		"another token": func(b, c *machine, _ join.Request) { b.add(c) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *site) {
+				a := s.firstHost(withPair)
+				b, c := a.add(s.host("b")), s.host("c")
+				first := a.invite(c)
+				withdraw(b, c, first)
+				s.pass(2 * round)
+				c.cannotJoin(first, "c was removed, or has joined with another token")
+			})
+		})
+	}
+}

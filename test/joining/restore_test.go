@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 )
 
@@ -185,4 +186,108 @@ func TestPodsReportTheirReturnToAReplacedCA(t *testing.T) {
 			s.has(r.list(), "n removed")
 		})
 	}
+}
+
+func TestARestoreKeepsTheKnowledgeOfWhoHadTheCA(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		r.add(s.host("a"))
+		etcd := r.read("authority.json")
+		r.stop()
+		q := s.machine(certs.Router, "q")
+		q.write("authority.json", etcd)
+		q.announce(oneHost)
+		s.pass(round)
+		q.stop()
+		r.revert(etcd)
+		s.has(r.remove("q").Open, "q had the CA")
+	})
+}
+
+func TestASuccessorGetsTheRemovalsThatItHasMissed(t *testing.T) {
+	simulate(t, func(s *site) {
+		a := s.firstHost(withPair)
+		b := a.add(s.host("b"))
+		a.add(s.node("n"))
+		s.pass(round)
+		a.stop()
+		b.remove("n")
+		b.stop()
+		s.pass(time.Hour)
+		a.start().replaceCA()
+		s.must(b.start().Restore(s.Context(), a.save()))
+		s.has(b.list(), "n removed")
+	})
+}
+
+func TestNodesForgetTheRemovalOfAHostThatTheHolderLacks(t *testing.T) {
+	for _, isAllowed := range []bool{false, true} {
+		simulate(t, func(s *site) {
+			r, a, n := s.cluster()
+			saved := r.save()
+			if r.remove("a"); isAllowed {
+				s.must(r.Allow(s.Context(), "a"))
+			}
+			r.follow(a, n)
+			r.stop()
+			a.stop()
+			r, a = s.router(podHost), s.host("a").announce(podHost)
+			r.follow(a, n)
+			s.must(errors.Join(n.connect(a), r.Restore(s.Context(), saved)))
+			r.follow(a, n)
+			s.must(n.connect(a))
+		})
+	}
+}
+
+func TestARestoreOfEtcdReportsALaterHost(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		r.add(s.host("a"))
+		etcd := r.read("authority.json")
+		r.announce(twoHosts).add(s.host("b"))
+		s.pass(round)
+		r.configure("mode: router\nhostName: r\n" + oneHost).revert(etcd)
+		s.has(r.Problem(), "b has joined, but is no longer in hosts")
+		s.must(r.announce(twoHosts).Problem())
+	})
+}
+
+func TestARemovalFromAFastClockCanBeLifted(t *testing.T) {
+	simulate(t, func(s *site) {
+		r, a, n := s.cluster()
+		var state struct {
+			CA     *certs.Authority `json:"ca"`
+			Roster machines.Roster  `json:"roster"`
+		}
+		s.must(json.Unmarshal(r.save(), &state))
+		s.must(state.Roster.Put(state.CA, machines.Record{Serial: time.Now().Add(year).UnixMilli(), Removal: &machines.Removal{Name: "n"}}))
+		text, err := json.Marshal(state)
+		s.must(err)
+		r.revert(string(text))
+		r.stop()
+		r = s.router(podHost)
+		r.follow(a, n)
+		s.must(r.Allow(s.Context(), "n"))
+		r.follow(a, n)
+		s.must(n.connect(a))
+	})
+}
+
+func TestARestoreAfterAnEarlyInvitationNeedsItsRemoval(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(twoHosts)
+		a := r.add(s.host("a"))
+		saved, key := r.save(), r.read("master.key")
+		r.stop()
+		s.pass(time.Hour)
+		r = s.machine(certs.Router, "r")
+		r.write("master.key", key)
+		b := r.announce(twoHosts).add(s.host("b"))
+		s.has(r.Restore(s.Context(), saved), "remove b until after the restore")
+		r.remove("b")
+		s.must(errors.Join(r.Restore(s.Context(), saved), r.Allow(s.Context(), "b")))
+		r.rejoin(b)
+		s.must(b.connect(a))
+	})
 }

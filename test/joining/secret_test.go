@@ -72,6 +72,7 @@ func TestARemovedRouterCannotRemoveTheLastHolder(t *testing.T) {
 	s.has(o.Warnings, "q has run a router, which now stops serving")
 	poll.Until(t, "the router has noticed its removal", func() bool { return q.Removal() != nil })
 	s.must(r.Removal())
+	s.has(q.Allow(t.Context(), "q"), "start a holder of the CA on another machine")
 	s.has(errorOf(q.Remove(t.Context(), authority.Target{Name: "r"})), "q was removed")
 }
 

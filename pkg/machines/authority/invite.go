@@ -30,6 +30,8 @@ type invitation struct {
 	Expires time.Time `json:"expires"`
 	// UsedBy is the public key of the machine that has joined.
 	UsedBy []byte `json:"usedBy,omitempty"`
+	// Standing is the result of state.standingOf at the invitation. Version 0.4.0 stores none.
+	Standing string `json:"standing,omitempty"`
 }
 
 func (i invitation) isOpen() bool { return i.UsedBy == nil && time.Now().Before(i.Expires) }
@@ -70,7 +72,7 @@ func (a *Service) Invite(ctx context.Context, g Guest) (text string, err error) 
 		if len(s.Invitations) >= maxInvitations {
 			return fault.New(fault.Exhausted, "there are %d recent tokens, which is the limit: wait until some have expired", maxInvitations)
 		}
-		i := invitation{Role: g.Role, Name: g.Name, Address: address.String(), Expires: time.Now().Add(g.ValidFor)}
+		i := invitation{Role: g.Role, Name: g.Name, Address: address.String(), Expires: time.Now().Add(g.ValidFor), Standing: s.standingOf(g.Role, g.Name)}
 		t := token.New(s.CA.Certificate(), i.Expires, address.Port())
 		s.Invitations[t.ID()], text = i, t.Text()
 		return nil
@@ -143,13 +145,15 @@ type applicant struct {
 // redeem returns the invitation of a token that a machine presents at an address. who is nil before the machine has applied.
 func (s *state) redeem(tokenID, address string, who *applicant) (invitation, error) {
 	i, isKnown := s.Invitations[tokenID]
+	m := s.Roster.Machine(i.Role, i.Name)
 	// After a restore of etcd, only the record that a host has sent back shows that the token was used.
-	if m := s.Roster.Machine(i.Role, i.Name); i.UsedBy == nil && m != nil && m.Token == shortID(tokenID) {
-		leaf, err := x509.ParseCertificate(m.Certificate)
-		if err != nil {
-			return i, err
-		}
-		i.UsedBy = leaf.RawSubjectPublicKeyInfo
+	if i.UsedBy == nil && m != nil && m.Token == shortID(tokenID) {
+		i.UsedBy = publicKeyOf(m)
+	}
+	// The other host of a pair cannot delete this holder's tokens, so its records must withdraw them.
+	isOutdated := i.Standing != "" && i.Standing != s.standingOf(i.Role, i.Name)
+	if i.UsedBy != nil {
+		isOutdated = m == nil || s.Roster.Admit(m.Subject) != nil || !bytes.Equal(publicKeyOf(m), i.UsedBy)
 	}
 	switch {
 	case !isKnown:
@@ -158,6 +162,8 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 		return i, fmt.Errorf("the token expired at %s: %s", i.Expires.UTC().Format(time.RFC3339), remedy)
 	case i.Address != address:
 		return i, fmt.Errorf("the token is for %s at %s: use it there, or %s", i.Name, i.Address, remedy)
+	case isOutdated:
+		return i, fmt.Errorf("%s was removed, or has joined with another token: %s", i.Name, remedy)
 	case i.UsedBy != nil && who != nil && !bytes.Equal(i.UsedBy, who.publicKey):
 		return i, errUsedToken
 	case i.UsedBy != nil && who != nil && !who.isProven: // the public key is no secret
@@ -165,4 +171,18 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 	default:
 		return i, s.Roster.Admit(s.Roster.Subject(i.Role, i.Name))
 	}
+}
+
+// standingOf returns a text that changes with each removal and each join of a machine.
+func (s *state) standingOf(role, name string) string {
+	return fmt.Sprint(s.Roster.Subject(role, name).Epoch, " ", cmp.Or(s.Roster.Machine(role, name), &machines.Machine{}).Token)
+}
+
+// publicKeyOf returns nil for a record without a valid certificate.
+func publicKeyOf(m *machines.Machine) []byte {
+	leaf, err := x509.ParseCertificate(m.Certificate)
+	if err != nil {
+		return nil
+	}
+	return leaf.RawSubjectPublicKeyInfo
 }

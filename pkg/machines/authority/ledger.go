@@ -52,7 +52,9 @@ func newState() (*state, error) {
 
 func (s *state) put(r machines.Record) error { return s.Roster.Put(s.CA, r) }
 
-func (s *state) export() ([]byte, error) { return json.Marshal(state{CA: s.CA, Roster: s.Roster}) }
+func (s *state) export() ([]byte, error) {
+	return json.Marshal(state{CA: s.CA, Roster: s.Roster, IsRevived: s.IsRevived})
+}
 
 const storeTimeout = 30 * time.Second
 

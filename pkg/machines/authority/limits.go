@@ -1,10 +1,7 @@
 package authority
 
 import (
-	"cmp"
 	"encoding/json"
-	"maps"
-	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/machines"
@@ -15,7 +12,7 @@ const (
 	maxStateBytes  = 1 << 20
 	maxInvitations = 200
 	maxRemovals    = 1000
-	// maxPods limits only the list. Further nodes and routers work, but displace the oldest.
+	// maxPods limits only the list. Further nodes work, but displace the oldest.
 	maxPods = 1000
 	// maxLastingBytes leaves room for maxInvitations and maxRemovals.
 	maxLastingBytes = maxStateBytes / 2
@@ -38,14 +35,13 @@ func (s *state) checkRoomFor(name string) error {
 func (s *state) hasRoomForPod() (bool, error) {
 	const recordBytes = 1 << 10
 	data, err := json.Marshal(s)
-	return len(s.Roster.Select(machines.Record.IsOnlyListed)) < maxPods && len(data)+recordBytes <= maxStateBytes, err
+	return len(s.Roster.Select(machines.Record.IsNodePod)) < maxPods && len(data)+recordBytes <= maxStateBytes, err
 }
 
 // encode returns the stored form. It first drops the oldest pods that exceed a limit.
 func (s *state) encode() ([]byte, error) {
-	pods := slices.SortedFunc(maps.Keys(s.Roster.Select(machines.Record.IsOnlyListed)), func(a, b string) int {
-		return cmp.Compare(s.Roster[a].Serial, s.Roster[b].Serial)
-	})
+	s.Roster.DropOldRouters()
+	pods := s.Roster.Oldest(machines.Record.IsNodePod)
 	data, err := json.Marshal(s)
 	excessBytes := len(data) - maxStateBytes
 	if err != nil || len(pods) <= maxPods && excessBytes <= 0 {

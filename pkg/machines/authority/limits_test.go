@@ -47,7 +47,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 		must(s.put(machines.Record{Removal: &machines.Removal{Name: name("r", i)}}))
 	}
 	for i := range maxInvitations {
-		s.Invitations[name("id", i)] = invitation{certs.Router, name("i", i), "[2001:db8::1]:9802", time.Now(), key.Public}
+		s.Invitations[name("id", i)] = invitation{certs.Router, name("i", i), "[2001:db8::1]:9802", time.Now(), key.Public, "1800000000000 0123456789abcdef"}
 	}
 	ctx, file := t.Context(), store.File(t.TempDir()+"/state")
 	offline := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed })
@@ -144,8 +144,11 @@ func TestRoutersOnShortLivedNodesExpire(t *testing.T) {
 		t.Error(err)
 	}
 	data, _, err := file.Load(t.Context())
-	if err != nil || len(data) > maxStateBytes || a.cfg.Identity.CA() == nil || len(a.cfg.Identity.Roster()) > 0 {
+	if err != nil || len(data) > maxStateBytes || a.cfg.Identity.CA() == nil || len(a.cfg.Identity.Roster()) > machines.MaxRouters {
 		t.Errorf("the state has %d bytes, and %d records would go to the hosts: %v", len(data), len(a.cfg.Identity.Roster()), err)
+	}
+	if o, err := a.Remove(t.Context(), Target{Name: fmt.Sprintf("r%062d", 0), Force: true}); !strings.Contains(fmt.Sprint(o.Warnings), "cannot tell") {
+		t.Errorf("the removal of a forgotten router: %+v, %v", o, err)
 	}
 }
 

@@ -3,9 +3,12 @@ package authority
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/machines"
 )
 
 // The states of a Row.
@@ -91,4 +94,17 @@ func (s *state) list() (list []Row) {
 	}
 	slices.SortFunc(list, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Role, b.Role)) })
 	return list
+}
+
+// checkAllListed returns an error for each host that has joined by token, but is missing from the list.
+func (s *state) checkAllListed() (err error) {
+	for _, key := range s.Roster.Oldest(func(r machines.Record) bool {
+		return r.Machine != nil && r.Machine.Role == certs.Host && r.Machine.WasInvited
+	}) {
+		m := s.Roster[key].Machine
+		if _, isListed := s.shared.Hosts.Find(m.Name); !isListed && s.Roster.Admit(m.Subject) == nil {
+			err = errors.Join(err, fmt.Errorf("%[1]s has joined, but is no longer in hosts: add it again, or run `tarn machines remove %[1]s`", m.Name))
+		}
+	}
+	return err
 }

@@ -62,19 +62,23 @@ func (a *Service) Restore(ctx context.Context, saved []byte) error {
 		isSuccessor := next.Roster.HasReplaced(present)
 		if invited := firstInvited(known); invited != "" && !isSuccessor && !bytes.Equal(present, ca.Raw) {
 			// Version 0.4.0 has recorded no predecessors, but a host shows that the keys belong to this installation.
-			if isSuccessor = s.CA != nil && next.CA.Created().After(s.CA.Created()) && a.hasMember(ctx, next, s.hosts()); !isSuccessor {
-				return fault.New(fault.Precondition, "the saved CA is not the one that %s has joined: restore newer keys, start a host that has the saved CA, or invite the other machines too", invited)
+			advice := "restore newer keys"
+			if s.CA != nil && next.CA.Created().After(s.CA.Created()) {
+				advice, isSuccessor = "start a host that has the saved CA", a.hasMember(ctx, next, s.hosts())
+			}
+			if !isSuccessor {
+				return fault.New(fault.Precondition, "the saved CA is not the one that %[1]s has joined: %[2]s, or invite the other machines too, or remove %[1]s until after the restore", invited, advice)
 			}
 		}
-		next.IsRevived = known.HasReplaced(ca.Raw)
+		next.IsRevived = next.IsRevived || known.HasReplaced(ca.Raw)
 		return s.become(next, isSuccessor)
 	})
 }
 
-// firstInvited returns the name of a machine that has joined by token, or "".
+// firstInvited returns the name of a machine that has joined by token and is not revoked, or "".
 func firstInvited(roster machines.Roster) string {
 	for _, key := range slices.Sorted(maps.Keys(roster)) {
-		if m := roster[key].Machine; m != nil && m.WasInvited {
+		if m := roster[key].Machine; m != nil && m.WasInvited && roster.Admit(m.Subject) == nil {
 			return m.Name
 		}
 	}
@@ -128,14 +132,14 @@ func (s *state) replaceCA() error {
 }
 
 // become switches to the state of another CA, and carries over the settings and the removals.
-// isSuccessor means that the other CA has replaced this one before, so it has seen the removals up to then.
+// isSuccessor means that the other CA has replaced this one before, so it can know of later changes.
 func (s *state) become(next *state, isSuccessor bool) error {
 	for _, r := range s.Roster {
 		isCarried := r.Settings != ""
 		switch {
 		case r.Removal == nil:
 		case !r.Removal.IsLifted:
-			isCarried = !isSuccessor || r.Serial >= next.CA.Created().UnixMilli()
+			isCarried = !isSuccessor || !next.hasAdmittedSince(r.Removal.Name, r.Serial)
 		case !isSuccessor: // the name was allowed after the keys were saved
 			isCarried = next.Roster.IsRemoved(r.Removal.Name) && r.Serial > next.Roster.Removal(r.Removal.Name).Serial
 		}
@@ -147,4 +151,12 @@ func (s *state) become(next *state, isSuccessor bool) error {
 	}
 	*s = *next
 	return nil
+}
+
+// hasAdmittedSince reports whether a name was allowed or has joined after a serial. A new CA drops the record that
+// has lifted a removal, so only the join can remain.
+func (s *state) hasAdmittedSince(name string, serial int64) bool {
+	return !s.Roster.IsRemoved(name) && len(s.Roster.Select(func(r machines.Record) bool {
+		return r.Serial > serial && (r.Machine != nil && r.Machine.Name == name || r.Removal != nil && r.Removal.Name == name)
+	})) > 0
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -18,7 +19,7 @@ type Outcome struct {
 	// Open describes the access that the machine keeps, and Missed the hosts that have not confirmed the removal.
 	Open   []string `json:"open,omitempty"`
 	Missed []string `json:"missed,omitempty"`
-	// Warnings describes what else has stopped working.
+	// Warnings describes what else has stopped working, or is uncertain.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -56,6 +57,8 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 	o.Open = append(s.secretsOf(name), a.sharedNodeKeys(ctx)...)
 	if s.Roster.Machine(certs.Router, name) != nil {
 		o.Warnings = []string{name + " has run a router, which now stops serving: make sure that another one runs, and in a cluster set router.nodeNames to other nodes"}
+	} else if len(s.Roster.Select(machines.Record.IsOwnRouter)) >= machines.MaxRouters {
+		o.Warnings = []string{fmt.Sprintf("cannot tell whether %s has had the CA, because only the last %d routers are known: if a router has run there, treat it as a stolen host", name, machines.MaxRouters)}
 	}
 	for _, v := range visits {
 		if v.err == nil && !v.Roster.IsRemoved(name) {
@@ -109,6 +112,9 @@ func (a *Service) Allow(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if err := a.Removal(); err != nil { // no host would take the delivery
+		return err
+	}
 	visits, err := a.deliver(ctx, s, false)
 	if err != nil {
 		return err
@@ -121,7 +127,13 @@ func (a *Service) Allow(ctx context.Context, name string) error {
 		if err := s.checkRoomFor(name); err != nil {
 			return err
 		}
-		return s.put(machines.Record{Removal: &machines.Removal{Name: name, IsLifted: true}})
+		lift := machines.Record{Serial: time.Now().UnixMilli(), Removal: &machines.Removal{Name: name, IsLifted: true}}
+		for _, v := range visits { // the clock of that CA can have been ahead
+			if v.Roster.IsRemoved(name) {
+				lift.Serial = max(lift.Serial, v.Roster.Removal(name).Serial+1)
+			}
+		}
+		return s.put(lift)
 	})
 	if err == nil {
 		_, err = a.deliver(ctx, s, false)

@@ -115,7 +115,7 @@ func (a *Service) Removal() error {
 	if s := a.ledger.last.Load(); s == nil || !s.Roster.IsRemoved(a.cfg.Name) {
 		return nil
 	}
-	return fault.New(fault.Precondition, "machine %[1]s was removed, so all hosts refuse it: move its routers to other nodes with router.nodeNames, or run `tarn machines allow %[1]s`", a.cfg.Name)
+	return fault.New(fault.Precondition, "machine %[1]s was removed, so all hosts refuse it: start a holder of the CA on another machine, in a cluster with router.nodeNames; only there can you run `tarn machines allow %[1]s`", a.cfg.Name)
 }
 
 // round delivers the roster, and returns the addresses of the hosts outside the cluster that did not take it.
@@ -132,7 +132,7 @@ func (a *Service) round(ctx context.Context) (silent []string, err error) {
 			silent = append(silent, v.host.Link())
 		}
 	}
-	return silent, cmp.Or(a.Removal(), err)
+	return silent, cmp.Or(a.Removal(), errors.Join(err, s.checkAllListed()))
 }
 
 // maintain creates the CA if necessary, renews certificates, and keeps this machine's own identity current.
@@ -164,7 +164,7 @@ func (a *Service) maintain(ctx context.Context) (*state, error) {
 		return s, nil // after a restore of older keys, a delivery can show that the name was allowed again
 	}
 	own := s.Roster.Machine(a.cfg.Role, a.cfg.Name)
-	needsRenewal := machines.Record{Machine: own}.IsOnlyListed() && id.IsDue()
+	needsRenewal := machines.Record{Machine: own}.IsOwnRouter() && id.IsDue()
 	if own != nil && own.HoldsCA && !needsRenewal && bytes.Equal(id.CA(), s.CA.Certificate().Raw) && id.Subject() == s.Roster.Subject(a.cfg.Role, a.cfg.Name) {
 		return s, id.Merge(s.Roster.Shared())
 	}

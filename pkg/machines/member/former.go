@@ -10,7 +10,7 @@ import (
 // maxFormerCAs allows for a few attempts at a reinstallation before the keys are restored.
 const maxFormerCAs = 4
 
-// formerCA is what a machine remembers of a CA that it has left. A pod leaves its CA when the cluster is
+// formerCA is what a host remembers of a CA that it has left. Its pod leaves its CA when the cluster is
 // reinstalled, and returns when the keys are restored. The saved keys can be older than these records.
 type formerCA struct {
 	Fingerprint string          `json:"fingerprint"`

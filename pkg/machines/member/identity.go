@@ -32,8 +32,9 @@ type state struct {
 
 // Identity is what a machine stores about itself and the others. It is safe for concurrent use.
 type Identity struct {
-	file string
-	tls  *certs.Source
+	file   string
+	isHost bool
+	tls    *certs.Source
 	// mu serializes the changes. Each replaces the whole state, so readers never wait for a disk.
 	mu    sync.Mutex
 	state atomic.Pointer[state]
@@ -42,7 +43,7 @@ type Identity struct {
 // Open reads the identity, which is empty if the file is missing, and keeps it current in source. In a
 // container, call Open before the chroot, and change the identity only afterwards.
 func Open(c config.Config, source *certs.Source) (*Identity, error) {
-	id, s := &Identity{file: filepath.Join(c.StateDir, "identity-"+c.Role()+".json"), tls: source}, &state{}
+	id, s := &Identity{file: filepath.Join(c.StateDir, "identity-"+c.Role()+".json"), isHost: c.Role() == certs.Host, tls: source}, &state{}
 	_, err := atomicfile.ReadRecord(filepath.Join(c.HostRoot, id.file), s)
 	if atomicfile.IsDamaged(err) && c.KeyService.Dir != "" {
 		s, err = &state{}, nil // the pod fetches a new identity
@@ -150,10 +151,16 @@ func (id *Identity) EnrollJSON(fetch func(publicKey []byte) ([]byte, error)) err
 	})
 }
 
-// Install stores a certificate. The removals stay, even if the CA is another one.
+// Install stores a certificate. A host keeps its removals, even if the CA is another one. Other machines take only
+// the grant's records, because no holder reads theirs: a record that only they had would lock out a host silently.
 func (id *Identity) Install(key certs.Key, g machines.Grant) error {
 	return id.change(func(s *state) (bool, error) {
-		remembered := s.switchCA(g.CA)
+		var remembered machines.Roster
+		if id.isHost {
+			remembered = s.switchCA(g.CA)
+		} else {
+			s.CA, s.Roster = g.CA, machines.Roster{}
+		}
 		s.Key, s.Certificate = key, g.Certificate
 		_, oldErr := s.merge(remembered)
 		_, err := s.merge(g.Roster)
@@ -178,8 +185,9 @@ func (s *state) merge(r machines.Roster) (changed bool, err error) {
 	if err != nil {
 		return false, certs.ErrNoCertificate
 	}
-	s.Roster = s.Roster.Shared()
-	return s.Roster.Merge(ca, r.Shared()), nil
+	changed = s.Roster.Merge(ca, r.Shared())
+	s.Roster.DropOldRouters()
+	return changed, nil
 }
 
 // check returns an error if a certificate would not work on this machine.
