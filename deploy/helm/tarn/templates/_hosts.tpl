@@ -20,7 +20,7 @@ only one form. The configuration files get only the list, from which the program
 {{- $copies := include "tarn.hosts.copies" $values.hosts | fromJsonArray }}
 {{- $own := dict }}
 {{- range $copies }}
-  {{- include "tarn.read" (dict "key" (print "hosts: the parent of " .name) "value" .parent "rule" (last $).config.keys.pools.item.keys.parent) }}
+  {{- include "tarn.read" (dict "key" (printf "hosts: %s: the parent of %s" .host.name .name) "value" .parent "rule" (last $).config.keys.pools.item.keys.parent) }}
   {{- if get .host "inCluster" }}{{ $_ := set $own .name . }}{{ end }}
 {{- end }}
 {{- include "tarn.hosts.checkMachines" $values.hosts }}
