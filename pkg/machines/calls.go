@@ -43,8 +43,8 @@ type Receipt struct {
 	Shared []string `json:"shared,omitempty"`
 	// Refusal is the reason why the host keeps its previous settings.
 	Refusal string `json:"refusal,omitempty"`
-	// IsCAReplaced is true if the host has known a successor of its present CA.
-	IsCAReplaced bool `json:"isCAReplaced,omitempty"`
+	// Successors has the fingerprints of the host's former CAs that have replaced its present one.
+	Successors []string `json:"successors,omitempty"`
 }
 
 // HostKeys holds the secrets that a host passes on to a joining host.

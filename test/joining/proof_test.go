@@ -177,3 +177,35 @@ func TestThePartnerOfAHolderWithdrawsItsTokens(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEarlierTokenLiftsNoRemoval(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		a, n := r.add(s.host("a")), r.add(s.node("n"))
+		request := r.invite(n)
+		etcd := r.read("authority.json")
+		s.must(n.join(request))
+		s.pass(round)
+		r.remove("n")
+		a.stop()
+		r.revert(etcd)
+		s.must(n.join(request))
+		a.start()
+		s.pass(5 * round)
+		s.has(n.connect(a), "was removed")
+	})
+}
+
+func TestANewHolderKeepsItsTokensWithdrawn(t *testing.T) {
+	simulate(t, func(s *site) {
+		a := s.firstHost(withPair)
+		b, c := a.add(s.host("b")), s.host("c")
+		first := a.invite(c)
+		b.add(c)
+		s.pass(2 * round)
+		s.must(c.Restore(s.Context(), a.save()))
+		s.pass(2 * round)
+		c.stop()
+		s.has(s.host("c").join(first), "has joined with another token")
+	})
+}

@@ -230,3 +230,21 @@ func TestDamagedFilesAreReportedAndKept(t *testing.T) {
 		s.must(a.add(n).connect(a))
 	})
 }
+
+func TestANewCAKnowsWhoHadTheMasterKey(t *testing.T) {
+	simulate(t, func(s *site) {
+		q := s.machine(certs.Router, "q").announce(oneHost)
+		a := q.add(s.host("a"))
+		q.stop()
+		r := s.machine(certs.Router, "r")
+		r.write("authority.json", q.read("authority.json"))
+		r.write("master.key", q.read("master.key"))
+		r.announce(oneHost)
+		s.pass(round)
+		r.replaceCA()
+		r.rejoin(a)
+		s.must(s.node("q").announce(oneHost).enroll(r))
+		o := r.remove("q")
+		s.has(o.Open, "q had the master key")
+	})
+}

@@ -291,3 +291,42 @@ func TestARestoreAfterAnEarlyInvitationNeedsItsRemoval(t *testing.T) {
 		s.must(b.connect(a))
 	})
 }
+
+func TestTheNewestKeysKeepAnAllowedHost(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(twoHosts)
+		a, b := r.add(s.host("a")), r.add(s.host("b"))
+		r.remove("b")
+		etcd := r.read("authority.json")
+		s.pass(time.Minute)
+		s.must(r.Allow(s.Context(), "b"))
+		r.replaceCA()
+		saved := r.save()
+		r.rejoin(a)
+		r.rejoin(b)
+		s.pass(round)
+		s.must(errors.Join(r.Problem(), b.connect(a)))
+		r.revert(etcd)
+		s.must(r.Restore(s.Context(), saved))
+		s.pass(10 * time.Minute)
+		s.must(r.connect(b))
+	})
+}
+
+func TestARevivedCAThatIsReplacedAgainIsReported(t *testing.T) {
+	simulate(t, func(s *site) {
+		r, a, n := s.cluster()
+		saved := r.save()
+		r.replaceCA()
+		r.follow(a, n)
+		s.must(r.Restore(s.Context(), saved))
+		r.follow(a, n)
+		etcd := r.read("authority.json")
+		s.pass(time.Minute)
+		r.replaceCA()
+		r.follow(a, n)
+		r.revert(etcd)
+		r.follow(a, n)
+		s.has(r.Problem(), "has returned to a CA that was replaced")
+	})
+}

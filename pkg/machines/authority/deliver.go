@@ -41,7 +41,7 @@ func (v visit) problem() error {
 // compare returns an error if a host shows that the state is older than a replacement of the CA or a removal.
 // The holder cannot adopt such records, because another CA has signed them.
 func (s *state) compare(v visit) error {
-	if v.IsCAReplaced && !s.IsRevived {
+	if slices.ContainsFunc(v.Successors, func(ca string) bool { return !slices.Contains(s.Overruled, ca) }) {
 		return fmt.Errorf("%s has returned to a CA that was replaced: run `tarn keys restore` with the newest keys, or else repeat `tarn machines replace-ca`", v.host.Name)
 	}
 	var refused []string

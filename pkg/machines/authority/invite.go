@@ -32,6 +32,8 @@ type invitation struct {
 	UsedBy []byte `json:"usedBy,omitempty"`
 	// Standing is the result of state.standingOf at the invitation. Version 0.4.0 stores none.
 	Standing string `json:"standing,omitempty"`
+	// Serial is the time of the invitation, like machines.Record.Serial.
+	Serial int64 `json:"serial,omitempty"`
 }
 
 func (i invitation) isOpen() bool { return i.UsedBy == nil && time.Now().Before(i.Expires) }
@@ -72,7 +74,8 @@ func (a *Service) Invite(ctx context.Context, g Guest) (text string, err error) 
 		if len(s.Invitations) >= maxInvitations {
 			return fault.New(fault.Exhausted, "there are %d recent tokens, which is the limit: wait until some have expired", maxInvitations)
 		}
-		i := invitation{Role: g.Role, Name: g.Name, Address: address.String(), Expires: time.Now().Add(g.ValidFor), Standing: s.standingOf(g.Role, g.Name)}
+		i := invitation{Role: g.Role, Name: g.Name, Address: address.String(), Expires: time.Now().Add(g.ValidFor)}
+		i.Standing, i.Serial = s.standingOf(g.Role, g.Name), time.Now().UnixMilli()
 		t := token.New(s.CA.Certificate(), i.Expires, address.Port())
 		s.Invitations[t.ID()], text = i, t.Text()
 		return nil

@@ -139,7 +139,8 @@ func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool
 	earlier := s.Roster.Machine(i.Role, i.Name)
 	// A revocation covers all roles. If it were repeated, two roles of one machine would lock each other out in turn.
 	if earlier != nil && i.UsedBy == nil && s.Roster.Admit(earlier.Subject) == nil {
-		if err := s.put(machines.Record{Removal: &machines.Removal{Name: i.Name, IsLifted: true}}); err != nil {
+		// With the time of the invitation, this record loses to a later removal that only a host knows.
+		if err := s.put(machines.Record{Serial: i.Serial, Removal: &machines.Removal{Name: i.Name, IsLifted: true}}); err != nil {
 			return machines.Grant{}, err
 		}
 	}

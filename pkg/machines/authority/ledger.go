@@ -25,8 +25,8 @@ type state struct {
 	Roster machines.Roster  `json:"roster"`
 	// Invitations is keyed by the ID of the token.
 	Invitations map[string]invitation `json:"invitations,omitempty"`
-	// IsRevived is true if a restore has undone the replacement of this CA.
-	IsRevived bool `json:"isRevived,omitempty"`
+	// Overruled has the fingerprints of the successors of this CA that a restore has deliberately left.
+	Overruled []string `json:"overruled,omitempty"`
 
 	// shared is the roster's settings.
 	shared config.Config
@@ -53,7 +53,7 @@ func newState() (*state, error) {
 func (s *state) put(r machines.Record) error { return s.Roster.Put(s.CA, r) }
 
 func (s *state) export() ([]byte, error) {
-	return json.Marshal(state{CA: s.CA, Roster: s.Roster, IsRevived: s.IsRevived})
+	return json.Marshal(state{CA: s.CA, Roster: s.Roster, Overruled: s.Overruled})
 }
 
 const storeTimeout = 30 * time.Second

@@ -103,7 +103,7 @@ func (s *state) checkAllListed() (err error) {
 	}) {
 		m := s.Roster[key].Machine
 		if _, isListed := s.shared.Hosts.Find(m.Name); !isListed && s.Roster.Admit(m.Subject) == nil {
-			err = errors.Join(err, fmt.Errorf("%[1]s has joined, but is no longer in hosts: add it again, or run `tarn machines remove %[1]s`", m.Name))
+			err = errors.Join(err, fmt.Errorf("%[1]s has joined, but is no longer in hosts: add it again, or run `tarn machines remove %[1]s`, which also locks out any node with that name", m.Name))
 		}
 	}
 	return err

@@ -70,7 +70,9 @@ func (a *Service) Restore(ctx context.Context, saved []byte) error {
 				return fault.New(fault.Precondition, "the saved CA is not the one that %[1]s has joined: %[2]s, or invite the other machines too, or remove %[1]s until after the restore", invited, advice)
 			}
 		}
-		next.IsRevived = next.IsRevived || known.HasReplaced(ca.Raw)
+		if known.HasReplaced(ca.Raw) {
+			next.Overruled = slices.Concat(next.Overruled, known.Predecessors(), []string{machines.Fingerprint(present)})
+		}
 		return s.become(next, isSuccessor)
 	})
 }
@@ -128,7 +130,28 @@ func (s *state) replaceCA() error {
 			return err
 		}
 	}
+	for _, r := range s.history() {
+		if err := next.put(r); err != nil {
+			return err
+		}
+	}
 	return s.become(next, false)
+}
+
+// maxCarriedLifts leaves most of the space of a new CA free.
+const maxCarriedLifts = 200
+
+// history returns the records that a new CA needs about the past. A lifted removal keeps an older state from
+// removing that name again, and the record of a router shows that its node has had the master key.
+func (s *state) history() (list []machines.Record) {
+	lifts := s.Roster.Oldest(func(r machines.Record) bool { return r.Removal != nil && r.Removal.IsLifted })
+	for _, key := range lifts[max(0, len(lifts)-maxCarriedLifts):] {
+		list = append(list, s.Roster[key].Record)
+	}
+	for _, r := range s.Roster.Select(machines.Record.IsOwnRouter) {
+		list = append(list, machines.Record{Serial: r.Serial, Machine: &machines.Machine{Subject: r.Machine.Subject}})
+	}
+	return list
 }
 
 // become switches to the state of another CA, and carries over the settings and the removals.
@@ -153,8 +176,8 @@ func (s *state) become(next *state, isSuccessor bool) error {
 	return nil
 }
 
-// hasAdmittedSince reports whether a name was allowed or has joined after a serial. A new CA drops the record that
-// has lifted a removal, so only the join can remain.
+// hasAdmittedSince reports whether a name was allowed or has joined after a serial. In version 0.4.0, a new CA
+// dropped all lifted removals, so only the join can remain.
 func (s *state) hasAdmittedSince(name string, serial int64) bool {
 	return !s.Roster.IsRemoved(name) && len(s.Roster.Select(func(r machines.Record) bool {
 		return r.Serial > serial && (r.Machine != nil && r.Machine.Name == name || r.Removal != nil && r.Removal.Name == name)

@@ -170,7 +170,11 @@ func (a *Service) maintain(ctx context.Context) (*state, error) {
 	}
 	err = id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
 		s, err = a.ledger.change(ctx, func(s *state) (err error) {
-			g, err = s.enter(machines.Machine{Subject: s.Roster.Subject(a.cfg.Role, a.cfg.Name), HoldsCA: true}, publicKey)
+			m := machines.Machine{Subject: s.Roster.Subject(a.cfg.Role, a.cfg.Name), HoldsCA: true}
+			if own != nil {
+				m.Token = own.Token // earlier tokens stay withdrawn
+			}
+			g, err = s.enter(m, publicKey)
 			return err
 		})
 		return g, err

@@ -2,7 +2,6 @@ package member
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
@@ -37,8 +36,13 @@ func (s *state) switchCA(ca []byte) (remembered machines.Roster) {
 	return remembered
 }
 
-// isCAReplaced reports whether the machine has returned to a CA whose successor it has known.
-func (id *Identity) isCAReplaced() bool {
+// successors returns machines.Receipt.Successors.
+func (id *Identity) successors() (list []string) {
 	s := id.state.Load()
-	return slices.ContainsFunc(s.Former, func(f formerCA) bool { return f.Roster.HasReplaced(s.CA) })
+	for _, f := range s.Former {
+		if f.Roster.HasReplaced(s.CA) {
+			list = append(list, f.Fingerprint)
+		}
+	}
+	return list
 }

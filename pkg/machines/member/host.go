@@ -51,7 +51,7 @@ func (h Host) receive(ctx context.Context, d machines.Delivery) (r machines.Rece
 	if err := h.Apply(); err != nil {
 		r.Refusal = err.Error()
 	}
-	r.Roster, r.Shared, r.IsCAReplaced = h.Identity.Roster(), h.sharedCredentials(), h.Identity.isCAReplaced()
+	r.Roster, r.Shared, r.Successors = h.Identity.Roster(), h.sharedCredentials(), h.Identity.successors()
 	return r, err
 }
 
