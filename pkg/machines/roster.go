@@ -83,6 +83,9 @@ func (r Record) IsOwnRouter() bool {
 	return r.Machine != nil && r.Machine.Role == certs.Router && !r.Machine.WasInvited
 }
 
+// IsFormerRouter reports whether a new CA has kept the record only to show that the machine has had the master key.
+func (r Record) IsFormerRouter() bool { return r.IsOwnRouter() && !r.Machine.HoldsCA }
+
 // Signed is a record with the CA's signature. It never changes.
 type Signed struct {
 	Record

@@ -171,13 +171,14 @@ func TestPodsReportTheirReturnToAReplacedCA(t *testing.T) {
 			r.revert(etcd)
 			r.follow(a, n)
 			s.has(r.Problem(), "a has returned to a CA that was replaced")
+			s.has(r.Problem(), "a refuses n")
 			if hasKeys {
 				s.must(r.Restore(s.Context(), saved))
 				r.follow(a, n)
 			} else {
 				r.replaceCA()
 				r.follow(a, n)
-				s.has(r.Problem(), "a refuses n, which an earlier CA has removed")
+				s.has(r.Problem(), "a refuses n, which another CA has removed")
 				s.has(n.connect(a), "was removed")
 				r.remove("n")
 				s.pass(round)
@@ -328,5 +329,47 @@ func TestARevivedCAThatIsReplacedAgainIsReported(t *testing.T) {
 		r.revert(etcd)
 		r.follow(a, n)
 		s.has(r.Problem(), "has returned to a CA that was replaced")
+	})
+}
+
+func TestADeliberateReturnToAReplacedCAIsNoProblem(t *testing.T) {
+	for _, isReplacedAgain := range []bool{true, false} {
+		simulate(t, func(s *site) {
+			r, a, n := s.cluster()
+			saved, etcd := r.save(), r.read("authority.json")
+			r.replaceCA()
+			r.follow(a, n)
+			s.must(r.Restore(s.Context(), saved))
+			r.follow(a, n)
+			if s.must(r.Problem()); isReplacedAgain {
+				r.replaceCA()
+			} else {
+				saved = r.save()
+				r.revert(etcd)
+			}
+			r.follow(a, n)
+			s.must(r.Restore(s.Context(), saved))
+			r.follow(a, n)
+			s.must(r.Problem())
+		})
+	}
+}
+
+func TestASuccessorKeepsALaterAllowance(t *testing.T) {
+	simulate(t, func(s *site) {
+		r, a, n := s.cluster()
+		r.remove("n")
+		etcd := r.read("authority.json")
+		r.replaceCA()
+		r.follow(a, n)
+		saved := r.save()
+		r.revert(etcd)
+		r.follow(a, n)
+		s.must(r.Allow(s.Context(), "n"))
+		r.follow(a, n)
+		s.must(n.connect(a))
+		s.must(r.Restore(s.Context(), saved))
+		r.follow(a, n)
+		s.must(n.connect(a))
 	})
 }

@@ -195,3 +195,18 @@ func TestAJoinEndsTheSidecarsOfAHost(t *testing.T) {
 		s.equal("key", a.read("master.key"), ownKey.Hex())
 	})
 }
+
+func TestBothRolesOfAMachineCanBeInvitedAtOnce(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(oneHost)
+		a := r.add(s.host("a"))
+		n := s.node("a")
+		n.address = "192.0.2.30"
+		r.add(n)
+		s.pass(time.Minute)
+		first, second := r.invite(a), r.invite(n)
+		s.must(a.join(first))
+		s.must(n.join(second))
+		s.must(n.connect(a))
+	})
+}

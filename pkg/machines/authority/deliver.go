@@ -40,9 +40,9 @@ func (v visit) problem() error {
 
 // compare returns an error if a host shows that the state is older than a replacement of the CA or a removal.
 // The holder cannot adopt such records, because another CA has signed them.
-func (s *state) compare(v visit) error {
+func (s *state) compare(v visit) (replaced error) {
 	if slices.ContainsFunc(v.Successors, func(ca string) bool { return !slices.Contains(s.Overruled, ca) }) {
-		return fmt.Errorf("%s has returned to a CA that was replaced: run `tarn keys restore` with the newest keys, or else repeat `tarn machines replace-ca`", v.host.Name)
+		replaced = fmt.Errorf("%s has returned to a CA that was replaced: run `tarn keys restore` with the newest keys, or else repeat `tarn machines replace-ca`", v.host.Name)
 	}
 	var refused []string
 	for _, r := range v.Roster.Removed() {
@@ -51,9 +51,9 @@ func (s *state) compare(v visit) error {
 		}
 	}
 	if slices.Sort(refused); refused == nil {
-		return nil
+		return replaced
 	}
-	return fmt.Errorf("%s refuses %s, which an earlier CA has removed: run `tarn keys restore`, or for each name `tarn machines remove --force` or `tarn machines allow`", v.host.Name, volume.ShortList(refused))
+	return errors.Join(replaced, fmt.Errorf("%s refuses %s, which another CA has removed: run `tarn keys restore`, or for each name `tarn machines remove --force` or `tarn machines allow`", v.host.Name, volume.ShortList(refused)))
 }
 
 // deliver sends the roster to all hosts that are not removed, and stores any newer records that they have.

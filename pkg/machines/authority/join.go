@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -138,9 +139,9 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool) (machines.Grant, error) {
 	earlier := s.Roster.Machine(i.Role, i.Name)
 	// A revocation covers all roles. If it were repeated, two roles of one machine would lock each other out in turn.
-	if earlier != nil && i.UsedBy == nil && s.Roster.Admit(earlier.Subject) == nil {
-		// With the time of the invitation, this record loses to a later removal that only a host knows.
-		if err := s.put(machines.Record{Serial: i.Serial, Removal: &machines.Removal{Name: i.Name, IsLifted: true}}); err != nil {
+	hasCertificate := earlier != nil && !machines.Record{Machine: earlier}.IsFormerRouter() && s.Roster.Admit(earlier.Subject) == nil
+	if hasCertificate && i.UsedBy == nil {
+		if err := s.revoke(i); err != nil {
 			return machines.Grant{}, err
 		}
 	}
@@ -149,6 +150,21 @@ func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool
 	return s.enter(machines.Machine{
 		Subject: s.Roster.Subject(i.Role, i.Name), WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA, Token: shortID(tokenID),
 	}, publicKey)
+}
+
+// revoke starts a new epoch for an invited name. The tokens for its other roles stay valid.
+func (s *state) revoke(i invitation) error {
+	current := maps.Clone(s.Invitations)
+	maps.DeleteFunc(current, func(_ string, other invitation) bool {
+		return other.Name != i.Name || other.Standing != s.standingOf(other.Role, other.Name)
+	})
+	// With the time of the invitation, this record loses to a later removal that only a host knows.
+	err := s.put(machines.Record{Serial: i.Serial, Removal: &machines.Removal{Name: i.Name, IsLifted: true}})
+	for id, other := range current {
+		other.Standing = s.standingOf(other.Role, other.Name)
+		s.Invitations[id] = other
+	}
+	return err
 }
 
 // chapKey returns the key for a machine, or nil if no master key exists and the machine may join without it.

@@ -76,7 +76,7 @@ func (s *state) list() (list []Row) {
 			if m.Role == certs.Host && r.Address == "" && s.Roster.Admit(m.Subject) == nil {
 				r.Notes = []string{m.Name + " is no longer in hosts, but its certificate is valid until you remove the machine"}
 			}
-			if r.HoldsCA = m.HoldsCA; s.Roster.Admit(m.Subject) == nil {
+			if r.HoldsCA = m.HoldsCA; s.Roster.Admit(m.Subject) == nil && !record.IsFormerRouter() {
 				r.State = Joined
 			}
 		}

@@ -57,6 +57,7 @@ func (a *Service) Restore(ctx context.Context, saved []byte) error {
 		}
 		if bytes.Equal(present, ca.Raw) && s.CA != nil {
 			s.Roster.Merge(ca, next.Roster)
+			s.Overruled = union(s.Overruled, next.Overruled)
 			return nil
 		}
 		isSuccessor := next.Roster.HasReplaced(present)
@@ -71,10 +72,14 @@ func (a *Service) Restore(ctx context.Context, saved []byte) error {
 			}
 		}
 		if known.HasReplaced(ca.Raw) {
-			next.Overruled = slices.Concat(next.Overruled, known.Predecessors(), []string{machines.Fingerprint(present)})
+			next.Overruled = union(next.Overruled, s.Overruled, known.Predecessors(), []string{machines.Fingerprint(present)})
 		}
 		return s.become(next, isSuccessor)
 	})
+}
+
+func union(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }
 
 // firstInvited returns the name of a machine that has joined by token and is not revoked, or "".
@@ -130,6 +135,7 @@ func (s *state) replaceCA() error {
 			return err
 		}
 	}
+	next.Overruled = s.Overruled
 	for _, r := range s.history() {
 		if err := next.put(r); err != nil {
 			return err
@@ -163,7 +169,7 @@ func (s *state) become(next *state, isSuccessor bool) error {
 		case r.Removal == nil:
 		case !r.Removal.IsLifted:
 			isCarried = !isSuccessor || !next.hasAdmittedSince(r.Removal.Name, r.Serial)
-		case !isSuccessor: // the name was allowed after the keys were saved
+		default: // the name was allowed after the keys were saved
 			isCarried = next.Roster.IsRemoved(r.Removal.Name) && r.Serial > next.Roster.Removal(r.Removal.Name).Serial
 		}
 		if isCarried {
