@@ -30,6 +30,8 @@ type invitation struct {
 	Expires time.Time `json:"expires"`
 	// UsedBy is the public key of the machine that has joined.
 	UsedBy []byte `json:"usedBy,omitempty"`
+	// UsedIn is the epoch of that machine's certificate. Version 0.4.0 stores none.
+	UsedIn *int64 `json:"usedIn,omitempty"`
 	// Standing is the result of state.standingOf at the invitation. Version 0.4.0 stores none.
 	Standing string `json:"standing,omitempty"`
 	// Serial is the time of the invitation, like machines.Record.Serial.
@@ -151,12 +153,12 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 	m := s.Roster.Machine(i.Role, i.Name)
 	// After a restore of etcd, only the record that a host has sent back shows that the token was used.
 	if i.UsedBy == nil && m != nil && m.Token == shortID(tokenID) {
-		i.UsedBy = publicKeyOf(m)
+		i.UsedBy, i.UsedIn = publicKeyOf(m), &m.Epoch
 	}
 	// The other host of a pair cannot delete this holder's tokens, so its records must withdraw them.
 	isOutdated := i.Standing != "" && i.Standing != s.standingOf(i.Role, i.Name)
 	if i.UsedBy != nil {
-		isOutdated = m == nil || s.Roster.Admit(m.Subject) != nil || !bytes.Equal(publicKeyOf(m), i.UsedBy)
+		isOutdated = i.UsedIn != nil && *i.UsedIn != s.Roster.Subject(i.Role, i.Name).Epoch || m != nil && m.Token != "" && m.Token != shortID(tokenID)
 	}
 	switch {
 	case !isKnown:

@@ -145,10 +145,11 @@ func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool
 			return machines.Grant{}, err
 		}
 	}
-	i.UsedBy = publicKey
+	subject := s.Roster.Subject(i.Role, i.Name)
+	i.UsedBy, i.UsedIn = publicKey, &subject.Epoch
 	s.Invitations[tokenID] = i
 	return s.enter(machines.Machine{
-		Subject: s.Roster.Subject(i.Role, i.Name), WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA, Token: shortID(tokenID),
+		Subject: subject, WasInvited: true, HoldsCA: holdsCA || earlier != nil && earlier.HoldsCA, Token: shortID(tokenID),
 	}, publicKey)
 }
 

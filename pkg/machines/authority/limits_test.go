@@ -47,7 +47,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 		must(s.put(machines.Record{Removal: &machines.Removal{Name: name("r", i)}}))
 	}
 	for i := range maxInvitations {
-		s.Invitations[name("id", i)] = invitation{certs.Router, name("i", i), "[2001:db8::1]:9802", time.Now(), key.Public, "1800000000000 0123456789abcdef", 18e11}
+		s.Invitations[name("id", i)] = invitation{certs.Router, name("i", i), "[2001:db8::1]:9802", time.Now(), key.Public, new(int64), "1800000000000 0123456789abcdef", 18e11}
 	}
 	ctx, file := t.Context(), store.File(t.TempDir()+"/state")
 	offline := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed })
