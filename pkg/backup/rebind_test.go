@@ -12,9 +12,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/poll"
@@ -260,8 +262,11 @@ func TestInterruptedRebindFromABackup(t *testing.T) {
 		h.cluster("first").Bind(claim("pvc-2", nfs), fromBackup)
 		h.step(day)
 		// If the bookmark has failed, the copy may have been written, so the rebind keeps its state.
+		history, err := h.Pool.History(h.T.Context(), rig.Parent)
+		rig.Must(h.T, err)
+		hasBookmark := slices.ContainsFunc(history, func(d zfs.Dataset) bool { return strings.HasSuffix(d.Name, "#"+record.RestoredBookmark) })
 		for _, name := range h.Pool.Names() {
-			if strings.Contains(name, "pvc-2@tarn-auto.") {
+			if !hasBookmark && strings.Contains(name, "pvc-2@tarn-auto.") {
 				rig.Must(h.T, h.Pool.Destroy(h.T.Context(), name))
 			}
 		}

@@ -21,7 +21,7 @@ func watchAddresses(id volume.NodeID, isConfigured bool, own, sources func() ([]
 		if ownErr != nil || lost < 0 {
 			return nil //nolint:nilerr // without the addresses, no change is known
 		}
-		// Without a successor of the address, only a link is down, which other problems report.
+		// If no new address has appeared, only a link is down, which other problems report.
 		used, routeErr := sources()
 		next := slices.IndexFunc(used, func(a netip.Addr) bool { return !slices.Contains(atStart, a) })
 		if routeErr != nil || next < 0 {
@@ -29,7 +29,7 @@ func watchAddresses(id volume.NodeID, isConfigured bool, own, sources func() ([]
 		}
 		change := fmt.Errorf("node %s connects from %s, but its volumes are exported to %s", id.Name, used[next], id.Addresses[lost])
 		if isConfigured {
-			return fmt.Errorf("%w, which nodeAddresses or --node-address must no longer name", change)
+			return fmt.Errorf("%w: correct nodeAddresses or --node-address", change)
 		}
 		return change
 	}, err

@@ -32,7 +32,7 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 	}
 	d.identity.Ready, d.identity.Topology = d.router.Ready, d.identity.Topology || d.cfg.Routing.HasZones()
 	if holder := d.member.holder; holder != nil {
-		d.identity.Ready = chainChecks(holder.Removal, d.router.Ready)
+		d.identity.Ready = chainChecks(holder.CheckNotRemoved, d.router.Ready)
 	}
 	d.work.Go(func() error { d.router.Run(background); return nil })
 	return nil
@@ -48,7 +48,7 @@ func (d *daemon) yieldWhenRemoved(background context.Context, socket net.Listene
 	sidecars := &dismissingListener{Listener: socket}
 	d.work.Go(func() error {
 		op.Every(background, time.Second, func() bool {
-			isRemoved := holder.Removal() != nil
+			isRemoved := holder.CheckNotRemoved() != nil
 			sidecars.update(!isRemoved, isRemoved)
 			return true
 		})

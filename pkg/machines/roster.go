@@ -77,14 +77,14 @@ func (r Record) IsNodePod() bool {
 	return r.Machine != nil && r.Machine.Role == certs.Node && !r.Machine.WasInvited
 }
 
-// IsOwnRouter reports whether the record is of a router that issues its own certificate, as those in a cluster do.
+// IsSelfIssuedRouter reports whether the record is of a router that issues its own certificate, as those in a cluster do.
 // The record shows which machines have had the CA.
-func (r Record) IsOwnRouter() bool {
+func (r Record) IsSelfIssuedRouter() bool {
 	return r.Machine != nil && r.Machine.Role == certs.Router && !r.Machine.WasInvited
 }
 
 // IsFormerRouter reports whether a new CA has kept the record only to show that the machine has had the master key.
-func (r Record) IsFormerRouter() bool { return r.IsOwnRouter() && !r.Machine.HoldsCA }
+func (r Record) IsFormerRouter() bool { return r.IsSelfIssuedRouter() && !r.Machine.HoldsCA }
 
 // Signed is a record with the CA's signature. It never changes.
 type Signed struct {
@@ -146,11 +146,11 @@ func (r Roster) Select(matches func(Record) bool) Roster {
 	return selected
 }
 
-// MaxRouters limits the records of IsOwnRouter, because routers can run on short-lived nodes.
+// MaxRouters limits the records of IsSelfIssuedRouter, because routers can run on short-lived nodes.
 const MaxRouters = 100
 
-// Oldest returns the keys of the matching records, oldest first.
-func (r Roster) Oldest(matches func(Record) bool) []string {
+// KeysByAge returns the keys of the matching records, oldest first.
+func (r Roster) KeysByAge(matches func(Record) bool) []string {
 	return slices.SortedFunc(maps.Keys(r.Select(matches)), func(a, b string) int {
 		return cmp.Or(cmp.Compare(r[a].Serial, r[b].Serial), cmp.Compare(a, b))
 	})
@@ -158,7 +158,7 @@ func (r Roster) Oldest(matches func(Record) bool) []string {
 
 // DropOldRouters keeps the newest MaxRouters records of routers. All machines choose the same ones.
 func (r Roster) DropOldRouters() {
-	keys := r.Oldest(Record.IsOwnRouter)
+	keys := r.KeysByAge(Record.IsSelfIssuedRouter)
 	for _, key := range keys[:max(0, len(keys)-MaxRouters)] {
 		delete(r, key)
 	}
@@ -171,7 +171,7 @@ func (r Roster) Shared() Roster {
 	return shared
 }
 
-// Removed returns the removals that are not lifted. Only they outlast a change of the CA.
+// Removed returns the removals that are not lifted.
 func (r Roster) Removed() Roster {
 	return r.Select(func(r Record) bool { return r.Removal != nil && !r.Removal.IsLifted })
 }

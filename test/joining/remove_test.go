@@ -249,3 +249,18 @@ func TestANewCAKnowsWhoHadTheMasterKey(t *testing.T) {
 		s.has(o.Open, "q had the master key")
 	})
 }
+
+func TestTheRemovalOfAHostMakesPodsEnroll(t *testing.T) {
+	simulate(t, func(s *site) {
+		r := s.router(twoHosts)
+		r.add(s.host("a"))
+		r.announce(strings.Replace(twoHosts, "name: a", "name: c", 1))
+		for _, name := range []string{"a", "b"} { // a has only joined, and b is only listed
+			before, beforeErr := r.Pods().Stamp(s.Context())
+			r.remove(name)
+			after, err := r.Pods().Stamp(s.Context())
+			s.must(errors.Join(beforeErr, err))
+			s.equal("a new stamp for "+name, after != before, true)
+		}
+	})
+}

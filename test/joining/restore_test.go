@@ -98,7 +98,7 @@ func TestOlderKeysDoNotRemoveAnAllowedRouter(t *testing.T) {
 		r := s.router(oneHost)
 		s.must(r.Restore(s.Context(), saved))
 		s.pass(round)
-		s.must(errors.Join(r.Removal(), r.connect(a)))
+		s.must(errors.Join(r.CheckNotRemoved(), r.connect(a)))
 	})
 }
 

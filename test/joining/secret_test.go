@@ -69,9 +69,9 @@ func TestARemovedRouterCannotRemoveTheLastHolder(t *testing.T) {
 	s, _, q, r := twoRouters(t)
 	o := r.remove("q")
 	s.has(o.Open, "q had the CA")
-	s.has(o.Warnings, "q has run a router, which now stops serving")
-	poll.Until(t, "the router has noticed its removal", func() bool { return q.Removal() != nil })
-	s.must(r.Removal())
+	s.has(o.Warnings, "q has run a router")
+	poll.Until(t, "the router has noticed its removal", func() bool { return q.CheckNotRemoved() != nil })
+	s.must(r.CheckNotRemoved())
 	s.has(q.Allow(t.Context(), "q"), "start a holder of the CA on another machine")
 	s.has(errorOf(q.Remove(t.Context(), authority.Target{Name: "r"})), "q was removed")
 }

@@ -194,10 +194,9 @@ func TestGuestPathsNameTheBlacklist(t *testing.T) {
 // A session counts as logged in for several seconds after its link has failed.
 func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
 	withMultipathd(t, "")
-	d, begin := newPathDisk(t), time.Now()
+	const limit = 20 * time.Second
+	d := newPathDisk(t)
 	d.attach()
-	// The undisturbed attach starts more programs than any later call, which takes long on a busy machine.
-	limit := time.Since(begin) + 20*time.Second
 	afterCut := func(what string, call func()) {
 		d.awaitMissing()
 		cutOnly(t, linkA)

@@ -216,7 +216,7 @@ func tagValue(tags []string, prefix string) string {
 	return ""
 }
 
-// DataTime returns the age of the data. The backup of an unused copy is only as new as the backup that was restored.
+// DataTime returns when the data was current. The backup of an unused copy is only as new as the backup that was restored.
 func (b Backup) DataTime() time.Time {
 	if b.Use.IsUnused && !b.Use.CopyOf.IsZero() {
 		return b.Use.CopyOf

@@ -68,7 +68,7 @@ func TestNewClusterTakesTheCAAndKeepsAllRemovals(t *testing.T) {
 			t.Fatalf("the router has another CA, or only %d removals", len(removed))
 		}
 	}
-	mentions(t, fresh.output, "the Secret kms is up to date", `skipped the keys of the host "b"`, "not saved: cannot read the keys of b")
+	mentions(t, fresh.output, "the Secret kms is up to date", `skipped the keys of the host "b"`, "not saved: cannot read the keys of b", "the saved keys lock out before:")
 	mentions(t, string(fresh.secret("kms")["kms.keys"]), host.kmsKey())
 	mentions(t, string(fresh.secret("far")["RESTIC_PASSWORD"]), "far1")
 

@@ -24,8 +24,8 @@ type visit struct {
 	host config.Host
 	machines.Receipt
 	err error
-	// dissent is what the host knows better than this holder.
-	dissent error
+	// conflict is the result of state.findConflicts.
+	conflict error
 }
 
 func (v visit) problem() error {
@@ -35,12 +35,12 @@ func (v visit) problem() error {
 	case v.Refusal != "":
 		return fmt.Errorf("%s keeps its previous settings: %s", v.host.Name, v.Refusal)
 	}
-	return v.dissent
+	return v.conflict
 }
 
-// compare returns an error if a host shows that the state is older than a replacement of the CA or a removal.
+// findConflicts returns an error if a host knows of a later CA, or of a removal that this state lacks.
 // The holder cannot adopt such records, because another CA has signed them.
-func (s *state) compare(v visit) (replaced error) {
+func (s *state) findConflicts(v visit) (replaced error) {
 	if slices.ContainsFunc(v.Successors, func(ca string) bool { return !slices.Contains(s.Overruled, ca) }) {
 		replaced = fmt.Errorf("%s has returned to a CA that was replaced: run `tarn keys restore` with the newest keys, or else repeat `tarn machines replace-ca`", v.host.Name)
 	}
@@ -87,7 +87,7 @@ func (a *Service) deliver(ctx context.Context, s *state, enforce bool) ([]visit,
 		}
 	}
 	for i, v := range visits {
-		visits[i].dissent = s.compare(v)
+		visits[i].conflict = s.findConflicts(v)
 	}
 	return visits, nil
 }

@@ -155,11 +155,6 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 	if i.UsedBy == nil && m != nil && m.Token == shortID(tokenID) {
 		i.UsedBy, i.UsedIn = publicKeyOf(m), &m.Epoch
 	}
-	// The other host of a pair cannot delete this holder's tokens, so its records must withdraw them.
-	isOutdated := i.Standing != "" && i.Standing != s.standingOf(i.Role, i.Name)
-	if i.UsedBy != nil {
-		isOutdated = i.UsedIn != nil && *i.UsedIn != s.Roster.Subject(i.Role, i.Name).Epoch || m != nil && m.Token != "" && m.Token != shortID(tokenID)
-	}
 	switch {
 	case !isKnown:
 		return i, errUnknownToken
@@ -167,7 +162,7 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 		return i, fmt.Errorf("the token expired at %s: %s", i.Expires.UTC().Format(time.RFC3339), remedy)
 	case i.Address != address:
 		return i, fmt.Errorf("the token is for %s at %s: use it there, or %s", i.Name, i.Address, remedy)
-	case isOutdated:
+	case s.isWithdrawn(tokenID, i):
 		return i, fmt.Errorf("%s was removed, or has joined with another token: %s", i.Name, remedy)
 	case i.UsedBy != nil && who != nil && !bytes.Equal(i.UsedBy, who.publicKey):
 		return i, errUsedToken
@@ -176,6 +171,17 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 	default:
 		return i, s.Roster.Admit(s.Roster.Subject(i.Role, i.Name))
 	}
+}
+
+// isWithdrawn reports whether the machine was removed, or has joined with another token, since the invitation.
+// The roster must show that, because the other host of a pair cannot delete this holder's tokens.
+func (s *state) isWithdrawn(tokenID string, i invitation) bool {
+	if i.UsedBy == nil {
+		return i.Standing != "" && i.Standing != s.standingOf(i.Role, i.Name)
+	}
+	m := s.Roster.Machine(i.Role, i.Name)
+	isRevoked := i.UsedIn != nil && *i.UsedIn != s.Roster.Subject(i.Role, i.Name).Epoch
+	return isRevoked || m != nil && m.Token != "" && m.Token != shortID(tokenID)
 }
 
 // standingOf returns a text that changes with each removal and each join of a machine.

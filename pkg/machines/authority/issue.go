@@ -30,7 +30,7 @@ func (s *state) enter(m machines.Machine, publicKey []byte) (machines.Grant, err
 	g, err := s.issue(m.Subject, publicKey)
 	if err == nil {
 		r := machines.Record{Machine: &m}
-		if !r.IsOwnRouter() {
+		if !r.IsSelfIssuedRouter() {
 			m.Certificate = g.Certificate
 		}
 		err = s.put(r)
@@ -42,7 +42,7 @@ func (s *state) enter(m machines.Machine, publicKey []byte) (machines.Grant, err
 // renew replaces the recorded certificates that are due. Their keys stay, so a machine need not take part.
 func (s *state) renew() error {
 	for _, r := range s.Roster.Select(func(r machines.Record) bool {
-		return r.Machine != nil && r.Machine.Certificate != nil && !r.IsOwnRouter()
+		return r.Machine != nil && r.Machine.Certificate != nil && !r.IsSelfIssuedRouter()
 	}) {
 		m := *r.Machine
 		leaf, err := x509.ParseCertificate(m.Certificate)

@@ -25,7 +25,7 @@ const joinTimeout = 2 * time.Minute
 
 // knock completes or refuses the join of a machine that waits at an address. Usually none does.
 func (a *Service) knock(ctx context.Context, address string) {
-	if a.Removal() != nil { // the hosts would not pass on their keys
+	if a.CheckNotRemoved() != nil { // the hosts would not pass on their keys
 		return
 	}
 	if _, isBusy := a.knocking.LoadOrStore(address, true); isBusy {

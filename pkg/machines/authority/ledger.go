@@ -25,7 +25,8 @@ type state struct {
 	Roster machines.Roster  `json:"roster"`
 	// Invitations is keyed by the ID of the token.
 	Invitations map[string]invitation `json:"invitations,omitempty"`
-	// Overruled has the fingerprints of the successors of this CA that a restore has deliberately left.
+	// Overruled has the fingerprints of the later CAs that a user has abandoned by restoring this one. Hosts remember
+	// them, which is then no problem.
 	Overruled []string `json:"overruled,omitempty"`
 
 	// shared is the roster's settings.

@@ -12,8 +12,8 @@ const (
 	maxStateBytes  = 1 << 20
 	maxInvitations = 200
 	maxRemovals    = 1000
-	// maxPods limits only the list. Further nodes work, but displace the oldest.
-	maxPods = 1000
+	// maxNodePods limits only the list. Further nodes work, but displace the oldest.
+	maxNodePods = 1000
 	// maxLastingBytes leaves room for maxInvitations and maxRemovals.
 	maxLastingBytes = maxStateBytes / 2
 )
@@ -35,19 +35,19 @@ func (s *state) checkRoomFor(name string) error {
 func (s *state) hasRoomForPod() (bool, error) {
 	const recordBytes = 1 << 10
 	data, err := json.Marshal(s)
-	return len(s.Roster.Select(machines.Record.IsNodePod)) < maxPods && len(data)+recordBytes <= maxStateBytes, err
+	return len(s.Roster.Select(machines.Record.IsNodePod)) < maxNodePods && len(data)+recordBytes <= maxStateBytes, err
 }
 
-// encode returns the stored form. It first drops the oldest pods that exceed a limit.
+// encode returns the stored form. It first drops the oldest routers and node pods that exceed a limit.
 func (s *state) encode() ([]byte, error) {
 	s.Roster.DropOldRouters()
-	pods := s.Roster.Oldest(machines.Record.IsNodePod)
+	pods := s.Roster.KeysByAge(machines.Record.IsNodePod)
 	data, err := json.Marshal(s)
 	excessBytes := len(data) - maxStateBytes
-	if err != nil || len(pods) <= maxPods && excessBytes <= 0 {
+	if err != nil || len(pods) <= maxNodePods && excessBytes <= 0 {
 		return data, err
 	}
-	for ; len(pods) > maxPods || len(pods) > 0 && excessBytes > 0; pods = pods[1:] {
+	for ; len(pods) > maxNodePods || len(pods) > 0 && excessBytes > 0; pods = pods[1:] {
 		record, err := json.Marshal(s.Roster[pods[0]])
 		if err != nil {
 			return nil, err

@@ -40,7 +40,7 @@ func TestAStateAtAllLimitsFitsASecret(t *testing.T) {
 	}
 	settings, err := s.shared.SharedText()
 	must(errors.Join(err, s.put(machines.Record{Settings: settings})))
-	for i := range maxPods {
+	for i := range maxNodePods {
 		must(s.put(machines.Record{Serial: 1e12 + int64(i), Machine: &machines.Machine{Subject: s.Roster.Subject(certs.Node, name("n", i))}}))
 	}
 	for i := range maxRemovals {
@@ -115,13 +115,13 @@ func (m *countingFile) Save(ctx context.Context, data []byte, version string) er
 	return m.File.Save(ctx, data, version)
 }
 
-// crowded returns a router whose state has maxPods records from fill.
+// crowded returns a router whose state has maxNodePods records from fill.
 func crowded(t *testing.T, fill func(s *state, i int, key certs.Key) error) (*Service, *countingFile, certs.Key) {
 	key, keyErr := certs.NewKey()
 	s, stateErr := newState()
 	id, err := member.Open(config.Config{StateDir: t.TempDir()}, &certs.Source{})
 	err = errors.Join(keyErr, stateErr, err)
-	for i := 0; i < maxPods && err == nil; i++ {
+	for i := 0; i < maxNodePods && err == nil; i++ {
 		err = fill(s, i, key)
 	}
 	file := &countingFile{File: store.File(t.TempDir() + "/state")}

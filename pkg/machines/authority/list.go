@@ -98,7 +98,7 @@ func (s *state) list() (list []Row) {
 
 // checkAllListed returns an error for each host that has joined by token, but is missing from the list.
 func (s *state) checkAllListed() (err error) {
-	for _, key := range s.Roster.Oldest(func(r machines.Record) bool {
+	for _, key := range s.Roster.KeysByAge(func(r machines.Record) bool {
 		return r.Machine != nil && r.Machine.Role == certs.Host && r.Machine.WasInvited
 	}) {
 		m := s.Roster[key].Machine

@@ -54,8 +54,8 @@ func (p Pods) Admit(ctx context.Context, node string) error {
 	return s.Roster.Admit(s.Roster.Subject(certs.Node, node))
 }
 
-// Stamp returns a text that changes whenever the pods must fetch a new grant. The removal of a node or router does
-// not change it, because only hosts act on that, and they get a delivery.
+// Stamp returns a text that changes whenever the pods must fetch a new grant. It omits the removals of nodes and
+// routers, because only hosts act on those, and hosts get a delivery.
 func (p Pods) Stamp(ctx context.Context) (string, error) {
 	s, err := p.ledger.read(ctx)
 	if err != nil {

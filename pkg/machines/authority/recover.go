@@ -150,11 +150,11 @@ const maxCarriedLifts = 200
 // history returns the records that a new CA needs about the past. A lifted removal keeps an older state from
 // removing that name again, and the record of a router shows that its node has had the master key.
 func (s *state) history() (list []machines.Record) {
-	lifts := s.Roster.Oldest(func(r machines.Record) bool { return r.Removal != nil && r.Removal.IsLifted })
+	lifts := s.Roster.KeysByAge(func(r machines.Record) bool { return r.Removal != nil && r.Removal.IsLifted })
 	for _, key := range lifts[max(0, len(lifts)-maxCarriedLifts):] {
 		list = append(list, s.Roster[key].Record)
 	}
-	for _, r := range s.Roster.Select(machines.Record.IsOwnRouter) {
+	for _, r := range s.Roster.Select(machines.Record.IsSelfIssuedRouter) {
 		list = append(list, machines.Record{Serial: r.Serial, Machine: &machines.Machine{Subject: r.Machine.Subject}})
 	}
 	return list

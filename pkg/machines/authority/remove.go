@@ -56,8 +56,8 @@ func (a *Service) Remove(ctx context.Context, t Target) (o Outcome, err error) {
 	visits, err := a.deliver(ctx, s, true)
 	o.Open = append(s.secretsOf(name), a.sharedNodeKeys(ctx)...)
 	if s.Roster.Machine(certs.Router, name) != nil {
-		o.Warnings = []string{name + " has run a router, which now stops serving: make sure that another one runs, and in a cluster set router.nodeNames to other nodes"}
-	} else if len(s.Roster.Select(machines.Record.IsOwnRouter)) >= machines.MaxRouters {
+		o.Warnings = []string{name + " has run a router, and any router there stops serving: make sure that another one runs, and in a cluster set router.nodeNames to other nodes"}
+	} else if len(s.Roster.Select(machines.Record.IsSelfIssuedRouter)) >= machines.MaxRouters {
 		o.Warnings = []string{fmt.Sprintf("cannot tell whether %s has had the CA, because only the last %d routers are known: if a router has run there, treat it as a stolen host", name, machines.MaxRouters)}
 	}
 	for _, v := range visits {
@@ -112,7 +112,7 @@ func (a *Service) Allow(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.Removal(); err != nil { // no host would take the delivery
+	if err := a.CheckNotRemoved(); err != nil { // no host would take the delivery
 		return err
 	}
 	visits, err := a.deliver(ctx, s, false)

@@ -110,8 +110,8 @@ func (a *Service) Problem() error {
 	return nil
 }
 
-// Removal returns an error if the stored roster has removed this holder.
-func (a *Service) Removal() error {
+// CheckNotRemoved returns an error if this holder's own name is removed.
+func (a *Service) CheckNotRemoved() error {
 	if s := a.ledger.last.Load(); s == nil || !s.Roster.IsRemoved(a.cfg.Name) {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (a *Service) round(ctx context.Context) (silent []string, err error) {
 			silent = append(silent, v.host.Link())
 		}
 	}
-	return silent, cmp.Or(a.Removal(), errors.Join(err, s.checkAllListed()))
+	return silent, cmp.Or(a.CheckNotRemoved(), errors.Join(err, s.checkAllListed()))
 }
 
 // maintain creates the CA if necessary, renews certificates, and keeps this machine's own identity current.
@@ -164,7 +164,7 @@ func (a *Service) maintain(ctx context.Context) (*state, error) {
 		return s, nil // after a restore of older keys, a delivery can show that the name was allowed again
 	}
 	own := s.Roster.Machine(a.cfg.Role, a.cfg.Name)
-	needsRenewal := machines.Record{Machine: own}.IsOwnRouter() && id.IsDue()
+	needsRenewal := machines.Record{Machine: own}.IsSelfIssuedRouter() && id.IsDue()
 	if own != nil && own.HoldsCA && !needsRenewal && bytes.Equal(id.CA(), s.CA.Certificate().Raw) && id.Subject() == s.Roster.Subject(a.cfg.Role, a.cfg.Name) {
 		return s, id.Merge(s.Roster.Shared())
 	}
