@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -248,6 +249,19 @@ func TestSearchAndRestoreOutliveTheirCalls(t *testing.T) {
 		h.wantOnly("pvc-2", "orders")
 		h.wantCalls("restore", 1+restarts)
 	}
+}
+
+func TestRestoredVolumeIsNotJudgedBeforeItsBookmark(t *testing.T) {
+	h, c := rebuilt(t)
+	var early error
+	h.zfs.BeforeBookmark = func(dataset string) {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, early = h.backups.IsIntact(ctx, volume.ID{Pool: "tank", Component: path.Base(dataset)})
+	}
+	c.Bind(claim("pvc-2", nfs), fromBackup)
+	wantText(t, "the early answer", fmt.Sprint(early), "cannot wait for the restore")
+	h.wantOnly("pvc-2", "orders")
 }
 
 func TestInterruptedRebindFromABackup(t *testing.T) {

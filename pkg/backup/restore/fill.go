@@ -18,8 +18,8 @@ import (
 )
 
 // fill creates the volume. It returns fault.Exhausted instead of filling the pool.
-func (h *Host) fill(ctx context.Context, p *pool.Pool, req provision.FillRequest, from data) error {
-	job, err := h.jobOf(ctx, p, req, from.backup)
+func (h *Host) fill(ctx context.Context, p *pool.Pool, req provision.FillRequest, b catalog.Backup) error {
+	job, err := h.jobOf(ctx, p, req, b)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,6 @@ func (h *Host) fill(ctx context.Context, p *pool.Pool, req provision.FillRequest
 	}
 	ctx, end := p.BeginJob(ctx, req.ID())
 	defer end()
-	req.Write = func(ctx context.Context) (bool, error) { return from.writeTo(ctx, req.Dataset) }
 	if err := h.Provisioner.CreateFilled(ctx, req); err != nil {
 		return cmp.Or(context.Cause(ctx), lease.Explain(err))
 	}

@@ -75,6 +75,11 @@ func copyName(b catalog.Backup, o volume.Owner, n int) string {
 
 // Inspect returns the volume with an ID, or nil. isIntact is true if it is a restored volume that nothing has written.
 func (h *Host) Inspect(ctx context.Context, id volume.ID) (v *record.Volume, isIntact bool, err error) {
+	unlock, err := h.finishing.Lock(ctx, id.String())
+	if err != nil {
+		return nil, false, fmt.Errorf("cannot wait for the restore of volume %s: %w", id, err)
+	}
+	defer unlock()
 	if v, err = h.load(ctx, id); err != nil {
 		return nil, false, fault.IgnoreNotFound(err)
 	}

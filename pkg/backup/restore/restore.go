@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/scratch"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -44,6 +45,9 @@ type Host struct {
 	Scratch     *scratch.Space
 	// KMS lists the configured names.
 	KMS []string
+	// finishing is locked for a volume's ID from the end of its download until it has its bookmark. The volume
+	// becomes visible in between, and Inspect would report it as written.
+	finishing lock.Keyed
 }
 
 // Options lists how the new volume differs from the original.
@@ -101,7 +105,19 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	if o.Plan != nil {
 		return nil, true, h.plan(ctx, p, req, b, o.Plan)
 	}
-	if err := h.fill(ctx, p, req, data{h.ZFS, t.Repository, b, progress}); err != nil {
+	var unlock func()
+	defer func() {
+		if unlock != nil {
+			unlock()
+		}
+	}()
+	req.Write = func(ctx context.Context, dataset string) (isBlank bool, err error) {
+		if isBlank, err = (data{h.ZFS, t.Repository, b, progress}).writeTo(ctx, dataset); err == nil {
+			unlock, err = h.finishing.Lock(ctx, req.ID().String())
+		}
+		return isBlank, err
+	}
+	if err := h.fill(ctx, p, req, b); err != nil {
 		return nil, false, err
 	}
 	h.Pools.Log(req.ID()).WithField("backup", b.Time).WithField("target", t.Name).Info("restored volume")

@@ -26,7 +26,7 @@ type FillRequest struct {
 	// Dataset is an unused name below IncomingDir. After an error, the caller must destroy that dataset.
 	Dataset string
 	// Write stores the data in Dataset, which is not mounted. It reports whether a zvol has only zeros.
-	Write func(context.Context) (isBlank bool, err error)
+	Write func(ctx context.Context, dataset string) (isBlank bool, err error)
 }
 
 // ID returns the ID that the volume will have.
@@ -61,7 +61,7 @@ func (pr *Provisioner) CreateFilled(ctx context.Context, req FillRequest) error 
 	if err := locked.Do(context.WithoutCancel(ctx), func(ctx context.Context) error { return c.beginFill(ctx, p, req) }); err != nil {
 		return err
 	}
-	isBlank, err := req.Write(ctx)
+	isBlank, err := req.Write(ctx, req.Dataset)
 	if err != nil {
 		return err
 	}

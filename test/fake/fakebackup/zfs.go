@@ -29,6 +29,8 @@ type ZFS struct {
 	SyncOfDevice string
 	// Extra counts the calls of the pool that stand for a part of a command.
 	Extra int
+	// BeforeBookmark, if set, is called with the dataset that is about to get a bookmark.
+	BeforeBookmark func(dataset string)
 }
 
 // NewZFS wraps the pool of a host.
@@ -127,6 +129,9 @@ func (z *ZFS) SetEach(ctx context.Context, settings map[string]zfs.Setting) erro
 // Bookmark implements backup.ZFS.
 func (z *ZFS) Bookmark(ctx context.Context, snapshot, name string) error {
 	dataset, _, _ := zfs.CutSnapshot(snapshot)
+	if z.BeforeBookmark != nil {
+		z.BeforeBookmark(dataset)
+	}
 	history, err := z.History(ctx, dataset)
 	if err != nil {
 		return err
