@@ -71,7 +71,7 @@ guest-slow: build ## [12 min] Run only the guest tests in hack/slow-guest-tests
 
 .PHONY: machines
 machines: build-tools ## [5 min] Test reboot, power loss and node failure with two VMs
-	CGO_ENABLED=0 $(GO) test -tags vm -short -count 1 -timeout 40m -run '^Test(VolatileDisks|Pair)$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -short -count 1 -timeout 40m -run '^Test(VolatileDisks|Pair)$$' ./test/system/outage
 
 # -count 1 disables the test cache, which ignores changes to files outside the test's module.
 .PHONY: manifests
@@ -137,7 +137,7 @@ build-qualify:
 
 .PHONY: build-tools
 build-tools: build
-	CGO_ENABLED=0 $(GO) build -o bin/ ./hack/csi-call ./test/faults/machines/writer ./test/faults/machines/burst
+	CGO_ENABLED=0 $(GO) build -o bin/ ./hack/csi-call ./test/lab/writer ./test/lab/burst
 
 .PHONY: test-install
 test-install: test-release ## [25 min] Install, upgrade and remove the last commit's packages in Debian 12 and 13 VMs with systemd
@@ -150,14 +150,14 @@ test-trixie: guest machines ## [35 min] Run the VM tests on Debian 13 instead of
 
 .PHONY: move
 move: build-tools ## [30 min] Move a pool between two VMs while a third writes: TARN_MOVES (10) planned moves and as many power losses
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/system/move
 
 .PHONY: failover
 failover: DISKS ?= $(if $(SCENARIOS),DRBD,DRBD|SharedDisks|Upgrade)
 failover: build-tools ## [4 h] Set up two hosts with DRBD or shared disks, and break them while a node writes (SCENARIOS=LinkCut selects)
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	$(if $(findstring Upgrade,$(DISKS)),$(MAKE) build/failover-0.3.0)
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/system/failover
 
 build/failover-0.3.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
@@ -166,24 +166,24 @@ build/failover-0.3.0:
 .PHONY: migrate
 migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
 	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/replica)
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/system/replica
 
 .PHONY: join
 join: build-tools ## [12 min] Join a host and nodes by token while a node writes, migrate, lock out a node and lose the CA
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/system/join
 
 .PHONY: switch
 switch: build-tools build/failover-0.3.0 ## [8 min] Upgrade a router, a host and its standby from 0.3.0, and switch them to the list of hosts while a node writes
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestSwitch$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestSwitch$$' ./test/system/join
 
 # Debian 12's OpenZFS must not send the encrypted volume.
 .PHONY: years
 years: export TARN_IMAGE := trixie
 years: build-tools build/failover-0.3.0 ## [15 min] Take a database under load from 0.3.0 through a migration, a promotion and a restore, by the manual
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestYears$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestYears$$' ./test/system/years
 
 .PHONY: histories
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
@@ -191,7 +191,7 @@ histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starti
 
 .PHONY: standby
 standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/system/replica
 
 bin/tarn-0.2.0: COMMIT := 45f0f24
 bin/tarn-0.3.0: COMMIT := b3078b1
@@ -202,9 +202,9 @@ bin/tarn-0.2.0 bin/tarn-0.3.0 bin/tarn-0.4.0:
 
 .PHONY: router
 router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and a failover behind a router (HOSTS=TwoHosts, APair or Tokens, and SCENARIOS select)
-	CGO_ENABLED=0 $(GO) test -tags vm -c -o bin/sanity.test ./test/faults/machines/sanity
+	CGO_ENABLED=0 $(GO) test -tags vm -c -o bin/sanity.test ./test/system/router/sanity
 	$(if $(filter TwoHosts,$(HOSTS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestRouterWith$(HOSTS)/($(SCENARIOS)|Records)' ./test/system/router
 
 .PHONY: backup
 backup: SCENARIOS ?= .*
@@ -216,7 +216,7 @@ backup: build bin/tarn-0.4.0 ## [2 h] Back up and restore with restic and rclone
 
 .PHONY: backup-hosts
 backup-hosts: build-tools bin/tarn-0.3.0 ## [15 min] Back up with a router, a standby, the systemd unit and a downgrade (HOSTS=TwoHosts or Systemd selects)
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/system/backup
 
 NVME_SCENARIOS := Life Sanity Backup Links Reboot Migration Failover
 NVME_LIFE := LifeOfAnNVMeVolume|C40Clones|ReadersSee|AZeroedHeader|KilledMkfs|EncryptedVolumesSurvive|TrashRestores|RollbackProcedure|DrainExport
@@ -234,7 +234,7 @@ nvme-Backup: build
 	TARN_TEST_FLAGS=-test.v hack/guest-tests ./test/backup
 nvme-Reboot: bin/tarn-0.3.0
 nvme-Links nvme-Reboot: nvme-%: build-tools
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test$*' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test$*' ./test/system/paths
 nvme-Migration:
 	$(MAKE) migrate SCENARIOS='ThereAndBack|Promotion' TARN_MOVES=1
 nvme-Failover:
@@ -244,7 +244,7 @@ nvme-Failover:
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/bare
 	TARN_TEST_FLAGS='-test.v -test.short -test.run=WithoutShellTools|MountsMatch' hack/guest-tests --long ./pkg/mount ./pkg/attach/nfs ./pkg/node
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestMoveOnABareNode$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestMoveOnABareNode$$' ./test/system/move
 
 .PHONY: faults-sample
 faults-sample: export TARN_TOURS ?= 2
@@ -260,7 +260,7 @@ faults: build-tools build-bench unit-steps ## [10 h] Run the exhaustive fault in
 	TARN_LONG=1 $(GO) test -race -count 1 -v -timeout 1h -run '^Test(Soak|Storm)$$' ./test/inprocess
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/cases ./test/faults/steps
 	TARN_TEST_FLAGS='-test.v -test.run=^TestC[0-9]' hack/guest-tests --long ./test/e2e
-	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^Test(VolatileDisks|Pair|DeadServer)$$' ./test/faults/machines
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^Test(VolatileDisks|Pair|DeadServer)$$' ./test/system/outage
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -12,7 +13,7 @@ import (
 	"time"
 )
 
-// leftOut holds the reason for each test or scenario of test/faults/machines and test/backup that no piece runs.
+// leftOut holds the reason for each test or scenario of test/system and test/backup that no piece runs.
 var leftOut = map[string]string{
 	"TestPair":                            "make machines runs its short form",
 	"TestVolatileDisks":                   "make machines runs it",
@@ -55,7 +56,7 @@ var leftOut = map[string]string{
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
 func machineTests(t *testing.T) map[string][]string {
-	files, err := filepath.Glob("../../test/faults/machines/*_test.go")
+	files, err := filepath.Glob("../../test/system/*/*_test.go")
 	must(t, err)
 	backupFiles, err := filepath.Glob("../../test/backup/*_test.go")
 	must(t, err)
@@ -72,13 +73,17 @@ func machineTests(t *testing.T) map[string][]string {
 	return tests
 }
 
-// scenariosOf finds the rows of the form {"Name", function}.
+// scenariosOf finds the calls of lab.NewScenario, and the rows of the form {"Name", function}.
 func scenariosOf(test *ast.FuncDecl) (names []string) {
 	for node := range ast.Preorder(test) {
+		var first ast.Expr
 		if row, ok := node.(*ast.CompositeLit); ok && row.Type == nil && len(row.Elts) == 2 {
-			if name, ok := row.Elts[0].(*ast.BasicLit); ok {
-				names = append(names, test.Name.Name+"/"+strings.Trim(name.Value, `"`))
-			}
+			first = row.Elts[0]
+		} else if call, ok := node.(*ast.CallExpr); ok && types.ExprString(call.Fun) == "lab.NewScenario" {
+			first = call.Args[0]
+		}
+		if name, ok := first.(*ast.BasicLit); ok {
+			names = append(names, test.Name.Name+"/"+strings.Trim(name.Value, `"`))
 		}
 	}
 	if names == nil {
