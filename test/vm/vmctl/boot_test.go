@@ -65,7 +65,7 @@ func useFakeQEMU(t *testing.T) {
 	if err := errors.Join(err, os.Symlink(self, filepath.Join(dir, qemuName)), os.WriteFile(empty, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	for name, value := range map[string]string{"PATH": dir, "TARN_VM_IMAGE": dir, "TARN_VM_CACHE": dir, "TARN_VM_AGENT": empty} {
+	for name, value := range map[string]string{"PATH": dir, "TARN_VM_IMAGE": dir, "TARN_VM_CACHE": dir, "TARN_VM_AGENT": empty, "TARN_REQUIRE_KVM": ""} {
 		t.Setenv(name, value)
 	}
 }
@@ -114,6 +114,19 @@ func TestAStuckBootIsRepeatedOnce(t *testing.T) {
 				t.Errorf("got the warnings %q, want %q", warnings, c.warning)
 			}
 		})
+	}
+}
+
+func TestRequiredKVMHasNoFallback(t *testing.T) {
+	useFakeQEMU(t)
+	t.Setenv(bootVariable, "greet")
+	t.Setenv("TARN_REQUIRE_KVM", "1")
+	g, err := launch(&options{timeout: defaultTimeout}, bootLimits{time.Minute, time.Minute, time.Minute}, func(string) {})
+	if err == nil {
+		g.end()
+	}
+	if err == nil || !strings.Contains(err.Error(), "KVM does not work") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 

@@ -270,6 +270,9 @@ func socketPair(name string) (ours, theirs *os.File, err error) {
 
 func (g *guest) start() (err error) {
 	kvm := !g.emulate && kvmWorks(g.setup, g.dir)
+	if !kvm && !g.emulate && os.Getenv("TARN_REQUIRE_KVM") != "" {
+		return errors.New("KVM does not work, and TARN_REQUIRE_KVM forbids emulation: check that /dev/kvm exists and is writable")
+	}
 	var agentSocket, monitorSocket *os.File
 	if g.port, agentSocket, err = socketPair("agent"); err != nil {
 		return err
