@@ -42,8 +42,12 @@ func TestLinks(t *testing.T) {
 	)
 }
 
+func onSecondLink(firstAddress string) string {
+	return strings.Replace(firstAddress, networks[0], networks[1], 1)
+}
+
 func addSecondLink(g *lab.Guest, firstAddress string) {
-	g.Sh("ip address add " + strings.Replace(firstAddress, networks[0], networks[1], 1) + "/24 dev eth0")
+	g.Sh("cd /sys/class/net; ip address add " + onSecondLink(firstAddress) + "/24 dev e*")
 }
 
 func serveOnBothLinks(g *lab.Guest) {
@@ -85,9 +89,11 @@ func (l *links) provideEach(pool, name, kind string) (volumes []lab.UsedVolume) 
 }
 
 // cut makes the storage host drop all packets of some links. The node gets no error.
-func (l *links) cut(prefixes ...string) {
+func (l *links) cut(prefixes ...string) { cutOn(l.Storage, prefixes...) }
+
+func cutOn(host *lab.Guest, prefixes ...string) {
 	set := "{ " + strings.Join(prefixes, "0/24, ") + "0/24 }"
-	l.Storage.Sh("nft 'table inet cut { chain i { type filter hook input priority -400; iif != lo ip daddr " + set +
+	host.Sh("nft 'table inet cut { chain i { type filter hook input priority -400; iif != lo ip daddr " + set +
 		" drop; }; chain o { type filter hook output priority 0; oif != lo ip saddr " + set + " drop; }; }'")
 }
 
