@@ -1,4 +1,4 @@
-# Run `make help` to list the targets. Each target installs the tools that it needs.
+# Run `make help` for the main targets, and `make help-all` for all. Each target installs the tools that it needs.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -118,11 +118,15 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [8 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [15 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(PIECES)
 
+.PHONY: qualify-core
+qualify-core: build-qualify ## [4 h] Run or resume the part of the qualification that tests each promise about data once
+	@bin/qualify -core $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT))
+
 .PHONY: qualify-table
-qualify-table: build-qualify ## [5 s] List the pieces, with their results for this commit
+qualify-table: build-qualify ## [5 s] List the pieces, with the results that hold for this checkout
 	@bin/qualify -table
 
 .PHONY: qualify-start
@@ -240,6 +244,11 @@ nvme-Migration:
 nvme-Failover:
 	$(MAKE) failover DISKS=SharedDisks SCENARIOS='PlannedMove|PowerLoss|UnsyncedWrite'
 
+.PHONY: multipath
+multipath: build-tools ## [30 min] Migrate a pool and fail it over under iSCSI and NVMe disks with two paths (SCENARIOS=Migration or Failover selects)
+	$(if $(filter Migration,$(SCENARIOS)),,$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover')
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestMultipathInA($(SCENARIOS))' ./test/system/paths
+
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/bare
@@ -349,9 +358,8 @@ vm-shell: ## [10 s] Open a shell in a VM with ZFS, NFS and iSCSI
 	hack/vm/shell
 
 .PHONY: vm-images
-vm-images: ## [20 min] Build and cache the guest images of Debian 12 and 13
-	TARN_IMAGE=bookworm hack/vm/image
-	TARN_IMAGE=trixie hack/vm/image
+vm-images: ## [20 min] Build and cache the guest images of Debian 12 and 13; IMAGES=trixie selects
+	for image in $(or $(IMAGES),bookworm trixie); do TARN_IMAGE=$$image hack/vm/image; done
 
 .PHONY: k8s-programs
 k8s-programs: ## [30 min] Compile and cache Kubernetes and the sidecars
@@ -368,12 +376,16 @@ clean: ## [1 s] Remove bin/ and build/, unless build/release holds a key
 		echo "these files may be the only copies of keys: move them out of the checkout first" >&2; exit 1; fi
 	rm -rf bin build
 
+MAIN_TARGETS := build demo unit lint test guest manifests qualify-core k8s vm-shell release help-all
+
 # A line "##@ Name" starts a group. A comment "## [5 min] Text" describes a target.
-.PHONY: help
-help: ## [1 s] List the targets
-	@awk '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
+.PHONY: help help-all
+help: ## [1 s] List the targets that most changes need
+help-all: ## [1 s] List all targets
+help help-all:
+	@awk -v only='$(if $(filter help,$@), $(MAIN_TARGETS) )' '/^##@ / && !only { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
 		/^[a-z0-9-]+:.*## / { if (split($$0, part, /:.*## \[|\] /) != 3) { print "no duration: " $$0; exit 1 } \
-			printf "  %-17s %7s  %s\n", part[1], part[2], part[3] }' $(MAKEFILE_LIST)
+			if (!only || index(only, " " part[1] " ")) printf "  %-17s %7s  %s\n", part[1], part[2], part[3] }' $(MAKEFILE_LIST)
 	@printf '\n%s\n' 'Durations are estimates for two cores without KVM. The first VM adds 10 minutes for its image.'
 
 include hack/release/targets.mk

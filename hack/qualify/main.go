@@ -1,4 +1,4 @@
-// Command qualify runs the tests that a release must pass, and stores the results by commit.
+// Command qualify runs the tests that a release must pass. It keeps each result until one of its inputs changes.
 // Run it with `make qualify`. docs/development/testing.md describes it.
 package main
 
@@ -13,33 +13,43 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
-	"time"
+)
+
+var (
+	coreOnly  = flag.Bool("core", false, "select the pieces that test each promise about data once")
+	startOnly = flag.Bool("start", false, "stop each piece at its first test, and store no result")
+	tableOnly = flag.Bool("table", false, "print the table, and run nothing")
+	namesOnly = flag.Bool("names", false, "print the pieces' names as JSON, and run nothing")
+	limit     = flag.Duration("limit", pieceLimit, "the time after which a piece fails")
 )
 
 func main() {
-	startOnly := flag.Bool("start", false, "stop each piece at its first test, and store no result")
-	tableOnly := flag.Bool("table", false, "print the table, and run nothing")
-	limit := flag.Duration("limit", pieceLimit, "the time after which a piece fails")
 	flag.Parse()
-	if err := run(*startOnly, *tableOnly, *limit, flag.Args()); err != nil {
+	if err := run(flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "qualify:", err)
 		os.Exit(1)
 	}
 }
 
-func run(startOnly, tableOnly bool, limit time.Duration, names []string) error {
-	if limit <= 0 {
+func run(names []string) error {
+	if *limit <= 0 {
 		return errors.New("the limit must be above zero, such as 90m")
 	}
 	cache, err := cacheDir()
 	if err != nil {
 		return err
 	}
-	q := qualifier{pieces: pieces, limit: limit, tree: ".", dir: filepath.Join(cache, "qualify"), out: os.Stdout, startOnly: startOnly}
-	if q.commit, err = git(q.tree, "rev-parse", "HEAD"); err != nil {
+	q := qualifier{pieces: pieces, limit: *limit, tree: ".", dir: filepath.Join(cache, "qualify"), out: os.Stdout, startOnly: *startOnly}
+	if *coreOnly {
+		q.pieces = corePieces()
+	}
+	if *namesOnly {
+		return q.printNames()
+	}
+	if err := q.readTree(); err != nil {
 		return err
 	}
-	if tableOnly {
+	if *tableOnly {
 		return q.table()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)

@@ -23,7 +23,7 @@ const grace = 30 * time.Second
 
 // play runs a piece, and returns the duration of its target.
 func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, error) {
-	if err := q.runMake(ctx, toolsLimit, p.tools, log, func() bool { return false }); err != nil {
+	if err := q.runMake(ctx, toolsLimit, append(slices.Clone(p.tools), "IMAGES="+strings.Join(p.images, " ")), log, func() bool { return false }); err != nil {
 		return 0, err
 	}
 	proofs := p.proofs
@@ -31,7 +31,8 @@ func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Durati
 		proofs = []string{p.started}
 	}
 	began := time.Now()
-	err := q.runMake(ctx, q.limit, p.target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
+	target := append(slices.Clone(p.target), "TARN_IMAGE="+p.images[0])
+	err := q.runMake(ctx, q.limit, target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
 	if err == nil {
 		err = checkLog(log, proofs)
 	}
@@ -88,10 +89,10 @@ func (q qualifier) runMake(ctx context.Context, limit time.Duration, args []stri
 }
 
 // setting matches the variables with which a caller could change what a piece tests.
-var setting = regexp.MustCompile(`^(TARN_\w+|MAKE\w+|MFLAGS|SCENARIOS|DISKS|HOSTS|VERSION|RELEASE_FLAGS)=`)
+var setting = regexp.MustCompile(`^(TARN_\w+|MAKE\w+|MFLAGS|SCENARIOS|DISKS|HOSTS|VM_FLAGS|VERSION|RELEASE_FLAGS)=`)
 
 func (q qualifier) environment() []string {
-	return append(slices.DeleteFunc(os.Environ(), setting.MatchString), q.mark(),
+	return append(slices.DeleteFunc(os.Environ(), setting.MatchString), q.mark(), "TARN_REQUIRE_KVM="+os.Getenv("TARN_REQUIRE_KVM"),
 		"TARN_CACHE="+filepath.Dir(q.dir), "TARN_PREPARED="+q.dir, fmt.Sprint("TARN_SEED=", crc32.ChecksumIEEE([]byte(q.commit))))
 }
 

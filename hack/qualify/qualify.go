@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/lab/inputs"
 )
 
 // qualifier runs pieces on one commit.
@@ -18,10 +20,19 @@ type qualifier struct {
 	pieces       []piece
 	limit        time.Duration
 	tree, commit string
-	// dir holds the prepared disks, and a directory of results for each commit.
+	checkout     *inputs.Checkout
+	// dir holds the prepared disks, and the last result of each piece.
 	dir       string
 	out       io.Writer
 	startOnly bool
+}
+
+// readTree sets the commit and the checkout.
+func (q *qualifier) readTree() (err error) {
+	if q.commit, err = git(q.tree, "rev-parse", "HEAD"); err == nil {
+		q.checkout, err = inputs.Read(q.tree)
+	}
+	return err
 }
 
 // qualify runs the named pieces, or else those that have not passed. It continues after a failed piece.
@@ -132,7 +143,7 @@ func (q qualifier) checkTree() error {
 
 // lock excludes other runs, which would share the prepared disks and starve the guests.
 func (q qualifier) lock() (*os.File, error) {
-	if err := os.MkdirAll(filepath.Join(q.dir, q.commit), 0o755); err != nil {
+	if err := os.MkdirAll(q.resultsDir(), 0o755); err != nil {
 		return nil, err
 	}
 	file, err := os.Create(filepath.Join(q.dir, "lock"))

@@ -27,12 +27,23 @@ func fake(t *testing.T, targets ...string) qualifier {
 	}
 	must(t, os.CopyFS(q.tree, os.DirFS("testdata")))
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
-	for _, command := range []string{"init", "config user.name a", "config user.email a@example.com", "add .", "commit -m a", "rev-parse HEAD"} {
-		var err error
-		q.commit, err = git(q.tree, strings.Fields(command)...)
+	for _, command := range []string{"init", "config user.name a", "config user.email a@example.com"} {
+		_, err := git(q.tree, strings.Fields(command)...)
 		must(t, err)
 	}
+	commit(t, &q, "README.md", "")
 	return q
+}
+
+func write(t *testing.T, path, text string) {
+	must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
+}
+
+func commit(t *testing.T, q *qualifier, name, text string) {
+	write(t, filepath.Join(q.tree, name), text)
+	_, addErr := git(q.tree, "add", ".")
+	_, err := git(q.tree, "commit", "-m", name)
+	must(t, errors.Join(addErr, err, q.readTree()))
 }
 
 // note returns the words of a file that the Makefile has written.
@@ -82,8 +93,39 @@ func TestResumesWithFailuresLast(t *testing.T) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
 	}
-	q.commit = "another"
-	wantResult(t, q, notRun, "")
+}
+
+func TestResultLastsUntilAnInputChanges(t *testing.T) {
+	q := fake(t, "passes", "also")
+	q.pieces = []piece{q.pieces[0].in("test/a"), q.pieces[1].in("test/b").on("trixie")}
+	commit(t, &q, "docs/a.md", "")
+	commit(t, &q, "test/a/a_test.go", `package a; const page = "a.md"`)
+	edit := func(name, text string) func() { return func() { commit(t, &q, name, text) } }
+	image := filepath.Join(q.dir, "../vm-trixie-0123/root.ext4")
+	for _, c := range []struct {
+		what   string
+		change func()
+		runs   string
+	}{
+		{"the first commit", edit("test/b/b_test.go", "package b"), "passes also"},
+		{"a design page", edit("docs/development/a.md", "new"), ""},
+		{"a scenario", edit("test/b/b_test.go", "package b // new"), "also"},
+		{"a page that a test runs", edit("docs/a.md", "new"), "passes"},
+		{"the product", edit("cmd/tarn/main.go", "package main"), "passes also"},
+		{"a unit test", edit("cmd/tarn/main_test.go", "package main"), ""},
+		{"the chart", edit("deploy/helm/tarn/values.yaml", "new"), "passes also"},
+		{"a new image", func() { write(t, image, "") }, "also"},
+		{"a rebuilt image", func() { must(t, os.Chtimes(image, time.Time{}, time.Unix(1, 0))) }, "also"},
+		{"a piece's arguments", func() { q.pieces[0].target = []string{"passes", "TARN_MOVES=2"} }, "passes"},
+		{"a piece's duration", func() { q.pieces[0].minutes++ }, ""},
+	} {
+		c.change()
+		write(t, filepath.Join(q.dir, "runs"), "")
+		must(t, q.qualify(t.Context(), nil))
+		if got := note(t, q, "runs"); got != c.runs {
+			t.Errorf("after %s, ran %q, want %q", c.what, got, c.runs)
+		}
+	}
 }
 
 func TestStoresNoFalsePass(t *testing.T) {
@@ -116,6 +158,7 @@ func TestRefusesToRun(t *testing.T) {
 
 func TestIgnoresTheCallersSettings(t *testing.T) {
 	t.Setenv("TARN_CACHES", "on")
+	t.Setenv("TARN_REQUIRE_KVM", "1") // the one exception
 	t.Setenv("MAKEFLAGS", "-- SCENARIOS=One")
 	must(t, fake(t, "settings").qualify(t.Context(), nil))
 }

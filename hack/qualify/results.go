@@ -1,14 +1,19 @@
 package main
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"text/tabwriter"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/lab/inputs"
 )
 
 // These are the states of a result. Only the first two are stored.
@@ -17,31 +22,64 @@ const (
 	failed  = "FAILED"
 	started = "started"
 	notRun  = "not run"
+	// outdated means that an input has changed since the last run.
+	outdated = "outdated"
 )
 
 type result struct {
 	State  string        `json:"state"`
 	Took   time.Duration `json:"nanoseconds"`
 	Reason string        `json:"reason,omitempty"`
+	// Commit is where the piece ran. The result holds for each commit with the same Fingerprint.
+	Commit      string `json:"commit"`
+	Fingerprint string `json:"fingerprint"`
 }
+
+func (q qualifier) resultsDir() string { return filepath.Join(q.dir, "results") }
 
 func (q qualifier) file(p piece, suffix string) string {
-	return filepath.Join(q.dir, q.commit, p.name+suffix)
+	return filepath.Join(q.resultsDir(), p.name+suffix)
 }
 
-func (q qualifier) load(p piece) (result, error) {
-	r, path := result{State: notRun}, q.file(p, ".json")
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
+// fingerprint returns a hash of everything that the result of a piece depends on.
+func (q qualifier) fingerprint(p piece) (string, error) {
+	files, err := q.checkout.Hash(p.packages...)
+	if err != nil {
+		return "", err
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	all := fmt.Appendln(nil, files, runtime.Version(), p.tools, p.target, p.proofs, p.images)
+	for _, name := range p.images {
+		build, err := inputs.Images(filepath.Join(filepath.Dir(q.dir), "vm-"+name+"-*", "root.ext4")) // see hack/vm/image
+		if err != nil {
+			return "", err
+		}
+		all = append(all, build...)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(all)), nil
+}
+
+// load returns the last result of a piece.
+func (q qualifier) load(p piece) (r result, _ error) {
+	path := q.file(p, ".json")
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return result{State: notRun}, nil
+	}
+	if err = cmp.Or(err, json.Unmarshal(text, &r)); err != nil {
 		return r, fmt.Errorf("cannot read %s: %w", path, err)
 	}
-	return r, nil
+	current, err := q.fingerprint(p)
+	if current != r.Fingerprint {
+		r.State, r.Reason = outdated, ""
+	}
+	return r, err
 }
 
-func (q qualifier) store(p piece, r result) error {
+func (q qualifier) store(p piece, r result) (err error) {
+	r.Commit = q.commit
+	if r.Fingerprint, err = q.fingerprint(p); err != nil {
+		return err
+	}
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -52,27 +90,39 @@ func (q qualifier) store(p piece, r result) error {
 	return os.Rename(q.file(p, ".new"), q.file(p, ".json"))
 }
 
-// table prints the stored results of the commit.
+// table prints the results that hold for the checkout.
 func (q qualifier) table() error {
 	w := tabwriter.NewWriter(q.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "PIECE\tRESULT\tPLANNED\tTOOK\tREASON")
+	fmt.Fprintln(w, "PIECE\tRESULT\tPLANNED\tTOOK\tREASON\tRAN AT")
 	passes, total := 0, time.Duration(0)
 	for _, p := range q.pieces {
 		r, err := q.load(p)
 		if err != nil {
 			return err
 		}
-		took := "-"
+		planned, took := "-", "-"
+		if p.minutes != unmeasured {
+			planned = fmt.Sprint(p.minutes, "m")
+		}
 		if r.State != notRun {
 			took = r.Took.Round(time.Second).String()
 		}
 		if r.State == passed {
 			passes++
+			total += r.Took
 		}
-		total += r.Took
-		fmt.Fprintf(w, "%s\t%s\t%dm\t%s\t%s\n", p.name, r.State, p.minutes, took, r.Reason)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.12s\n", p.name, r.State, planned, took, r.Reason, r.Commit)
 	}
 	fmt.Fprintf(w, "Commit %.12s has passed %d of %d pieces in %s.\nLogs: %s\n",
-		q.commit, passes, len(q.pieces), total.Round(time.Second), filepath.Join(q.dir, q.commit))
+		q.commit, passes, len(q.pieces), total.Round(time.Second), q.resultsDir())
 	return w.Flush()
+}
+
+// printNames prints the matrix of .github/workflows/qualify.yaml.
+func (q qualifier) printNames() error {
+	var names []string
+	for _, p := range q.pieces {
+		names = append(names, p.name)
+	}
+	return json.NewEncoder(q.out).Encode(names)
 }

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/tarn-csi/tarn/test/lab/inputs"
 )
 
 // preparedVariable names a directory that keeps the disks of a cluster with DRBD for later runs.
@@ -59,17 +61,16 @@ func (c *FailoverCluster) SetUpOrReuse() {
 	WaitReady(c.T, c.Storage, "")
 }
 
-// fingerprint returns a hash of the inputs of the setup.
+// fingerprint returns a hash of the inputs of the setup. It covers the sources of Tarn's package and not the
+// package itself, whose version changes with each commit.
 func (c *FailoverCluster) fingerprint() string {
-	packages, err := filepath.Glob(filepath.Join(c.Node.Tree, packageFile))
+	checkout, err := inputs.Read(c.Node.Tree)
 	c.Node.Must(err)
-	inputs := fmt.Appendln(nil, c.EmptyRoot, c.Installer, diskSettings+c.HostList())
-	for _, file := range append(packages, filepath.Join(c.Node.Tree, failoverPage)) {
-		content, err := os.ReadFile(file)
-		c.Node.Must(err)
-		inputs = append(inputs, content...)
-	}
-	return fmt.Sprintf("%x", sha256.Sum256(inputs))
+	files, err := checkout.Hash("test/lab")
+	c.Node.Must(err)
+	image, err := inputs.Images(c.EmptyRoot)
+	c.Node.Must(err)
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, files, image, c.Installer, diskSettings, c.HostList())))
 }
 
 // copyDisks copies the disks and the shared directory of the stopped machines.

@@ -5,12 +5,15 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/tarn-csi/tarn/test/lab/inputs"
 )
 
 // leftOut holds the reason for each test or scenario of test/system and test/backup that no piece runs.
@@ -19,10 +22,8 @@ var leftOut = map[string]string{
 	"TestVolatileDisks":                   "make machines runs it",
 	"TestStartSidecarsInGuest":            "it is a part of TestVolatileDisks",
 	"TestDeadServer":                      "make faults runs it",
-	"TestSwitch":                          "failover-upgrade and k8s-join make the same switch in other layouts",
 	"TestFailoverWithDRBD/PlannedMove":    "router-pair has the same move",
 	"TestFailoverWithDRBD/TimedPowerLoss": "router-pair has the same power loss",
-	"TestFailoverWithDRBD/NetworkLoss":    "failover-shared has the same event",
 	"TestFailoverWithDRBD/WriteLatency":   "it is a measurement",
 	"TestFailoverWithDRBD/ManyVolumes":    "it is a measurement",
 	"TestMigrate/Throughput":              "it is a measurement",
@@ -30,28 +31,6 @@ var leftOut = map[string]string{
 	"TestProcesses":                       "it is a measurement",
 	"TestMemory":                          "it is a measurement",
 	"TestSpeed":                           "it is a measurement",
-
-	"TestWritesDuringTheSnapshot":                   onlyMakeBackup,
-	"TestLongPaths":                                 onlyMakeBackup,
-	"TestSmallHolesTakeNoSpace":                     onlyMakeBackup,
-	"TestRebindOfADisk":                             onlyMakeBackup,
-	"TestRebindWithAnInheritedKey":                  onlyMakeBackup,
-	"TestResticAlone":                               onlyMakeBackup,
-	"TestRepeatedRestore":                           onlyMakeBackup,
-	"TestInstallations":                             onlyMakeBackup,
-	"TestUpgrade":                                   onlyMakeBackup,
-	"TestPassword":                                  onlyMakeBackup,
-	"TestDoubtfulSetup":                             onlyMakeBackup,
-	"TestZoneWithoutFiles":                          onlyMakeBackup,
-	"TestRoomForRestores":                           onlyMakeBackup,
-	"TestRoomForCopies":                             onlyMakeBackup,
-	"TestRoomForASlowBackup":                        onlyMakeBackup,
-	"TestRoomOnAnEmptyPool":                         onlyMakeBackup,
-	"TestSlowUploadDelaysNoOtherVolume":             onlyMakeBackup,
-	"TestUnfinishedUploadOutlastsThePrune":          onlyMakeBackup,
-	"TestHostsShareARepository":                     onlyMakeBackup,
-	"TestScheduleNamesTheSnapshotsThatHoldTheSpace": onlyMakeBackup,
-	"TestForgetMakesRoomInAFullTarget":              onlyMakeBackup,
 }
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
@@ -117,21 +96,60 @@ func TestEachScenarioHasAPieceOrAReason(t *testing.T) {
 	}
 }
 
-func TestPlanFitsTheLimits(t *testing.T) {
-	var total time.Duration
+// A wrong package would keep a result although its test has changed.
+func TestEachPieceNamesThePackagesOfItsTests(t *testing.T) {
 	for _, p := range pieces {
-		planned := time.Duration(p.minutes) * time.Minute
-		if total += planned; planned > pieceLimit*3/4 {
-			t.Errorf("%s has no margin for a slow machine: split it", p.name)
+		var source strings.Builder
+		for _, dir := range p.packages {
+			files, err := filepath.Glob(filepath.Join("../..", dir, "*_test.go"))
+			must(t, err)
+			for _, file := range files {
+				text, err := os.ReadFile(file)
+				must(t, err)
+				source.Write(text)
+			}
+		}
+		for _, test := range regexp.MustCompile(`\bTest\w+`).FindAllString(strings.Join(p.proofs, " "), -1) {
+			if !strings.Contains(source.String(), "func "+test+"(") {
+				t.Errorf("%s runs %s, which is not in %q", p.name, test, p.packages)
+			}
 		}
 	}
-	if total > 8*time.Hour {
-		t.Errorf("the pieces take %s", total)
+}
+
+func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
+	checkout, err := inputs.Read("../..")
+	must(t, err)
+	var all []string
+	readers := map[string][]string{}
+	for _, p := range corePieces() {
+		all = append(all, p.name)
+		files, err := checkout.Files(p.packages...)
+		must(t, err)
+		for _, file := range files {
+			readers[file] = append(readers[file], p.name)
+		}
+	}
+	for file, want := range map[string][]string{
+		"docs/development/design.md":          nil,
+		"docs/development/rebind.md":          nil,
+		"CHANGELOG.md":                        nil,
+		"test/system/replica/standby_test.go": {"migrate", "standby"},
+		"docs/standby-repair.md":              {"migrate", "standby"},
+		"test/k8s/rebind.sh":                  {"k8s", "k8s-rebind"},
+		"pkg/backup/restore/restore.go":       all,
+		"deploy/helm/tarn/values.yaml":        all,
+		"hack/vm/packages":                    all,
+		"test/vm/vmctl/guest.go":              all,
+	} {
+		if _, err := os.Stat(filepath.Join("../..", file)); err != nil || !slices.Equal(readers[file], want) {
+			t.Errorf("%s is an input of %q, want %q (%v)", file, readers[file], want, err)
+		}
 	}
 }
 
 func TestHelpListsTheTargetsOfEachPiece(t *testing.T) {
-	help, err := exec.Command("make", "-C", "../..", "help").Output()
+	help, err := exec.Command("make", "-C", "../..", "help-all").Output()
 	must(t, err)
 	for _, p := range pieces {
 		for _, target := range slices.Concat(p.tools, p.target[:1]) {
@@ -141,5 +159,3 @@ func TestHelpListsTheTargetsOfEachPiece(t *testing.T) {
 		}
 	}
 }
-
-const onlyMakeBackup = "the eight hours have no room for it, so a release also runs make backup"

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	pieceLimit = 2 * time.Hour
+	// toolsLimit allows for building the guest images or Kubernetes, which later runs find in the cache.
+	toolsLimit = 2 * time.Hour
+)
+
+// unmeasured is the duration of a piece that has not been timed in its present form.
+const unmeasured = 0
+
+// piece is a part of the qualification that needs no other part.
+type piece struct {
+	name string
+	// minutes is the measured duration on two cores without KVM.
+	minutes int
+	// tools and target are arguments of make. Only the target counts toward pieceLimit.
+	tools, target []string
+	// started is the output that shows that the piece has reached its first test.
+	started string
+	// proofs must all be in the output, because `go test` also succeeds if it selects nothing.
+	proofs []string
+	// packages hold the piece's own tests. Package inputs derives all other dependencies from them.
+	packages []string
+	// images are the guests' systems. The first becomes TARN_IMAGE.
+	images []string
+	// promise is the promise about data for which the piece is in the core. It is empty for all other pieces.
+	promise string
+}
+
+// in adds packages.
+func (p piece) in(packages string) piece {
+	p.packages = slices.Concat(p.packages, strings.Fields(packages))
+	return p
+}
+
+// on replaces the images.
+func (p piece) on(images string) piece {
+	p.images = strings.Fields(images)
+	return p
+}
+
+// core adds the piece to `make qualify-core`.
+func (p piece) core(promise string) piece {
+	p.promise = promise
+	return p
+}
+
+func corePieces() []piece {
+	return slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.promise == "" })
+}
+
+func passLine(test string) string { return "--- PASS: " + test + " (" }
+
+func goTests(name string, minutes int, target string, tests ...string) piece {
+	p := piece{name: name, minutes: minutes, tools: []string{"vm-images"}, target: strings.Fields(target), started: "=== RUN   " + tests[0]}
+	for _, test := range tests {
+		p.proofs = append(p.proofs, passLine(test))
+	}
+	return p.on("bookworm")
+}
+
+// whole returns a piece whose target runs all scenarios of a test.
+func whole(name string, minutes int, target, test, scenarios string) piece {
+	var tests []string
+	for scenario := range strings.FieldsSeq(scenarios) {
+		tests = append(tests, test+"/"+scenario)
+	}
+	return goTests(name, minutes, target, tests...)
+}
+
+// selected returns a piece that runs only some scenarios of a test.
+func selected(name string, minutes int, target, test, scenarios string) piece {
+	return whole(name, minutes, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), test, scenarios)
+}
+
+func failover(name string, minutes int, scenarios string) piece {
+	return selected(name, minutes, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests)
+}
+
+func backups(name string, minutes int, scenarios string) piece {
+	tests := strings.Fields("Test" + strings.ReplaceAll(scenarios, " ", " Test"))
+	return goTests(name, minutes, "backup SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...).in("test/backup")
+}
+
+func cluster(target string, minutes int) piece {
+	return piece{
+		name: target, minutes: minutes, tools: []string{"vm-images", "k8s-programs"}, target: []string{target},
+		started: "s  the storage host joins", proofs: []string{"k8s: all steps passed"},
+	}.on("bookworm").in("test/k8s test/k8s/registrar test/k8s/livenessprobe")
+}

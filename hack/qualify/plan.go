@@ -1,0 +1,81 @@
+package main
+
+// pieces is the plan. The number in each row is the last measured duration in minutes, on two cores without KVM.
+var pieces = []piece{
+	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie"),
+	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode").
+		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
+	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
+		in("test/system/move").core("a pool moves by hand without losing a write"),
+
+	failover("failover-data", unmeasured, "Verify StandbyPowerLoss ActivePowerLoss UnsyncedWrite SitePowerLoss StaleHostAlone NetworkLoss Records").
+		core("a pair loses no acknowledged write, and serves neither a stale copy nor two copies"),
+	failover("failover-mistakes", 34, "PausedHost PacemakerStops CorosyncRestarts PeerLostDuringImport ShellInPool Administration Typos BrokenUnit UnfitStandby Records"),
+	failover("failover-disks", unmeasured, "HungPool ExportsFail SwitchReboot CacheReturns EachLink BareImport Barriers Records"),
+	failover("failover-outages", unmeasured, "HolderLost LinkCut WitnessLost DaemonRestart ServerStops DiskFails IdleNode RollingReboot SourceLostDuringResync Records"),
+	failover("failover-repairs", 62, "FrozenHost DaemonHangs DeadNode SplitBrain ChangeSetting LargerDisks Records FullPool StaleCopy Undo"),
+	whole("failover-shared", 20, "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records").in(failoverTests),
+	whole("failover-upgrade", 18, "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests),
+
+	// Debian 12's OpenZFS must not send encrypted volumes.
+	selected("migrate", 10, "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
+		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
+	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled").
+		in(replicaTests).core("a standby keeps what its source has lost"),
+	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
+		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
+
+	whole("join", 26, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
+		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
+	whole("switch", unmeasured, "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
+
+	whole("router-hosts", 20, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion").in(routerTests + " test/system/router/sanity"),
+	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests),
+	whole("router-tokens", 9, "router HOSTS=Tokens", "TestRouterWithTokens", "PowerLoss Records").in(routerTests),
+
+	backups("backup", 10, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
+		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
+	backups("backup-content", unmeasured, "WritesDuringTheSnapshot LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
+		core("a backup equals its snapshot, and older or foreign data never wins"),
+	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
+		core("an interrupted or damaged backup never counts"),
+	backups("backup-room", unmeasured, "RoomForRestores RoomForCopies RoomForASlowBackup RoomOnAnEmptyPool").
+		core("no restore, copy or backup fills a pool"),
+	backups("backup-targets", unmeasured, "DoubtfulSetup ZoneWithoutFiles SlowUploadDelaysNoOtherVolume UnfinishedUploadOutlastsThePrune HostsShareARepository "+
+		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
+	backups("backup-schedules", 4, "ScheduleOfTrashAndClones ScheduleAtTheHeadroom Eviction Takeover").
+		core("scheduled snapshots yield their space to running pods"),
+	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),
+	whole("backup-hosts", 5, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
+		in("test/system/backup").core("backups follow the promoted copy"),
+	whole("backup-systemd", 2, "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore Downgrade").in("test/system/backup"),
+
+	// Only Debian 13 has NVMe's authentication, and a node that gives up a disk after a refused reconnect.
+	goTests("nvme", 36, "nvme SCENARIOS=Life|Sanity|Backup",
+		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost").in("test/e2e test/backup").on("trixie"),
+	whole("nvme-reboot", 25, "nvme SCENARIOS=Reboot", "TestRebootWithNVMe", "Reboot PowerLoss Records").in(pathTests).on("trixie"),
+	whole("nvme-migration", unmeasured, "nvme SCENARIOS=Migration", "TestMigrate", "ThereAndBack Records Promotion").in(replicaTests).on("trixie"),
+	whole("nvme-failover", unmeasured, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
+	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
+		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
+	whole("multipath-migration", unmeasured, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
+	whole("multipath-failover", unmeasured, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
+
+	cluster("k8s", 33).in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
+	cluster("k8s-rebind", 16).core("a rebuilt cluster gets its data back"),
+	cluster("k8s-move", 14),
+	cluster("k8s-router", 70),
+	cluster("k8s-join", 40),
+	cluster("k8s-backup", 6),
+	cluster("k8s-nvme", unmeasured),
+
+	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),
+}
+
+const (
+	failoverTests = "test/system/failover"
+	joinTests     = "test/system/join"
+	pathTests     = "test/system/paths"
+	replicaTests  = "test/system/replica"
+	routerTests   = "test/system/router"
+)
