@@ -13,8 +13,11 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
 
+  qualify:
+    uses: ./.github/workflows/qualify.yaml
+
   publish:
-    needs: ci
+    needs: [ci, qualify]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container: golang:1.26.8-bookworm
