@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/link"
 )
 
 // runOnHost returns the findings of a storage host.

@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"github.com/tarn-csi/tarn/pkg/csi"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/router"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 // listenForRouters returns nil unless this host accepts routers.

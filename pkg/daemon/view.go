@@ -6,7 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/link"
 )
 
 // None is a request or a result without content.

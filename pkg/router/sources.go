@@ -3,9 +3,9 @@ package router
 import (
 	"context"
 
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 const (

@@ -26,10 +26,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
 	"github.com/tarn-csi/tarn/pkg/machines/store"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 const pairKey = ha.KeyFile

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 func TestARemovedNodeStaysOut(t *testing.T) {

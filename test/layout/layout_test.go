@@ -36,7 +36,9 @@ var layers = [][]string{
 	{"pkg/router/view"},
 	{"pkg/router"},
 	{"pkg/router/hosts", "pkg/router/placement"},
-	{"pkg/router/link"},
+
+	// The connection between machines.
+	{"pkg/link"},
 
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},

@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	commands "github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/link"
 )
 
 // expire signs the certificate of a role again, with an end in the past.

@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	commands "github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/router/link"
+	"github.com/tarn-csi/tarn/pkg/link"
 )
 
 func TestADeadHostAffectsOnlyItsPoolsAndCompleteLists(t *testing.T) {

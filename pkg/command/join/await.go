@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 // maxClockSkew is far below the life of a certificate. A greater difference is a broken clock, which would also disorder snapshots.

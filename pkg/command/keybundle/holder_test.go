@@ -8,9 +8,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 func newRouter(t *testing.T, hosts config.Hosts) *site {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/token"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 const joinTimeout = 2 * time.Minute

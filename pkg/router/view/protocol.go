@@ -10,8 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kstat"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 

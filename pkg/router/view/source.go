@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/kube"
+	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
-	"github.com/tarn-csi/tarn/pkg/router/link"
 )
 
 // Source answers the routers on a storage host.

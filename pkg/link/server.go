@@ -1,5 +1,5 @@
-// Package link is the connection between a router and a storage host: gRPC over mutual TLS. It carries
-// CSI calls, and Tarn's own calls as JSON.
+// Package link is the connection between machines, such as a router and a storage host: gRPC over mutual TLS.
+// It carries CSI calls, and Tarn's own calls as JSON.
 package link
 
 import (
