@@ -9,8 +9,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -18,7 +18,7 @@ import (
 
 func TestRecoverChangesNothingWithoutConsent(t *testing.T) {
 	t.Parallel()
-	lost := rebind.Lost{Candidate: transfer.Candidate{Place: record.InPool, Volume: "tank/pvc-1", Owner: volume.Owner{Namespace: "shop", Claim: "db"}, Nodes: []string{"node-1"}}}
+	lost := rebind.Lost{Candidate: reassign.Candidate{Place: record.InPool, Volume: "tank/pvc-1", Owner: volume.Owner{Namespace: "shop", Claim: "db"}, Nodes: []string{"node-1"}}}
 	for name, c := range map[string]struct {
 		flags, answer, shows string
 		plan                 rebind.Plan

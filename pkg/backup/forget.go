@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 )
 
 // ForgetRequest selects the backups that meet all its conditions.
@@ -118,7 +118,7 @@ func (r *Result) selectRemovable(v catalog.View, req ForgetRequest, now time.Tim
 		if !isUpkeep && len(all) > 0 && !slices.ContainsFunc(all, func(s catalog.Series) bool { return !isKept(s) }) {
 			return nil, v.InstallationError(all)
 		}
-		rivals := slices.DeleteFunc(all, func(s catalog.Series) bool { return isKept(s) && v.Standing(s) != transfer.Earlier })
+		rivals := slices.DeleteFunc(all, func(s catalog.Series) bool { return isKept(s) && v.Standing(s) != reassign.Earlier })
 		if len(part.Names) > 0 && len(rivals) > 1 {
 			return nil, v.AmbiguousError(rivals)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -209,7 +209,7 @@ func TestClaimTakesAVolumeThatACommandHasRestored(t *testing.T) {
 func TestEmptyVolumeLeavesTheEarlierBackups(t *testing.T) {
 	h, c := rebuilt(t)
 	earlier := h.list().ok().Backups[0].UUID
-	c.Annotation = transfer.Empty
+	c.Annotation = reassign.Empty
 	c.Bind(claim("pvc-2", nfs, "backups", "daily=1"), "an empty volume")
 	h.step(day)
 	h.step(day)
@@ -290,11 +290,11 @@ func TestInterruptedRebindFromABackup(t *testing.T) {
 
 // The tests below send orders that are out of date when they reach the host.
 
-func (h *host) orderFor(c *claims.Cluster, name string) transfer.Order {
+func (h *host) orderFor(c *claims.Cluster, name string) reassign.Order {
 	a, err := c.Host.Ask(h.T.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
 	rig.Must(h.T, err)
-	newest := slices.MaxFunc(a.Candidates, func(a, b transfer.Candidate) int { return a.Time.Compare(b.Time) })
-	return transfer.Order{Cluster: c.Name, IsChecked: true, Turn: 1, Replaces: []string{newest.UUID}, Take: &newest}
+	newest := slices.MaxFunc(a.Candidates, func(a, b reassign.Candidate) int { return a.Time.Compare(b.Time) })
+	return reassign.Order{Cluster: c.Name, IsChecked: true, Turn: 1, Replaces: []string{newest.UUID}, Take: &newest}
 }
 
 func TestALaterClaimGetsNoResultOfAnEarlierSearch(t *testing.T) {
@@ -337,7 +337,7 @@ func TestAnOrderGetsNoRestoreOfAnotherBackup(t *testing.T) {
 func TestALateOrderRestoresNothingBesideANewVolume(t *testing.T) {
 	h, c := rebuilt(t)
 	order := h.orderFor(c, "pvc-2")
-	c.Annotation = transfer.Empty
+	c.Annotation = reassign.Empty
 	c.Bind(claim("pvc-3", nfs), "an empty volume")
 	_, err := c.Host.Create(t.Context(), claim("pvc-2", nfs), order)
 	wantText(t, "the error", fmt.Sprint(err), "have just changed")

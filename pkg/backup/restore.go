@@ -14,9 +14,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/restore"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -110,7 +110,7 @@ func (s *Service) volumesByClaim(ctx context.Context, v catalog.View, r *Result)
 		uuids[claim] = slices.Concat(uuids[claim], []string{live.UUID}, record.ReadRestored(live.Dataset).Predecessors)
 	}
 	for _, series := range v.All() {
-		if b := series.Newest(); v.Standing(series) == transfer.Own {
+		if b := series.Newest(); v.Standing(series) == reassign.Own {
 			uuids[b.Owner.String()] = append(uuids[b.Owner.String()], b.UUID)
 		}
 	}
@@ -130,7 +130,7 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if r.fail(err); err != nil {
 			continue
 		}
-		if s := v.Standing(series); s != transfer.Own && s != transfer.Earlier {
+		if s := v.Standing(series); s != reassign.Own && s != reassign.Earlier {
 			b.Use.IsImported = true // the copy inherits this
 		}
 		if list = append(list, b); b.Time.After(newest[b.Owner.Namespace]) {
@@ -140,7 +140,7 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 			r.warn(fmt.Sprintf("%s is restored from %s, which another host has backed up", b.Label(), lineage.Describe(v.Candidate(series, req.At))))
 		}
 		for _, other := range rivals {
-			if o := other.Until(req.At).Newest(); o.UUID != "" && o.UUID != b.UUID && v.Standing(series) == transfer.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {
+			if o := other.Until(req.At).Newest(); o.UUID != "" && o.UUID != b.UUID && v.Standing(series) == reassign.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {
 				r.warn(fmt.Sprintf("%s is restored from %s instead of %s", b.Label(), lineage.Describe(v.Candidate(series, req.At)), lineage.Describe(v.Candidate(other, req.At))))
 			}
 		}

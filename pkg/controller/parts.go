@@ -10,12 +10,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/schedule"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
@@ -40,7 +40,7 @@ func (s *Service) Room() *room.Guard { return s.guard }
 func (s *Service) Provisioner() *provision.Provisioner { return s.provisioner }
 
 // Registry returns the part that gives a volume to a later claim.
-func (s *Service) Registry() *transfer.Registry { return s.registry }
+func (s *Service) Registry() *reassign.Registry { return s.registry }
 
 // Advisor returns the part that describes the pools to routers.
 func (s *Service) Advisor() *offer.Advisor { return s.advisor }

@@ -10,13 +10,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	v0 "github.com/tarn-csi/tarn/pkg/csi/v0"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// orderKey is the gRPC metadata with a transfer.Order. An older host ignores it, and refuses the parameter rebind.
+// orderKey is the gRPC metadata with a reassign.Order. An older host ignores it, and refuses the parameter rebind.
 const orderKey = "tarn-order-bin"
 
 // Rebinding puts a Binder between the sidecars and a controller or a router.
@@ -31,7 +31,7 @@ func (s Rebinding) CreateVolume(ctx context.Context, req *csi.CreateVolumeReques
 	if err != nil {
 		return nil, err
 	}
-	err = s.Binder.Create(ctx, request, func(order transfer.Order, mutable map[string]string) error {
+	err = s.Binder.Create(ctx, request, func(order reassign.Order, mutable map[string]string) error {
 		ctx, err := withOrder(ctx, order)
 		if err == nil {
 			req := proto.CloneOf(req)
@@ -53,13 +53,13 @@ func (s Rebinding) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeReques
 }
 
 // withOrder uses the outgoing metadata, so that a router passes the order on.
-func withOrder(ctx context.Context, order transfer.Order) (context.Context, error) {
+func withOrder(ctx context.Context, order reassign.Order) (context.Context, error) {
 	text, err := json.Marshal(order)
 	return metadata.AppendToOutgoingContext(ctx, orderKey, string(text)), err
 }
 
 // OrderOf returns the order from this process or from a router, or the zero value.
-func OrderOf(ctx context.Context) (order transfer.Order, err error) {
+func OrderOf(ctx context.Context) (order reassign.Order, err error) {
 	own, _ := metadata.FromOutgoingContext(ctx)
 	if values := append(own.Get(orderKey), metadata.ValueFromIncomingContext(ctx, orderKey)...); len(values) > 0 {
 		if err := json.Unmarshal([]byte(values[0]), &order); err != nil {

@@ -5,19 +5,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 )
 
 // MayBeUnused reports whether a volume was restored, and nothing proves that it has been used since.
 // For the copies of version 0.4.0, nothing proves the opposite either.
-func MayBeUnused(c transfer.Candidate) bool {
+func MayBeUnused(c reassign.Candidate) bool {
 	isCopy := c.Restored.Backup != "" || c.Backup.IsCopy || c.Tenure.IsWaiting && c.Tenure.From == record.InBackup
 	return c.Restored.IsUnused || isCopy && c.Restored.Last.IsZero() && c.Tenure.Turn == 0
 }
 
 // copyTime returns the time of the backup from which a volume was made, or zero if it is unknown.
-func copyTime(c transfer.Candidate) time.Time {
+func copyTime(c reassign.Candidate) time.Time {
 	if c.Tenure.From == record.InBackup {
 		return cmp.Or(c.Restored.CopyOf, c.Tenure.Time)
 	}
@@ -25,7 +25,7 @@ func copyTime(c transfer.Candidate) time.Time {
 }
 
 // hasDataAfter reports whether a volume may hold writes from after a time.
-func hasDataAfter(c transfer.Candidate, t time.Time) bool {
+func hasDataAfter(c reassign.Candidate, t time.Time) bool {
 	switch {
 	case c.Place == record.InBackup && c.Restored.IsUnused && c.Backup.Changed.Equal(c.Since):
 		return copyTime(c).After(t)
@@ -43,13 +43,13 @@ func hasDataAfter(c transfer.Candidate, t time.Time) bool {
 // than the data of a used volume.
 func withoutStaleCopies(list Volumes) (kept Volumes) {
 	for _, c := range list {
-		isStale := c.Restored.IsUnused && (!HasData(c) || c.Backup.IsDamaged && !IsAtHand(c) || list.has(func(other transfer.Candidate) bool {
+		isStale := c.Restored.IsUnused && (!HasData(c) || c.Backup.IsDamaged && !IsAtHand(c) || list.has(func(other reassign.Candidate) bool {
 			if !other.Restored.IsUnused {
 				return hasDataAfter(other, copyTime(c)) || c.Place == record.InBackup && (c.Backup.IsCopy || c.Restored.LacksFiles) && isOriginal(other, c)
 			}
 			// The later copy wins, because the first one has been written on the host, or has another encryption.
 			return isTwin(other, c) && (rank(other) < rank(c) || rank(other) == rank(c) && Follows(other, c) && !Follows(c, other))
-		}) || kept.has(func(other transfer.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
+		}) || kept.has(func(other reassign.Candidate) bool { return other.Restored.IsUnused && isTwin(other, c) }))
 		if !isStale {
 			kept = append(kept, c)
 		}
@@ -58,17 +58,17 @@ func withoutStaleCopies(list Volumes) (kept Volumes) {
 }
 
 // isOriginal reports whether c has backups from which a copy was made.
-func isOriginal(c, copied transfer.Candidate) bool {
+func isOriginal(c, copied reassign.Candidate) bool {
 	return c.Place == record.InBackup && !c.Backup.IsDamaged && isCopyOf(copied, c)
 }
 
 // isCopyOf reports whether a restored volume has its data from a backup of c.
-func isCopyOf(copied, c transfer.Candidate) bool {
+func isCopyOf(copied, c reassign.Candidate) bool {
 	return slices.Index(copied.Restored.Predecessors, c.UUID) == 0
 }
 
 // isTwin reports whether two volumes were restored from the same volume.
-func isTwin(a, b transfer.Candidate) bool {
+func isTwin(a, b reassign.Candidate) bool {
 	return len(a.Restored.Predecessors) > 0 && len(b.Restored.Predecessors) > 0 && a.Restored.Predecessors[0] == b.Restored.Predecessors[0] &&
 		copyTime(a).Equal(copyTime(b))
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -14,7 +14,7 @@ import (
 func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // Describe returns the UUID of a volume, with the date and the origin of its data.
-func Describe(c transfer.Candidate) string {
+func Describe(c reassign.Candidate) string {
 	facts := []string{c.Volume, whereabouts(c)}
 	if c.Restored.IsUnused {
 		facts = append(facts, "an unused copy of a backup of "+Stamp(c.Restored.CopyOf))
@@ -25,7 +25,7 @@ func Describe(c transfer.Candidate) string {
 	return fmt.Sprintf("%s (%s)", c.UUID, strings.Join(facts, ", "))
 }
 
-func whereabouts(c transfer.Candidate) string {
+func whereabouts(c reassign.Candidate) string {
 	switch c.Place {
 	case record.InPool:
 		return "in the pool"
@@ -38,7 +38,7 @@ func whereabouts(c transfer.Candidate) string {
 }
 
 // Origin names the installation or cluster of a volume, and the host of a backup. It returns "" if all are unknown.
-func Origin(c transfer.Candidate) (text string) {
+func Origin(c reassign.Candidate) (text string) {
 	switch {
 	case c.Backup.Installation != "":
 		text = "installation " + c.Backup.Installation

@@ -8,19 +8,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 )
 
 // Volumes lists what pools and repositories have of one claim.
-type Volumes []transfer.Candidate
+type Volumes []reassign.Candidate
 
 // Only returns the volumes for which keep is true.
-func (list Volumes) Only(keep func(transfer.Candidate) bool) Volumes {
-	return slices.DeleteFunc(slices.Clone(list), func(c transfer.Candidate) bool { return !keep(c) })
+func (list Volumes) Only(keep func(reassign.Candidate) bool) Volumes {
+	return slices.DeleteFunc(slices.Clone(list), func(c reassign.Candidate) bool { return !keep(c) })
 }
 
-func (list Volumes) has(matches func(transfer.Candidate) bool) bool {
+func (list Volumes) has(matches func(reassign.Candidate) bool) bool {
 	return slices.ContainsFunc(list, matches)
 }
 
@@ -29,58 +29,58 @@ func (list Volumes) has(matches func(transfer.Candidate) bool) bool {
 func Last(list Volumes, cluster string) Volumes {
 	a := asker(cluster)
 	list = withoutStaleCopies(a.withoutForeign(Merge(list)))
-	last := list.Only(func(old transfer.Candidate) bool {
-		return !list.has(func(next transfer.Candidate) bool { return next.UUID != old.UUID && a.replaces(next, old) })
+	last := list.Only(func(old reassign.Candidate) bool {
+		return !list.has(func(next reassign.Candidate) bool { return next.UUID != old.UUID && a.replaces(next, old) })
 	})
 	if len(last) == 0 { // they replace each other
 		last = list
 	}
 	// An expiry is no reason to wait, unless the choice is a volume that the expired one has followed, or another cluster's.
-	relevant := last.Only(func(c transfer.Candidate) bool {
-		return c.Place != record.Expired || last.has(func(old transfer.Candidate) bool {
+	relevant := last.Only(func(c reassign.Candidate) bool {
+		return c.Place != record.Expired || last.has(func(old reassign.Candidate) bool {
 			return HasData(old) && (Follows(c, old) || a.owns(c) && a.isForeign(old))
 		})
 	})
 	if len(relevant) == 0 && len(last) > 0 {
-		return Volumes{slices.MaxFunc(last, func(a, b transfer.Candidate) int { return a.Time.Compare(b.Time) })}
+		return Volumes{slices.MaxFunc(last, func(a, b reassign.Candidate) int { return a.Time.Compare(b.Time) })}
 	}
 	return relevant
 }
 
 // HasData reports whether more than a record of the volume is left.
-func HasData(c transfer.Candidate) bool {
+func HasData(c reassign.Candidate) bool {
 	return c.Place != record.Evicted && c.Place != record.Expired
 }
 
 // IsAtHand reports whether the volume is in a pool or its trash.
-func IsAtHand(c transfer.Candidate) bool {
+func IsAtHand(c reassign.Candidate) bool {
 	return c.Place == record.InPool || c.Place == record.InTrash
 }
 
 // Follows reports whether old existed when next was made, or got its last claim.
-func Follows(next, old transfer.Candidate) bool {
+func Follows(next, old reassign.Candidate) bool {
 	return slices.Contains(next.Restored.Predecessors, old.UUID)
 }
 
 // asker is the ID of a cluster, or empty for a command.
 type asker string
 
-func (a asker) owns(c transfer.Candidate) bool {
+func (a asker) owns(c reassign.Candidate) bool {
 	if a == "" {
-		return c.Backup.Standing == transfer.Own
+		return c.Backup.Standing == reassign.Own
 	}
 	return c.Tenure.Cluster == string(a)
 }
 
 // isForeign is false for a volume that a command has restored, because any cluster can have bound it.
-func (a asker) isForeign(c transfer.Candidate) bool { return !a.owns(c) && c.Tenure.OwnCluster() != "" }
+func (a asker) isForeign(c reassign.Candidate) bool { return !a.owns(c) && c.Tenure.OwnCluster() != "" }
 
 // withoutForeign omits the volumes of other clusters that cannot be meant, because the claim has its own.
 func (a asker) withoutForeign(list Volumes) Volumes {
-	return list.Only(func(c transfer.Candidate) bool {
-		return !list.has(func(own transfer.Candidate) bool {
-			if c.Backup.Standing == transfer.Concurrent && c.Place == record.InBackup {
-				return own.Place != record.InBackup || own.Backup.Standing == transfer.Own
+	return list.Only(func(c reassign.Candidate) bool {
+		return !list.has(func(own reassign.Candidate) bool {
+			if c.Backup.Standing == reassign.Concurrent && c.Place == record.InBackup {
+				return own.Place != record.InBackup || own.Backup.Standing == reassign.Own
 			}
 			// A volume that is only recovered does not count, because the recovery may be incomplete. Neither
 			// does one that an application has started on, without a search for its earlier data.
@@ -92,7 +92,7 @@ func (a asker) withoutForeign(list Volumes) Volumes {
 
 // replaces reports whether old is out of date because of next. A volume that is live, or was used after its
 // successor, never is.
-func (a asker) replaces(next, old transfer.Candidate) bool {
+func (a asker) replaces(next, old reassign.Candidate) bool {
 	isSuccessor := Follows(next, old) && (next.Tenure.Turn == 0 || next.Tenure.Turn > old.Tenure.Turn)
 	switch {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
@@ -117,28 +117,28 @@ func (a asker) replaces(next, old transfer.Candidate) bool {
 	return outranksBackup(next, old)
 }
 
-func isSameCluster(a, b transfer.Candidate) bool {
+func isSameCluster(a, b reassign.Candidate) bool {
 	isSameWriter := a.Backup.Installation == "" || b.Backup.Installation == "" || a.Backup.Installation == b.Backup.Installation
 	return a.Tenure.OwnCluster() != "" && a.Tenure.OwnCluster() == b.Tenure.OwnCluster() && isSameWriter
 }
 
 // isOutlived reports whether a user has gone back from a successor that has left its pool since.
-func isOutlived(successor, earlier transfer.Candidate) bool {
+func isOutlived(successor, earlier reassign.Candidate) bool {
 	isRelated := isSameCluster(successor, earlier) || earlier.Tenure.Former != "" && earlier.Tenure.Former == successor.Tenure.Cluster
 	return !IsAtHand(successor) && HasData(earlier) && isRelated && Follows(successor, earlier) && earlier.Restored.Last.After(end(successor))
 }
 
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster
 // was lost. A rebuilt cluster differs only in that it continues when old's next backup is missing.
-func mayBeTrial(next, old transfer.Candidate) bool {
+func mayBeTrial(next, old reassign.Candidate) bool {
 	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster && next.Tenure.First != old.Tenure.Cluster || next.Backup.Installation != old.Backup.Installation
 	return next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
-		next.Backup.Standing != transfer.Own && !next.Time.After(old.Backup.Overdue)
+		next.Backup.Standing != reassign.Own && !next.Time.After(old.Backup.Overdue)
 }
 
 // outranksBackup reports whether a pool's volume with rebind is later than an unrelated one that only has backups.
 // That is not so for a volume that has started empty after the loss of old's cluster.
-func outranksBackup(next, old transfer.Candidate) bool {
+func outranksBackup(next, old reassign.Candidate) bool {
 	hasStartedEmpty := next.Tenure.From == "" && !next.Tenure.IsWaiting && next.Restored.Backup == ""
 	switch {
 	case !isOnlyBackup(old), isOnlyBackup(next), next.Place == record.Expired, !next.HasRebind, Follows(old, next):
@@ -152,15 +152,15 @@ func outranksBackup(next, old transfer.Candidate) bool {
 }
 
 // isOnlyBackup reports whether no pool has the volume, or a record of it.
-func isOnlyBackup(c transfer.Candidate) bool {
+func isOnlyBackup(c reassign.Candidate) bool {
 	return c.Place == record.InBackup && c.Backup.Loss == ""
 }
 
 // end returns the time of a volume's deletion, or else that of its last backup.
-func end(c transfer.Candidate) time.Time { return cmp.Or(c.Backup.Deleted, c.Time) }
+func end(c reassign.Candidate) time.Time { return cmp.Or(c.Backup.Deleted, c.Time) }
 
 // start returns a time by which a volume that is not live has existed.
-func start(c transfer.Candidate) time.Time {
+func start(c reassign.Candidate) time.Time {
 	if isOnlyBackup(c) {
 		return cmp.Or(c.Since, c.Time)
 	}

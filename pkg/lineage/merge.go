@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 )
 
 // rank is lowest for the best source of a volume's data.
-func rank(c transfer.Candidate) int {
+func rank(c reassign.Candidate) int {
 	if c.Place == record.InBackup && c.Backup.IsDamaged {
 		return 3
 	}
@@ -17,14 +17,14 @@ func rank(c transfer.Candidate) int {
 }
 
 // precedence orders the answers of hosts about one backup. A host with few volumes has the fewest doubts.
-func precedence(c transfer.Candidate) int {
-	return -slices.Index([]transfer.Standing{transfer.Earlier, transfer.Doubtful, transfer.Concurrent, transfer.Own}, c.Backup.Standing)
+func precedence(c reassign.Candidate) int {
+	return -slices.Index([]reassign.Standing{reassign.Earlier, reassign.Doubtful, reassign.Concurrent, reassign.Own}, c.Backup.Standing)
 }
 
 // Merge returns each volume once, at the best place for its data. Only two datasets with one UUID both remain.
 func Merge(list Volumes) (merged Volumes) {
 	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b transfer.Candidate) int {
+	slices.SortStableFunc(list, func(a, b reassign.Candidate) int {
 		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(precedence(a), precedence(b)))
 	})
 	for _, c := range list {

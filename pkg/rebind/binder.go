@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -68,19 +68,19 @@ func New(cfg Config) *Binder {
 }
 
 // Send passes a request to its host. mutable replaces the request's mutable parameters.
-type Send func(order transfer.Order, mutable map[string]string) error
+type Send func(order reassign.Order, mutable map[string]string) error
 
 // Create decides on a request, and calls send unless the claim must wait.
 func (b *Binder) Create(ctx context.Context, req provision.CreateRequest, send Send) error {
 	o := record.OwnerOf(req.Parameters)
 	o.Volume = req.Name
-	switch wantsRebind, hasClaim := transfer.WantsRebind(req), o.Claim != "" && o.Namespace != ""; {
+	switch wantsRebind, hasClaim := reassign.WantsRebind(req), o.Claim != "" && o.Namespace != ""; {
 	case wantsRebind && hasClaim:
 		return b.rebind(ctx, req, o, send)
 	case wantsRebind:
 		return fault.New(fault.Invalid, "parameter rebind needs the name of a claim: start csi-provisioner with --extra-create-metadata")
 	case !hasClaim:
-		return send(transfer.Order{}, req.Mutable)
+		return send(reassign.Order{}, req.Mutable)
 	}
 	err := send(b.PlainOrder(ctx), req.Mutable)
 	if err == nil && req.Source == (volume.Source{}) {
@@ -102,7 +102,7 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 		mutable := class.Merge(req.Mutable, nil)
 		maps.DeleteFunc(mutable, func(key, _ string) bool { return input.Key(key, []string{class.ParamRebind}) == class.ParamRebind })
 		mutable[class.ParamRebind] = "false"
-		return send(transfer.Order{Cluster: cluster}, mutable)
+		return send(reassign.Order{Cluster: cluster}, mutable)
 	}
 	s := &search{hosts: b.cfg.Hosts, cluster: cluster, owner: o}
 	s.target = class.PolicyChangeOf(req.Parameters, req.Mutable)[class.ParamBackup]
@@ -120,7 +120,7 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 		}
 		return explainWanted(err, claim, s.wanted)
 	}
-	if err := send(transfer.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Turn: s.nextTurn(), Take: chosen}, req.Mutable); err != nil {
+	if err := send(reassign.Order{Cluster: cluster, IsChecked: true, Replaces: s.seenUUIDs(), Turn: s.nextTurn(), Take: chosen}, req.Mutable); err != nil {
 		return err
 	}
 	if isFor(claim, o) && !hasSource {

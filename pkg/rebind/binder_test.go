@@ -10,7 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -19,7 +19,7 @@ func (s *scene) wantOutcome(t *testing.T, req provision.CreateRequest, pattern s
 	synctest.Test(t, func(t *testing.T) {
 		b, got := s.binder(), ""
 		go b.Run(t.Context())
-		err := b.Create(t.Context(), req, func(o transfer.Order, mutable map[string]string) error {
+		err := b.Create(t.Context(), req, func(o reassign.Order, mutable map[string]string) error {
 			if got = "new in " + o.Cluster; o.Take != nil {
 				got = "takes " + o.Take.UUID
 			}

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -49,7 +49,7 @@ func (r *recent[T]) get(ctx context.Context, read func(last T) (T, error)) (none
 }
 
 // PlainOrder returns the order of a call that must also work without the API server.
-func (b *Binder) PlainOrder(ctx context.Context) transfer.Order {
+func (b *Binder) PlainOrder(ctx context.Context) reassign.Order {
 	id, _ := b.id.get(ctx, func(last string) (string, error) { // an error means that ctx has ended
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idTimeout)
 		defer cancel()
@@ -59,12 +59,12 @@ func (b *Binder) PlainOrder(ctx context.Context) transfer.Order {
 		}
 		return cmp.Or(id, last), nil
 	})
-	return transfer.Order{Cluster: id}
+	return reassign.Order{Cluster: id}
 }
 
 // holderOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
 // an administrator has chosen, and each name is read again.
-func (b *Binder) holderOf(ctx context.Context, c transfer.Candidate) (kube.Holder, error) {
+func (b *Binder) holderOf(ctx context.Context, c reassign.Candidate) (kube.Holder, error) {
 	listed, err := b.holders.get(ctx, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.Holders(ctx) })
 	if err != nil {
 		return kube.Holder{}, err

@@ -7,16 +7,16 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 )
 
 // decide returns nil for a new volume.
-func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSource bool) (*transfer.Candidate, error) {
+func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSource bool) (*reassign.Candidate, error) {
 	silence := s.askPools(ctx, source.Find)
-	var chosen *transfer.Candidate
+	var chosen *reassign.Candidate
 	var err error
 	switch own := s.own(); {
 	case hasSource:
@@ -29,7 +29,7 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 		return own, nil
 	case !isFor(claim, s.owner):
 		return nil, cmp.Or(silence, goneError(s.owner))
-	case input.Word(s.wanted) == transfer.Empty:
+	case input.Word(s.wanted) == reassign.Empty:
 		s.askBackups(ctx) // the new volume also replaces the backups, if they can be read
 	case silence != nil:
 		return nil, silence
@@ -53,7 +53,7 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 }
 
 // checkFree returns the reason why the claim must wait for its earlier volume.
-func (b *Binder) checkFree(ctx context.Context, c transfer.Candidate, cluster string) error {
+func (b *Binder) checkFree(ctx context.Context, c reassign.Candidate, cluster string) error {
 	holder, err := b.holderOf(ctx, c)
 	isForeign := c.Tenure.Cluster != cluster
 	switch {
@@ -75,11 +75,11 @@ func (b *Binder) checkFree(ctx context.Context, c transfer.Candidate, cluster st
 	return nil
 }
 
-func waitError(c transfer.Candidate, format string, args ...any) error {
-	return fault.New(fault.Unavailable, "the claim's earlier volume %s %s, or %s", c.Volume, fmt.Sprintf(format, args...), transfer.AskForEmpty)
+func waitError(c reassign.Candidate, format string, args ...any) error {
+	return fault.New(fault.Unavailable, "the claim's earlier volume %s %s, or %s", c.Volume, fmt.Sprintf(format, args...), reassign.AskForEmpty)
 }
 
-func clusterOf(c transfer.Candidate) string {
+func clusterOf(c reassign.Candidate) string {
 	if c.Tenure.Cluster == "" {
 		return "an unknown cluster"
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
@@ -55,7 +55,7 @@ func (b *Binder) Run(ctx context.Context) {
 
 func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 	a, silence := askAll(ctx, b.cfg.Hosts, source.Query{Search: source.Peek, Owner: o}, peekTimeout)
-	for _, c := range lineage.Volumes(a.Candidates).Only(func(c transfer.Candidate) bool { return !c.IsNamed(o.Volume) }) {
+	for _, c := range lineage.Volumes(a.Candidates).Only(func(c reassign.Candidate) bool { return !c.IsNamed(o.Volume) }) {
 		cluster, err := b.cfg.Cluster.ID(ctx)
 		if err != nil {
 			return err

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -41,7 +41,7 @@ type Plan struct {
 
 // Lost is a volume of another cluster.
 type Lost struct {
-	transfer.Candidate
+	reassign.Candidate
 	// RecoveredAs is the volume's ID after its recovery, and empty before.
 	RecoveredAs string `json:"recoveredAs,omitempty"`
 }

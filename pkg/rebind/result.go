@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
@@ -24,7 +24,7 @@ func describe(from record.Place, at time.Time) string {
 	return "from the pool, with all writes up to its last use"
 }
 
-func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, chosen *transfer.Candidate) {
+func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, chosen *reassign.Candidate) {
 	if chosen == nil {
 		return
 	}
@@ -55,11 +55,11 @@ func (b *Binder) warnUnsaved(ctx context.Context, s *search, claim kube.Claim, p
 }
 
 // backupOf returns the backups from which a choice has its data, or nil.
-func (s *search) backupOf(c transfer.Candidate) *transfer.Candidate {
+func (s *search) backupOf(c reassign.Candidate) *reassign.Candidate {
 	if c.Place == record.InBackup {
 		return &c
 	}
-	from := lineage.Merge(s.all()).Only(func(origin transfer.Candidate) bool {
+	from := lineage.Merge(s.all()).Only(func(origin reassign.Candidate) bool {
 		return origin.Place == record.InBackup && c.Restored.IsUnused && c.IsRestoredFrom(origin.UUID)
 	})
 	if len(from) == 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -35,9 +35,9 @@ type scene struct {
 }
 
 // parseVolume reads "NAME PLACE OPTION...". The name is also the UUID.
-func parseVolume(text string) transfer.Candidate {
+func parseVolume(text string) reassign.Candidate {
 	words := strings.Fields(text)
-	c := transfer.Candidate{
+	c := reassign.Candidate{
 		Volume: "p/" + words[0], UUID: words[0], Place: record.Place(words[1]), HasRebind: true,
 		Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: words[0]}, Tenure: record.Tenure{Cluster: "here"},
 	}
@@ -90,7 +90,7 @@ func (s *scene) Claim(context.Context, volume.Owner) (kube.Claim, error) {
 	if err := s.failure("Claim"); err != nil || s.isGone {
 		return kube.Claim{}, err
 	}
-	return kube.Claim{Reference: kube.Reference{UID: "1"}, Annotations: map[string]string{transfer.Annotation: s.annotation}, BelongsToPod: s.isOfPod}, nil
+	return kube.Claim{Reference: kube.Reference{UID: "1"}, Annotations: map[string]string{reassign.Annotation: s.annotation}, BelongsToPod: s.isOfPod}, nil
 }
 
 func (s *scene) Holder(_ context.Context, name string) (kube.Holder, error) {
@@ -118,7 +118,7 @@ func (s *scene) Ask(_ context.Context, q source.Query) (a source.Answer, _ error
 		}
 	}
 	if s.hasNoRoom && len(s.events) > 0 {
-		a.Candidates = []transfer.Candidate{parseVolume("pvc-1 pool")}
+		a.Candidates = []reassign.Candidate{parseVolume("pvc-1 pool")}
 		a.Candidates[0].Saving.Failure = "no room"
 	}
 	a.HasTarget = slices.Contains([]string{"", "offsite"}, q.Target)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -88,12 +88,12 @@ func silenceError(cause error) error {
 	if cause == nil {
 		return nil
 	}
-	return fault.New(fault.Unavailable, "the claim waits, because it may have earlier data: %v; or %s", cause, transfer.AskForEmpty)
+	return fault.New(fault.Unavailable, "the claim waits, because it may have earlier data: %v; or %s", cause, reassign.AskForEmpty)
 }
 
 // own returns the volume that an earlier call has given to this request, or nil.
-func (s *search) own() *transfer.Candidate {
-	if i := slices.IndexFunc(s.local, func(c transfer.Candidate) bool { return c.IsNamed(s.owner.Volume) }); i >= 0 {
+func (s *search) own() *reassign.Candidate {
+	if i := slices.IndexFunc(s.local, func(c reassign.Candidate) bool { return c.IsNamed(s.owner.Volume) }); i >= 0 {
 		return &s.local[i]
 	}
 	return nil
@@ -123,7 +123,7 @@ func (s *search) nextTurn() int {
 }
 
 // choose follows a successful call of askPools. It returns nil only if the claim definitely has no data to get.
-func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
+func (s *search) choose(ctx context.Context) (*reassign.Candidate, error) {
 	s.askBackups(ctx)
 	if c, err := s.pick(); err != nil || s.needsNoMore(c) {
 		return c, err
@@ -136,7 +136,7 @@ func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
 	case err != nil || s.needsNoMore(c):
 		return c, err
 	case s.unsearched != nil && c != nil && lineage.IsAtHand(*c):
-		return nil, silenceError(fmt.Errorf("%w; to use %s all the same, annotate the claim with %s=%s", s.unsearched, lineage.Describe(*c), transfer.Annotation, c.UUID))
+		return nil, silenceError(fmt.Errorf("%w; to use %s all the same, annotate the claim with %s=%s", s.unsearched, lineage.Describe(*c), reassign.Annotation, c.UUID))
 	case s.unsearched != nil:
 		return nil, silenceError(s.unsearched)
 	case c == nil || !lineage.HasData(*c):
@@ -147,25 +147,25 @@ func (s *search) choose(ctx context.Context) (*transfer.Candidate, error) {
 
 // needsNoMore reports whether a choice is at hand, and can stand even if a repository is silent. A used volume must
 // not depend on the repositories, but a copy may well have newer data there.
-func (s *search) needsNoMore(c *transfer.Candidate) bool {
+func (s *search) needsNoMore(c *reassign.Candidate) bool {
 	return c != nil && lineage.IsAtHand(*c) && (s.unsearched == nil || s.wanted != "" || !lineage.MayBeUnused(*c))
 }
 
 // checkEmpty returns the reason why the claim must not start empty. lost is its last volume, or nil.
-func (s *search) checkEmpty(lost *transfer.Candidate) error {
-	unconfirmed := s.others.Only(func(c transfer.Candidate) bool { return c.Backup.Standing == transfer.Unconfirmed })
-	older := lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool { return lineage.HasData(c) && c.Backup.Standing != transfer.Concurrent })
+func (s *search) checkEmpty(lost *reassign.Candidate) error {
+	unconfirmed := s.others.Only(func(c reassign.Candidate) bool { return c.Backup.Standing == reassign.Unconfirmed })
+	older := lineage.Merge(s.all()).Only(func(c reassign.Candidate) bool { return lineage.HasData(c) && c.Backup.Standing != reassign.Concurrent })
 	switch {
 	case len(unconfirmed) > 0:
 		return silenceError(source.UnconfirmedError(unconfirmed[0]))
 	case lost == nil && s.wanted != "":
-		return fault.New(fault.Unavailable, "annotation %s is %q, but no earlier volume of the claim has that UUID: correct or remove it, or set it to %s", transfer.Annotation, volume.Printable(s.wanted), transfer.Empty)
+		return fault.New(fault.Unavailable, "annotation %s is %q, but no earlier volume of the claim has that UUID: correct or remove it, or set it to %s", reassign.Annotation, volume.Printable(s.wanted), reassign.Empty)
 	case lost == nil:
 		return nil
 	case s.wanted != "":
 		return waitError(*lost, "%s, and has no backup: remove the annotation that selects it", fate(lost.Place))
 	case len(older) > 0:
-		return waitError(*lost, "%s, and has no backup: for older data, annotate the claim with %s=UUID, using %s", fate(lost.Place), transfer.Annotation, older)
+		return waitError(*lost, "%s, and has no backup: for older data, annotate the claim with %s=UUID, using %s", fate(lost.Place), reassign.Annotation, older)
 	case lost.Place == record.Evicted:
 		return waitError(*lost, "%s, and has no backup: restore the data in another way", fate(lost.Place))
 	}
@@ -180,14 +180,14 @@ func fate(loss record.Place) string {
 }
 
 // checkBackup returns the reason why the claim must not get a backup on its own.
-func (s *search) checkBackup(c transfer.Candidate) error {
+func (s *search) checkBackup(c reassign.Candidate) error {
 	switch {
 	case c.Backup.Standing.IsUncertain() && c.Tenure.Cluster != s.cluster && s.wanted == "":
 		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because several share the repository: "+
-			"annotate the claim with %s=UUID to use %s, or %s; to avoid this, set installation in the backup target of each", transfer.Annotation, lineage.Describe(c), transfer.AskForEmpty)
+			"annotate the claim with %s=UUID to use %s, or %s; to avoid this, set installation in the backup target of each", reassign.Annotation, lineage.Describe(c), reassign.AskForEmpty)
 	case c.Backup.Lacks != "" && c.Place == record.InBackup:
 		return waitError(c, "is not complete (%s): run `tarn backup restore %s --incomplete`, or without that flag for the last complete backup, "+
-			"and annotate the claim with %s=ID of the new volume", c.Backup.Lacks, c.UUID, transfer.Annotation)
+			"and annotate the claim with %s=ID of the new volume", c.Backup.Lacks, c.UUID, reassign.Annotation)
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
@@ -35,13 +35,13 @@ func toGet(list lineage.Volumes, how string) string {
 	if len(list) == 1 {
 		value = list[0].UUID
 	}
-	return fmt.Sprintf("to get that data, save any new data, %s with the annotation %s=%s", how, transfer.Annotation, value)
+	return fmt.Sprintf("to get that data, save any new data, %s with the annotation %s=%s", how, reassign.Annotation, value)
 }
 
 const recreate = "and recreate the claim"
 
 // warnings lists what the claim lacks with a volume, or with an empty one for nil.
-func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
+func (s *search) warnings(chosen *reassign.Candidate) (list []string) {
 	if chosen == nil {
 		return s.emptyWarnings()
 	}
@@ -64,7 +64,7 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 	}
 	dataTime := timeOfData(*chosen)
 	for _, c := range lineage.Merge(s.all()) {
-		if c.Place == record.InBackup && c.Backup.Standing != transfer.Concurrent && !c.Restored.IsUnused && c.Backup.Skipped.After(dataTime) {
+		if c.Place == record.InBackup && c.Backup.Standing != reassign.Concurrent && !c.Restored.IsUnused && c.Backup.Skipped.After(dataTime) {
 			list = append(list, fmt.Sprintf("the claim's backup of %s is damaged, so it gets the data of %s", lineage.Stamp(c.Backup.Skipped), lineage.Stamp(dataTime)))
 		}
 	}
@@ -75,7 +75,7 @@ func (s *search) warnings(chosen *transfer.Candidate) (list []string) {
 		}
 	}
 	for _, c := range s.others {
-		if c.Backup.Standing == transfer.Unconfirmed && c.Time.After(dataTime) && !slices.ContainsFunc(s.local, func(local transfer.Candidate) bool { return local.UUID == c.UUID && lineage.HasData(local) }) {
+		if c.Backup.Standing == reassign.Unconfirmed && c.Time.After(dataTime) && !slices.ContainsFunc(s.local, func(local reassign.Candidate) bool { return local.UUID == c.UUID && lineage.HasData(local) }) {
 			list = append(list, "the claim may lack newer data: "+source.UnconfirmedError(c).Error())
 		}
 	}
@@ -87,9 +87,9 @@ const missedLifetime = 30 * 24 * time.Hour
 
 // missedBackup returns the time of a backup that may have newer data than its own volume, or zero. The host notes
 // such a backup in its first run of backups, which may not have ended yet.
-func (s *search) missedBackup(chosen transfer.Candidate) time.Time {
+func (s *search) missedBackup(chosen reassign.Candidate) time.Time {
 	for _, c := range s.backups {
-		if saved := chosen.Backup.Saved; c.UUID == chosen.UUID && lineage.IsAtHand(chosen) && !saved.IsZero() && c.Backup.Changed.After(saved) && c.Backup.Standing == transfer.Own {
+		if saved := chosen.Backup.Saved; c.UUID == chosen.UUID && lineage.IsAtHand(chosen) && !saved.IsZero() && c.Backup.Changed.After(saved) && c.Backup.Standing == reassign.Own {
 			return c.Time
 		}
 	}
@@ -100,12 +100,12 @@ func (s *search) missedBackup(chosen transfer.Candidate) time.Time {
 }
 
 // passedOver returns the volumes that a user may have expected instead of chosen.
-func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
+func (s *search) passedOver(chosen reassign.Candidate) lineage.Volumes {
 	var last lineage.Volumes
 	if s.wanted != "" {
 		last = lineage.Last(s.all(), s.cluster)
 	}
-	return lineage.Merge(s.all()).Only(func(c transfer.Candidate) bool {
+	return lineage.Merge(s.all()).Only(func(c reassign.Candidate) bool {
 		switch {
 		case c.UUID == chosen.UUID || !lineage.HasData(c):
 			return false
@@ -113,18 +113,18 @@ func (s *search) passedOver(chosen transfer.Candidate) lineage.Volumes {
 			return c.Backup.Changed.After(chosen.Restored.CopyOf)
 		case s.wanted != "": // the user has chosen among rivals, unless the annotation is a leftover
 			return len(last) == 1 && last[0].UUID == c.UUID || c.UUID == input.Word(s.wanted)
-		case c.Backup.Standing == transfer.Concurrent:
+		case c.Backup.Standing == reassign.Concurrent:
 			return false
 		case chosen.Restored.IsUnused && c.Restored.IsUnused && c.Place == record.InPool:
 			return true // it may have been repaired on the host
 		}
-		isFromElsewhere := chosen.Place == record.InBackup && c.Place == record.InBackup && chosen.Backup.Standing == transfer.Earlier && c.Backup.Installation != chosen.Backup.Installation
+		isFromElsewhere := chosen.Place == record.InBackup && c.Place == record.InBackup && chosen.Backup.Standing == reassign.Earlier && c.Backup.Installation != chosen.Backup.Installation
 		return !lineage.Follows(chosen, c) || (isFromElsewhere || chosen.Restored.IsImported) && !c.Restored.IsUnused
 	})
 }
 
 // timeOfData returns the time up to which a volume has the claim's writes.
-func timeOfData(c transfer.Candidate) time.Time {
+func timeOfData(c reassign.Candidate) time.Time {
 	switch {
 	case lineage.MayBeUnused(c):
 		return cmp.Or(c.Restored.CopyOf, c.Time)
@@ -136,11 +136,11 @@ func timeOfData(c transfer.Candidate) time.Time {
 
 func (s *search) emptyWarnings() []string {
 	last := s.lastData()
-	switch foreign := s.others.Only(func(c transfer.Candidate) bool { return c.Backup.Standing == transfer.Foreign }); {
+	switch foreign := s.others.Only(func(c reassign.Candidate) bool { return c.Backup.Standing == reassign.Foreign }); {
 	case len(last) > 0 && s.isInherited:
 		return []string{fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s, as the previous claim's annotation has asked", last)}
 	case len(last) > 0 && s.wanted != "":
-		return []string{fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s: remove the annotation %s from its manifest, or the next claim starts empty too", last, transfer.Annotation)}
+		return []string{fmt.Sprintf("the claim has an empty volume instead of its earlier volume %s: remove the annotation %s from its manifest, or the next claim starts empty too", last, reassign.Annotation)}
 	case len(last) > 0:
 		return []string{fmt.Sprintf("the claim has an empty volume, because its earlier volume %s has no backup", last)}
 	case len(foreign) > 0 && s.wanted == "":
@@ -152,7 +152,7 @@ func (s *search) emptyWarnings() []string {
 
 // lastData returns the volume with the claim's last data, or some of its rivals. It ignores the annotation.
 func (s *search) lastData() lineage.Volumes {
-	return firstOf(lineage.Last(s.all().Only(func(c transfer.Candidate) bool { return !c.IsNamed(s.owner.Volume) }), s.cluster))
+	return firstOf(lineage.Last(s.all().Only(func(c reassign.Candidate) bool { return !c.IsNamed(s.owner.Volume) }), s.cluster))
 }
 
 // sourceWarnings serves a claim with a data source. silence is the result of askPools.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
@@ -29,7 +29,7 @@ type creation struct {
 	// source is the pool of the content source. It is empty if there is no source, or if its ID is malformed.
 	source string
 	// earlier is the volume or backup of a rebind, or nil.
-	earlier  *transfer.Candidate
+	earlier  *reassign.Candidate
 	response *csi.CreateVolumeResponse
 }
 
@@ -78,7 +78,7 @@ func (c *creation) inEarlierPool(ctx context.Context) error {
 	p.Cordoned = false // the volume is not new
 	refusal := c.checkSettings(p)
 	if refusal != nil {
-		refusal = fmt.Errorf("the claim has the earlier volume %s, but %w: run the pod in that zone, by annotating the claim with volume.kubernetes.io/selected-node=NODE for a node there, or %s", c.earlier.Volume, refusal, transfer.AskForEmpty)
+		refusal = fmt.Errorf("the claim has the earlier volume %s, but %w: run the pod in that zone, by annotating the claim with volume.kubernetes.io/selected-node=NODE for a node there, or %s", c.earlier.Volume, refusal, reassign.AskForEmpty)
 	}
 	return c.sendUnless(ctx, p, refusal, 0)
 }

@@ -66,7 +66,7 @@ var layers = [][]string{
 	{"pkg/node/record"},
 
 	// The parts of the controller.
-	{"pkg/controller/adopt", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reconcile", "pkg/controller/transfer"},
+	{"pkg/controller/adopt", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reassign", "pkg/controller/reconcile"},
 	{"pkg/controller/health", "pkg/controller/offer", "pkg/controller/provision", "pkg/controller/rollback", "pkg/controller/schedule"},
 	{"pkg/controller/room"},
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -66,7 +66,7 @@ func (k *cluster) Claim(ctx context.Context, _ volume.Owner) (kube.Claim, error)
 	if err := k.request(ctx, "claim"); err != nil || k.claim == nil {
 		return kube.Claim{}, err
 	}
-	return kube.Claim{Reference: kube.Reference{UID: fmt.Sprint(k.claim.number)}, Annotations: map[string]string{transfer.Annotation: k.claim.annotation}}, nil
+	return kube.Claim{Reference: kube.Reference{UID: fmt.Sprint(k.claim.number)}, Annotations: map[string]string{reassign.Annotation: k.claim.annotation}}, nil
 }
 
 func (k *cluster) Holder(ctx context.Context, name string) (kube.Holder, error) {

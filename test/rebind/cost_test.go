@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -85,7 +85,7 @@ func TestAClassWithoutRebindStartsNoFurtherCommand(t *testing.T) {
 			return h.Pool.Calls() + w.hosts[1].Pool.Calls() - before
 		}
 		got := calls(func() error {
-			return k.routers[0].Create(ctx, req, func(o transfer.Order, _ map[string]string) error { _, err := h.source.Create(ctx, req, o); return err })
+			return k.routers[0].Create(ctx, req, func(o reassign.Order, _ map[string]string) error { _, err := h.source.Create(ctx, req, o); return err })
 		}, k.id)
 		want := calls(func() error { _, err := h.Create(ctx, req); return err }, "")
 		w.require(got == want, "a volume takes %d calls instead of %d", got, want)

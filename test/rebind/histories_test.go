@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -150,7 +150,7 @@ func (h *history) recreate(o *owner) {
 }
 
 func (h *history) retain(o *owner) {
-	annotation := []string{"", transfer.Empty}[h.random.IntN(2)]
+	annotation := []string{"", reassign.Empty}[h.random.IntN(2)]
 	h.note(o, "recreates the claim with the annotation %q, and retains its volume", annotation)
 	h.apply(o, annotation)
 }
@@ -158,7 +158,7 @@ func (h *history) retain(o *owner) {
 func (h *history) startEmpty(o *owner) {
 	h.note(o, "asks for an empty volume")
 	o.deleteClaim()
-	h.apply(o, transfer.Empty)
+	h.apply(o, reassign.Empty)
 }
 
 func (h *history) switchTarget(o *owner) {
@@ -224,7 +224,7 @@ func (h *history) expire(o *owner) {
 }
 
 func (o *owner) hasItsVolume() bool {
-	return slices.ContainsFunc(o.volumes(), func(c transfer.Candidate) bool { return c.UUID == o.wrote.uuid })
+	return slices.ContainsFunc(o.volumes(), func(c reassign.Candidate) bool { return c.UUID == o.wrote.uuid })
 }
 
 func (h *history) requireGone(o *owner) { h.require(!o.hasItsVolume(), "the volume is still there") }
@@ -274,7 +274,7 @@ func (h *history) apply(o *owner, annotation string) {
 		case annotation == "" && slices.Contains(listed, o.saved.uuid):
 			annotation = o.saved.uuid
 		default:
-			annotation, isAsked = transfer.Empty, true
+			annotation, isAsked = reassign.Empty, true
 		}
 	}
 	got := data{o.read(), o.uuid()}
@@ -305,7 +305,7 @@ func (h *history) check(o *owner, got data, isAtHand bool) {
 	_, warning, _ := strings.Cut(event, kube.ReasonEarlierVolume)
 	notes, err := o.Registry().WithExpired(h.t.Context(), "tank", record.OwnerOf(o.request("any").Parameters), nil)
 	rig.Must(h.t, err)
-	isKnown := slices.ContainsFunc(notes, func(c transfer.Candidate) bool { return c.UUID == o.wrote.uuid })
+	isKnown := slices.ContainsFunc(notes, func(c reassign.Candidate) bool { return c.UUID == o.wrote.uuid })
 	h.require(!isKnown || warning != "", "the claim does not report the loss of %v", o.wrote)
 	if got.text == o.saved.text {
 		h.require(got.text == "" || warning != "" || strings.Contains(event, "from its backup of"), "the claim does not report its backup")

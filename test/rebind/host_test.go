@@ -10,8 +10,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -63,7 +63,7 @@ func (h *host) call(ctx context.Context, what string, work func() error) error {
 
 // dataset is a volume as ZFS has it.
 type dataset struct {
-	transfer.Candidate
+	reassign.Candidate
 	exportID string
 }
 
@@ -99,7 +99,7 @@ func (hs hosts) datasets() map[string]dataset {
 			for _, d := range list {
 				id, _ := h.Pools().Find(h.name).VolumeOf(d.Name)
 				if r, isVolume := record.Read(id, d); isVolume {
-					c := transfer.CandidateOf(r)
+					c := reassign.CandidateOf(r)
 					c.Place = place
 					all[r.UUID] = dataset{c, record.ExportIDOf(d)}
 				}

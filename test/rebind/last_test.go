@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
@@ -164,7 +164,7 @@ func TestAUsedCopyIsTheLastData(t *testing.T) {
 func TestAReplacedVolumeDoesNotBeatTheBackupOfItsSuccessor(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		retained := s.uuid()
-		s.gets(transfer.Empty, "", warned)
+		s.gets(reassign.Empty, "", warned)
 		s.write("work")
 		s.backUp()
 		successor := s.uuid()
@@ -218,7 +218,7 @@ func TestADataSourceWarnsOfNewerData(t *testing.T) {
 		uuid, source := s.uuid(), s.MustCreate(rig.Sized(rig.Request("seed", volume.NFS), 2*rig.MiB, 0))
 		s.deleteClaim()
 		rig.Must(t, s.try(rig.From(s.request(s.newName("pvc")), rig.OfVolume(source.ID)), ""))
-		s.wantClaim("", warned, "data source", transfer.Annotation+"="+uuid)
+		s.wantClaim("", warned, "data source", reassign.Annotation+"="+uuid)
 		s.deleteClaim()
 		s.gets(uuid, "orders", warned)
 	})
@@ -354,7 +354,7 @@ func TestForgetSparesAnInstallationThatItHasNeverMet(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		staging := s.newSite("")
 		staging.target = "attic"
-		staging.gets(transfer.Empty, "", warned)
+		staging.gets(reassign.Empty, "", warned)
 		staging.backUp()
 		staging.target = s.target
 		_, err := staging.forget(catalog.Selection{Namespace: "shop"})
@@ -413,7 +413,7 @@ func TestBackupsNeverYieldToACopyOfAnotherClaim(t *testing.T) {
 func TestACopyFromAnotherInstallationBindsWithAWarning(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		uuid, staging := s.uuid(), s.newSite("")
-		staging.gets(transfer.Empty, "", warned)
+		staging.gets(reassign.Empty, "", warned)
 		staging.write("staging")
 		s.sleep(2, staging)
 		s.deleteClaim()
@@ -429,7 +429,7 @@ func TestASecondClusterOnThePoolReplacesNoVolume(t *testing.T) {
 		uuid := s.uuid()
 		s.cluster = &claims.Cluster{T: s.t, Name: "staging"}
 		s.connect()
-		s.gets(transfer.Empty, "", warned)
+		s.gets(reassign.Empty, "", warned)
 		s.write("staging")
 		s.runSchedule(5 * time.Minute)
 		s.loseSite()
@@ -492,7 +492,7 @@ func TestAReplacedVolumeStaysReplacedAfterTwoLosses(t *testing.T) {
 	for _, installation := range []string{"", "production"} {
 		withOrders(t, installation, func(s *site) {
 			s.deleteClaim()
-			s.gets(transfer.Empty, "", warned)
+			s.gets(reassign.Empty, "", warned)
 			s.write("new orders")
 			s.loseCluster()
 			s.recoverCluster()

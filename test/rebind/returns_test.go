@@ -10,7 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
@@ -148,7 +148,7 @@ func TestAnEmptyHostDoesNotOverruleTheDoubtOfAnother(t *testing.T) {
 				}
 				empty.act()
 				req := empty.request("pvc-99")
-				err := rebind.New(rebind.Config{Cluster: h, Hosts: h, Events: true, Log: storage.Quiet()}).Create(t.Context(), req, func(o transfer.Order, _ map[string]string) error {
+				err := rebind.New(rebind.Config{Cluster: h, Hosts: h, Events: true, Log: storage.Quiet()}).Create(t.Context(), req, func(o reassign.Order, _ map[string]string) error {
 					_, err := empty.cluster.Host.Create(t.Context(), req, o)
 					return err
 				})
@@ -164,7 +164,7 @@ func TestALostSiteAYearAfterTheChoiceOfAnotherVolume(t *testing.T) {
 	withOrders(t, "production", func(s *site) {
 		uuid := s.uuid()
 		s.deleteClaim()
-		s.gets(transfer.Empty, "", warned)
+		s.gets(reassign.Empty, "", warned)
 		s.write("mistake")
 		s.backUp()
 		s.deleteClaim()
@@ -180,7 +180,7 @@ func TestADeletedNamespaceAfterATrashRestore(t *testing.T) {
 	withOrders(t, "production", func(s *site) {
 		name := s.bound
 		s.deleteClaim()
-		s.gets(transfer.Empty, "", warned)
+		s.gets(reassign.Empty, "", warned)
 		s.deleteClaim()
 		s.act()
 		for _, e := range s.Trash().List(s.t.Context()).Entries {
@@ -228,7 +228,7 @@ func TestANeverMountedSuccessorDoesNotBeatLaterWrites(t *testing.T) {
 	withOrders(t, "production", func(s *site) {
 		name := s.bound
 		s.deleteClaim()
-		s.gets(transfer.Empty, "", warned)
+		s.gets(reassign.Empty, "", warned)
 		s.act()
 		_, err := s.Trash().Restore(s.t.Context(), s.Trash().List(s.t.Context()).Entries[0])
 		rig.Must(s.t, err)

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 )
 
 // ledger has what the checks remember. Its keys are UUIDs, except for the export IDs.
@@ -124,8 +124,8 @@ func (w *world) followRemedy(m *team) {
 		}
 	case strings.Contains(message, "remove the annotation"):
 		c.annotation = ""
-	case !w.hasData(m) && strings.Contains(message, transfer.AskForEmpty):
-		c.annotation = transfer.Empty
+	case !w.hasData(m) && strings.Contains(message, reassign.AskForEmpty):
+		c.annotation = reassign.Empty
 	case m.last == nil:
 	case found[0] == "=UUID" && strings.Contains(message, m.last.uuid):
 		c.annotation = m.last.uuid

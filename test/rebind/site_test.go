@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
@@ -147,7 +147,7 @@ func (s *site) deleteClaim() {
 }
 
 // volumes lists the pool and its trash.
-func (s *site) volumes() []transfer.Candidate {
+func (s *site) volumes() []reassign.Candidate {
 	list, err := s.Registry().List(s.t.Context(), "tank")
 	rig.Must(s.t, err)
 	return list

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -121,7 +121,7 @@ func (w *world) request(c *claim, bound func(*claim)) {
 	r := &c.cluster.routers[w.random.IntN(2)]
 	var v volume.Volume
 	w.start(job{kind: "create", router: r}, c.name(), func(ctx context.Context) error {
-		return r.Create(ctx, req, func(order transfer.Order, _ map[string]string) (err error) {
+		return r.Create(ctx, req, func(order reassign.Order, _ map[string]string) (err error) {
 			h := w.hosts.of(c.pool)
 			if order.Take != nil {
 				h = w.hosts.of(order.Take.Volume)

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/link"
@@ -110,7 +110,7 @@ func TestAClaimWaitsForAHostThatIsOldOrDown(t *testing.T) {
 	old.Stop()
 	r.refuses(s.claim("data", lasting), codes.Unavailable, "may have earlier data: pool b")
 	r.creates(s.claim("plain", ""), "a")
-	r.creates(s.claim("data", lasting, transfer.Annotation+"=empty"), "a")
+	r.creates(s.claim("data", lasting, reassign.Annotation+"=empty"), "a")
 }
 
 func TestRecoveryCoversAllHosts(t *testing.T) {

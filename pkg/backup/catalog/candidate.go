@@ -5,20 +5,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Candidate describes a volume by its backups up to a time, which must exist. The zero time includes all.
-func (v View) Candidate(all Series, at time.Time) transfer.Candidate {
+func (v View) Candidate(all Series, at time.Time) reassign.Candidate {
 	s := all.Until(at)
 	newest, usable := s.Newest(), s.Undamaged()
-	c := transfer.Candidate{
+	c := reassign.Candidate{
 		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Tenure: record.Tenure{Cluster: newest.Cluster, First: newest.Tenure.First},
 		HasRebind: newest.Policy.Rebind, SizeBytes: newest.SizeBytes, Time: cmp.Or(usable.Newest().Time, newest.Time), Since: s[0].Time,
 		Restored: record.Restored{Predecessors: newest.Predecessors, Use: newest.Use},
-		Backup: transfer.Backup{
+		Backup: reassign.Backup{
 			Standing: v.Standing(all), Installation: v.InstallationOf(all), Host: newest.Host,
 			Changed: usable.changed(), Overdue: newest.overdue(), IsDamaged: len(usable) == 0, IsCopy: s.mayBeUnusedCopy(),
 		},
@@ -36,19 +36,19 @@ func (v View) Candidate(all Series, at time.Time) transfer.Candidate {
 }
 
 // unconfirmed describes the volumes of a claim that have data, but no receipt.
-func (v View) unconfirmed(claim string) (list []transfer.Candidate) {
+func (v View) unconfirmed(claim string) (list []reassign.Candidate) {
 	for _, tags := range v.Data {
 		uuid, serial := originOf(tags)
 		if tagValue(tags, claimTag) == claim && len(v.series[uuid]) == 0 && !v.isForeignData(tags) {
-			list = append(list, transfer.Candidate{Place: record.InBackup, UUID: uuid, Time: time.UnixMilli(serial), Backup: transfer.Backup{Standing: transfer.Unconfirmed}})
+			list = append(list, reassign.Candidate{Place: record.InBackup, UUID: uuid, Time: time.UnixMilli(serial), Backup: reassign.Backup{Standing: reassign.Unconfirmed}})
 		}
 	}
-	slices.SortFunc(list, func(a, b transfer.Candidate) int { return cmp.Or(cmp.Compare(a.UUID, b.UUID), b.Time.Compare(a.Time)) })
-	return slices.CompactFunc(list, func(a, b transfer.Candidate) bool { return a.UUID == b.UUID })
+	slices.SortFunc(list, func(a, b reassign.Candidate) int { return cmp.Or(cmp.Compare(a.UUID, b.UUID), b.Time.Compare(a.Time)) })
+	return slices.CompactFunc(list, func(a, b reassign.Candidate) bool { return a.UUID == b.UUID })
 }
 
 // OfClaim describes the volumes that have had a claim, in all installations.
-func (v View) OfClaim(o volume.Owner) (list []transfer.Candidate) {
+func (v View) OfClaim(o volume.Owner) (list []reassign.Candidate) {
 	namespace := slices.DeleteFunc(v.All(), func(s Series) bool { return s.Newest().Owner.Namespace != o.Namespace })
 	for _, s := range namespace {
 		if !s.Newest().Owner.HasClaimOf(o) {

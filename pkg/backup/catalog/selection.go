@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -55,7 +55,7 @@ func (s Selection) String() string {
 func (v View) Select(sel Selection) []Series {
 	return slices.DeleteFunc(v.All(), func(s Series) bool {
 		b := s.Newest()
-		return !sel.Matches(b.Volume, b.UUID, b.Owner) || !v.IsNamed(sel, s) && (sel.Installation != "" || v.Standing(s) == transfer.Foreign)
+		return !sel.Matches(b.Volume, b.UUID, b.Owner) || !v.IsNamed(sel, s) && (sel.Installation != "" || v.Standing(s) == reassign.Foreign)
 	})
 }
 
@@ -68,10 +68,10 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 		}
 		c := v.Candidate(s, at)
 		if sel.Installation != AllInstallations && v.IsNamed(sel, s) {
-			c.Backup.Standing = transfer.Own
+			c.Backup.Standing = reassign.Own
 		}
 		// The rules merge the backups of one UUID, but two installations have different data.
-		if slices.ContainsFunc(list, func(other transfer.Candidate) bool { return other.UUID == c.UUID }) {
+		if slices.ContainsFunc(list, func(other reassign.Candidate) bool { return other.UUID == c.UUID }) {
 			return nil, v.InstallationError(rivals)
 		}
 		list = append(list, c)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 )
 
 // Reader describes the machine that reads a catalog. It is zero for a machine without pools.
@@ -54,23 +54,23 @@ func (c *Catalog) View(r Reader) View {
 }
 
 // Standing returns the relation between a volume's backups and the reader. Only a name makes backups foreign.
-func (v View) Standing(s Series) transfer.Standing {
+func (v View) Standing(s Series) reassign.Standing {
 	o := v.origins[s[0].UUID]
 	name := cmp.Or(s.installation(), o.name())
 	isOurName := name != "" && name == v.Installation
 	switch isOwn := slices.Contains(v.own, o); {
 	case isOwn && (s.installation() == "" || isOurName), isOurName && v.reliesOnName(o):
-		return transfer.Own
+		return reassign.Own
 	case v.Installation != "" && name != "" && !isOurName:
-		return transfer.Foreign
+		return reassign.Foreign
 	case isOwn:
-		return transfer.Doubtful
+		return reassign.Doubtful
 	case v.isConcurrent(o):
-		return transfer.Concurrent
+		return reassign.Concurrent
 	case v.isShared(isOurName):
-		return transfer.Doubtful
+		return reassign.Doubtful
 	}
-	return transfer.Earlier
+	return reassign.Earlier
 }
 
 // isConcurrent reports whether another origin has written since the reader began.
@@ -103,9 +103,9 @@ func (v View) isShared(hasOurName bool) bool {
 // looks like a living one with a trial, until it has missed a backup. A machine without volumes must trust its user.
 func (v View) MayRemove(s Series, now time.Time) bool {
 	switch o := v.origins[s[0].UUID]; v.Standing(s) {
-	case transfer.Own:
+	case reassign.Own:
 		return true
-	case transfer.Earlier:
+	case reassign.Earlier:
 		isInherited := o.names[v.Installation] || slices.ContainsFunc(v.reader.Sources, func(uuid string) bool { return v.origins[uuid] == o })
 		return isInherited && now.After(o.overdue) || len(v.own) == 0 && !v.reader.HasVolumes && !slices.ContainsFunc(v.all, o.overlaps)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -37,18 +37,18 @@ func (h *Host) findBackups(ctx context.Context, q Query) (a Answer, _ error) {
 	}
 	// The key includes the name of the request, so a later claim never gets an old result.
 	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Cluster, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
-	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) ([]transfer.Candidate, error) {
+	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) ([]reassign.Candidate, error) {
 		return h.searchTargets(ctx, targets, q)
 	})
 	a.HasTarget = q.Target == "" || slices.Contains(targets, q.Target)
 	for _, c := range list {
 		// A router of version 0.4.0 sends no cluster, and would take any candidate.
 		switch s := c.Backup.Standing; {
-		case q.Cluster == "" && s == transfer.Unconfirmed && len(a.Candidates) == 0:
+		case q.Cluster == "" && s == reassign.Unconfirmed && len(a.Candidates) == 0:
 			return a, UnconfirmedError(c)
 		case q.Cluster == "" && (s.IsUncertain() || c.Backup.Lacks != ""):
 			return a, fault.New(fault.Unavailable, "only a newer router can judge the backups of %s: upgrade the router", lineage.Describe(c))
-		case s == transfer.Unconfirmed, s == transfer.Foreign:
+		case s == reassign.Unconfirmed, s == reassign.Foreign:
 			a.Others = append(a.Others, c)
 		default:
 			a.Candidates = append(a.Candidates, c)
@@ -57,19 +57,19 @@ func (h *Host) findBackups(ctx context.Context, q Query) (a Answer, _ error) {
 	return a, err
 }
 
-// UnconfirmedError describes a volume whose Standing is transfer.Unconfirmed.
-func UnconfirmedError(c transfer.Candidate) error {
+// UnconfirmedError describes a volume whose Standing is reassign.Unconfirmed.
+func UnconfirmedError(c reassign.Candidate) error {
 	return fault.New(fault.Unavailable, "backup target %s has data of the claim from %s without a receipt, which may be incomplete: restore it with restic alone", c.Target, lineage.Stamp(c.Time))
 }
 
 // searchTargets lists unconfirmed data last. It ignores the driver's name, because a rebuilt cluster may have another.
-func (h *Host) searchTargets(ctx context.Context, targets []string, q Query) ([]transfer.Candidate, error) {
+func (h *Host) searchTargets(ctx context.Context, targets []string, q Query) ([]reassign.Candidate, error) {
 	reader, err := h.cfg.Backups.Reader(ctx)
 	if err != nil {
 		return nil, err
 	}
 	reader.Clusters = append(reader.Clusters, q.Cluster)
-	var list, unconfirmed []transfer.Candidate
+	var list, unconfirmed []reassign.Candidate
 	for _, target := range targets {
 		c, err := h.load(ctx, target)
 		if err != nil {
@@ -77,7 +77,7 @@ func (h *Host) searchTargets(ctx context.Context, targets []string, q Query) ([]
 		}
 		view := c.View(reader)
 		for _, found := range view.OfClaim(q.Owner) {
-			if found.Target = target; found.Backup.Standing == transfer.Unconfirmed {
+			if found.Target = target; found.Backup.Standing == reassign.Unconfirmed {
 				unconfirmed = append(unconfirmed, found)
 			} else {
 				list = append(list, found)
@@ -92,13 +92,13 @@ func (h *Host) load(ctx context.Context, target string) (*catalog.Catalog, error
 	return c.(*catalog.Catalog), err
 }
 
-func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order transfer.Order) (transfer.Candidate, error) {
+func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order reassign.Order) (reassign.Candidate, error) {
 	w, err := h.registry.Parse(req)
 	if err != nil {
-		return transfer.Candidate{}, err
+		return reassign.Candidate{}, err
 	}
 	key, state := fmt.Sprintf("restore %s %s", order.Cluster, w.Owner), "the restore of the claim's backup is about to begin"
-	made, err := h.restores.do(ctx, key, state, func(ctx context.Context, report func(string)) ([]transfer.Candidate, error) {
+	made, err := h.restores.do(ctx, key, state, func(ctx context.Context, report func(string)) ([]reassign.Candidate, error) {
 		if err := h.slots.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}
@@ -107,18 +107,18 @@ func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order t
 	})
 	switch {
 	case fault.Kind(err) == fault.Exhausted: // a router can try another pool
-		return transfer.Candidate{}, err
+		return reassign.Candidate{}, err
 	case err != nil:
-		return transfer.Candidate{}, fault.Pending(err)
+		return reassign.Candidate{}, fault.Pending(err)
 	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool() || made[0].Tenure.Cluster != order.Cluster:
-		return transfer.Candidate{}, fault.New(fault.Aborted, "an earlier restore for claim %s has just ended: retry", w.Owner)
+		return reassign.Candidate{}, fault.New(fault.Aborted, "an earlier restore for claim %s has just ended: retry", w.Owner)
 	case made[0].Backup.Lacks != "": // the retry finds the volume, and warns the claim
-		return transfer.Candidate{}, fault.New(fault.Aborted, "the claim's backup was restored without %s", made[0].Backup.Lacks)
+		return reassign.Candidate{}, fault.New(fault.Aborted, "the claim's backup was restored without %s", made[0].Backup.Lacks)
 	}
 	return made[0], nil
 }
 
-func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.Order, report func(string)) ([]transfer.Candidate, error) {
+func (h *Host) runRestore(ctx context.Context, w reassign.Wish, order reassign.Order, report func(string)) ([]reassign.Candidate, error) {
 	b, err := h.backupOf(ctx, *order.Take)
 	if err != nil {
 		return nil, err
@@ -141,11 +141,11 @@ func (h *Host) runRestore(ctx context.Context, w transfer.Wish, order transfer.O
 	if err != nil {
 		return nil, cmp.Or(misfit, fmt.Errorf("cannot restore the claim's backup from backup target %s: %w", order.Take.Target, err))
 	}
-	return []transfer.Candidate{transfer.CandidateOf(v)}, nil
+	return []reassign.Candidate{reassign.CandidateOf(v)}, nil
 }
 
 // backupOf returns fault.Exhausted if only another host can read the backup.
-func (h *Host) backupOf(ctx context.Context, c transfer.Candidate) (catalog.Backup, error) {
+func (h *Host) backupOf(ctx context.Context, c reassign.Candidate) (catalog.Backup, error) {
 	elsewhere := fault.New(fault.Exhausted, "the claim's backup is in backup target %s of another host: configure that repository on the host of this pool", c.Target)
 	if !slices.Contains(h.cfg.Backups.Targets(), c.Target) {
 		return catalog.Backup{}, elsewhere
@@ -156,7 +156,7 @@ func (h *Host) backupOf(ctx context.Context, c transfer.Candidate) (catalog.Back
 	}
 	series := all.Find(c.UUID, c.Backup.Installation)
 	if len(series) > 0 && len(series.Sound()) == 0 {
-		return catalog.Backup{}, fault.New(fault.Unavailable, "all backups of the claim's earlier volume %s are damaged: see `tarn backup list`, or %s", c.Volume, transfer.AskForEmpty)
+		return catalog.Backup{}, fault.New(fault.Unavailable, "all backups of the claim's earlier volume %s are damaged: see `tarn backup list`, or %s", c.Volume, reassign.AskForEmpty)
 	}
 	if b := series.Sound().Newest(); !b.Time.Before(c.Time) {
 		return b.Backup, nil

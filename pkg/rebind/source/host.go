@@ -1,5 +1,5 @@
 // Package source is the storage host's part of a rebind. It adds the standbys and the backups to what package
-// transfer knows about the pools.
+// reassign knows about the pools.
 package source
 
 import (
@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -21,7 +21,7 @@ import (
 // Search selects what a Query reads.
 type Search string
 
-// The kinds of searches. The methods of transfer.Registry explain the first five.
+// The kinds of searches. The methods of reassign.Registry explain the first five.
 const (
 	Peek           Search = "peek"
 	Find           Search = "find"
@@ -46,16 +46,16 @@ type Query struct {
 
 // Answer is a definite result.
 type Answer struct {
-	Candidates []transfer.Candidate `json:"candidates"`
+	Candidates []reassign.Candidate `json:"candidates"`
 	// Others has the backups of other installations, and data without a receipt. Version 0.4.0 ignores them.
-	Others []transfer.Candidate `json:"others,omitempty"`
+	Others []reassign.Candidate `json:"others,omitempty"`
 	// HasTarget is true if the host has the target of the query.
 	HasTarget bool `json:"hasTarget,omitempty"`
 }
 
-// Recovery holds the arguments of transfer.Registry.Recover.
+// Recovery holds the arguments of reassign.Registry.Recover.
 type Recovery struct {
-	Candidate transfer.Candidate `json:"candidate"`
+	Candidate reassign.Candidate `json:"candidate"`
 	Cluster   string             `json:"cluster"`
 }
 
@@ -75,7 +75,7 @@ const DefaultPatience = 20 * time.Second
 // Host answers the queries and carries out the orders for the pools of this host.
 type Host struct {
 	cfg                Config
-	registry           *transfer.Registry
+	registry           *reassign.Registry
 	searches, restores *tasks
 	// loads lets the claims that arrive together share one reading of a target.
 	loads singleflight.Group
@@ -139,13 +139,13 @@ func (h *Host) checkStandby(ctx context.Context, name string) error {
 	return p.CheckComplete(ctx)
 }
 
-// Recover calls transfer.Registry.Recover.
+// Recover calls reassign.Registry.Recover.
 func (h *Host) Recover(ctx context.Context, r Recovery) (string, error) {
 	return h.registry.Recover(ctx, r.Candidate, r.Cluster)
 }
 
 // Create carries out an order. A backup first becomes a volume of its own, so a restore outlives its request.
-func (h *Host) Create(ctx context.Context, req provision.CreateRequest, order transfer.Order) (volume.Volume, error) {
+func (h *Host) Create(ctx context.Context, req provision.CreateRequest, order reassign.Order) (volume.Volume, error) {
 	if order.Take != nil && order.Take.Place == record.InBackup {
 		restored, err := h.restore(ctx, req, order)
 		if err != nil {

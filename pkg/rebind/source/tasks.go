@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 )
 
 // resultLifetime covers several calls of csi-provisioner, which pauses for up to five minutes.
@@ -26,11 +26,11 @@ type tasks struct {
 }
 
 // work calls report with the text that a call returns while it runs.
-type work func(ctx context.Context, report func(string)) ([]transfer.Candidate, error)
+type work func(ctx context.Context, report func(string)) ([]reassign.Candidate, error)
 
 type task struct {
 	done   chan struct{}
-	result []transfer.Candidate
+	result []reassign.Candidate
 	err    error
 	// The other fields are protected by tasks.mu.
 	state  string
@@ -39,7 +39,7 @@ type task struct {
 }
 
 // do returns the result of w, or fault.Unavailable with its state.
-func (ts *tasks) do(ctx context.Context, key, state string, w work) ([]transfer.Candidate, error) {
+func (ts *tasks) do(ctx context.Context, key, state string, w work) ([]reassign.Candidate, error) {
 	t := ts.join(key, state, w)
 	if t == nil {
 		return nil, fault.New(fault.Unavailable, "the storage host's daemon is stopping")

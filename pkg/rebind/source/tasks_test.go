@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 )
 
 // slowSearch returns a call whose work takes a given time and then returns err.
@@ -17,7 +17,7 @@ func slowSearch(t *testing.T, duration time.Duration, runs *atomic.Int32, err er
 	ts := &tasks{background: t.Context(), patience: DefaultPatience, byKey: map[string]*task{}, keepsLate: true}
 	t.Cleanup(ts.wait)
 	return func() error {
-		_, result := ts.do(t.Context(), "key", "waiting", func(context.Context, func(string)) ([]transfer.Candidate, error) {
+		_, result := ts.do(t.Context(), "key", "waiting", func(context.Context, func(string)) ([]reassign.Candidate, error) {
 			runs.Add(1)
 			time.Sleep(duration)
 			return nil, err

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -123,7 +123,7 @@ func (a *api) change(step, value string) {
 		c.Claim = kube.Claim{Reference: kube.Reference{Namespace: "shop", Name: "data", UID: c.Version}}
 		fallthrough
 	case "annotate":
-		c.Annotations = map[string]string{transfer.Annotation: value}
+		c.Annotations = map[string]string{reassign.Annotation: value}
 	case "bind":
 		c.HasVolume = true
 	case "delete":

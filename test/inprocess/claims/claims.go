@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
@@ -64,7 +64,7 @@ func (c *Cluster) Connect(e *rig.Env, targets source.Targets, patience time.Dura
 func (c *Cluster) Try(r provision.CreateRequest) (v volume.Volume, err error) {
 	c.Event = ""
 	b := rebind.New(rebind.Config{Cluster: api{c, strings.TrimPrefix(r.Name, "pvc-")}, Hosts: c.Host, Events: true, Log: storage.Quiet()})
-	err = b.Create(c.T.Context(), r, func(order transfer.Order, _ map[string]string) (err error) {
+	err = b.Create(c.T.Context(), r, func(order reassign.Order, _ map[string]string) (err error) {
 		v, err = c.Host.Create(c.T.Context(), r, order)
 		return err
 	})
@@ -97,7 +97,7 @@ type api struct {
 func (a api) ID(context.Context) (string, error) { return a.Name, nil }
 
 func (a api) Claim(context.Context, volume.Owner) (kube.Claim, error) {
-	return kube.Claim{Reference: kube.Reference{UID: a.uid}, Annotations: map[string]string{transfer.Annotation: a.Annotation}}, nil
+	return kube.Claim{Reference: kube.Reference{UID: a.uid}, Annotations: map[string]string{reassign.Annotation: a.Annotation}}, nil
 }
 
 func (api) Holder(context.Context, string) (kube.Holder, error) { return kube.Holder{}, nil }

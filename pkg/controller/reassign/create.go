@@ -1,4 +1,4 @@
-package transfer
+package reassign
 
 import (
 	"cmp"
@@ -86,7 +86,7 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 			if err != nil {
 				return err
 			}
-			return g.transfer(ctx, p, r, to)
+			return g.reassign(ctx, p, r, to)
 		})
 		if err != nil {
 			return volume.Volume{}, err
@@ -131,7 +131,7 @@ func (g *Registry) freeName(ctx context.Context, p *pool.Pool, deleted *record.V
 	}
 	to := deed{name: "restored-" + volume.NewUUID()[:16], owner: c.Owner, tenure: c.Tenure, params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
 	to.owner.Volume, to.tenure.Former = to.name, c.Tenure.Cluster
-	return g.transfer(ctx, p, r, to)
+	return g.reassign(ctx, p, r, to)
 }
 
 // adjust gives a rebound volume the request's mutable parameters, and at least its size.

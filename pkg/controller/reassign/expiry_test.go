@@ -1,4 +1,4 @@
-package transfer_test
+package reassign_test
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -26,16 +26,16 @@ func (h *host) pass(d time.Duration) {
 	rig.Must(h.T, h.Reconcile(h.T.Context()))
 }
 
-func (h *host) expired() []transfer.Candidate {
+func (h *host) expired() []reassign.Candidate {
 	h.T.Helper()
 	a, err := h.cluster.Host.Ask(h.T.Context(), source.Query{Search: source.Find, Pool: "tank", Owner: shopData, WithExpired: true})
 	rig.Must(h.T, err)
-	return slices.DeleteFunc(a.Candidates, func(c transfer.Candidate) bool { return c.Place == record.InPool || c.Place == record.InTrash })
+	return slices.DeleteFunc(a.Candidates, func(c reassign.Candidate) bool { return c.Place == record.InPool || c.Place == record.InTrash })
 }
 
 func (h *host) startEmpty(name string) {
 	h.T.Helper()
-	h.cluster.Annotation = transfer.Empty
+	h.cluster.Annotation = reassign.Empty
 	_, err := h.cluster.Try(h.request(name))
 	rig.Must(h.T, err)
 	h.cluster.Annotation = ""

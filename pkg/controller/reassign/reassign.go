@@ -1,4 +1,4 @@
-package transfer
+package reassign
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// deed describes a volume after its transfer.
+// deed describes a volume after its reassignment.
 type deed struct {
 	name     string
 	owner    volume.Owner
@@ -35,7 +35,7 @@ func (d deed) settings(r *record.Volume) ([]zfs.Setting, error) {
 	others := slices.DeleteFunc(slices.Clone(d.replaces), func(uuid string) bool { return uuid == r.UUID })
 	marks, err1 := record.VolumeSettings(d.name, r.UUID, d.params, d.caps, r.CreatedBytes)
 	restored := record.ReadRestored(r.Dataset)
-	restored.Use = r.Use(time.Now()) // the transfer ends the publications, which show a use
+	restored.Use = r.Use(time.Now()) // the reassignment ends the publications, which show a use
 	if !d.tenure.IsWaiting {
 		restored.Last = time.Now().UTC()
 	}
@@ -74,8 +74,8 @@ func (g *Registry) withLocked(ctx context.Context, what string, c Candidate, to 
 	})
 }
 
-// transfer ends all access to a live volume, and gives it a new ID and identity.
-func (g *Registry) transfer(ctx context.Context, p *pool.Pool, r *record.Volume, to deed) error {
+// reassign ends all access to a live volume, and gives it a new ID and identity.
+func (g *Registry) reassign(ctx context.Context, p *pool.Pool, r *record.Volume, to deed) error {
 	list, err := to.settings(r)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (g *Registry) rename(ctx context.Context, p *pool.Pool, r *record.Volume, t
 		}
 	}
 	p.Index.RenameVolume(r, dataset, claim)
-	g.pools.Log(id).WithFields(logrus.Fields{"former": r.ID.String(), "owner": to.owner.String(), "from": to.tenure.From}).Info("transferred volume")
+	g.pools.Log(id).WithFields(logrus.Fields{"former": r.ID.String(), "owner": to.owner.String(), "from": to.tenure.From}).Info("reassigned volume")
 	return nil
 }
 
@@ -146,6 +146,6 @@ func (g *Registry) Recover(ctx context.Context, c Candidate, cluster string) (st
 		if err := g.bin.PrepareFor(ctx, p, to.policy); err != nil && !errors.Is(err, zfs.ErrNoSpace) {
 			return err
 		}
-		return g.transfer(ctx, p, r, to)
+		return g.reassign(ctx, p, r, to)
 	})
 }

@@ -1,4 +1,4 @@
-package transfer_test
+package reassign_test
 
 import (
 	"fmt"
@@ -12,8 +12,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -168,16 +168,16 @@ func TestStaleOrderIsRefused(t *testing.T) {
 	seen := h.candidate()
 	_, err := h.Registry().Recover(t.Context(), seen, "second")
 	rig.Must(t, err)
-	for _, take := range []*transfer.Candidate{&seen, nil} {
-		_, err = h.Registry().Create(t.Context(), h.request("pvc-2"), transfer.Order{Cluster: "first", IsChecked: true, Take: take})
+	for _, take := range []*reassign.Candidate{&seen, nil} {
+		_, err = h.Registry().Create(t.Context(), h.request("pvc-2"), reassign.Order{Cluster: "first", IsChecked: true, Take: take})
 		rig.WantKind(t, err, fault.Aborted, "have just changed")
 	}
-	_, err = h.Registry().Create(t.Context(), h.request("pvc-2"), transfer.Order{})
+	_, err = h.Registry().Create(t.Context(), h.request("pvc-2"), reassign.Order{})
 	rig.WantKind(t, err, fault.Precondition, "Kubernetes API")
 	h.WantTrash("pvc-1")
 }
 
-func TestPoolMovesDuringATransfer(t *testing.T) {
+func TestPoolMovesDuringAReassignment(t *testing.T) {
 	m := rig.NewMovableHost(t)
 	h := newHost(m.Env, iscsi)
 	h.begin()
@@ -198,7 +198,7 @@ func TestStandbyGivesNoVolume(t *testing.T) {
 	c := h.candidate()
 	h.Pools().Find("tank").SetRole(record.Role{IsStandby: true, Revision: 1})
 	h.cluster.WantPending(h.request("pvc-2"), "standby")
-	_, err := h.Registry().Create(t.Context(), h.request("pvc-2"), transfer.Order{IsChecked: true, Take: &c})
+	_, err := h.Registry().Create(t.Context(), h.request("pvc-2"), reassign.Order{IsChecked: true, Take: &c})
 	rig.WantKind(t, err, fault.Unavailable, "standby")
 	_, err = h.Registry().Recover(t.Context(), c, "second")
 	rig.WantKind(t, err, fault.Unavailable, "standby")
@@ -233,7 +233,7 @@ func TestDamagedVolumeKeepsItsClaimWaiting(t *testing.T) {
 		rig.Must(t, h.Pool.Put(dataset("pvc-1"), property, "x"))
 		h.cluster.WantPending(h.request("pvc-2"), remedy)
 		h.WantDatasets("pvc-1")
-		h.cluster.Annotation = transfer.Empty
+		h.cluster.Annotation = reassign.Empty
 		h.cluster.Bind(h.request("pvc-2"), "an empty volume")
 	}
 }

@@ -1,4 +1,4 @@
-package transfer_test
+package reassign_test
 
 import (
 	"fmt"
@@ -10,9 +10,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -71,9 +71,9 @@ func TestEvictionKeepsTheClaimWaiting(t *testing.T) {
 			h.refuse("")
 			h.DeleteAll("pvc-1")
 			h.restart()
-			h.cluster.WantPending(h.request("pvc-2"), "destroyed early", transfer.AskForEmpty)
+			h.cluster.WantPending(h.request("pvc-2"), "destroyed early", reassign.AskForEmpty)
 			h.WantDatasets()
-			h.cluster.Annotation = transfer.Empty
+			h.cluster.Annotation = reassign.Empty
 			h.cluster.Bind(h.request("pvc-2"), "an empty volume")
 			h.cluster.Annotation = ""
 			h.DeleteAll("pvc-2")

@@ -1,4 +1,4 @@
-package transfer_test
+package reassign_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/transfer"
+	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/claims"
@@ -82,7 +82,7 @@ func (h *host) rebind(name, from string, pairs ...string) {
 	h.use(name, func() { h.WantData(name, h.protocol, "orders") })
 }
 
-func (h *host) candidate() transfer.Candidate {
+func (h *host) candidate() reassign.Candidate {
 	h.T.Helper()
 	list, err := h.Registry().Find(h.T.Context(), "tank", shopData, false)
 	if err != nil || len(list) != 1 {

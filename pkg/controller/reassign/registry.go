@@ -1,4 +1,4 @@
-package transfer
+package reassign
 
 import (
 	"slices"
@@ -17,7 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Registry finds and transfers the volumes of claims.
+// Registry finds and reassigns the volumes of claims.
 type Registry struct {
 	zfs         pool.Datasets
 	pools       *pool.Set

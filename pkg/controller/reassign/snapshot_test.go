@@ -1,4 +1,4 @@
-package transfer_test
+package reassign_test
 
 import (
 	"context"
