@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/command/hasetup"
 	"github.com/tarn-csi/tarn/pkg/command/hastatus"
 	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 )
@@ -84,7 +84,7 @@ func localView() (hastatus.View, error) {
 	}
 	host, err := os.Hostname()
 	return hastatus.View{
-		Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: localPacemaker(), Directories: client.QueryPair, Holders: holders.Find,
+		Cluster: cluster, Host: host, Root: os.DirFS("/"), Pacemaker: localPacemaker(), Directories: client.QueryPair, Blockers: blockers.Find,
 	}, err
 }
 

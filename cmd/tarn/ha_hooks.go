@@ -20,11 +20,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/ha"
 	"github.com/tarn-csi/tarn/pkg/ha/agent"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/diskagent"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
 	"github.com/tarn-csi/tarn/pkg/ha/fence"
 	"github.com/tarn-csi/tarn/pkg/ha/handover"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 	"github.com/tarn-csi/tarn/pkg/ha/writecache"
 )
@@ -81,7 +81,7 @@ func cacheKeeper(c *cobra.Command, disks string) *writecache.Keeper {
 func localAgent(c *cobra.Command) agent.Agent {
 	return agent.Agent{
 		Execute: run.New(quiet.Logger()).Run, Root: os.DirFS("/"), ArrivalLock: ha.ArrivalLock, HungFile: lock.HostDir + "/ha-hung",
-		Release: holders.Release, Log: func(event string) { logEvent(c, event) },
+		Release: blockers.Release, Log: func(event string) { logEvent(c, event) },
 	}
 }
 

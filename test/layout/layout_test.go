@@ -46,7 +46,7 @@ var layers = [][]string{
 	{"pkg/ha/verify", "pkg/rebind", "pkg/rebind/watch"},
 	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
-	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/drbd", "pkg/ha/holders", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
+	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/blockers", "pkg/ha/drbd", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
 
 	// The rules for problems.
 	{"pkg/status"},

@@ -19,7 +19,7 @@ func (v View) Move(ctx context.Context, timeout time.Duration, warn func([]strin
 	if warn(before.Warnings); !before.canMove {
 		return "", fmt.Errorf("%s: wait with `tarn ha status --wait`", before.Problem)
 	}
-	if err := v.checkHolders(); err != nil {
+	if err := v.checkBlockers(); err != nil {
 		return "", err
 	}
 	_, standby, err := v.Cluster.Pair(before.Active)
@@ -34,15 +34,15 @@ func (v View) Move(ctx context.Context, timeout time.Duration, warn func([]strin
 	return standby.Name, v.awaitArrival(ctx, standby.Name, timeout)
 }
 
-// checkHolders protects the processes that the resource agent would kill. It finds only those of this host.
-func (v View) checkHolders() error {
-	found, err := v.Holders(v.Cluster.Pool)
+// checkBlockers protects the processes that the resource agent would kill. It finds only those of this host.
+func (v View) checkBlockers() error {
+	found, err := v.Blockers(v.Cluster.Pool)
 	if err != nil || len(found) == 0 {
 		return err
 	}
 	var names []string
-	for _, holder := range found {
-		names = append(names, holder.String())
+	for _, blocker := range found {
+		names = append(names, blocker.String())
 	}
 	return fmt.Errorf("pool %s is in use on this host by %s: leave its directories, and end these users", v.Cluster.Pool, volume.ShortList(names))
 }

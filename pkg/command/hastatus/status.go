@@ -17,8 +17,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/fitness"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -40,8 +40,8 @@ type View struct {
 	Pacemaker Pacemaker
 	// Directories returns the answers of both daemons, in the order of Cluster.Hosts.
 	Directories func(context.Context, *ha.Cluster) ([]directory.Answer, error)
-	// Holders is holders.Find, except in tests.
-	Holders func(pool string) ([]holders.Holder, error)
+	// Blockers is blockers.Find, except in tests.
+	Blockers func(pool string) ([]blockers.Blocker, error)
 }
 
 // Status describes the cluster. Its JSON fields are a stable interface.

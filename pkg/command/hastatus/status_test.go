@@ -12,7 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
@@ -25,7 +25,7 @@ type cluster struct {
 	withoutWitness     []string
 	// a and b are the answers of the daemons. The zero value is that of an older version.
 	a, b       directory.Answer
-	holders    []holders.Holder
+	blockers   []blockers.Blocker
 	diesInMove bool
 }
 
@@ -70,7 +70,7 @@ func (c *cluster) view(t *testing.T, drbd string) View {
 		func(context.Context, *ha.Cluster) ([]directory.Answer, error) {
 			return []directory.Answer{c.a, c.b}, nil
 		},
-		func(string) ([]holders.Holder, error) { return c.holders, nil },
+		func(string) ([]blockers.Blocker, error) { return c.blockers, nil },
 	}
 }
 
@@ -94,13 +94,13 @@ func TestEveryProblemIsShownAndPreventsAMove(t *testing.T) {
 		{cluster{Pacemaker: state{Active: "a", BrokenFenceDevice: true}}, fakeha.Active, "fence device pdu"},
 		{cluster{Pacemaker: state{Active: "a"}, b: directory.Answer{Err: errors.New("refused")}}, fakeha.Active, "Tarn does not answer on b"},
 		{cluster{Pacemaker: state{Active: "a"}, b: directory.Answer{Fitness: &directory.Fitness{Obstacle: "no ZFS"}}}, fakeha.Active, "no ZFS"},
-		{cluster{Pacemaker: state{Active: "a"}, holders: make([]holders.Holder, 1)}, fakeha.Active, "in use on this host"},
+		{cluster{Pacemaker: state{Active: "a"}, blockers: make([]blockers.Blocker, 1)}, fakeha.Active, "in use on this host"},
 		{cluster{err: errors.New("connection refused")}, fakeha.Active, "connection refused"},
 	} {
 		if _, err := c.view(t, c.drbd).Move(t.Context(), time.Minute, func([]string) {}); err == nil || !strings.Contains(err.Error(), c.want) || c.bans > 0 {
 			t.Errorf("got %v after %d bans, want %q", err, c.bans, c.want)
 		}
-		if err := c.view(t, c.drbd).CheckStandby(t.Context()); err == nil && c.holders == nil {
+		if err := c.view(t, c.drbd).CheckStandby(t.Context()); err == nil && c.blockers == nil {
 			t.Errorf("a fault would move the pool, although %s", c.want)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/drbd"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 )
 
@@ -45,8 +45,8 @@ type Agent struct {
 	Params
 	Daemon    Daemon
 	Successor Successor
-	// Release is holders.Release, except in tests.
-	Release func(pool string) ([]holders.Holder, error)
+	// Release is blockers.Release, except in tests.
+	Release func(pool string) ([]blockers.Blocker, error)
 	Execute func(context.Context, run.Cmd) ([]byte, error)
 	// Root is the host's root directory.
 	Root fs.FS

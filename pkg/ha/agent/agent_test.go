@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
-	"github.com/tarn-csi/tarn/pkg/ha/holders"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
@@ -77,7 +77,7 @@ func (h *host) Claim(context.Context, string) error { return h.stays }
 
 func (h *host) Command() ([]string, error) { return []string{"tarn", "serve"}, nil }
 
-func (h *host) release(string) ([]holders.Holder, error) {
+func (h *host) release(string) ([]blockers.Blocker, error) {
 	h.hasShell = false
 	return nil, nil
 }

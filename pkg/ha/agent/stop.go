@@ -52,8 +52,8 @@ func (a Agent) Stop(ctx context.Context) error {
 // release ends the processes and mounts that keep the pool busy. A reset would end them too.
 func (a Agent) release() {
 	ended, err := a.Release(a.Pool)
-	for _, holder := range ended {
-		a.Log("ended a user of the pool: " + holder.String())
+	for _, blocker := range ended {
+		a.Log("ended a user of the pool: " + blocker.String())
 	}
 	a.warn(err)
 }

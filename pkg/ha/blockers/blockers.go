@@ -1,9 +1,9 @@
-// Package holders finds and ends the processes and mounts that keep a pool from being exported.
+// Package blockers finds and ends the processes and mounts that keep a pool from being exported.
 // It needs root and the host's namespaces. It compares mount IDs and device numbers, not paths.
 //
 // It does not find users inside the kernel, such as loop devices, swap and device-mapper. It also
 // misses lazily unmounted filesystems, and unused mounts in other mount namespaces.
-package holders
+package blockers
 
 import (
 	"errors"
@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Holder is a process or a mount that keeps a pool busy.
-type Holder struct {
+// Blocker is a process or a mount that keeps a pool busy.
+type Blocker struct {
 	// PID is zero for a mount.
 	PID int
 	// Name is the command of a process, or the source of a mount.
@@ -23,24 +23,24 @@ type Holder struct {
 }
 
 // String returns a description such as "bash (PID 812) in /tank".
-func (h Holder) String() string {
+func (h Blocker) String() string {
 	if h.PID == 0 {
 		return fmt.Sprintf("%s mounted at %s", h.Name, h.Path)
 	}
 	return fmt.Sprintf("%s (PID %d) in %s", h.Name, h.PID, h.Path)
 }
 
-// Find returns the holders of a pool, processes first. It omits kernel threads, PID 1, the caller,
+// Find returns the blockers of a pool, processes first. It omits kernel threads, PID 1, the caller,
 // tarn.service, the NFS daemons and udev. Each step that can block has a timeout.
-// With an error, Find still returns the holders that it found.
-func Find(pool string) ([]Holder, error) { return local.find(pool) }
+// With an error, Find still returns the blockers that it found.
+func Find(pool string) ([]Blocker, error) { return local.find(pool) }
 
 // Release kills the processes and unmounts the mounts that Find returns. It detaches a foreign
-// mount without killing its users. It continues after an error, and returns the holders that it
+// mount without killing its users. It continues after an error, and returns the blockers that it
 // killed or unmounted.
-func Release(pool string) ([]Holder, error) { return local.release(pool) }
+func Release(pool string) ([]Blocker, error) { return local.release(pool) }
 
-func (h host) find(pool string) ([]Holder, error) {
+func (h host) find(pool string) ([]Blocker, error) {
 	s, err := h.newScan(pool)
 	if err != nil {
 		return nil, err
@@ -48,12 +48,12 @@ func (h host) find(pool string) ([]Holder, error) {
 	found, processErr := s.processes()
 	mounts, mountErr := s.blockingMounts()
 	for _, m := range mounts {
-		found = append(found, m.holder())
+		found = append(found, m.blocker())
 	}
 	return found, errors.Join(processErr, mountErr)
 }
 
-func (h host) release(pool string) ([]Holder, error) {
+func (h host) release(pool string) ([]Blocker, error) {
 	s, err := h.newScan(pool)
 	if err != nil {
 		return nil, err
@@ -66,15 +66,15 @@ func (h host) release(pool string) ([]Holder, error) {
 
 // killAll pins the processes, and kills those that a second scan confirms. The kernel may have
 // reused a PID or a mount ID since the first scan.
-func (h host) killAll(pool string, found []Holder) (killed []Holder, err error) {
+func (h host) killAll(pool string, found []Blocker) (killed []Blocker, err error) {
 	pinned := map[int]process{}
-	for _, holder := range found {
-		p, pinErr := h.pin(holder.PID)
+	for _, blocker := range found {
+		p, pinErr := h.pin(blocker.PID)
 		if pinErr == nil {
-			pinned[holder.PID] = p
+			pinned[blocker.PID] = p
 			defer func() { err = errors.Join(err, p.close()) }()
 		} else if !isGone(pinErr) {
-			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", holder, pinErr))
+			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", blocker, pinErr))
 		}
 	}
 	if len(pinned) == 0 {
@@ -82,17 +82,17 @@ func (h host) killAll(pool string, found []Holder) (killed []Holder, err error) 
 	}
 	confirmed, findErr := h.find(pool)
 	err = errors.Join(err, findErr)
-	for _, holder := range slices.DeleteFunc(confirmed, func(c Holder) bool { return pinned[c.PID] == nil }) {
-		if killErr := pinned[holder.PID].kill(); killErr == nil {
-			killed = append(killed, holder)
+	for _, blocker := range slices.DeleteFunc(confirmed, func(c Blocker) bool { return pinned[c.PID] == nil }) {
+		if killErr := pinned[blocker.PID].kill(); killErr == nil {
+			killed = append(killed, blocker)
 		} else if !isGone(killErr) {
-			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", holder, killErr))
+			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", blocker, killErr))
 		}
 	}
 	deadline := time.Now().Add(h.timeout)
-	for _, holder := range killed {
-		if waitErr := pinned[holder.PID].wait(deadline); waitErr != nil {
-			err = errors.Join(err, fmt.Errorf("cannot end %s: %w", holder, waitErr))
+	for _, blocker := range killed {
+		if waitErr := pinned[blocker.PID].wait(deadline); waitErr != nil {
+			err = errors.Join(err, fmt.Errorf("cannot end %s: %w", blocker, waitErr))
 		}
 	}
 	return killed, err

@@ -1,4 +1,4 @@
-package holders
+package blockers
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scan is one search for the holders of a pool.
+// scan is one search for the blockers of a pool.
 type scan struct {
 	host
 	pool  string

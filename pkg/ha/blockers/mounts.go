@@ -1,4 +1,4 @@
-package holders
+package blockers
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ type mount struct {
 	foreign bool
 }
 
-func (m mount) holder() Holder { return Holder{Name: m.Source, Path: m.Mountpoint} }
+func (m mount) blocker() Blocker { return Blocker{Name: m.Source, Path: m.Mountpoint} }
 
 // blockingMounts returns the mounts of and on the pool, except for the regular mount of each
 // dataset. Children precede their parents.
@@ -53,7 +53,7 @@ func (s *scan) blockingMounts() (found []mount, err error) {
 	return found, err
 }
 
-func (s *scan) unmountAll() (unmounted []Holder, err error) {
+func (s *scan) unmountAll() (unmounted []Blocker, err error) {
 	mounts, err := s.blockingMounts()
 	busy := map[int]bool{}
 	for _, m := range mounts {
@@ -61,9 +61,9 @@ func (s *scan) unmountAll() (unmounted []Holder, err error) {
 			busy[m.Parent] = true
 			continue
 		}
-		holder, unmountErr := bounded(s.timeout, func() (Holder, error) { return m.holder(), s.remove(m, mounts) })
+		blocker, unmountErr := bounded(s.timeout, func() (Blocker, error) { return m.blocker(), s.remove(m, mounts) })
 		if unmountErr == nil {
-			unmounted = append(unmounted, holder)
+			unmounted = append(unmounted, blocker)
 			continue
 		}
 		busy[m.Parent] = true

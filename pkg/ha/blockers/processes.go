@@ -1,4 +1,4 @@
-package holders
+package blockers
 
 import (
 	"errors"
@@ -26,7 +26,7 @@ var (
 
 // candidate is a process that is not exempt. task is the directory of a live thread in /proc.
 type candidate struct {
-	Holder
+	Blocker
 	task string
 }
 
@@ -34,22 +34,22 @@ type candidate struct {
 func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) }
 
 // processes inspects the processes in parallel, so that the timeouts of hung processes do not add up.
-func (s *scan) processes() ([]Holder, error) {
+func (s *scan) processes() ([]Blocker, error) {
 	candidates, err := s.candidates()
-	found, errs := make([]Holder, len(candidates)), make([]error, len(candidates))
+	found, errs := make([]Blocker, len(candidates)), make([]error, len(candidates))
 	var group sync.WaitGroup
 	for i, c := range candidates {
 		group.Go(func() {
 			path, err := bounded(s.timeout, func() (string, error) { return s.usedPath(c.task) })
 			if err == nil {
-				found[i] = Holder{c.PID, c.Name, path}
+				found[i] = Blocker{c.PID, c.Name, path}
 			} else if !isGone(err) {
 				errs[i] = fmt.Errorf("cannot inspect %s (PID %d): %w", c.Name, c.PID, err)
 			}
 		})
 	}
 	group.Wait()
-	return slices.DeleteFunc(found, func(h Holder) bool { return h.Path == "" }), errors.Join(append(errs, err)...)
+	return slices.DeleteFunc(found, func(h Blocker) bool { return h.Path == "" }), errors.Join(append(errs, err)...)
 }
 
 // candidates also indexes the mounts of the processes.
@@ -89,22 +89,22 @@ func (s *scan) candidate(pid int) (*candidate, error) {
 	if fields == nil {
 		return nil, fmt.Errorf("cannot parse stat: %q", stat)
 	}
-	holder := Holder{PID: pid, Name: fields[1]}
+	blocker := Blocker{PID: pid, Name: fields[1]}
 	flags, err := strconv.ParseUint(fields[3], 10, 64)
-	if err != nil || flags&kernelThread != 0 || slices.Contains(exemptCommands, holder.Name) {
+	if err != nil || flags&kernelThread != 0 || slices.Contains(exemptCommands, blocker.Name) {
 		return nil, err
 	}
 	if cgroups, err := s.read(task, "cgroup"); err != nil || exemptCgroups.Match(cgroups) {
 		return nil, err
 	}
 	if fields[2] != "Z" {
-		return &candidate{holder, task}, nil
+		return &candidate{blocker, task}, nil
 	}
 	// Other threads can outlive the first.
 	threads, err := os.ReadDir(filepath.Join(s.proc, task, "task"))
 	for _, thread := range threads {
 		if thread.Name() != task {
-			return &candidate{holder, filepath.Join(task, "task", thread.Name())}, err
+			return &candidate{blocker, filepath.Join(task, "task", thread.Name())}, err
 		}
 	}
 	return nil, err

@@ -1,6 +1,6 @@
 //go:build guest
 
-package holders
+package blockers
 
 import (
 	"fmt"
@@ -17,10 +17,10 @@ import (
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
-// TestMain turns the binary into a holder if TARN_HOLD is set. The holder runs until its input ends.
+// TestMain turns the binary into a blocker if TARN_HOLD is set. The blocker runs until its input ends.
 func TestMain(m *testing.M) {
-	kind, path, isHolder := strings.Cut(os.Getenv("TARN_HOLD"), " ")
-	if !isHolder {
+	kind, path, isBlocker := strings.Cut(os.Getenv("TARN_HOLD"), " ")
+	if !isBlocker {
 		os.Exit(m.Run())
 	}
 	var err error
