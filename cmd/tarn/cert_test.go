@@ -82,7 +82,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 	}
 
 	check(query(node))
-	// The holder of the leaked key can get the new CA's certificate, which is public.
+	// Anyone with the leaked key can get the new CA's certificate, which is public.
 	check(exec.CommandContext(ctx, "cp", "installed/node/ca.crt", "leaked").Run())
 	if err := query(leaked); err == nil || !strings.Contains(err.Error(), "remote error: tls") {
 		t.Errorf("the leaked certificate gives %v", err)

@@ -47,8 +47,8 @@ func TestTheTableOfVolumes(t *testing.T) {
 func TestTheTableOfKeys(t *testing.T) {
 	var out strings.Builder
 	err := printKeyStatus(&out, keyring.Status{KMS: []keyring.KMSEntry{{Name: "local", KeyID: "2"}}, Volumes: []keyring.Entry{
-		{Holder: keyring.Holder{Volume: "tank/a", Dataset: "a", Deleted: true}, EncryptionRoot: "a", KMS: "local", KeyID: "2", State: "current"},
-		{Holder: keyring.Holder{Volume: "tank/c", Dataset: "c"}, EncryptionRoot: "a", KMS: "local", KeyID: "1", State: "outdated", Locked: true},
+		{KeyedDataset: keyring.KeyedDataset{Volume: "tank/a", Dataset: "a", Deleted: true}, EncryptionRoot: "a", KMS: "local", KeyID: "2", State: "current"},
+		{KeyedDataset: keyring.KeyedDataset{Volume: "tank/c", Dataset: "c"}, EncryptionRoot: "a", KMS: "local", KeyID: "1", State: "outdated", Locked: true},
 	}})
 	wantRows(t, &out, err, "KMS CURRENT KEY ID HEALTH", "local 2 OK", "", "VOLUME KMS KEY ID STATE LOCKED SHARES KEY OF",
 		"tank/a (deleted) local 2 current no -", "tank/c local 1 outdated yes tank/a (deleted)")

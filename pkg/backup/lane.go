@@ -23,9 +23,9 @@ type lane struct {
 	turn slot
 	// upkeep is held during a verification or a prune. Take it before turn.
 	upkeep slot
-	// queue has the slow uploads. Only the holder of turn adds to it.
+	// queue has the slow uploads. Only the owner of turn adds to it.
 	queue *queue.Queue
-	// unexpired has the UUIDs of the volumes whose retention is pending. It and expiry belong to the holder of turn.
+	// unexpired has the UUIDs of the volumes whose retention is pending. It and expiry belong to the owner of turn.
 	unexpired map[string]bool
 	expiry    postponement
 	// restores counts the readers that a prune would disturb, because they take no lock in the repository.

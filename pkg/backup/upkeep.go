@@ -18,7 +18,7 @@ import (
 // A failed verification or prune waits long, because each attempt can download much data.
 const upkeepPause = 6 * time.Hour
 
-// upkeep verifies and prunes a repository once a week. It belongs to the holder of the lane's slot upkeep.
+// upkeep verifies and prunes a repository once a week. It belongs to the owner of the lane's slot upkeep.
 type upkeep struct {
 	*Service
 	lane *lane

@@ -25,8 +25,8 @@ type Cluster struct {
 	Driver string
 }
 
-// Holder is a PersistentVolume of the driver.
-type Holder struct {
+// PV is the part of one of the driver's PersistentVolumes that a rebind needs.
+type PV struct {
 	Name, VolumeID string
 	// IsRetained is true if its claim is gone, and Kubernetes will not delete it.
 	IsRetained bool
@@ -56,20 +56,20 @@ func (c Cluster) Claim(ctx context.Context, o volume.Owner) (Claim, error) {
 	return pvc.claim(c.Driver), nil
 }
 
-// Holder returns the zero value unless the driver has a PersistentVolume with that name.
-func (c Cluster) Holder(ctx context.Context, name string) (Holder, error) {
+// PV returns the zero value unless the driver has a PersistentVolume with that name.
+func (c Cluster) PV(ctx context.Context, name string) (PV, error) {
 	if !objectName.MatchString(name) {
-		return Holder{}, nil
+		return PV{}, nil
 	}
 	var pv storageObject
 	if err := c.API.Get(ctx, volumesPath+name, &pv); err != nil || pv.Spec.CSI.Driver != c.Driver {
-		return Holder{}, readError("PersistentVolume "+name, ignoreStatus(err, http.StatusNotFound))
+		return PV{}, readError("PersistentVolume "+name, ignoreStatus(err, http.StatusNotFound))
 	}
-	return Holder{name, pv.Spec.CSI.VolumeHandle, pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}, nil
+	return PV{name, pv.Spec.CSI.VolumeHandle, pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}, nil
 }
 
-// Holders returns the names of the driver's PersistentVolumes by volume ID.
-func (c Cluster) Holders(ctx context.Context) (map[string][]string, error) {
+// PVNames returns the names of the driver's PersistentVolumes by volume ID.
+func (c Cluster) PVNames(ctx context.Context) (map[string][]string, error) {
 	list, _, err := listAll[storageObject](ctx, c.API, strings.TrimSuffix(volumesPath, "/"), "")
 	names := map[string][]string{}
 	for _, pv := range list {

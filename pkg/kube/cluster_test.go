@@ -53,12 +53,12 @@ func TestClusterReadsPersistentVolumes(t *testing.T) {
 	objects["persistentvolumes"] = `{"metadata": {"continue": "2"}, "items": [` + add("kept", "tarn", "Retain", "Released") + "," + add("foreign", "other", "Retain", "Bound") + "]}"
 	objects["persistentvolumes2"] = `{"items": [` + add("bound", "tarn", "Retain", "Bound") + "," + add("going", "tarn", "Delete", "Released") + "]}"
 	c := clusterWith(t, http.StatusNotFound, objects)
-	for name, want := range map[string]Holder{"kept": {"kept", "a/v", true}, "bound": {"bound", "a/v", false}, "going": {"going", "a/v", false}, "foreign": {}, "missing": {}, "": {}} {
-		if got, err := c.Holder(t.Context(), name); got != want || err != nil {
+	for name, want := range map[string]PV{"kept": {"kept", "a/v", true}, "bound": {"bound", "a/v", false}, "going": {"going", "a/v", false}, "foreign": {}, "missing": {}, "": {}} {
+		if got, err := c.PV(t.Context(), name); got != want || err != nil {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
-	if got, err := c.Holders(t.Context()); fmt.Sprint(got) != "map[a/v:[kept bound going]]" || err != nil {
+	if got, err := c.PVNames(t.Context()); fmt.Sprint(got) != "map[a/v:[kept bound going]]" || err != nil {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
@@ -68,8 +68,8 @@ func TestClusterTakesNoRefusalForAnAnswer(t *testing.T) {
 	var errs [4]error
 	_, errs[0] = c.ID(t.Context())
 	_, errs[1] = c.Claim(t.Context(), volume.Owner{Namespace: "shop", Claim: "data"})
-	_, errs[2] = c.Holder(t.Context(), "v")
-	_, errs[3] = c.Holders(t.Context())
+	_, errs[2] = c.PV(t.Context(), "v")
+	_, errs[3] = c.PVNames(t.Context())
 	for i, err := range errs {
 		if !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "apply Tarn's chart") {
 			t.Errorf("call %d: got %v", i, err)

@@ -19,7 +19,7 @@ const (
 	leaderTimeout = 2 * time.Minute
 )
 
-// notInLeaseNames matches what sanitizeName of csi-lib-utils replaces in the names of a Lease and its holder.
+// notInLeaseNames matches what sanitizeName of csi-lib-utils replaces in the names of a Lease and its leader.
 var notInLeaseNames = regexp.MustCompile("[^a-zA-Z0-9-]")
 
 // Leader reads the result of external-provisioner's leader election, so that only one router reports problems.
@@ -58,7 +58,7 @@ func (l *Leader) read(ctx context.Context, api *Client, self string) error {
 		}
 	}
 	err := api.Get(ctx, api.leases()+"/"+notInLeaseNames.ReplaceAllString(l.Driver, "-"), &found)
-	holder := found.Spec.HolderIdentity
-	l.isElsewhere.Store(holder != "" && holder != notInLeaseNames.ReplaceAllString(self, "-") && time.Since(found.Spec.RenewTime) < leaderTimeout)
+	leader := found.Spec.HolderIdentity
+	l.isElsewhere.Store(leader != "" && leader != notInLeaseNames.ReplaceAllString(self, "-") && time.Since(found.Spec.RenewTime) < leaderTimeout)
 	return ignoreStatus(err, http.StatusNotFound)
 }

@@ -11,7 +11,7 @@ func TestARouterReportsUnlessAnotherProvisionerLeads(t *testing.T) {
 	cluster, api := emptyCluster(t)
 	leader := &Leader{Driver: "io.github.tarn-csi"}
 	for _, step := range []struct {
-		lease, holder string
+		lease, leader string
 		age           time.Duration
 		want          bool
 	}{
@@ -21,7 +21,7 @@ func TestARouterReportsUnlessAnotherProvisionerLeads(t *testing.T) {
 		{"io-github-tarn-csi", "", 0, true},
 		{"io-github-tarn-csi", "worker-1-example", 0, true},
 	} {
-		cluster.Put(fakekube.Leases, step.lease, map[string]any{"holderIdentity": step.holder, "renewTime": time.Now().Add(-step.age)})
+		cluster.Put(fakekube.Leases, step.lease, map[string]any{"holderIdentity": step.leader, "renewTime": time.Now().Add(-step.age)})
 		if err := leader.read(t.Context(), api, "worker-1.example"); err != nil || leader.IsHere() != step.want {
 			t.Errorf("%+v: got %v, %v", step, leader.IsHere(), err)
 		}

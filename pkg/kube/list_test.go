@@ -38,12 +38,12 @@ func TestListsOfLargeObjectsAreComplete(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			api := paddedAPI(t, c.count, c.padding)
-			holders, err1 := Cluster{api, "tarn"}.Holders(t.Context())
+			pvNames, err1 := Cluster{api, "tarn"}.PVNames(t.Context())
 			placements, err2 := Placements{api, "tarn"}.List(t.Context())
 			missing, err3 := MissingFrom(t.Context(), api, "tarn", "a", nil, nil)
 			must(t, errors.Join(err1, err2, err3))
-			if len(holders) != c.count || len(placements) != c.count || len(missing) != 2*c.count {
-				t.Errorf("got %d holders, %d placements and %d missing objects", len(holders), len(placements), len(missing))
+			if len(pvNames) != c.count || len(placements) != c.count || len(missing) != 2*c.count {
+				t.Errorf("got %d PersistentVolumes, %d placements and %d missing objects", len(pvNames), len(placements), len(missing))
 			}
 		})
 	}
@@ -51,7 +51,7 @@ func TestListsOfLargeObjectsAreComplete(t *testing.T) {
 
 func TestAnOversizedObjectEndsAList(t *testing.T) {
 	api := paddedAPI(t, 1, func(int) int { return maxResponseBytes })
-	if _, err := (Cluster{api, "tarn"}).Holders(t.Context()); !errors.Is(err, errTooLarge) {
+	if _, err := (Cluster{api, "tarn"}).PVNames(t.Context()); !errors.Is(err, errTooLarge) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -24,8 +24,8 @@ import (
 type Cluster interface {
 	ID(ctx context.Context) (string, error)
 	Claim(ctx context.Context, o volume.Owner) (kube.Claim, error)
-	Holder(ctx context.Context, name string) (kube.Holder, error)
-	Holders(ctx context.Context) (map[string][]string, error)
+	PV(ctx context.Context, name string) (kube.PV, error)
+	PVNames(ctx context.Context) (map[string][]string, error)
 	Tell(ctx context.Context, claim kube.Claim, reason, message string) error
 }
 
@@ -57,14 +57,14 @@ type Config struct {
 type Binder struct {
 	cfg     Config
 	id      *recent[string]
-	holders *recent[map[string][]string]
+	pvNames *recent[map[string][]string]
 	// created has the new claims without rebind, for Run.
 	created chan volume.Owner
 }
 
 // New returns a Binder.
 func New(cfg Config) *Binder {
-	return &Binder{cfg, newRecent[string](idLifetime), newRecent[map[string][]string](holdersLifetime), make(chan volume.Owner, maxUnwarned)}
+	return &Binder{cfg, newRecent[string](idLifetime), newRecent[map[string][]string](pvNamesLifetime), make(chan volume.Owner, maxUnwarned)}
 }
 
 // Send passes a request to its host. mutable replaces the request's mutable parameters.

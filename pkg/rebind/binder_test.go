@@ -54,7 +54,7 @@ func (all outcomes) check(t *testing.T, rebind string) {
 	}
 }
 
-var static = kube.Holder{Name: "static", VolumeID: "p/a"}
+var static = kube.PV{Name: "static", VolumeID: "p/a"}
 
 func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 	outcomes{
@@ -69,7 +69,7 @@ func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 		"newest backup":       {scene{volumes: "a backup age=5, a backup age=3"}, "takes a, Rebound: .*its backup.*3h0m0s ago"},
 		"foreign backup":      {scene{volumes: "a backup cluster=x"}, "takes a"},
 		"evicted with backup": {scene{volumes: "a evicted, a backup, b backup"}, "takes a.*its backup"},
-		"reused name":         {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/b"}}, "takes a"},
+		"reused name":         {scene{volumes: "a pool", pv: kube.PV{Name: "a", VolumeID: "p/b"}}, "takes a"},
 		"events off":          {scene{volumes: "a pool", hasNoEvents: true}, "takes a$"},
 		"refused event":       {scene{volumes: "a pool", fails: "Tell"}, "takes a, Rebound"},
 		"retry":               {scene{volumes: "a pool, pvc-1 pool"}, "takes pvc-1$"},
@@ -80,7 +80,7 @@ func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 
 func TestAWaitingClaimNamesItsRemedy(t *testing.T) {
 	outcomes{
-		"retained":           {scene{volumes: "a pool", pv: kube.Holder{Name: "a", VolumeID: "p/a", IsRetained: true}}, "waits: .*`kubectl delete pv a`"},
+		"retained":           {scene{volumes: "a pool", pv: kube.PV{Name: "a", VolumeID: "p/a", IsRetained: true}}, "waits: .*`kubectl delete pv a`"},
 		"bound":              {scene{volumes: "a pool cluster=x", pv: static}, "waits: .*PersistentVolume static"},
 		"foreign":            {scene{volumes: "a trash cluster=x"}, "waits: .*another cluster .x.*`tarn recover`"},
 		"no cluster":         {scene{volumes: "a pool plain cluster="}, "waits: .*unknown cluster.*`tarn recover`"},
@@ -97,8 +97,8 @@ func TestAWaitingClaimNamesItsRemedy(t *testing.T) {
 		"silent and deleted": {scene{fails: "find", isGone: true}, "waits: .*find fails"},
 		"no ID":              {scene{fails: "ID"}, "waits: ID fails"},
 		"no claim":           {scene{fails: "Claim"}, "waits: Claim fails"},
-		"no list":            {scene{volumes: "a pool", fails: "Holders"}, "waits: Holders fails"},
-		"no holder":          {scene{volumes: "a pool", fails: "Holder"}, "waits: Holder fails"},
+		"no list":            {scene{volumes: "a pool", fails: "PVNames"}, "waits: PVNames fails"},
+		"no pv":              {scene{volumes: "a pool", fails: "PV"}, "waits: PV fails"},
 	}.check(t, "true")
 }
 
@@ -181,7 +181,7 @@ func TestSomeRequestsNeverRebind(t *testing.T) {
 
 func TestACallStopsWaitingForTheRequestOfAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecent[int](holdersLifetime)
+		r := newRecent[int](pvNamesLifetime)
 		go r.get(t.Context(), func(int) (int, error) { <-t.Context().Done(); return 0, nil })
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), idTimeout)

@@ -16,8 +16,8 @@ const (
 	// A call without rebind uses a cluster's ID for idLifetime, and waits at most idTimeout for it.
 	idLifetime = time.Minute
 	idTimeout  = 2 * time.Second
-	// holdersLifetime lets the claims that arrive together share one list of all PersistentVolumes.
-	holdersLifetime = 10 * time.Second
+	// pvNamesLifetime lets the claims that arrive together share one list of all PersistentVolumes.
+	pvNamesLifetime = 10 * time.Second
 )
 
 // recent caches the last successful result of a function.
@@ -62,17 +62,17 @@ func (b *Binder) PlainOrder(ctx context.Context) reassign.Order {
 	return reassign.Order{Cluster: id}
 }
 
-// holderOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
+// pvOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
 // an administrator has chosen, and each name is read again.
-func (b *Binder) holderOf(ctx context.Context, c reassign.Candidate) (kube.Holder, error) {
-	listed, err := b.holders.get(ctx, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.Holders(ctx) })
+func (b *Binder) pvOf(ctx context.Context, c reassign.Candidate) (kube.PV, error) {
+	listed, err := b.pvNames.get(ctx, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.PVNames(ctx) })
 	if err != nil {
-		return kube.Holder{}, err
+		return kube.PV{}, err
 	}
 	for _, name := range slices.Compact(append([]string{c.Owner.Volume, c.ID().Component}, listed[c.Volume]...)) {
-		if h, err := b.cfg.Cluster.Holder(ctx, name); err != nil || h.VolumeID == c.Volume {
-			return h, err
+		if pv, err := b.cfg.Cluster.PV(ctx, name); err != nil || pv.VolumeID == c.Volume {
+			return pv, err
 		}
 	}
-	return kube.Holder{}, nil
+	return kube.PV{}, nil
 }

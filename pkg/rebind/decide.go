@@ -54,15 +54,15 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 
 // checkFree returns the reason why the claim must wait for its earlier volume.
 func (b *Binder) checkFree(ctx context.Context, c reassign.Candidate, cluster string) error {
-	holder, err := b.holderOf(ctx, c)
+	pv, err := b.pvOf(ctx, c)
 	isForeign := c.Tenure.Cluster != cluster
 	switch {
 	case err != nil:
 		return err
-	case holder.IsRetained:
-		return waitError(c, "still has a released PersistentVolume: run `kubectl delete pv %s`, which keeps the data", holder.Name)
-	case holder.Name != "":
-		return waitError(c, "still belongs to the PersistentVolume %s: wait until that is deleted", holder.Name)
+	case pv.IsRetained:
+		return waitError(c, "still has a released PersistentVolume: run `kubectl delete pv %s`, which keeps the data", pv.Name)
+	case pv.Name != "":
+		return waitError(c, "still belongs to the PersistentVolume %s: wait until that is deleted", pv.Name)
 	case !c.HasRebind && c.Place == record.InBackup:
 		return waitError(c, "has backups, but had no rebind: run `tarn backup restore %s`", c.UUID)
 	case !c.HasRebind && c.Place == record.InTrash:

@@ -63,11 +63,11 @@ func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 		if c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
 			continue
 		}
-		holder, err := b.holderOf(ctx, c)
+		pv, err := b.pvOf(ctx, c)
 		if err != nil {
 			return err
 		}
-		if holder.Name != "" {
+		if pv.Name != "" {
 			continue
 		}
 		claim, err := b.cfg.Cluster.Claim(ctx, o)

@@ -62,13 +62,13 @@ func (b *Binder) Plan(ctx context.Context, s Selection) (p Plan, err error) {
 	if p.Cluster, err = b.cfg.Cluster.ID(ctx); err != nil {
 		return p, err
 	}
-	holders, err := b.cfg.Cluster.Holders(ctx)
+	pvNames, err := b.cfg.Cluster.PVNames(ctx)
 	if err != nil {
 		return p, err
 	}
 	for _, c := range a.Candidates {
 		switch l := (Lost{Candidate: c}); {
-		case c.Tenure.Cluster == p.Cluster, len(holders[c.Volume]) > 0, c.Place == record.InTrash && !c.HasRebind:
+		case c.Tenure.Cluster == p.Cluster, len(pvNames[c.Volume]) > 0, c.Place == record.InTrash && !c.HasRebind:
 		case len(s.Volumes) > 0 && !slices.ContainsFunc(s.Volumes, l.hasName), len(s.Clusters) > 0 && !slices.Contains(s.Clusters, l.Cluster()):
 		case c.Owner.Claim == "" || c.Owner.Namespace == "":
 			p.Warnings = append(p.Warnings, fmt.Sprintf("volume %s has no recorded claim, and stays as it is: bind it with `tarn volumes --pv-yaml`", c.Volume))
@@ -139,8 +139,8 @@ func (b *Binder) Recover(ctx context.Context, c Confirmation, progress func(admi
 }
 
 func (b *Binder) recoverOne(ctx context.Context, l Lost, cluster string) (string, error) {
-	if h, err := b.holderOf(ctx, l.Candidate); err != nil || h.Name != "" {
-		return "", cmp.Or(err, fmt.Errorf("the PersistentVolume %s now names it", h.Name))
+	if pv, err := b.pvOf(ctx, l.Candidate); err != nil || pv.Name != "" {
+		return "", cmp.Or(err, fmt.Errorf("the PersistentVolume %s now names it", pv.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

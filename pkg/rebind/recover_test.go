@@ -26,7 +26,7 @@ func TestRecoverTakesOnlyLostVolumes(t *testing.T) {
 		"chosen clusters":  {scene{volumes: mixed}, Selection{Clusters: []string{"x", UnknownCluster}}, "a c", ""},
 		"chosen claim":     {scene{volumes: mixed}, Selection{Volumes: []string{"shop/logs"}}, "b", ""},
 		"mistyped cluster": {scene{volumes: mixed}, Selection{Clusters: []string{"x", "z"}}, "", `"z" matches no volume`},
-		"no list":          {scene{volumes: two, fails: "Holders"}, Selection{}, "", "Holders fails"},
+		"no list":          {scene{volumes: two, fails: "PVNames"}, Selection{}, "", "PVNames fails"},
 		"no ID":            {scene{volumes: two, fails: "ID"}, Selection{}, "", "ID fails"},
 		"silent pool":      {scene{volumes: two, fails: "list"}, Selection{}, "", "may be missing: pool p"},
 		"busy once":        {scene{volumes: two, refusals: 1}, Selection{}, "b a", ""},
@@ -52,7 +52,7 @@ func TestRecoverSparesVolumesThatChangeAfterThePlan(t *testing.T) {
 		t.Fatalf("the plan is %+v, %v, and has recovered %q", p, err, s.recovered)
 	}
 	s.volumes += ", c pool cluster=x"
-	p, err = b.Recover(t.Context(), p.Confirm(Selection{}), func(admin.Progress) { s.pv = kube.Holder{Name: "b", VolumeID: "p/b"} })
+	p, err = b.Recover(t.Context(), p.Confirm(Selection{}), func(admin.Progress) { s.pv = kube.PV{Name: "b", VolumeID: "p/b"} })
 	if err != nil || fmt.Sprint(s.recovered) != "[a]" || !strings.Contains(fmt.Sprint(p.Failures), "PersistentVolume b now names it") {
 		t.Errorf("recovered %q: %+v, %v", s.recovered, p, err)
 	}

@@ -23,7 +23,7 @@ type scene struct {
 	// volumes has descriptions for parseVolume, separated by commas.
 	volumes            string
 	annotation, target string
-	pv                 kube.Holder
+	pv                 kube.PV
 	// fails names a search, or a method of Cluster.
 	fails                        string
 	isGone, isOfPod, hasNoEvents bool
@@ -93,15 +93,15 @@ func (s *scene) Claim(context.Context, volume.Owner) (kube.Claim, error) {
 	return kube.Claim{Reference: kube.Reference{UID: "1"}, Annotations: map[string]string{reassign.Annotation: s.annotation}, BelongsToPod: s.isOfPod}, nil
 }
 
-func (s *scene) Holder(_ context.Context, name string) (kube.Holder, error) {
+func (s *scene) PV(_ context.Context, name string) (kube.PV, error) {
 	if name == s.pv.Name {
 		return s.pv, nil
 	}
-	return kube.Holder{}, s.failure("Holder")
+	return kube.PV{}, s.failure("PV")
 }
 
-func (s *scene) Holders(context.Context) (map[string][]string, error) {
-	return map[string][]string{s.pv.VolumeID: {s.pv.Name}}, s.failure("Holders")
+func (s *scene) PVNames(context.Context) (map[string][]string, error) {
+	return map[string][]string{s.pv.VolumeID: {s.pv.Name}}, s.failure("PVNames")
 }
 
 func (s *scene) Tell(_ context.Context, _ kube.Claim, reason, message string) error {

@@ -27,7 +27,7 @@ import (
 const (
 	// stepTimeout limits a step whose duration does not depend on the amount of data.
 	stepTimeout = time.Hour
-	// exclusive is the weight that excludes all other holders of Pool.changing.
+	// exclusive is the weight that excludes all other owners of Pool.changing.
 	exclusive = 1 << 20
 )
 

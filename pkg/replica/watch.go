@@ -49,7 +49,7 @@ func (p *Pool) watch(ctx context.Context, checked func()) {
 // Check reads the pool's role, demotes an active copy that another host has superseded, and reports conflicts.
 func (p *Pool) Check(ctx context.Context) error {
 	if !p.changing.TryAcquire(exclusive) {
-		return nil // a waiting call would block the streams of a round, and the holder keeps the role current
+		return nil // a waiting call would block the streams of a round, and the owner keeps the role current
 	}
 	l, err := p.refresh(ctx)
 	p.changing.Release(exclusive)

@@ -40,11 +40,11 @@ func (c *Client) FindByProperty(ctx context.Context, property string) (map[strin
 	if err != nil {
 		return nil, err
 	}
-	holders := map[string]string{}
+	byValue := map[string]string{}
 	for _, d := range list {
 		if value, ok := d.Own(property); ok {
-			holders[value] = d.Name
+			byValue[value] = d.Name
 		}
 	}
-	return holders, nil
+	return byValue, nil
 }

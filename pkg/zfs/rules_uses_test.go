@@ -99,15 +99,15 @@ var useRules = []rule{
 		w.fs("v/below")
 		w.zvol("z", 16<<20, "tarn:uuid=b")
 		w.snap("v@s")
-		holders, err := w.FindByProperty(w.Context(), "tarn:uuid")
+		byValue, err := w.FindByProperty(w.Context(), "tarn:uuid")
 		w.works(err)
-		equal(w, "holder of a value", holders["a value"], w.at("v"))
-		equal(w, "holder of b", holders["b"], w.at("z"))
-		for value, name := range holders {
+		equal(w, "dataset of a value", byValue["a value"], w.at("v"))
+		equal(w, "dataset of b", byValue["b"], w.at("z"))
+		for value, name := range byValue {
 			equal(w, "inherited: "+value, name == w.at("v/below"), false)
 		}
-		holders, err = w.FindByProperty(w.Context(), "tarn:nobody")
+		byValue, err = w.FindByProperty(w.Context(), "tarn:nobody")
 		w.works(err)
-		equal(w, "holders of nothing", len(holders), 0)
+		equal(w, "datasets of nothing", len(byValue), 0)
 	}},
 }

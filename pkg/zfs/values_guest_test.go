@@ -56,13 +56,13 @@ func TestGuestValuesCannotChangeRecords(t *testing.T) {
 			list, err = w.Inventory(w.Context(), w.parent)
 			w.wantValues(list, err, "tarn:name", map[string]string{v: "v", s: value})
 		},
-		"holders": func(w *world, v string) {
+		"findbyproperty": func(w *world, v string) {
 			value := "x\nghost\tforged"
 			w.must(w.admin.Put(v, "tarn:uuid", value))
-			holders, err := w.FindByProperty(w.Context(), "tarn:uuid")
+			byValue, err := w.FindByProperty(w.Context(), "tarn:uuid")
 			w.works(err)
-			equal(w, "the holder of the forged value", holders["forged"], "")
-			equal(w, "the holder of the real value", holders[value], v)
+			equal(w, "the dataset of the forged value", byValue["forged"], "")
+			equal(w, "the dataset of the real value", byValue[value], v)
 		},
 		"mountpoint": func(w *world, _ string) {
 			// The value imitates a second line of the `zfs list` that go-zfs runs.

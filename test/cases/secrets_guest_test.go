@@ -165,9 +165,9 @@ func newHunt(t *testing.T, d *harness.Daemon, kept string) *secretSearch {
 	return h
 }
 
-// holders returns the files that contain a secret. For a disk in use, it checks the number
+// filesWithSecret returns the files that contain a secret. For a disk in use, it checks the number
 // of configfs and open-iscsi files and omits them.
-func (h *secretSearch) holders(t *testing.T, inUse bool) []string {
+func (h *secretSearch) filesWithSecret(t *testing.T, inUse bool) []string {
 	t.Helper()
 	h.wantNoneIn(t, "a property", machine.Sh(t, "zfs", "get", "-H", "-r", "-o", "name,property,value", "all", host.Pool.Name))
 	files := h.files(t, h.d.Dir, "/etc", "/run", "/var/lib/iscsi", "/var/lib/nfs", "/var/log", targets)
@@ -210,7 +210,7 @@ func TestSecretsAreOnlyWhereTheyBelong(t *testing.T) {
 	h.words = words{sentinel}
 	look := func(inUse bool) {
 		t.Helper()
-		if files := h.holders(t, inUse); inUse {
+		if files := h.filesWithSecret(t, inUse); inUse {
 			wantKept(t, h.kept, files)
 		} else if len(files) > 0 {
 			t.Errorf("secrets are left in %q", files)
@@ -245,10 +245,10 @@ func TestDerivedPasswordsAreOnlyWhereTheyBelong(t *testing.T) {
 		h.words = append(h.words, secret)
 	}
 	v.stage()
-	wantKept(t, h.kept, h.holders(t, true))
+	wantKept(t, h.kept, h.filesWithSecret(t, true))
 	v.unstage()
 	v.unpublish()
 	v.remove()
-	wantKept(t, h.kept, h.holders(t, false))
+	wantKept(t, h.kept, h.filesWithSecret(t, false))
 	h.wantNoneLeaked(t)
 }

@@ -126,7 +126,7 @@ func (p barePool) touch(name string) {
 func TestTopFollowsReusedIDs(t *testing.T) {
 	p := newBarePool(t)
 	top := startTop(t, p.Pool, "--directory-address", harness.Address) // the pool may be absent
-	holders, written := map[string]string{}, map[string]float64{}
+	nameByID, written := map[string]string{}, map[string]float64{}
 	for i := range 20 {
 		name := fmt.Sprint("v", i)
 		machine.Unmounting(t, "zpool", "export", p.Name)
@@ -141,13 +141,13 @@ func TestTopFollowsReusedIDs(t *testing.T) {
 		p.touch(name)
 		top.wantWritten(name, early+1000)
 		p.check(p.unmount(name), machine.Run("zfs", "destroy", p.Parent()+"/"+name))
-		if former, reused := holders[id]; reused {
+		if former, reused := nameByID[id]; reused {
 			top.wantWritten(former, written[former])
 			return
 		}
-		holders[id], written[name] = name, early+1000
+		nameByID[id], written[name] = name, early+1000
 	}
-	t.Errorf("ZFS has reused none of %q", holders)
+	t.Errorf("ZFS has reused none of %q", nameByID)
 }
 
 func TestTopStartsNoProcessForManyVolumes(t *testing.T) {

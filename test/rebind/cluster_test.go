@@ -25,7 +25,7 @@ type claim struct {
 	number           int
 	pool, annotation string
 	// pv has no name unless the PersistentVolume exists. uuid is empty unless the claim was bound.
-	pv   kube.Holder
+	pv   kube.PV
 	uuid string
 	// err is the result of the last CreateVolume.
 	err error
@@ -69,17 +69,17 @@ func (k *cluster) Claim(ctx context.Context, _ volume.Owner) (kube.Claim, error)
 	return kube.Claim{Reference: kube.Reference{UID: fmt.Sprint(k.claim.number)}, Annotations: map[string]string{reassign.Annotation: k.claim.annotation}}, nil
 }
 
-func (k *cluster) Holder(ctx context.Context, name string) (kube.Holder, error) {
+func (k *cluster) PV(ctx context.Context, name string) (kube.PV, error) {
 	err := k.request(ctx, name)
 	for _, c := range k.history {
 		if err == nil && c.pv.Name == name {
 			return c.pv, nil
 		}
 	}
-	return kube.Holder{}, err
+	return kube.PV{}, err
 }
 
-func (k *cluster) Holders(ctx context.Context) (map[string][]string, error) {
+func (k *cluster) PVNames(ctx context.Context) (map[string][]string, error) {
 	err, names := k.request(ctx, "PersistentVolumes"), map[string][]string{}
 	for _, c := range k.history {
 		if err == nil && c.pv.Name != "" {

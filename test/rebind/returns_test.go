@@ -126,8 +126,8 @@ func (h twoHosts) ID(context.Context) (string, error)                     { retu
 func (h twoHosts) Claim(context.Context, volume.Owner) (kube.Claim, error) {
 	return kube.Claim{Reference: kube.Reference{UID: h.uid}}, nil
 }
-func (twoHosts) Holder(context.Context, string) (kube.Holder, error)  { return kube.Holder{}, nil }
-func (twoHosts) Holders(context.Context) (map[string][]string, error) { return nil, nil }
+func (twoHosts) PV(context.Context, string) (kube.PV, error)          { return kube.PV{}, nil }
+func (twoHosts) PVNames(context.Context) (map[string][]string, error) { return nil, nil }
 func (h twoHosts) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
 	*h.event += reason + ": " + message + "\n"
 	return nil

@@ -163,7 +163,7 @@ func (w *world) unpublish(id string) {
 
 func (w *world) deleteVolume(c *claim) {
 	id := c.pv.VolumeID
-	w.send("delete", id, func(ctx context.Context, h *host) error { return h.DeleteFor(ctx, id, c.cluster.id) }, func() { c.pv = kube.Holder{VolumeID: id} })
+	w.send("delete", id, func(ctx context.Context, h *host) error { return h.DeleteFor(ctx, id, c.cluster.id) }, func() { c.pv = kube.PV{VolumeID: id} })
 }
 
 func (w *world) evict(pool string) {

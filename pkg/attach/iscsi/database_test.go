@@ -73,11 +73,11 @@ func TestLockIsRemovedOnlyWhenStale(t *testing.T) {
 		process         string
 		retaken, remove bool
 	}{
-		"young":                   {process: "iscsid"},
-		"orphaned":                {age: time.Minute, process: "iscsid", remove: true},
-		"holder may run":          {age: time.Minute, process: "iscsiadm"},
-		"older than any holder":   {age: time.Hour, process: "iscsiadm", remove: true},
-		"taken by another holder": {age: time.Hour, retaken: true},
+		"young":                  {process: "iscsid"},
+		"orphaned":               {age: time.Minute, process: "iscsid", remove: true},
+		"owner may run":          {age: time.Minute, process: "iscsiadm"},
+		"older than any owner":   {age: time.Hour, process: "iscsiadm", remove: true},
+		"taken by another owner": {age: time.Hour, retaken: true},
 	} {
 		w := newWorld(t)
 		w.set("lock.write", "held")

@@ -54,7 +54,7 @@ func (l *databaseLock) current() (acquisition, error) {
 	return acquisition{st.Ino, st.Ctim}, nil
 }
 
-// await waits until the current holder releases the lock, and removes the lock
+// await waits until the current owner releases the lock, and removes the lock
 // if it is stale. proc is the mount point of procfs.
 func (l *databaseLock) await(ctx context.Context, proc string) error {
 	held, err := l.current()
@@ -64,7 +64,7 @@ func (l *databaseLock) await(ctx context.Context, proc string) error {
 	return poll(ctx, l.maxAge+2*lastInterval, func() (bool, error) { return l.pollRelease(held, proc) })
 }
 
-// pollRelease reports whether the holder has released the lock. It removes a stale lock.
+// pollRelease reports whether the owner has released the lock. It removes a stale lock.
 func (l *databaseLock) pollRelease(held acquisition, proc string) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -183,7 +183,7 @@ func (a *Attacher) Find(ctx context.Context, t attach.Target) (attach.Device, bo
 func (a *Attacher) findDisk(t attach.Target) (disk, bool, error) {
 	paths, err := a.paths(t)
 	for _, p := range paths {
-		if p.holder.dm != "" || p.device.name != "" && !a.hasMapSettings(t) {
+		if p.inMap.dm != "" || p.device.name != "" && !a.hasMapSettings(t) {
 			return p.device, true, nil
 		}
 	}

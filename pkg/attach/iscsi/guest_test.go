@@ -227,20 +227,20 @@ func TestGuestDetachRefusesADiskInUse(t *testing.T) {
 				}
 				undo = func() { _ = m.Unmount(ctx, dir) }
 				if use == "other namespace" {
-					holder := exec.Command("unshare", "--mount", "--propagation", "private", "sleep", "600")
-					if err := holder.Start(); err != nil {
+					sleeper := exec.Command("unshare", "--mount", "--propagation", "private", "sleep", "600")
+					if err := sleeper.Start(); err != nil {
 						t.Fatal(err)
 					}
 					testpoll.Until(t, "the namespace", func() bool {
-						b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", holder.Process.Pid))
+						b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", sleeper.Process.Pid))
 						return strings.TrimSpace(string(b)) == "sleep"
 					})
 					if err := m.Unmount(ctx, dir); err != nil {
 						t.Fatal(err)
 					}
 					undo = func() {
-						_ = holder.Process.Kill()
-						_ = holder.Wait()
+						_ = sleeper.Process.Kill()
+						_ = sleeper.Wait()
 						testpoll.Until(t, "the end of the filesystem", func() bool {
 							_, err := os.Stat("/sys/fs/ext4/" + filepath.Base(d.Path))
 							return err != nil

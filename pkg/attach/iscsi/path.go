@@ -16,14 +16,14 @@ type path struct {
 	// portal is the address of the first login, before any redirect.
 	portal portal
 	device disk
-	holder multipath
+	inMap  multipath
 }
 
 // isPending reports whether the path is logged in, but not yet part of the map.
-func (p path) isPending() bool { return p.state == loggedIn && p.holder.dm == "" }
+func (p path) isPending() bool { return p.state == loggedIn && p.inMap.dm == "" }
 
 func (p path) works() bool {
-	if p.state != loggedIn || p.holder.dm == "" {
+	if p.state != loggedIn || p.inMap.dm == "" {
 		return false
 	}
 	state, _ := attribute(p.device.scsi, "state")
@@ -33,8 +33,8 @@ func (p path) works() bool {
 // mapOf returns the zero value if no path is part of a map.
 func mapOf(paths []path) multipath {
 	for _, p := range paths {
-		if p.holder.dm != "" {
-			return p.holder
+		if p.inMap.dm != "" {
+			return p.inMap
 		}
 	}
 	return multipath{}
@@ -54,7 +54,7 @@ func (a *Attacher) pathsOf(t attach.Target, sessions []session) ([]path, error) 
 		d, hasDisk, err := s.disk(t.LUN)
 		p := path{session: s, device: d}
 		if hasDisk {
-			p.holder, _, err = a.multipathOf(d.name)
+			p.inMap, _, err = a.multipathOf(d.name)
 		}
 		if err != nil {
 			return nil, err

@@ -8,7 +8,7 @@ import (
 	"fmt"
 )
 
-// DeriveSecret returns 32 bytes that only the holders of the shared certificate's key can compute.
+// DeriveSecret returns 32 bytes that only the machines with the shared certificate's key can compute.
 func (s *Source) DeriveSecret(purpose string) ([]byte, error) {
 	return deriveSecret(s.current().cert, purpose)
 }

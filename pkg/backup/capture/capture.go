@@ -190,14 +190,14 @@ func (r *run) choose(ctx context.Context) error {
 		return err
 	}
 	r.missed = map[string]time.Time{}
-	corrections, holders := map[*record.Volume]time.Time{}, r.countUUIDs()
+	corrections, uuidCounts := map[*record.Volume]time.Time{}, r.countUUIDs()
 	for _, v := range volumes {
 		if uploading[v.UUID] != nil {
 			r.skipped = append(r.skipped, v)
 			continue
 		}
 		it := &item{Outcome: Outcome{Volume: v, Err: v.Err}, series: c.Of(v.UUID)}
-		if holders[v.UUID] > 1 {
+		if uuidCounts[v.UUID] > 1 {
 			it.Err = fault.New(fault.Precondition, "another volume has the UUID of %s: find both with `zfs get tarn:uuid`, and run `tarn adopt` on the copy", v.ID)
 		}
 		if it.Err != nil {

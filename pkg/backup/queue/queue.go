@@ -25,7 +25,7 @@ const (
 // Queue holds the uploads in the background. It is safe for concurrent use.
 type Queue struct {
 	shared, unlimited chan struct{}
-	// The holder of the shared slot passes it to a sender by receiving. Displaced uploads send on wantedAgain.
+	// The owner of the shared slot passes it to a sender by receiving. Displaced uploads send on wantedAgain.
 	wanted, wantedAgain chan struct{}
 
 	mu      sync.Mutex

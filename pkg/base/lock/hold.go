@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
 
-// Hold calls fn while it holds a lock file. It waits for another holder until ctx ends.
+// Hold calls fn while it holds a lock file. It waits for another owner until ctx ends.
 func Hold(ctx context.Context, path string, fn func(context.Context) error) error {
 	f, err := Open(path)
 	if err != nil {

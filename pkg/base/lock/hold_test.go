@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestHoldersExcludeEachOther(t *testing.T) {
+func TestOwnersExcludeEachOther(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	wantHeld := func(want bool) {
 		t.Helper()
@@ -23,7 +23,7 @@ func TestHoldersExcludeEachOther(t *testing.T) {
 		return Hold(ended, path, func(context.Context) error { return nil })
 	})
 	if err == nil || !strings.Contains(err.Error(), "cannot lock") {
-		t.Errorf("a second holder gets %v", err)
+		t.Errorf("a second owner gets %v", err)
 	}
 	wantHeld(false)
 }

@@ -36,16 +36,16 @@ type Instance struct {
 	held []*os.File
 }
 
-// Holder describes the running daemon that has locked an instance. The fields are empty if
+// Daemon describes the running daemon that has locked an instance. The fields are empty if
 // the daemon has just acquired the lock and has not yet written the lock file.
-type Holder struct {
+type Daemon struct {
 	PID     int      `json:"pid"`
 	Parents []string `json:"parents"`
 }
 
 // String returns the daemon's process ID and parent datasets, for use in messages.
-func (h Holder) String() string {
-	return fmt.Sprintf("tarn process %d (parent %s)", h.PID, strings.Join(h.Parents, ", "))
+func (d Daemon) String() string {
+	return fmt.Sprintf("tarn process %d (parent %s)", d.PID, strings.Join(d.Parents, ", "))
 }
 
 // Advice tells the user what to do when two daemons have the same instance name.
@@ -105,7 +105,7 @@ func (i *Instance) take(protocol string) error {
 	if err := f.Truncate(0); err != nil {
 		return err
 	}
-	return json.NewEncoder(f).Encode(Holder{PID: os.Getpid(), Parents: i.Parents})
+	return json.NewEncoder(f).Encode(Daemon{PID: os.Getpid(), Parents: i.Parents})
 }
 
 // Close releases the locks. The kernel releases them when the process dies.
@@ -135,15 +135,15 @@ func (i *Instance) release() (err error) {
 
 // Rival looks for a daemon that has locked this instance but shares no parent dataset with
 // this process.
-func (i *Instance) Rival() (Holder, bool, error) {
-	return i.find(func(h Holder) bool { return len(h.Parents) > 0 && !slices.ContainsFunc(h.Parents, i.hasParent) })
+func (i *Instance) Rival() (Daemon, bool, error) {
+	return i.find(func(d Daemon) bool { return len(d.Parents) > 0 && !slices.ContainsFunc(d.Parents, i.hasParent) })
 }
 
 // CheckIdle returns fault.Unavailable if a running daemon manages the given parent dataset.
 func (i *Instance) CheckIdle(parent string) error {
-	h, found, err := i.find(func(h Holder) bool { return slices.Contains(h.Parents, parent) })
+	d, found, err := i.find(func(d Daemon) bool { return slices.Contains(d.Parents, parent) })
 	if found {
-		return fault.New(fault.Unavailable, "another process serves parent %s (tarn process %d): stop that process, or run `tarn unpublish` with the --endpoint of that process", parent, h.PID)
+		return fault.New(fault.Unavailable, "another process serves parent %s (tarn process %d): stop that process, or run `tarn unpublish` with the --endpoint of that process", parent, d.PID)
 	}
 	return err
 }
@@ -151,49 +151,49 @@ func (i *Instance) CheckIdle(parent string) error {
 // CheckParents compares this process's configuration with the running daemon. It returns
 // fault.Precondition if the daemon manages a parent dataset that is not configured here.
 func (i *Instance) CheckParents() error {
-	h, found, err := i.find(func(h Holder) bool {
-		return slices.ContainsFunc(h.Parents, func(parent string) bool { return !i.hasParent(parent) })
+	d, found, err := i.find(func(d Daemon) bool {
+		return slices.ContainsFunc(d.Parents, func(parent string) bool { return !i.hasParent(parent) })
 	})
 	if found {
-		return fault.New(fault.Precondition, "%s has the same instance name but manages other pools: run this command with the configuration of that daemon", h)
+		return fault.New(fault.Precondition, "%s has the same instance name but manages other pools: run this command with the configuration of that daemon", d)
 	}
 	return err
 }
 
 func (i *Instance) hasParent(parent string) bool { return slices.Contains(i.Parents, parent) }
 
-// find returns the first lock holder for which the match function returns true. It does not
+// find returns the first daemon with a lock for which the match function returns true. It does not
 // create files or acquire locks.
-func (i *Instance) find(match func(Holder) bool) (Holder, bool, error) {
+func (i *Instance) find(match func(Daemon) bool) (Daemon, bool, error) {
 	for _, protocol := range i.Protocols {
-		h, err := readHolder(i.path(protocol))
+		d, err := readDaemon(i.path(protocol))
 		if err != nil {
-			return Holder{}, false, fmt.Errorf("cannot read the lock of instance %s: %w", i.Name, err)
+			return Daemon{}, false, fmt.Errorf("cannot read the lock of instance %s: %w", i.Name, err)
 		}
-		if match(h) {
-			return h, true, nil
+		if match(d) {
+			return d, true, nil
 		}
 	}
-	return Holder{}, false, nil
+	return Daemon{}, false, nil
 }
 
-// readHolder returns the daemon that has locked the given file. If the file is not locked,
-// the result is an empty Holder.
-func readHolder(path string) (h Holder, err error) {
+// readDaemon returns the daemon that has locked the given file. If the file is not locked,
+// the result is an empty Daemon.
+func readDaemon(path string) (d Daemon, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return h, nil
+		return d, nil
 	}
 	if err != nil {
-		return h, err
+		return d, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	state := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &state); err != nil || state.Type == unix.F_UNLCK {
-		return h, err
+		return d, err
 	}
 	if record := json.NewDecoder(f); record.More() {
-		err = record.Decode(&h)
+		err = record.Decode(&d)
 	}
-	return h, err
+	return d, err
 }

@@ -42,7 +42,7 @@ type Spec struct {
 	// applies.
 	Timeout time.Duration
 	// Wait is the longest time to wait for a lock. The operation always waits for a shared lock.
-	// It waits for an exclusive lock only if this operation or the lock holder is a background
+	// It waits for an exclusive lock only if this operation or the lock owner is a background
 	// operation. Otherwise it fails immediately.
 	Wait time.Duration
 	// Background is true if the driver started the operation on its own. Clients cannot know
@@ -153,19 +153,19 @@ func (t *Table) begin(ctx context.Context, s Spec) (*entry, context.Context, con
 	deadline := time.Now().Add(s.Wait)
 	for {
 		t.mu.Lock()
-		holder, activity, wait := t.conflict(s)
-		if holder == nil {
+		owner, activity, wait := t.conflict(s)
+		if owner == nil {
 			break // t.mu stays locked after the loop
 		}
 		t.mu.Unlock()
 		left := time.Until(deadline)
 		if left <= 0 || !wait {
 			return nil, nil, nil, fault.New(fault.Busy, "operation %s has been %s since %s (%s ago): retry later",
-				holder.What, activity, holder.Since.UTC().Format(time.RFC3339), time.Since(holder.Since).Round(time.Millisecond))
+				owner.What, activity, owner.Since.UTC().Format(time.RFC3339), time.Since(owner.Since).Round(time.Millisecond))
 		}
 		timer := time.NewTimer(left)
 		select {
-		case <-holder.done:
+		case <-owner.done:
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
@@ -209,7 +209,7 @@ func (t *Table) begin(ctx context.Context, s Spec) (*entry, context.Context, con
 // conflict finds a running operation that has locked a key that s needs. It returns that
 // operation, a description for the error message, and whether s is allowed to wait for the
 // lock. The caller must hold t.mu.
-func (t *Table) conflict(s Spec) (holder *entry, activity string, wait bool) {
+func (t *Table) conflict(s Spec) (owner *entry, activity string, wait bool) {
 	for _, k := range s.Keys {
 		if e := t.held[k]; e != nil {
 			return e, "running for this volume", s.Background || e.background

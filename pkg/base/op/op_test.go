@@ -50,7 +50,7 @@ func wantKind(t *testing.T, err, kind error) {
 	}
 }
 
-func TestBusyErrorNamesHolderAndStartTime(t *testing.T) {
+func TestBusyErrorNamesOwnerAndStartTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := op.NewTable()
 		began := time.Now()
@@ -212,10 +212,10 @@ func TestTheEarlierDeadlineCounts(t *testing.T) {
 
 func TestWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
-		holder, caller op.Spec
-		ends           time.Duration // when the holder ends
-		took           time.Duration
-		want           error
+		owner, caller op.Spec
+		ends          time.Duration // when the owner ends
+		took          time.Duration
+		want          error
 	}{
 		"a call does not wait for a call": {
 			op.Spec{}, op.Spec{Wait: time.Minute}, time.Second, 0, fault.Busy},
@@ -233,8 +233,8 @@ func TestWaiting(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				table := op.NewTable()
-				c.holder.Keys, c.caller.Keys = []string{"a"}, []string{"a"}
-				h := hold(t.Context(), table, c.holder)
+				c.owner.Keys, c.caller.Keys = []string{"a"}, []string{"a"}
+				h := hold(t.Context(), table, c.owner)
 				time.AfterFunc(c.ends, func() { close(h.end) })
 				began := time.Now()
 				err := table.Do(t.Context(), c.caller, nothing)

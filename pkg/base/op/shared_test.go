@@ -16,9 +16,9 @@ func TestSharedKeys(t *testing.T) {
 	reader := op.Spec{What: "read", Shared: []string{"a"}, Wait: time.Minute}
 	writer := op.Spec{What: "write", Keys: []string{"a"}, Wait: time.Minute}
 	for name, c := range map[string]struct {
-		holder, caller op.Spec
-		holds, waits   time.Duration
-		refusal        string
+		owner, caller op.Spec
+		holds, waits  time.Duration
+		refusal       string
 	}{
 		"readers share":        {reader, reader, time.Hour, 0, ""},
 		"a writer is refused":  {reader, writer, time.Hour, 0, "read has been using a as its source"},
@@ -30,7 +30,7 @@ func TestSharedKeys(t *testing.T) {
 				table, done := op.NewTable(), make(chan error, 1)
 				nothing := func(context.Context) error { return nil }
 				go func() {
-					done <- table.Do(t.Context(), c.holder, func(context.Context) error {
+					done <- table.Do(t.Context(), c.owner, func(context.Context) error {
 						<-time.After(c.holds)
 						return nil
 					})
@@ -45,7 +45,7 @@ func TestSharedKeys(t *testing.T) {
 					t.Errorf("waited %s, want %s", waited, c.waits)
 				}
 				if err := errors.Join(<-done, table.Do(t.Context(), writer, nothing)); err != nil {
-					t.Errorf("after the holder ended: %v", err)
+					t.Errorf("after the owner ended: %v", err)
 				}
 			})
 		})

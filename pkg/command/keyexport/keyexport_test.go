@@ -15,7 +15,7 @@ import (
 )
 
 func backup(volume, key int) keyring.Backup {
-	return keyring.Backup{Holder: keyring.Holder{UUID: fmt.Sprint(volume)}, Properties: map[string]string{"tarn:key": fmt.Sprint(key)}}
+	return keyring.Backup{KeyedDataset: keyring.KeyedDataset{UUID: fmt.Sprint(volume)}, Properties: map[string]string{"tarn:key": fmt.Sprint(key)}}
 }
 
 func identities(t *testing.T, text []byte) []string {

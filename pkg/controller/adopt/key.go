@@ -24,12 +24,12 @@ import (
 // The raw stream of any clone also changes the key of its origin, but updates only the clone's
 // record. The right record can therefore be on any dataset that shares the key.
 func (a *adoption) adoptKey(ctx context.Context) error {
-	holders, err := a.keyHolders(ctx)
-	if err != nil || len(holders) == 0 {
+	keyed, err := a.keyedDatasets(ctx)
+	if err != nil || len(keyed) == 0 {
 		return err
 	}
 	// The root can be a volume, whose key the daemon may be changing.
-	release, err := a.ad.keys.Lock(ctx, sharedKeyID(holders))
+	release, err := a.ad.keys.Lock(ctx, sharedKeyID(keyed))
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 	if err != nil {
 		return pool.WrapError(err, "read the encryption root of %s", a.dataset.Name)
 	}
-	k, err := a.findKeyRecord(ctx, root, holders)
+	k, err := a.findKeyRecord(ctx, root, keyed)
 	if err != nil {
 		return fmt.Errorf("%s cannot be adopted with the key in property %s: %w", a.dataset.Name, volume.PropKey, err)
 	}
@@ -60,9 +60,9 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 	return a.readDataset(ctx)
 }
 
-// keyHolders returns the datasets that have a record of the dataset's key, starting with the
+// keyedDatasets returns the datasets that have a record of the dataset's key, starting with the
 // dataset itself. It returns nil if the dataset inherits a key that has no record.
-func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
+func (a *adoption) keyedDatasets(ctx context.Context) ([]zfs.Dataset, error) {
 	d, root := a.dataset, a.dataset.EncryptionRoot()
 	if root == "" {
 		return nil, nil
@@ -77,22 +77,22 @@ func (a *adoption) keyHolders(ctx context.Context) ([]zfs.Dataset, error) {
 		maps.DeleteFunc(states, func(name string, state zfs.KeyState) bool { return state.Root != root || name == d.Name })
 		names = append([]string{d.Name}, slices.Sorted(maps.Keys(states))...)
 	}
-	var holders []zfs.Dataset
+	var keyed []zfs.Dataset
 	for _, name := range names {
 		other, err := a.ad.cfg.ZFS.Lookup(ctx, name)
 		if err != nil && !errors.Is(err, zfs.ErrNotExist) {
 			return nil, pool.WrapError(err, "read %s", name)
 		}
 		if record.HasKey(other) {
-			holders = append(holders, other)
+			keyed = append(keyed, other)
 		}
 	}
-	return holders, nil
+	return keyed, nil
 }
 
 // sharedKeyID returns the ID of the first readable key record, or "".
-func sharedKeyID(holders []zfs.Dataset) string {
-	for _, d := range holders {
+func sharedKeyID(keyed []zfs.Dataset) string {
+	for _, d := range keyed {
 		if k, err := record.ReadKey(d); err == nil {
 			return k.ID
 		}
@@ -101,14 +101,14 @@ func sharedKeyID(holders []zfs.Dataset) string {
 }
 
 // findKeyRecord returns the first record that opens the encryption root, and loads the key.
-func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, holders []zfs.Dataset) (record.Key, error) {
+func (a *adoption) findKeyRecord(ctx context.Context, root zfs.Dataset, keyed []zfs.Dataset) (record.Key, error) {
 	try := a.ad.cfg.ZFS.CheckKey
 	if root.KeyMissing() {
 		try = a.ad.cfg.ZFS.LoadKey
 	}
 	var first error
 	tried := map[string]bool{}
-	for _, d := range holders {
+	for _, d := range keyed {
 		stored := fmt.Sprint(record.KeyProperties(d))
 		k, err := record.ReadKey(d)
 		if err == nil && !tried[stored] {

@@ -35,7 +35,7 @@ func (kr *Keyring) Import(ctx context.Context, name string, backups []Backup) ([
 	err = kr.pools.Operation(e.pool.Name, spec).Do(ctx, func(ctx context.Context) error { return kr.importKey(ctx, e, candidates) })
 	var list []Outcome
 	for _, member := range f {
-		list = append(list, keyOutcome(member.Holder, "imported", err))
+		list = append(list, keyOutcome(member.KeyedDataset, "imported", err))
 	}
 	return list, nil
 }

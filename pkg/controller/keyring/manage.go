@@ -46,7 +46,7 @@ type Request struct {
 // Outcome is the result of an action for one dataset. For a pool that cannot be read, Volume
 // is empty and Dataset is the parent.
 type Outcome struct {
-	Holder
+	KeyedDataset
 	// Result is "verified", "rewrapped", "rekeyed", "imported", "unchanged" or "failed".
 	Result string `json:"result"`
 	Error  string `json:"error,omitempty"`
@@ -55,11 +55,11 @@ type Outcome struct {
 // keyResults maps each action to the word that reports its success.
 var keyResults = map[Action]string{Verify: "verified", Rewrap: "rewrapped", Rekey: "rekeyed"}
 
-func keyOutcome(h Holder, result string, err error) Outcome {
+func keyOutcome(h KeyedDataset, result string, err error) Outcome {
 	if err != nil {
-		return Outcome{Holder: h, Result: "failed", Error: err.Error()}
+		return Outcome{KeyedDataset: h, Result: "failed", Error: err.Error()}
 	}
-	return Outcome{Holder: h, Result: result}
+	return Outcome{KeyedDataset: h, Result: result}
 }
 
 // keyFamily is a group of datasets that share one encryption key. It comes from a listing of
@@ -108,7 +108,7 @@ func (kr *Keyring) selectKeys(ctx context.Context, r Request) ([]keyFamily, []Ou
 	for _, p := range kr.pools.All() {
 		families, err := kr.keyFamilies(ctx, p, r.Action)
 		if err != nil {
-			failures = append(failures, keyOutcome(Holder{Dataset: p.Parent}, "", err))
+			failures = append(failures, keyOutcome(KeyedDataset{Dataset: p.Parent}, "", err))
 		}
 		all = append(all, families...)
 	}
@@ -221,7 +221,7 @@ func (kr *Keyring) manageKey(ctx context.Context, r Request, f keyFamily, plugin
 	}
 	var list []Outcome
 	for _, e := range f {
-		list = append(list, keyOutcome(e.Holder, result, err))
+		list = append(list, keyOutcome(e.KeyedDataset, result, err))
 	}
 	return list
 }
@@ -238,14 +238,14 @@ func (kr *Keyring) verifyFamily(ctx context.Context, f keyFamily, plugins []KMSE
 		for _, e := range f {
 			err := kr.runKeyAction(ctx, Request{Action: Verify}, e, 1, plugins)
 			outdated = outdated || errors.Is(err, fault.NotFound)
-			list = append(list, keyOutcome(e.Holder, keyResults[Verify], err))
+			list = append(list, keyOutcome(e.KeyedDataset, keyResults[Verify], err))
 		}
 		if !outdated || attempt == maxVerifyAttempts {
 			return list
 		}
 		current, err := kr.poolKeys(ctx, f[0].pool)
 		if err != nil {
-			return append(list, keyOutcome(Holder{Dataset: f[0].pool.Parent}, "", err))
+			return append(list, keyOutcome(KeyedDataset{Dataset: f[0].pool.Parent}, "", err))
 		}
 		f = slices.DeleteFunc(current, func(e Entry) bool {
 			return !slices.ContainsFunc(f, func(member Entry) bool { return member.UUID == e.UUID })

@@ -15,8 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// Holder identifies a dataset that stores a wrapped key.
-type Holder struct {
+// KeyedDataset identifies a dataset that stores a wrapped key.
+type KeyedDataset struct {
 	Volume  string `json:"volume"`
 	Dataset string `json:"dataset"`
 	UUID    string `json:"uuid"`
@@ -26,7 +26,7 @@ type Holder struct {
 
 // Entry is one row of `tarn keys status`.
 type Entry struct {
-	Holder
+	KeyedDataset
 	// EncryptionRoot is the same for all volumes that share a key.
 	EncryptionRoot string `json:"encryptionRoot"`
 	KMS            string `json:"kms"`
@@ -71,7 +71,7 @@ type Status struct {
 
 // Backup is one entry of `tarn keys export`.
 type Backup struct {
-	Holder
+	KeyedDataset
 	// Properties holds the ZFS properties that store the wrapped key.
 	Properties map[string]string `json:"properties"`
 }
@@ -128,7 +128,7 @@ func (kr *Keyring) Export(ctx context.Context) ([]Backup, error) {
 			err = errors.Join(err, e.err)
 			continue
 		}
-		backups = append(backups, Backup{Holder: e.Holder, Properties: record.KeyProperties(e.record.Dataset)})
+		backups = append(backups, Backup{KeyedDataset: e.KeyedDataset, Properties: record.KeyProperties(e.record.Dataset)})
 	}
 	return backups, err
 }
@@ -178,7 +178,7 @@ func (kr *Keyring) keyEntry(p *pool.Pool, d zfs.Dataset, state zfs.KeyState) (En
 		return Entry{}, false
 	}
 	e := Entry{
-		Holder:         Holder{Volume: id.String(), Dataset: d.Name, UUID: r.UUID, Deleted: d.Name != p.Dataset(id.Component)},
+		KeyedDataset:   KeyedDataset{Volume: id.String(), Dataset: d.Name, UUID: r.UUID, Deleted: d.Name != p.Dataset(id.Component)},
 		EncryptionRoot: state.Root, Locked: state.Root != "" && !state.Loaded, pool: p, record: r,
 	}
 	e.key, e.err = record.ReadKey(d)
@@ -233,7 +233,7 @@ func ManagedKeys(p record.Layout, datasets []zfs.Dataset) []ManagedKey {
 }
 
 // Label names the dataset in a table or message.
-func (h Holder) Label() string {
+func (h KeyedDataset) Label() string {
 	if h.Deleted {
 		return h.Volume + " (deleted)"
 	}

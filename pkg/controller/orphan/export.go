@@ -40,7 +40,7 @@ func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.
 	if len(all) == 0 {
 		return nil, nil
 	}
-	holders, err := f.cfg.ZFS.FindByProperty(ctx, volume.PropUUID)
+	byValue, err := f.cfg.ZFS.FindByProperty(ctx, volume.PropUUID)
 	if err != nil {
 		return nil, fmt.Errorf("cannot search all pools for the datasets that belong to %d exports: %w", len(all), err)
 	}
@@ -53,7 +53,7 @@ func (f *Finder) exportOrphans(ctx context.Context, exports map[string][]export.
 		if damaged != "" {
 			all[i].Removal = RemovalKept
 			all[i].Why = fmt.Sprintf("it serves a published volume whose UUID is damaged: run `zfs set %s=%s %s`", volume.PropUUID, o.uuid, damaged)
-		} else if dataset, ok := holders[o.uuid]; ok {
+		} else if dataset, ok := byValue[o.uuid]; ok {
 			all[i].Removal = RemovalForeign
 			all[i].Why = "its volume is dataset " + dataset + ", which is outside the configured pools: specify all of the daemon's pools"
 		} else if shared != nil {

@@ -20,22 +20,22 @@ var ErrDuplicateUUID = errors.New("two volumes have the same UUID")
 // It returns the zero ID if no such volume exists. A cached match is confirmed by reading
 // ZFS, because the dataset may have been renamed by hand.
 func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, error) {
-	holder, isPublished := s.published.Holder(r.ExportID)
-	if !isPublished || holder == r.ID || len(r.Publications) > 0 {
+	publishedID, isPublished := s.published.VolumeWith(r.ExportID)
+	if !isPublished || publishedID == r.ID || len(r.Publications) > 0 {
 		return volume.ID{}, nil
 	}
-	_, other, err := s.Load(ctx, holder, AnyState)
+	_, other, err := s.Load(ctx, publishedID, AnyState)
 	if fault.Kind(err) == fault.NotFound || err == nil && other.UUID != r.UUID {
 		return volume.ID{}, nil
 	}
-	return holder, err
+	return publishedID, err
 }
 
 // CheckUniqueUUID returns ErrDuplicateUUID if a different volume is published and has the
 // same UUID as r.
 func (s *Set) CheckUniqueUUID(ctx context.Context, r *record.Volume) error {
-	holder, err := s.OtherWithUUID(ctx, r)
-	if err != nil || holder == (volume.ID{}) {
+	publishedID, err := s.OtherWithUUID(ctx, r)
+	if err != nil || publishedID == (volume.ID{}) {
 		return err
 	}
 	return duplicateUUIDError(r)

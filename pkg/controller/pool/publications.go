@@ -126,8 +126,8 @@ func (p *Publications) To(matches func(node string) bool) map[volume.ID][]volume
 	return found
 }
 
-// Holder returns the ID of the published volume that has the given UUID.
-func (p *Publications) Holder(uuid string) (volume.ID, bool) {
+// VolumeWith returns the ID of the published volume that has the given UUID.
+func (p *Publications) VolumeWith(uuid string) (volume.ID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u, found := p.byUUID[uuid]

@@ -97,8 +97,8 @@ func (pr *Provisioner) Create(ctx context.Context, req CreateRequest) (volume.Vo
 	case c.isFullCopy():
 		spec.Timeout = copyTimeout // do not lock the source here: snapshotForCopy locks it briefly
 	case from != nil:
-		holder := pr.snapshots.HolderOf(volume.SnapshotID{Volume: from.volume, Component: from.snapshot})
-		spec.Shared = []string{from.volume.String(), holder.String()}
+		current := pr.snapshots.CurrentVolume(volume.SnapshotID{Volume: from.volume, Component: from.snapshot})
+		spec.Shared = []string{from.volume.String(), current.String()}
 	}
 	return op.Get(ctx, pr.pools.Change(spec, c.id), func(detached context.Context) (volume.Volume, error) {
 		if err := pr.failures.take(c.id, req); err != nil {

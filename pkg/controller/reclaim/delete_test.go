@@ -241,7 +241,7 @@ func TestBrokenVolumeIsUnpublishedFromItsLastNode(t *testing.T) {
 	e.WantOpened()
 }
 
-// misledHost frees a filesystem but reports a holder, as after a forged NFS state.
+// misledHost frees a filesystem but reports a user, as after a forged NFS state.
 type misledHost struct {
 	pool.Host
 	free func()
@@ -252,7 +252,7 @@ func (h misledHost) ReleaseFilesystem(context.Context, string, []netip.Addr) err
 	return errors.New("an NFS client still has a file open")
 }
 
-func TestForgedHolderDoesNotBlockDeletion(t *testing.T) {
+func TestForgedUserDoesNotBlockDeletion(t *testing.T) {
 	var free func()
 	e := rig.New(t, func(c *controller.Config) { c.Host = misledHost{c.Host, func() { free() }} })
 	v := e.MustCreate(rig.Request("v", volume.NFS))

@@ -80,7 +80,7 @@ func (rc *Reconciler) recordServers(state *round) []error {
 func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
 	complete := !state.unread.Load()
-	var holders []*record.Volume
+	var keyed []*record.Volume
 	for _, p := range rc.pools.All() {
 		records := state.records[p.Name]
 		if err := rc.publisher.ClaimDamaged(ctx, records, known); err != nil {
@@ -89,7 +89,7 @@ func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 		for _, rec := range records {
 			known[rec.ExportID], listed[rec.ID] = rec, true
 		}
-		holders = slices.Concat(holders, records, p.Index.ListTombstones())
+		keyed = slices.Concat(keyed, records, p.Index.ListTombstones())
 	}
 	if complete {
 		state.lost = rc.pools.Publications().Prune(func(id volume.ID) bool { return listed[id] })
@@ -97,7 +97,7 @@ func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 	rc.removeStray(ctx, state, known, complete)
 	rc.reportForeign(ctx)
 	rc.heartbeat.Beat()
-	rc.keys.Probe(ctx, holders)
+	rc.keys.Probe(ctx, keyed)
 	rc.heartbeat.Beat()
 }
 
@@ -194,9 +194,9 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, records []*record.Vo
 		// Skip a volume without publications, unless the cache says that it is published. In that
 		// case, someone removed the publications by hand, or an RPC is adding one right now.
 		// reconcileVolume locks the volume and handles both cases.
-		holder, _ := rc.pools.Publications().Holder(rec.ExportID)
+		publishedID, _ := rc.pools.Publications().VolumeWith(rec.ExportID)
 		switch _, mounted := mounts[rec.Dataset.Name]; {
-		case len(rec.Publications) == 0 && holder != rec.ID:
+		case len(rec.Publications) == 0 && publishedID != rec.ID:
 		case rec.Params.Kind() == volume.Filesystem && mounted && !state.before[rec.Params.Protocol].ByUUID[rec.ExportID].Complete:
 			shared = append(shared, rec)
 		default:

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxHolders and maxNamed keep the text of a problem short.
-	maxHolders, maxNamed = 3, 8
+	// maxLargest and maxNamed keep the text of a problem short.
+	maxLargest, maxNamed = 3, 8
 	// minHeldBytes omits the snapshots that hold little more than metadata.
 	minHeldBytes = 1 << 20
 )
@@ -21,12 +21,12 @@ const (
 // remedy returns the advice for a pool that has no room for a snapshot. Deleting files does not help while
 // scheduled snapshots hold them, and those expire only after newer ones.
 func remedy(all map[string]series) string {
-	holders := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(s series) bool { return len(s.times) == 0 || s.heldBytes() < minHeldBytes })
-	slices.SortFunc(holders, func(a, b series) int {
+	largest := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(s series) bool { return len(s.times) == 0 || s.heldBytes() < minHeldBytes })
+	slices.SortFunc(largest, func(a, b series) int {
 		return cmp.Or(cmp.Compare(b.heldBytes(), a.heldBytes()), cmp.Compare(a.Name, b.Name))
 	})
 	text := "free up space"
-	for _, s := range holders[:min(len(holders), maxHolders)] {
+	for _, s := range largest[:min(len(largest), maxLargest)] {
 		var names []string
 		for _, t := range s.times[:min(len(s.times), maxNamed)] {
 			names = append(names, record.ScheduledName(t))

@@ -75,7 +75,7 @@ func checkSnapshotParameters(m map[string]string) error {
 // lockSnapshot returns a Runner that locks the volume and the snapshot name. Locking the name
 // prevents two concurrent calls from using one snapshot name for different volumes.
 func (s *Store) lockSnapshot(what string, id volume.SnapshotID) op.Runner {
-	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume, s.HolderOf(id))
+	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Component}}, id.Volume, s.CurrentVolume(id))
 }
 
 func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name string, object record.SnapshotObject) (*record.Snapshot, error) {

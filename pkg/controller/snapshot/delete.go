@@ -59,7 +59,7 @@ func (s *Store) findSnapshotToDelete(ctx context.Context, id volume.SnapshotID) 
 // backup has the same snapshots as the tombstone of its original, with the same IDs. The index
 // holds the snapshot of the tombstone.
 func (s *Store) removeSnapshot(ctx context.Context, p *pool.Pool, snap *record.Snapshot) error {
-	live := p.Dataset(s.HolderOf(snap.ID).Component)
+	live := p.Dataset(s.CurrentVolume(snap.ID).Component)
 	if at, _, err := p.Index.Snapshot(p.Name, snap.ID); err == nil && at.Replicated && index.LocationOf(snap).Dataset != live {
 		replica, err := s.readAt(ctx, p, snap.ID, live)
 		if replica != nil && replica.GUID() == snap.GUID() {
@@ -81,7 +81,7 @@ func (s *Store) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *r
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
 	}
 	// On a full pool, a backup may be reading this snapshot.
-	if holder := s.HolderOf(snap.ID); errors.Is(err, zfs.ErrBusy) && p.HasJob(holder) && p.InterruptJobs(ctx, holder, "the deletion of its snapshot") == nil {
+	if current := s.CurrentVolume(snap.ID); errors.Is(err, zfs.ErrBusy) && p.HasJob(current) && p.InterruptJobs(ctx, current, "the deletion of its snapshot") == nil {
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
 	}
 	if errors.Is(err, zfs.ErrDependents) {

@@ -72,12 +72,12 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 		if snap != nil || err != nil {
 			return snap, err
 		}
-		holder, _ := p.VolumeOf(at.Dataset)
-		if holdsLock && (holder == id.Volume || s.pools.DatasetExists(ctx, at.Dataset)) {
+		current, _ := p.VolumeOf(at.Dataset)
+		if holdsLock && (current == id.Volume || s.pools.DatasetExists(ctx, at.Dataset)) {
 			p.Index.DropSnapshot(id)
 			return nil, nil
 		}
-		if s.pools.IsLocked(holder) {
+		if s.pools.IsLocked(current) {
 			return nil, fault.New(fault.Busy, "cannot look up snapshot %s while another operation is running on its volume: retry later", id)
 		}
 		if now, _, err := p.Index.Snapshot(p.Name, id); err != nil || now == at {
@@ -86,12 +86,12 @@ func (s *Store) readIndexed(ctx context.Context, p *pool.Pool, id volume.Snapsho
 	}
 }
 
-// HolderOf returns the present ID of a snapshot's volume, which a rebind changes.
-func (s *Store) HolderOf(id volume.SnapshotID) volume.ID {
+// CurrentVolume returns the present ID of a snapshot's volume, which a rebind changes.
+func (s *Store) CurrentVolume(id volume.SnapshotID) volume.ID {
 	p := s.pools.Find(id.Volume.Pool)
 	if at, isIndexed, err := p.Index.Snapshot(p.Name, id); err == nil && isIndexed {
-		holder, _ := p.VolumeOf(at.Dataset)
-		return holder
+		current, _ := p.VolumeOf(at.Dataset)
+		return current
 	}
 	return id.Volume
 }

@@ -76,7 +76,7 @@ func (s *Store) parseGroupVolumes(volumeIDs []string) ([]volume.ID, error) {
 func (s *Store) lockGroup(what string, id volume.GroupID, volumes []volume.ID) op.Runner {
 	var locked []volume.ID
 	for _, v := range volumes {
-		locked = append(locked, v, s.HolderOf(record.GroupSnapshotID(id, v.Component)))
+		locked = append(locked, v, s.CurrentVolume(record.GroupSnapshotID(id, v.Component)))
 	}
 	return s.pools.Change(op.Spec{What: what, Keys: []string{"snapshot " + id.Member()}}, locked...)
 }

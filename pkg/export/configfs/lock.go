@@ -69,7 +69,7 @@ func (l *Lock) Acquire(ctx context.Context) (release func(), err error) {
 
 // AcquireShared is like Acquire, but several callers can hold the lock at once. These callers
 // may only add configfs items. Within one process, callers get the lock in the order of their
-// arrival, so shared holders cannot starve Acquire.
+// arrival, so shared owners cannot starve Acquire.
 func (l *Lock) AcquireShared(ctx context.Context) (release func(), err error) {
 	return l.acquire(ctx, 1, unix.LOCK_SH)
 }
@@ -89,11 +89,11 @@ func (l *Lock) acquire(ctx context.Context, weight int64, how int) (release func
 	}, nil
 }
 
-func (l *Lock) waitError(ctx context.Context, holder string) error {
+func (l *Lock) waitError(ctx context.Context, owner string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("lock %s: %w", l.path, ctx.Err())
 	}
-	return fault.New(fault.Unavailable, "timed out because %s has locked the target configuration (lock file %s): retry later", holder, l.path)
+	return fault.New(fault.Unavailable, "timed out because %s has locked the target configuration (lock file %s): retry later", owner, l.path)
 }
 
 func (l *Lock) lockFile(ctx context.Context, how int) (*os.File, error) {

@@ -130,12 +130,12 @@ func testForeignTarget(t *testing.T, h *host) {
 func testHeldDevice(t *testing.T, h *host) {
 	i := h.instance(t, "a")
 	v := grants(h.volume(t, 1), chapA)
-	const hba, holder = coreDir + "/iblock_7", coreDir + "/iblock_7/holder"
-	h.backstore(t, holder, v.Source)
+	const hba, occupant = coreDir + "/iblock_7", coreDir + "/iblock_7/occupant"
+	h.backstore(t, occupant, v.Source)
 	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Precondition) {
 		t.Fatalf("Ensure: %v", err)
 	}
-	must(t, h.fs.Rmdir(holder), h.fs.Rmdir(hba))
+	must(t, h.fs.Rmdir(occupant), h.fs.Rmdir(hba))
 	i.ensure(t, v)
 	i.remove(t, v)
 }

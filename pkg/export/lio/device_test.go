@@ -46,10 +46,10 @@ func TestDeviceIsWaitedFor(t *testing.T) {
 	})
 }
 
-// holder counts open devices.
-type holder int
+// openCount counts open devices.
+type openCount int
 
-func (h *holder) Close() error {
+func (h *openCount) Close() error {
 	*h--
 	return nil
 }
@@ -57,7 +57,7 @@ func (h *holder) Close() error {
 // The device stays open while the target is created, and is closed on success and failure.
 func TestDeviceIsHeldUntilItIsExported(t *testing.T) {
 	h := fakeHost(t)
-	var open holder
+	var open openCount
 	late := true
 	i := h.instanceWith(t, "a", func(c *Config) {
 		c.Zvols.Open = func(path string) (zvol.Device, error) {

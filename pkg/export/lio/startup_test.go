@@ -42,7 +42,7 @@ func TestOpenDevices(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			var held holder
+			var held openCount
 			i := fakeHost(t).instanceWith(t, "a", func(cfg *Config) {
 				cfg.Zvols.Open = func(path string) (zvol.Device, error) {
 					isB := filepath.Base(path) == "b"

@@ -40,7 +40,7 @@ func (r *Round) withKey(ctx context.Context, s stream, key *record.Key, receive 
 	if key == nil {
 		return receive()
 	}
-	sharers, err := r.addPendingKey(ctx, s.keyHolder, *key)
+	sharers, err := r.addPendingKey(ctx, s.keyedDataset, *key)
 	if err == nil {
 		err = receive()
 	}
@@ -51,12 +51,12 @@ func (r *Round) withKey(ctx context.Context, s stream, key *record.Key, receive 
 }
 
 // addPendingKey returns the datasets whose key the stream will change. Their encryption root comes last.
-func (r *Round) addPendingKey(ctx context.Context, holder string, key record.Key) (sharers []string, err error) {
-	if holder == "" {
+func (r *Round) addPendingKey(ctx context.Context, keyed string, key record.Key) (sharers []string, err error) {
+	if keyed == "" {
 		return nil, nil
 	}
-	root, err := r.ZFS.Get(ctx, holder)
-	if name := root.EncryptionRoot(); err == nil && name != holder && name != "" {
+	root, err := r.ZFS.Get(ctx, keyed)
+	if name := root.EncryptionRoot(); err == nil && name != keyed && name != "" {
 		root, err = r.ZFS.Get(ctx, name)
 	}
 	if err != nil || !record.HasKey(root) {

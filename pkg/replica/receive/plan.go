@@ -116,12 +116,12 @@ func (r *Round) planVolume(ctx context.Context, v manifest.Volume, l listing, na
 		if err != nil {
 			return err
 		}
-		r.add(v, e.Name, manifest.Transfer{From: base, To: to, Token: token}, stream{isResumed: true, keyHolder: e.Name}, names)
+		r.add(v, e.Name, manifest.Transfer{From: base, To: to, Token: token}, stream{isResumed: true, keyedDataset: e.Name}, names)
 		from = to
 	} else if v.IsCurrentAt(from) && hasSameKey(v, e) {
 		return nil
 	}
-	r.addAfter(v, e.Name, from, stream{keyHolder: e.Name}, names)
+	r.addAfter(v, e.Name, from, stream{keyedDataset: e.Name}, names)
 	return r.raiseQuotas(ctx, v, e)
 }
 
@@ -138,7 +138,7 @@ func (r *Round) planPartial(v manifest.Volume, old *manifest.Entry, names map[st
 		from = ""
 	} else {
 		first.Properties = []zfs.Setting{{Name: "origin", Value: origin}}
-		first.keyHolder, _, _ = zfs.CutSnapshot(origin)
+		first.keyedDataset, _, _ = zfs.CutSnapshot(origin)
 	}
 	if v.IsDisk {
 		// Without this, the host would scan the partitions of the volume.
@@ -152,7 +152,7 @@ func (r *Round) addAfter(v manifest.Volume, dataset, from string, next stream, n
 	for _, s := range v.Snapshots[v.Index(from)+1:] {
 		if s.IsKept() || s.Name == r.Manifest.Round {
 			r.add(v, dataset, manifest.Transfer{From: from, To: s.GUID}, next, names)
-			from, next = s.GUID, stream{keyHolder: dataset}
+			from, next = s.GUID, stream{keyedDataset: dataset}
 		}
 	}
 }

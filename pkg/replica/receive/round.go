@@ -48,8 +48,8 @@ type stream struct {
 	isResumed, isIncremental bool
 	// bytes estimates the space that the stream takes. It is zero for a resumed stream.
 	bytes int64
-	// keyHolder is an existing dataset that has the key of the destination, or "".
-	keyHolder string
+	// keyedDataset is an existing dataset that has the key of the destination, or "".
+	keyedDataset string
 }
 
 func (s stream) dataset() string {

@@ -26,7 +26,7 @@ func assign(all []*hosts.Host, pools []hosts.Pool) (members []member) {
 		}
 	}
 	for _, p := range pools {
-		if h := holder(all, p); h != nil {
+		if h := hostWithPool(all, p); h != nil {
 			if i := find(h); i >= 0 {
 				members[i].pools = append(members[i].pools, p.Name)
 			}
@@ -35,9 +35,9 @@ func assign(all []*hosts.Host, pools []hosts.Pool) (members []member) {
 	return members
 }
 
-// holder returns the host that serves a pool, or else one that has imported it but cannot serve it. It
+// hostWithPool returns the host that serves a pool, or else one that has imported it but cannot serve it. It
 // returns nil for a conflict.
-func holder(all []*hosts.Host, p hosts.Pool) *hosts.Host {
+func hostWithPool(all []*hosts.Host, p hosts.Pool) *hosts.Host {
 	if p.Host != nil || p.IsConflict {
 		return p.Host
 	}

@@ -34,15 +34,15 @@ func (f *ZFS) Inventory(ctx context.Context, parent string) ([]zfs.Dataset, erro
 
 // FindByProperty implements controller.ZFS.
 func (f *ZFS) FindByProperty(ctx context.Context, property string) (map[string]string, error) {
-	return do(ctx, f, "holders", "", func() (map[string]string, error) {
-		holders := map[string]string{}
+	return do(ctx, f, "findbyproperty", "", func() (map[string]string, error) {
+		byValue := map[string]string{}
 		for name, n := range f.nodes {
 			if v, ok := n.local[property]; ok && !n.snapshot {
-				holders[v] = name
+				byValue[v] = name
 			} else if v, ok := n.received[property]; ok && !n.snapshot {
-				holders[v] = name
+				byValue[v] = name
 			}
 		}
-		return holders, nil
+		return byValue, nil
 	})
 }

@@ -100,9 +100,9 @@ func (a api) Claim(context.Context, volume.Owner) (kube.Claim, error) {
 	return kube.Claim{Reference: kube.Reference{UID: a.uid}, Annotations: map[string]string{reassign.Annotation: a.Annotation}}, nil
 }
 
-func (api) Holder(context.Context, string) (kube.Holder, error) { return kube.Holder{}, nil }
+func (api) PV(context.Context, string) (kube.PV, error) { return kube.PV{}, nil }
 
-func (api) Holders(context.Context) (map[string][]string, error) { return nil, nil }
+func (api) PVNames(context.Context) (map[string][]string, error) { return nil, nil }
 
 func (a api) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
 	a.Event += reason + ": " + message + "\n"
