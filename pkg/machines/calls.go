@@ -15,8 +15,8 @@ type None struct{}
 
 // A holder makes these calls on a host that has joined.
 const (
-	Deliver  link.Method[Delivery, Receipt] = "DeliverRoster"
-	ReadKeys link.Method[None, Secrets]     = "ReadKeys"
+	Deliver  link.Method[Delivery, HostState] = "DeliverRoster"
+	ReadKeys link.Method[None, Secrets]       = "ReadKeys"
 )
 
 // A holder makes these calls on `tarn join`, in this order. Refuse ends the join at any point, and has the reason.
@@ -36,8 +36,8 @@ type Delivery struct {
 	Enforce bool `json:"enforce,omitempty"`
 }
 
-// Receipt is a host's state after a delivery.
-type Receipt struct {
+// HostState is a host's state after a delivery.
+type HostState struct {
 	Roster Roster `json:"roster"`
 	// Shared describes the credentials that the host accepts from any machine.
 	Shared []string `json:"shared,omitempty"`

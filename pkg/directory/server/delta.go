@@ -45,7 +45,7 @@ func (s deltaStream) Recv() (*cache.DeltaRequest, error) {
 		req.ResourceNamesSubscribe = []string{wire.Wildcard}
 	}
 	s.record(url, nil, func(held map[string]delivery) {
-		earlier := &receipt{acked: true}
+		earlier := &ackState{acked: true}
 		for name, version := range req.GetInitialResourceVersions() {
 			held[name] = delivery{version, earlier}
 		}
@@ -55,7 +55,7 @@ func (s deltaStream) Recv() (*cache.DeltaRequest, error) {
 
 // Send records a response and sends it in the client's API version.
 func (s deltaStream) Send(response *discovery.DeltaDiscoveryResponse) error {
-	sent := &receipt{nonce: response.GetNonce()}
+	sent := &ackState{nonce: response.GetNonce()}
 	response.TypeUrl = s.record(response.GetTypeUrl(), sent, func(held map[string]delivery) {
 		for _, r := range response.GetResources() {
 			held[r.GetName()] = delivery{r.GetVersion(), sent}

@@ -44,25 +44,25 @@ type topic struct {
 	url       string // as the client spells it
 	wildcard  bool
 	names     map[string]struct{}
-	cost      int      // of the subscription
-	last      *receipt // of the latest response
+	cost      int       // of the subscription
+	last      *ackState // of the latest response
 	rejection string
 	// held maps the name of each ClusterLoadAssignment to its latest delivery to the client.
 	held map[string]delivery
 }
 
-// receipt records whether the client has acknowledged a response.
-type receipt struct {
+// ackState records whether the client has acknowledged a response.
+type ackState struct {
 	nonce   string
 	version string // empty for delta, whose ACKs have no version
 	acked   bool
 }
 
-// delivery records that a resource was sent. It holds the resource's hash and the receipt for
+// delivery records that a resource was sent. It holds the resource's hash and the ackState for
 // that response.
 type delivery struct {
-	hash    string
-	receipt *receipt
+	hash string
+	ack  *ackState
 }
 
 // request has the methods that delta and state-of-the-world xDS requests share.
@@ -156,9 +156,9 @@ func (s *session) acknowledge(req request, version string) (stale bool) {
 	return r != t.last
 }
 
-// find returns the receipt of the response with this nonce. It returns nil if the nonce is
+// find returns the ackState of the response with this nonce. It returns nil if the nonce is
 // unknown, or if newer responses have replaced all resources of that response.
-func (t *topic) find(nonce string) *receipt {
+func (t *topic) find(nonce string) *ackState {
 	if nonce == "" {
 		return nil
 	}
@@ -166,8 +166,8 @@ func (t *topic) find(nonce string) *receipt {
 		return t.last
 	}
 	for _, d := range t.held {
-		if d.receipt.nonce == nonce {
-			return d.receipt
+		if d.ack.nonce == nonce {
+			return d.ack
 		}
 	}
 	return nil
@@ -195,10 +195,10 @@ func (s *session) subscribe(url string, sub cache.Subscription) (answered bool, 
 	return t.last != nil, nil
 }
 
-// record stores r as the receipt of the latest response of a type. If the type is
+// record stores r as the ackState of the latest response of a type. If the type is
 // ClusterLoadAssignment, it also calls update to change the topic's deliveries. It returns the
 // type URL in the client's API version.
-func (s *session) record(url string, r *receipt, update func(held map[string]delivery)) string {
+func (s *session) record(url string, r *ackState, update func(held map[string]delivery)) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics[url]
@@ -237,7 +237,7 @@ func (s *session) describe(entries map[string]entry) directory.Subscriber {
 		_, named := t.names[name]
 		if !named && !t.wildcard {
 			info.Ignored = append(info.Ignored, e.Pool)
-		} else if d := t.held[name]; d.hash != e.hash || !d.receipt.acked {
+		} else if d := t.held[name]; d.hash != e.hash || !d.ack.acked {
 			info.Pending = append(info.Pending, e.Pool)
 		}
 	}

@@ -36,7 +36,7 @@ func (s worldStream) Recv() (*cache.Request, error) {
 
 // Send records a response and sends it in the client's API version.
 func (s worldStream) Send(response *discovery.DiscoveryResponse) error {
-	sent := &receipt{nonce: response.GetNonce(), version: response.GetVersionInfo()}
+	sent := &ackState{nonce: response.GetNonce(), version: response.GetVersionInfo()}
 	response.TypeUrl = s.record(response.GetTypeUrl(), sent, func(held map[string]delivery) {
 		for _, r := range response.GetResources() {
 			held[nameOf(r)] = delivery{cache.HashResource(r.GetValue()), sent}

@@ -22,7 +22,7 @@ const enforceTimeout = 3 * time.Minute
 // visit is the result of a delivery to one host.
 type visit struct {
 	host config.Host
-	machines.Receipt
+	machines.HostState
 	err error
 	// conflict is the result of state.findConflicts.
 	conflict error
@@ -69,8 +69,8 @@ func (a *Service) deliver(ctx context.Context, s *state, enforce bool) ([]visit,
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			receipt, err := call(ctx, a, s, h, machines.Deliver, delivery)
-			visits[i] = visit{host: h, Receipt: receipt, err: err}
+			reply, err := call(ctx, a, s, h, machines.Deliver, delivery)
+			visits[i] = visit{host: h, HostState: reply, err: err}
 		})
 	}
 	all.Wait()

@@ -36,7 +36,7 @@ func (s *state) switchCA(ca []byte) (remembered machines.Roster) {
 	return remembered
 }
 
-// successors returns machines.Receipt.Successors.
+// successors returns machines.HostState.Successors.
 func (id *Identity) successors() (list []string) {
 	s := id.state.Load()
 	for _, f := range s.Former {

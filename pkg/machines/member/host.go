@@ -44,7 +44,7 @@ func (h Host) Handle(s *link.Server) {
 	})
 }
 
-func (h Host) receive(ctx context.Context, d machines.Delivery) (r machines.Receipt, err error) {
+func (h Host) receive(ctx context.Context, d machines.Delivery) (r machines.HostState, err error) {
 	if err = h.Identity.Merge(d.Roster); err == nil && d.Enforce {
 		err = errors.Join(h.Publisher.CheckPublicationsKnown(), h.Publisher.UnpublishRemoved(ctx))
 	}
