@@ -20,7 +20,7 @@ func CheckImport(root fs.FS, pool string, volumes int) error {
 	if volumes == 0 || !HasPool(root, pool) {
 		return nil
 	}
-	// The pool can be exported and DRBD demoted between two readings. The second round covers a pool
+	// The pool can be exported and DRBD demoted between two readings. The second attempt covers a pool
 	// that has also returned meanwhile.
 	for range 2 {
 		r, err := drbd.Read(root, volumes)

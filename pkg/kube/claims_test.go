@@ -31,7 +31,7 @@ func newTracked(t *testing.T) *tracked {
 	return w
 }
 
-func (w *tracked) Last() report.Reconcile { return w.round }
+func (w *tracked) Last() report.Reconcile { return w.reconciled }
 
 func (w *tracked) RecordClaim(_ context.Context, b report.Binding) error {
 	if w.refusal == nil {

@@ -34,7 +34,7 @@ func TestADigestLimitsVolumesButNotPools(t *testing.T) {
 	for i := range 2 * maxDigestVolumes {
 		w.add(fmt.Sprint("pvc-", i), closed)
 	}
-	w.round.Pools = append(w.round.Pools, report.Pool{Name: "last", Condition: &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded}})
+	w.reconciled.Pools = append(w.reconciled.Pools, report.Pool{Name: "last", Condition: &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded}})
 	if list := new(Digest).Findings(w.examine(), w.now); len(list) != maxDigestVolumes+1 || list[0].Reason != report.PoolDegraded {
 		t.Errorf("got %+v", list)
 	}

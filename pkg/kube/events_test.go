@@ -26,9 +26,9 @@ var pod = Reference{APIVersion: "v1", Kind: "Pod", Namespace: "tarn", Name: "tar
 type world struct {
 	*server
 	*Recorder
-	round report.Reconcile
-	now   time.Time
-	log   *logs.Hook
+	reconciled report.Reconcile
+	now        time.Time
+	log        *logs.Hook
 	// sent and failed count the successful and failed attempts to send an event.
 	sent, failed int
 }
@@ -38,8 +38,8 @@ func newWorld(t *testing.T, change ...func(*RecorderConfig)) *world {
 	s, client := newServer(t)
 	log, hook := logs.NewNullLogger()
 	w := &world{server: s, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), log: hook}
-	w.round.Ended = w.now
-	w.round.Pools = []report.Pool{{Name: "tank", Parent: "tank/csi"}}
+	w.reconciled.Ended = w.now
+	w.reconciled.Pools = []report.Pool{{Name: "tank", Parent: "tank/csi"}}
 	cfg := RecorderConfig{Driver: driver, Pod: pod, API: client, Findings: func() []Finding { return Findings(w.examine()) }, OnSend: w.heard, Log: log}
 	for _, c := range change {
 		c(&cfg)
@@ -48,7 +48,7 @@ func newWorld(t *testing.T, change ...func(*RecorderConfig)) *world {
 	return w
 }
 
-func (w *world) examine() status.Results { return status.Host{Reconcile: &w.round}.Examine(w.now) }
+func (w *world) examine() status.Results { return status.Host{Reconcile: &w.reconciled}.Examine(w.now) }
 
 func (w *world) heard(err error) {
 	if err != nil {
@@ -67,7 +67,7 @@ func (w *world) wantAttempts(t *testing.T, sent, failed int) {
 
 // add adds a published volume with conditions to the pool.
 func (w *world) add(name string, conditions ...volume.Condition) *report.Volume {
-	p := &w.round.Pools[0]
+	p := &w.reconciled.Pools[0]
 	v := report.Volume{Entry: report.Entry{
 		ID: "tank/" + name, Dataset: "tank/csi/" + name, Protocol: volume.NFS, PublishedTo: []string{"n@192.0.2.1"}, Conditions: conditions,
 	}}
@@ -78,7 +78,7 @@ func (w *world) add(name string, conditions ...volume.Condition) *report.Volume 
 // after advances the clock and runs a pass with a fresh reconcile result.
 func (w *world) after(d time.Duration) bool {
 	w.now = w.now.Add(d)
-	w.round.Ended = w.now
+	w.reconciled.Ended = w.now
 	return w.runPass(context.Background(), w.now)
 }
 
@@ -122,11 +122,11 @@ func TestConditionIsReportedOnTheClaim(t *testing.T) {
 	}
 
 	// A new condition and the recovery each get their own event.
-	w.round.Pools[0].Volumes[0].Trouble = ""
-	w.round.Pools[0].Volumes[0].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "not mounted"}}
+	w.reconciled.Pools[0].Volumes[0].Trouble = ""
+	w.reconciled.Pools[0].Volumes[0].Conditions = []volume.Condition{{Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "not mounted"}}
 	w.after(time.Second)
 	w.after(eventDelay)
-	w.round.Pools[0].Volumes[0].Conditions = nil
+	w.reconciled.Pools[0].Volumes[0].Conditions = nil
 	w.after(time.Minute)
 	e = w.want(t, "PersistentVolumeClaim shop/data NotExported x2", "PersistentVolumeClaim shop/data NotMounted x1",
 		"PersistentVolumeClaim shop/data Recovered x1")["PersistentVolumeClaim shop/data Recovered x1"]
@@ -210,11 +210,11 @@ func TestPoolIsReportedOnce(t *testing.T) {
 		w.bind(fmt.Sprintf("tank/pvc-%d", i), "shop", fmt.Sprintf("data-%d", i))
 		w.add(fmt.Sprintf("pvc-%d", i))
 	}
-	w.round.Pools[0].Volumes[7].Conditions = []volume.Condition{closed}
+	w.reconciled.Pools[0].Volumes[7].Conditions = []volume.Condition{closed}
 	w.after(0)
 	w.after(eventDelay)
 	c := volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolSuspended, Message: "pool tank is suspended"}
-	p := &w.round.Pools[0]
+	p := &w.reconciled.Pools[0]
 	p.Condition = &c
 	for i := range p.Volumes {
 		p.Volumes[i].Conditions = []volume.Condition{c}
@@ -249,9 +249,9 @@ func TestServerIsReportedOnce(t *testing.T) {
 		t.Errorf("the event is %+v", e)
 	}
 	// While the pool is unavailable, the server's state is unknown.
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable}
-	for i := range w.round.Pools[0].Volumes {
-		w.round.Pools[0].Volumes[i].Conditions = []volume.Condition{*w.round.Pools[0].Condition}
+	w.reconciled.Pools[0].Condition = &volume.Condition{Severity: volume.Inaccessible, Reason: report.PoolUnavailable}
+	for i := range w.reconciled.Pools[0].Volumes {
+		w.reconciled.Pools[0].Volumes[i].Conditions = []volume.Condition{*w.reconciled.Pools[0].Condition}
 	}
 	w.after(time.Second)
 	w.after(eventDelay)
@@ -263,7 +263,7 @@ func TestPoolEventsNeedAPodName(t *testing.T) {
 	w := newWorld(t, func(c *RecorderConfig) { c.Pod = Reference{} })
 	w.bind("tank/pvc-1", "shop", "data")
 	w.add("pvc-1", closed)
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
+	w.reconciled.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
 	w.after(0)
 	w.after(eventDelay)
 	w.want(t, "PersistentVolumeClaim shop/data NotExported x1")
@@ -272,14 +272,14 @@ func TestPoolEventsNeedAPodName(t *testing.T) {
 func TestLostVolumeIsReported(t *testing.T) {
 	w := newWorld(t)
 	w.bind("tank/pvc-1", "shop", "data")
-	w.round.Lost = []report.Entry{{ID: "tank/pvc-1", Dataset: "tank/csi/pvc-1"}}
+	w.reconciled.Lost = []report.Entry{{ID: "tank/pvc-1", Dataset: "tank/csi/pvc-1"}}
 	w.after(0)
 	w.after(eventDelay)
 	recorded := w.want(t, "PersistentVolumeClaim shop/data DatasetMissing x1")
 	if e := recorded["PersistentVolumeClaim shop/data DatasetMissing x1"]; !strings.Contains(e.Message, "tank/csi/pvc-1") {
 		t.Errorf("the event is %+v", e)
 	}
-	w.round.Lost = nil
+	w.reconciled.Lost = nil
 	w.add("pvc-1")
 	w.after(eventDelay)
 	w.want(t, "PersistentVolumeClaim shop/data DatasetMissing x1", "PersistentVolumeClaim shop/data Recovered x1")
@@ -305,14 +305,14 @@ func TestAFloodIsBounded(t *testing.T) {
 		t.Errorf("%d requests in an hour, %d events", n, len(recorded)) // repeats wait for all first reports
 	}
 	// Pool events take priority over queued volume events.
-	w.round.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
+	w.reconciled.Pools[0].Condition = &volume.Condition{Severity: volume.Degraded, Reason: report.PoolDegraded, Message: "pool tank is degraded"}
 	w.after(eventDelay)
 	w.after(eventDelay)
 	if _, ok := w.recorded()["Pod tarn/tarn-controller-0 PoolDegraded x1"]; !ok {
 		t.Error("the pool waits")
 	}
 	// The state of deleted volumes is dropped.
-	w.round.Pools[0].Volumes = nil
+	w.reconciled.Pools[0].Volumes = nil
 	w.after(eventDelay)
 	if len(w.states) != 1 {
 		t.Errorf("%d states", len(w.states))
@@ -434,7 +434,7 @@ func TestHungServerDoesNotBlockShutdown(t *testing.T) {
 	w := newWorld(t, func(c *RecorderConfig) { c.API = s })
 	w.add("pvc-1", closed)
 	w.after(0)
-	w.now, w.round.Ended = w.now.Add(eventDelay), w.now.Add(eventDelay)
+	w.now, w.reconciled.Ended = w.now.Add(eventDelay), w.now.Add(eventDelay)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan bool, 1)
 	go func() { ended <- w.runPass(ctx, w.now) }()

@@ -9,10 +9,10 @@ import (
 
 func TestEvictionIsReportedOnceWithoutRecovery(t *testing.T) {
 	w := newWorld(t)
-	w.round.Pools[0].Trash.Recent = []report.Eviction{{TrashEntry: report.TrashEntry{ID: "tank/a", UsedBytes: 10 << 30}}}
+	w.reconciled.Pools[0].Trash.Recent = []report.Eviction{{TrashEntry: report.TrashEntry{ID: "tank/a", UsedBytes: 10 << 30}}}
 	w.after(0)
 	w.after(eventDelay)
-	w.round.Pools[0].Trash.Recent = nil
+	w.reconciled.Pools[0].Trash.Recent = nil
 	w.after(eventRepeatInterval)
 	key := "Pod " + pod.Namespace + "/" + pod.Name + " TrashEvicted x1"
 	if e := w.want(t, key)[key]; !strings.Contains(e.Message, "tank/a (no claim, 10Gi)") {

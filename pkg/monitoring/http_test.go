@@ -32,7 +32,7 @@ func pageSeen(name string) report.Volume {
 func sources(list ...report.Volume) Sources {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	round := report.Reconcile{
+	reconciled := report.Reconcile{
 		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Rounds: 7, Unwanted: map[string]int{volume.NFS: 0},
 		Pools: []report.Pool{{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 3 << 40, AvailableBytes: 1 << 40, Volumes: list}},
 	}
@@ -41,7 +41,7 @@ func sources(list ...report.Volume) Sources {
 		Metrics:       http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "metrics") }),
 		Ready:         func() error { return nil },
 		Stuck:         func() error { return nil },
-		LastReconcile: func() report.Reconcile { return round },
+		LastReconcile: func() report.Reconcile { return reconciled },
 		NodeStats:     func() sweep.Stats { return sweep.Stats{Staged: map[string]int{volume.NFS: 2}} },
 		Children:      func() []run.Child { return nil },
 		Operations:    map[string]func() []op.Running{},
@@ -255,11 +255,11 @@ func TestPageBeforeFirstReconcileAndOnNode(t *testing.T) {
 
 func TestPageMarksStalePool(t *testing.T) {
 	s := sources(pageSeen("v"))
-	round := s.LastReconcile()
-	round.Pools[0].Unlisted = errors.New("it is not listed within 2m0s")
-	s.LastReconcile = func() report.Reconcile { return round }
+	reconciled := s.LastReconcile()
+	reconciled.Pools[0].Unlisted = errors.New("it is not listed within 2m0s")
+	s.LastReconcile = func() report.Reconcile { return reconciled }
 	mustSay(t, open(t, s, "/").text("pools"), "The volume list is stale: it is not listed within 2m0s")
-	round.Pools[0].Err, round.Pools[0].State = errors.New("it hangs"), "SUSPENDED"
+	reconciled.Pools[0].Err, reconciled.Pools[0].State = errors.New("it hangs"), "SUSPENDED"
 	mustSay(t, open(t, s, "/").text("pools"), "tank SUSPENDED", "it hangs")
 }
 

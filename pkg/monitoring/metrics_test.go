@@ -214,15 +214,15 @@ func TestANodeHasNoPools(t *testing.T) {
 // The number of series is bounded for any commands and any number of volumes.
 func TestCardinalityIsBounded(t *testing.T) {
 	m, s := NewMetrics(""), host()
-	round := s.LastReconcile()
+	reconciled := s.LastReconcile()
 	for i := range 3000 {
 		name := fmt.Sprint("x", i)
 		m.Child(t.Context(), run.Child{Tool: name, Verb: name}, nil)
 		m.Child(t.Context(), run.Child{Tool: "zfs", Verb: name}, errors.New("not started"))
 		m.Child(t.Context(), run.Child{Tool: "mount", Verb: name}, &run.Error{Code: 32})
-		round.Pools[0].Volumes = append(round.Pools[0].Volumes, report.Volume{Entry: report.Entry{ID: "tank/" + name, Protocol: name, PublishedTo: []string{name}}})
+		reconciled.Pools[0].Volumes = append(reconciled.Pools[0].Volumes, report.Volume{Entry: report.Entry{ID: "tank/" + name, Protocol: name, PublishedTo: []string{name}}})
 	}
-	s.LastReconcile = func() report.Reconcile { return round }
+	s.LastReconcile = func() report.Reconcile { return reconciled }
 	m.Register(s)
 	got := samples(t, m)
 	want(t, got, map[string]float64{

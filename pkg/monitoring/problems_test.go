@@ -24,9 +24,9 @@ func TestTheHeaderShowsTheWorstProblem(t *testing.T) {
 
 func TestThePageCountsInPlainWords(t *testing.T) {
 	s := sources(pageSeen("data"))
-	round := s.LastReconcile()
-	round.Rounds, round.Repairs = 1, map[report.Repair]uint64{report.RepairedExport: 1}
-	s.LastReconcile = func() report.Reconcile { return round }
+	reconciled := s.LastReconcile()
+	reconciled.Rounds, reconciled.Repairs = 1, map[report.Repair]uint64{report.RepairedExport: 1}
+	s.LastReconcile = func() report.Reconcile { return reconciled }
 	s.NodeStats = func() sweep.Stats { return sweep.Stats{Sweeps: 1} }
 	text := words(open(t, s, "/").all("", "main")[0])
 	mustSay(t, text, "1 check, 0 failed, 1 export repaired", "1 sweep,")

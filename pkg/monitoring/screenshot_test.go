@@ -55,13 +55,13 @@ func busy() Sources {
 	list[1].Export, list[1].Conditions = report.ExportMissing, []volume.Condition{{
 		Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "dataset tank/csi/" + filepath.Base(list[1].ID) + " is not mounted on the storage host"}}
 	s := sources(list...)
-	round := s.LastReconcile()
-	round.Rounds, round.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
-	round.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
-	round.Pools = append(round.Pools,
+	reconciled := s.LastReconcile()
+	reconciled.Rounds, reconciled.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
+	reconciled.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
+	reconciled.Pools = append(reconciled.Pools,
 		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3, Condition: degradedPool("fast")},
 		absentPool("archive"))
-	s.LastReconcile = func() report.Reconcile { return round }
+	s.LastReconcile = func() report.Reconcile { return reconciled }
 	usage := usageOf(list...)
 	for i := range usage.Volumes {
 		usage.Volumes[i].UsedBytes = int64(i%7+1) * 600 << 20

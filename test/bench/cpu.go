@@ -71,8 +71,8 @@ func parseCPUTime(stat string) (total time.Duration, err error) {
 type controller struct {
 	*harness.Daemon
 	parent string
-	// timedRounds and timedCPU are the daemon's totals when awaitRound last returned.
-	timedRounds int
+	// timedPasses and timedCPU are the daemon's totals when awaitPass last returned.
+	timedPasses int
 	timedCPU    time.Duration
 }
 
@@ -104,13 +104,13 @@ func (c *controller) quiet() *harness.Daemon {
 
 // warmUp starts the daemon, and waits for the reconciles that list the pool.
 func (c *controller) warmUp(ctx context.Context) error {
-	before, failed := c.rounds(), c.failures()
+	before, failed := c.passes(), c.failures()
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
 	// A reconcile whose listing has timed out fills no cache, so it does not count.
 	for n := before + 1; n <= before+2+c.failures()-failed; n++ {
-		if err := c.awaitRound(ctx, n); err != nil {
+		if err := c.awaitPass(ctx, n); err != nil {
 			return err
 		}
 	}
@@ -120,14 +120,14 @@ func (c *controller) warmUp(ctx context.Context) error {
 // failures counts the failed reconciles in the log, which omits an error that repeats.
 func (c *controller) failures() int { return strings.Count(c.Log(), "reconcile failed") }
 
-// rounds counts the finished reconciles in the log. Reading the metrics would cost the daemon CPU time.
-func (c *controller) rounds() int { return strings.Count(c.Log(), "reconcile ended") }
+// passes counts the finished reconciles in the log. Reading the metrics would cost the daemon CPU time.
+func (c *controller) passes() int { return strings.Count(c.Log(), "reconcile ended") }
 
-// awaitRound waits until n reconciles have ended, and then records the daemon's CPU time.
-func (c *controller) awaitRound(ctx context.Context, n int) error {
+// awaitPass waits until n reconciles have ended, and then records the daemon's CPU time.
+func (c *controller) awaitPass(ctx context.Context, n int) error {
 	err := poller.Wait(ctx, "a reconcile", poll.Done(func() (bool, error) {
-		c.timedRounds = c.rounds()
-		return c.timedRounds >= n, nil
+		c.timedPasses = c.passes()
+		return c.timedPasses >= n, nil
 	}))
 	if err != nil {
 		return err
@@ -139,17 +139,17 @@ func (c *controller) awaitRound(ctx context.Context, n int) error {
 // timeInterval returns the CPU time since the previous call or warmUp, until the next reconcile has
 // ended. That covers one pause and one reconcile.
 func (c *controller) timeInterval(ctx context.Context) (time.Duration, error) {
-	before, rounds := c.timedCPU, c.timedRounds
-	if err := c.awaitRound(ctx, rounds+1); err != nil {
+	before, passes := c.timedCPU, c.timedPasses
+	if err := c.awaitPass(ctx, passes+1); err != nil {
 		return 0, err
 	}
-	return (c.timedCPU - before) / time.Duration(c.timedRounds-rounds), nil
+	return (c.timedCPU - before) / time.Duration(c.timedPasses-passes), nil
 }
 
 func (c *controller) freeze(context.Context) error { return syscall.Kill(c.PID(), syscall.SIGSTOP) }
 
-// timeRound lets a frozen daemon run for one reconcile.
-func (c *controller) timeRound(ctx context.Context) (time.Duration, error) {
+// timePass lets a frozen daemon run for one reconcile.
+func (c *controller) timePass(ctx context.Context) (time.Duration, error) {
 	if err := syscall.Kill(c.PID(), syscall.SIGCONT); err != nil {
 		return 0, err
 	}

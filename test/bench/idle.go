@@ -16,8 +16,8 @@ import (
 
 // idleConfig holds the sizes of the rows that measure an idle controller.
 type idleConfig struct {
-	// volumes, snapshots and rounds belong to foreignSnapshots.
-	volumes, snapshots, rounds int
+	// volumes, snapshots and passes belong to foreignSnapshots.
+	volumes, snapshots, passes int
 	// These four fields belong to idleMinute.
 	poolVolumes, published, minutes int
 	minute                          time.Duration
@@ -77,16 +77,16 @@ func (b *bench) foreignSnapshots(ctx context.Context) ([]row, error) {
 	if err := inOrder(ctx, with.warmUp, with.freeze, without.warmUp, without.freeze); err != nil {
 		return nil, err
 	}
-	quiet, err := compareCPU(ctx, "idle-reconcile", b.idle.volumes, b.idle.rounds, with.timeRound, without.timeRound)
+	quiet, err := compareCPU(ctx, "idle-reconcile", b.idle.volumes, b.idle.passes, with.timePass, without.timePass)
 	if err != nil {
 		return nil, err
 	}
-	busy, err := compareCPU(ctx, "idle-rotation", b.idle.volumes, b.idle.rounds, func(ctx context.Context) (time.Duration, error) {
+	busy, err := compareCPU(ctx, "idle-rotation", b.idle.volumes, b.idle.passes, func(ctx context.Context) (time.Duration, error) {
 		if err := inOrder(ctx, tool.take, tool.destroyOldest); err != nil {
 			return 0, err
 		}
-		return with.timeRound(ctx)
-	}, without.timeRound)
+		return with.timePass(ctx)
+	}, without.timePass)
 	return append(rows, quiet, busy), err
 }
 
@@ -115,7 +115,7 @@ func (b *bench) idleMinute(ctx context.Context) (rows []row, err error) {
 			return 0, fmt.Errorf("cannot list %s: %w", c.parent, err)
 		}
 		// The controller is slower while it shares the CPU's caches with the listing, so skip that minute.
-		return list.ProcessState.UserTime() + list.ProcessState.SystemTime(), c.awaitRound(ctx, c.rounds()+1)
+		return list.ProcessState.UserTime() + list.ProcessState.SystemTime(), c.awaitPass(ctx, c.passes()+1)
 	})
 	return []row{r}, err
 }

@@ -102,7 +102,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.IntVar(&c.reboots, "reboots", 2, "how often the driver and the baseline each start these volumes")
 	set.IntVar(&c.idle.volumes, "foreign-volumes", 40, "how many volumes have the snapshots of another tool")
 	set.IntVar(&c.idle.snapshots, "foreign-snapshots", 4000, "how many snapshots that tool keeps in all")
-	set.IntVar(&c.idle.rounds, "foreign-rounds", 10, "how many reconciles are timed with and without these snapshots")
+	set.IntVar(&c.idle.passes, "foreign-rounds", 10, "how many reconciles are timed with and without these snapshots")
 	set.IntVar(&c.idle.poolVolumes, "idle-volumes", 2000, "how many volumes the idle controller has")
 	set.IntVar(&c.idle.published, "idle-published", 100, "how many of these volumes are published")
 	set.IntVar(&c.idle.minutes, "idle-minutes", 3, "how many idle minutes are timed; -beside rounds it up to an even number")
@@ -122,7 +122,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 			c.out = "build/compare.json"
 		}
 	}
-	if min(c.calls, c.restarts, c.reboots, c.lives, c.idle.volumes, c.idle.rounds, c.idle.minutes) < 1 {
+	if min(c.calls, c.restarts, c.reboots, c.lives, c.idle.volumes, c.idle.passes, c.idle.minutes) < 1 {
 		return c, errors.New("-calls, -restarts, -reboots, -lives, -foreign-volumes, -foreign-rounds and -idle-minutes must be above zero")
 	}
 	var errs [4]error

@@ -129,18 +129,18 @@ func TestTombstoneChangesFollowTheEvents(t *testing.T) {
 func TestIdleDaemonListsNothing(t *testing.T) {
 	const pages = "127.0.0.1:19872"
 	d := ownDaemon(t, "idle", "--reconcile-interval", "1s", "--trim-interval", "0", "--http-address", pages)
-	awaitRounds := func(n float64) {
+	awaitPasses := func(n float64) {
 		goal := metric(t, pages, "tarn_reconcile_rounds_total") + n
 		poll.Until(t, "the daemon reconciles", func() bool { return metric(t, pages, "tarn_reconcile_rounds_total") >= goal })
 	}
-	awaitRounds(3) // the first rounds fill the cache
+	awaitPasses(3) // the first passes fill the cache
 	watch := must[*harness.Children](t, "watch the daemon")(harness.WatchChildren(d.PID()))
 	defer watch.Close()
-	awaitRounds(2)
+	awaitPasses(2)
 	direct, _, err := watch.Take(soon(t))
 	step(t, err)
 	started := strings.Join(direct, "\n")
-	// Each round reads the parent. A late event of another test can make one of them list the events.
+	// Each pass reads the parent. A late event of another test can make one of them list the events.
 	if strings.Count(started, "zpool events") >= strings.Count(started, "zfs get") || strings.Contains(started, " -d 1 ") || strings.Contains(started, " -t snapshot ") {
 		t.Errorf("the idle daemon started:\n%s", started)
 	}

@@ -47,7 +47,7 @@ func (m *machine) invite(guest *machine) join.Request {
 	m.s.must(err)
 	t, err := token.Parse(text)
 	m.s.must(err)
-	return join.Request{Token: t, Start: true, Timeout: 2 * round}
+	return join.Request{Token: t, Start: true, Timeout: 2 * syncTime}
 }
 
 func (m *machine) join(r join.Request) error { return m.joinUntil(m.s.Context(), r) }

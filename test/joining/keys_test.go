@@ -52,7 +52,7 @@ func TestEachMachineGetsOnlyItsOwnSecrets(t *testing.T) {
 	simulate(t, func(s *site) {
 		a := s.firstHost(withPair + withKMS)
 		b, c, n, r := a.add(s.host("b")), a.add(s.host("c")), a.add(s.node("n")), a.add(s.machine(certs.Router, "r"))
-		s.pass(round)
+		s.pass(syncTime)
 		for m, want := range map[*machine]string{
 			b: "[authority.json etc/corosync/authkey etc/tarn/ha.yaml kms.keys master.key shared.yaml tarn.yaml]",
 			c: "[kms.keys master.key shared.yaml tarn.yaml]",
@@ -113,7 +113,7 @@ func TestAJoinWaitsForTheKeysOfAPod(t *testing.T) {
 		request.Timeout = 5 * time.Second
 		b.cannotJoin(request, "has not fetched a certificate")
 		enrolled := make(chan error, 1)
-		time.AfterFunc(round/2, func() { enrolled <- a.enroll(r) })
+		time.AfterFunc(syncTime/2, func() { enrolled <- a.enroll(r) })
 		s.equal("keys", r.add(b).read("kms.keys"), "key of a")
 		s.must(<-enrolled)
 		s.has(b.enroll(r), "not a storage host in the cluster")
@@ -125,7 +125,7 @@ func TestAJoinWaitsForTheMasterKeyOfAPod(t *testing.T) {
 		list := strings.Replace(twoHosts, "name: a,", "name: a, inCluster: true,", 1)
 		r, b := s.router(list), s.host("b")
 		s.must(s.firstHost(list).enroll(r))
-		time.AfterFunc(round/2, func() { r.write("master.key", ownKey.Hex()) })
+		time.AfterFunc(syncTime/2, func() { r.write("master.key", ownKey.Hex()) })
 		s.equal("master key", r.add(b).read("master.key"), ownKey.Hex())
 	})
 }

@@ -52,7 +52,7 @@ func (o *operator) follow(heading string, actions map[string]func()) {
 
 // settle waits for a delivery or poll, and restarts the daemons whose settings have changed.
 func (s *site) settle() {
-	s.pass(round)
+	s.pass(syncTime)
 	for _, m := range s.machines {
 		if m.restarts.Swap(0) > 0 && m.cancel != nil {
 			m.start()

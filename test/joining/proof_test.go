@@ -44,7 +44,7 @@ func (s *site) answer(r join.Request, apply applier) (outcome func() string, sto
 func (s *site) outcomeOf(r join.Request, apply applier) string {
 	outcome, stop := s.answer(r, apply)
 	defer stop()
-	s.pass(round)
+	s.pass(syncTime)
 	return outcome()
 }
 
@@ -118,7 +118,7 @@ func TestTheKeysGoOnlyToTheConnectionThatGaveTheProof(t *testing.T) {
 		defer stop()
 		s.pass(time.Second)
 		close(proceed)
-		s.pass(round)
+		s.pass(syncTime)
 		s.has(outcome(), "already used")
 	})
 }
@@ -149,7 +149,7 @@ func TestAMissedDeliveryLeavesNoWarningOnTheHost(t *testing.T) {
 			greetings.Add(1)
 			return send()
 		})
-		s.pass(round)
+		s.pass(syncTime)
 		s.equal("a call for a join", greetings.Load() > 0, true)
 		s.equal("warnings", a.warnings.Load(), 0)
 	})
@@ -159,7 +159,7 @@ func TestThePartnerOfAHolderWithdrawsItsTokens(t *testing.T) {
 	for name, withdraw := range map[string]func(b, c *machine, first join.Request){
 		"a removal": func(b, c *machine, first join.Request) {
 			b.s.must(c.join(first))
-			b.s.pass(round)
+			b.s.pass(syncTime)
 			b.remove("c")
 			b.s.must(b.Allow(b.s.Context(), "c"))
 		},
@@ -171,7 +171,7 @@ func TestThePartnerOfAHolderWithdrawsItsTokens(t *testing.T) {
 				b, c := a.add(s.host("b")), s.host("c")
 				first := a.invite(c)
 				withdraw(b, c, first)
-				s.pass(2 * round)
+				s.pass(2 * syncTime)
 				c.cannotJoin(first, "c was removed, or has joined with another token")
 			})
 		})
@@ -185,13 +185,13 @@ func TestAnEarlierTokenLiftsNoRemoval(t *testing.T) {
 		request := r.invite(n)
 		etcd := r.read("authority.json")
 		s.must(n.join(request))
-		s.pass(round)
+		s.pass(syncTime)
 		r.remove("n")
 		a.stop()
 		r.revert(etcd)
 		s.must(n.join(request))
 		a.start()
-		s.pass(5 * round)
+		s.pass(5 * syncTime)
 		s.has(n.connect(a), "was removed")
 	})
 }
@@ -202,9 +202,9 @@ func TestANewHolderKeepsItsTokensWithdrawn(t *testing.T) {
 		b, c := a.add(s.host("b")), s.host("c")
 		first := a.invite(c)
 		b.add(c)
-		s.pass(2 * round)
+		s.pass(2 * syncTime)
 		s.must(c.Restore(s.Context(), a.save()))
-		s.pass(2 * round)
+		s.pass(2 * syncTime)
 		c.stop()
 		s.has(s.host("c").join(first), "has joined with another token")
 	})

@@ -25,7 +25,7 @@ func TestARenamedHostJoins(t *testing.T) {
 			s.must(a.join(request))
 			s.equal("name and key", a.start().config.HostName+a.read("master.key"), "nas"+key)
 			r.remove("a")
-			s.pass(round)
+			s.pass(syncTime)
 			s.must(errors.Join(r.Problem(), n.connect(a)))
 		})
 	}

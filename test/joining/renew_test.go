@@ -20,7 +20,7 @@ func TestMachinesWorkAfterYearsAndThenRenew(t *testing.T) {
 			s.pass(years*year + time.Hour)
 			s.must(n.start().connect(a.start()))
 			r.start()
-			s.pass(round)
+			s.pass(syncTime)
 			s.equal("years left", []int{r.yearsLeft(), a.yearsLeft(), n.yearsLeft()}, "[10 10 10]")
 		}
 		s.equal("restarts", a.restarts.Load()+n.restarts.Load(), 0)
@@ -29,7 +29,7 @@ func TestMachinesWorkAfterYearsAndThenRenew(t *testing.T) {
 		s.pass(11 * year)
 		a.start()
 		r.start()
-		s.pass(round)
+		s.pass(syncTime)
 		s.must(r.connect(a))
 		s.has(n.start().connect(a), "expired")
 		s.must(r.add(n).connect(a))
@@ -78,7 +78,7 @@ func TestTheSettingsOfTheLastStartedHolderWin(t *testing.T) {
 		q.write("authority.json", string(r.save()))
 		s.pass(time.Second)
 		q.announce(twoHosts)
-		s.pass(round)
+		s.pass(syncTime)
 		s.equal("restarts", a.restarts.Load(), 1)
 		s.has(r.list(), "b not joined")
 	})
@@ -91,7 +91,7 @@ func TestAHostFollowsItsNewAddress(t *testing.T) {
 		a.address = "192.0.2.50"
 		s.has(n.connect(a.start()), "not 192.0.2.50")
 		r.announce(strings.Replace(twoHosts, "192.0.2.1", a.address, 1))
-		s.pass(round)
+		s.pass(syncTime)
 		s.must(n.connect(a))
 		s.has(n.start().config.Hosts, a.address)
 	})
@@ -108,10 +108,10 @@ func TestChangedSettingsRestartOnce(t *testing.T) {
 			{twoHosts + "sharedCertificates: false", "[1 1]"},
 		} {
 			r.announce(step[0])
-			s.pass(round)
+			s.pass(syncTime)
 			a.start()
 			n.start()
-			s.pass(round)
+			s.pass(syncTime)
 			s.equal("restarts for "+step[0], []int32{a.restarts.Swap(0), n.restarts.Swap(0)}, step[1])
 		}
 		s.equal("sharedCertificates", a.config.SharedCertificates || n.config.SharedCertificates, false)

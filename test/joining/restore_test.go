@@ -21,7 +21,7 @@ func (m *machine) revert(secret string) {
 	m.write("authority.json", secret)
 	m.s.must(os.Remove(m.path("identity-router.json")))
 	m.start()
-	m.s.pass(round)
+	m.s.pass(syncTime)
 }
 
 // follow lets pods enroll, and repeats that after the router has read the records of the hosts.
@@ -32,7 +32,7 @@ func (m *machine) follow(pods ...*machine) {
 				m.s.has(err, "was removed")
 			}
 		}
-		m.s.pass(round)
+		m.s.pass(syncTime)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestOlderKeysDoNotRemoveAnAllowedRouter(t *testing.T) {
 		q.stop()
 		r := s.router(oneHost)
 		s.must(r.Restore(s.Context(), saved))
-		s.pass(round)
+		s.pass(syncTime)
 		s.must(errors.Join(r.CheckNotRemoved(), r.connect(a)))
 	})
 }
@@ -139,7 +139,7 @@ func TestTheNewestKeysRepairARestoreOfEtcd(t *testing.T) {
 			}
 			s.must(r.Restore(s.Context(), saved))
 			a.start()
-			s.pass(round)
+			s.pass(syncTime)
 			s.must(errors.Join(r.Problem(), r.connect(a), n.connect(a)))
 			s.equal("list", r.list(), "a joined, n joined, o removed, r* joined")
 			s.has(o.enroll(r), "was removed")
@@ -181,7 +181,7 @@ func TestPodsReportTheirReturnToAReplacedCA(t *testing.T) {
 				s.has(r.Problem(), "a refuses n, which another CA has removed")
 				s.has(n.connect(a), "was removed")
 				r.remove("n")
-				s.pass(round)
+				s.pass(syncTime)
 			}
 			s.must(r.Problem())
 			s.has(r.list(), "n removed")
@@ -198,7 +198,7 @@ func TestARestoreKeepsTheKnowledgeOfWhoHadTheCA(t *testing.T) {
 		q := s.machine(certs.Router, "q")
 		q.write("authority.json", etcd)
 		q.announce(oneHost)
-		s.pass(round)
+		s.pass(syncTime)
 		q.stop()
 		r.revert(etcd)
 		s.has(r.remove("q").Open, "q had the CA")
@@ -210,7 +210,7 @@ func TestASuccessorGetsTheRemovalsThatItHasMissed(t *testing.T) {
 		a := s.firstHost(withPair)
 		b := a.add(s.host("b"))
 		a.add(s.node("n"))
-		s.pass(round)
+		s.pass(syncTime)
 		a.stop()
 		b.remove("n")
 		b.stop()
@@ -247,7 +247,7 @@ func TestARestoreOfEtcdReportsALaterHost(t *testing.T) {
 		r.add(s.host("a"))
 		etcd := r.read("authority.json")
 		r.announce(twoHosts).add(s.host("b"))
-		s.pass(round)
+		s.pass(syncTime)
 		r.configure("mode: router\nhostName: r\n" + oneHost).revert(etcd)
 		s.has(r.Problem(), "b has joined, but is no longer in hosts")
 		s.must(r.announce(twoHosts).Problem())
@@ -305,7 +305,7 @@ func TestTheNewestKeysKeepAnAllowedHost(t *testing.T) {
 		saved := r.save()
 		r.rejoin(a)
 		r.rejoin(b)
-		s.pass(round)
+		s.pass(syncTime)
 		s.must(errors.Join(r.Problem(), b.connect(a)))
 		r.revert(etcd)
 		s.must(r.Restore(s.Context(), saved))

@@ -36,9 +36,9 @@ const (
 )
 
 const (
-	// round is enough for one delivery or poll.
-	round = 20 * time.Second
-	year  = 365 * 24 * time.Hour
+	// syncTime is enough for one delivery or poll.
+	syncTime = 20 * time.Second
+	year     = 365 * 24 * time.Hour
 )
 
 // site is a network of machines.

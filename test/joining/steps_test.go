@@ -147,7 +147,7 @@ func TestEachStepOfAHolder(t *testing.T) {
 			n.start()
 		})
 		s.must(n.connect(a))
-		s.pass(round)
+		s.pass(syncTime)
 		for _, m := range s.machines {
 			s.equal("years left and hosts of "+m.name, []int{m.start().yearsLeft(), len(m.config.Hosts)}, "[10 2]")
 		}

@@ -140,7 +140,7 @@ func TestAPartnerDoesNotRefuseTheTokenOfTheOtherHolder(t *testing.T) {
 		c.cannotJoin(replaced, "was replaced")
 		s.intercept(func(method string, _ any, send func() error) error {
 			if method == string(machines.Admit) {
-				time.Sleep(round)
+				time.Sleep(syncTime)
 			}
 			return send()
 		})

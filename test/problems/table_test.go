@@ -36,7 +36,7 @@ type state struct {
 	machines        error
 	keys            status.Keys
 	kms             kms.Status
-	round           report.Reconcile
+	reconciled      report.Reconcile
 	pool            report.Pool
 	volume          report.Volume
 	replica         report.Replica
@@ -58,11 +58,11 @@ func healthy() *state {
 	now := time.Now()
 	return &state{
 		expires: now.Add(91 * day), keys: status.Keys{}, kms: kms.Status{Name: "vault"}, target: report.BackupTarget{Name: "offsite"},
-		round:   report.Reconcile{Ended: now, Unwanted: map[string]int{}},
-		pool:    report.Pool{Name: "tank", State: "ONLINE", UsedBytes: 89, AvailableBytes: 11},
-		volume:  report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
-		replica: report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
-		standby: status.Standby{Host: "b", Interval: time.Hour},
+		reconciled: report.Reconcile{Ended: now, Unwanted: map[string]int{}},
+		pool:       report.Pool{Name: "tank", State: "ONLINE", UsedBytes: 89, AvailableBytes: 11},
+		volume:     report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
+		replica:    report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
+		standby:    status.Standby{Host: "b", Interval: time.Hour},
 		failover: status.Failover{
 			Pool: "tank", Host: "a", Active: "a", Upkeep: status.Upkeep{Verified: now.Add(-34 * day)},
 			Copies: []status.Copy{{Host: "a", Current: true}, {Host: "b", Current: true}},
@@ -78,14 +78,14 @@ func always[T any](value T) func() T { return func() T { return value } }
 func (s *state) sources() monitoring.Sources {
 	s.pool.Volumes, s.failover.Cluster = []report.Volume{s.volume}, &s.cluster
 	if s.pool.Name != "" {
-		s.round.Pools = []report.Pool{s.pool}
+		s.reconciled.Pools = []report.Pool{s.pool}
 	}
 	return monitoring.Sources{
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires, IsMissing: s.expires.IsZero()}), Machines: always(s.machines),
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange),
-		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.round), Backups: always([]report.BackupTarget{s.target}),
+		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -134,7 +134,7 @@ func ofPool(reason status.Reason, severity volume.Severity) func(*state) {
 	return func(s *state) {
 		ofVolume(reason, severity).change(s)
 		if s.pool.Condition = &s.volume.Conditions[0]; severity == volume.Inaccessible {
-			s.pool.Err, s.round.Err = errCause, errCause
+			s.pool.Err, s.reconciled.Err = errCause, errCause
 		}
 	}
 }
@@ -181,8 +181,8 @@ var table = []row{
 	{"", "good", "healthy", ofPair, func(*state) {}},
 	{"", "good", "healthy", ofHost, oldCopy("the target of a migration", false)},
 	{"", "good", "healthy", local, func(s *state) { s.location, s.node.Direct = directory.Unknown, nil }},
-	{"", "good", "healthy", local, func(s *state) { s.pool.Name, s.round.Err = "", errCause }},
-	{"", "good", "healthy", ofHost, func(s *state) { s.round.Lost = []report.Entry{{ID: "moved/data"}} }},
+	{"", "good", "healthy", local, func(s *state) { s.pool.Name, s.reconciled.Err = "", errCause }},
+	{"", "good", "healthy", ofHost, func(s *state) { s.reconciled.Lost = []report.Entry{{ID: "moved/data"}} }},
 	{"", "good", "healthy", ofHost, func(s *state) { s.replica = report.Replica{Role: report.RoleStandby, Host: "b"} }},
 
 	{"DaemonStuck", critical, "stuck", ofHost, func(s *state) { s.stuck = errCause }},
@@ -199,14 +199,14 @@ var table = []row{
 	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},
 	{"PoolSuspended", critical, "pool tank unavailable", ofHost, ofPool("PoolSuspended", volume.Inaccessible)},
 	{"PoolUnavailable", critical, "pool tank unavailable", ofHost, ofPool("PoolUnavailable", volume.Inaccessible)},
-	{"PoolUnlisted", warning, "pool tank not listed", ofHost, func(s *state) { s.pool.Unlisted, s.round.Err = errCause, errCause }},
+	{"PoolUnlisted", warning, "pool tank not listed", ofHost, func(s *state) { s.pool.Unlisted, s.reconciled.Err = errCause, errCause }},
 	{"PoolNearlyFull", warning, "pool tank 91 % full", ofHost, func(s *state) { s.pool.UsedBytes, s.pool.AvailableBytes = 91, 9 }},
 	{"TrashEvicted", warning, "trash of pool tank evicted", ofHost, func(s *state) { s.pool.Trash = report.Trash{Evicted: 1, Recent: make([]report.Eviction, 1)} }},
 	{"ServerUnavailable", critical, "cable server unavailable", ofHost, ofVolume("ServerUnavailable", volume.Inaccessible).change},
-	{"ExportUnwanted", warning, "2 cable exports left over", ofHost, func(s *state) { s.round.Unwanted["cable"] = 2 }},
-	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.round.Err = errCause }},
+	{"ExportUnwanted", warning, "2 cable exports left over", ofHost, func(s *state) { s.reconciled.Unwanted["cable"] = 2 }},
+	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.reconciled.Err = errCause }},
 	{"ReconcileFailed", warning, "1 volume degraded", ofHost, func(s *state) { s.volume.Trouble = "the cause" }},
-	{"DatasetMissing", critical, "1 volume missing", ofHost, func(s *state) { s.round.Lost, s.volume.ID = []report.Entry{s.volume.Entry}, "tank/other" }},
+	{"DatasetMissing", critical, "1 volume missing", ofHost, func(s *state) { s.reconciled.Lost, s.volume.ID = []report.Entry{s.volume.Entry}, "tank/other" }},
 	ofVolume("PropertiesUnreadable", volume.Inaccessible),
 	ofVolume("EncryptionKeyMissing", volume.Inaccessible),
 	ofVolume("NotMounted", volume.Inaccessible),

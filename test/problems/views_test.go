@@ -69,8 +69,8 @@ func TestOnlyAKnownStateEndsAProblem(t *testing.T) {
 		"[WitnessLost Recovered]":        {lost, func(*state) {}},
 		"[WitnessLost FailoverUnknown]":  {lost, func(s *state) { s.cluster.Err = errCause }},
 		"[CopyDamaged]":                  {func(s *state) { s.failover.Upkeep.Damage = "the cause" }, func(s *state) { s.failover.Active = "b" }},
-		"[ExportUnwanted]":               {func(s *state) { s.round.Unwanted["cable"] = 1 }, func(s *state) { s.pool.Name = "" }},
-		"[]":                             {func(s *state) { s.notReady, s.round.Ended = errCause, time.Time{} }, func(*state) {}},
+		"[ExportUnwanted]":               {func(s *state) { s.reconciled.Unwanted["cable"] = 1 }, func(s *state) { s.pool.Name = "" }},
+		"[]":                             {func(s *state) { s.notReady, s.reconciled.Ended = errCause, time.Time{} }, func(*state) {}},
 	} {
 		var phases [][]kube.Finding
 		for _, change := range changes {

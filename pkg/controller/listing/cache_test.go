@@ -48,11 +48,11 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, pool: &counter{}, queue: []zfs.Event{{ID: "first"}}}
 	r.Cache = New(r.pool, parent)
-	r.want("the first round", 0, everything)
+	r.want("the first pass", 0, everything)
 	return r
 }
 
-// want runs one round, and checks which listings it repeats.
+// want runs one pass, and checks which listings it repeats.
 func (r *rig) want(when string, calls uint64, want scope) {
 	r.t.Helper()
 	before := *r.pool
@@ -106,7 +106,7 @@ func TestEventsInvalidateListings(t *testing.T) {
 		r := newRig(t)
 		r.queue = append(r.queue, e)
 		r.want(fmt.Sprintf("%+v", e), 0, want)
-		r.want("the next round", 0, nothing)
+		r.want("the next pass", 0, nothing)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestEventsThatChangeTombstones(t *testing.T) {
 		r.TakeTombstoneChanges()
 		r.queue = append(r.queue, e)
 		r.Update(r.queue, 0)
-		r.Update(r.queue, 0) // the first round has failed before its sweep
+		r.Update(r.queue, 0) // the first pass has failed before its sweep
 		if got := r.TakeTombstoneChanges(); got != want || r.TakeTombstoneChanges() {
 			t.Errorf("%+v: got %t, or the change is reported twice", e, got)
 		}
@@ -140,7 +140,7 @@ func TestLostEventsInvalidateEverything(t *testing.T) {
 	r := newRig(t)
 	r.queue = []zfs.Event{history("snapshot", parent+"/v@daily", "")}
 	r.want("after an overflow", 0, everything)
-	r.want("in the next round", 0, nothing)
+	r.want("in the next pass", 0, nothing)
 	r.queue = nil
 	r.want("without events", 0, everything)
 	r.want("again without events", 0, everything)
@@ -151,7 +151,7 @@ func TestCallsInvalidateListingsWithoutTheirEvents(t *testing.T) {
 	r.want("after a call without any event", 1, everything)
 	r.queue = append(r.queue, history("snapshot", "tank/other@a", ""))
 	r.want("after a call and an unrelated event", 2, datasets)
-	r.want("in the next round", 2, nothing)
+	r.want("in the next pass", 2, nothing)
 }
 
 func TestEverythingIsListedEachHour(t *testing.T) {

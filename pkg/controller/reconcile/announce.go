@@ -44,7 +44,7 @@ func (rc *Reconciler) isAway(ctx context.Context, p *pool.Pool) (away, stale boo
 
 // recordRestored records which of the running protocols had their exports restored by a reconcile.
 // before is the pool's state when that reconcile began.
-func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before pool.ImportState, running []string, records []*record.Volume, state *round) {
+func (rc *Reconciler) recordRestored(ctx context.Context, p *pool.Pool, before pool.ImportState, running []string, records []*record.Volume, state *pass) {
 	if rc.cfg.Movable == nil {
 		return
 	}
@@ -70,7 +70,7 @@ func (o outcome) mustWait(attempts int) bool {
 }
 
 // outcomes returns the outcome of each protocol.
-func (r *round) outcomes(records []*record.Volume) map[string]outcome {
+func (r *pass) outcomes(records []*record.Volume) map[string]outcome {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := map[string]outcome{}

@@ -52,7 +52,7 @@ func (rc *Reconciler) restoreVolumes(ctx context.Context, early *earlyTargets, b
 	return group.Wait()
 }
 
-func (rc *Reconciler) restoreAfterNFSStart(ctx context.Context, p *pool.Pool, before pool.ImportState, shares []*record.Volume, state *round) error {
+func (rc *Reconciler) restoreAfterNFSStart(ctx context.Context, p *pool.Pool, before pool.ImportState, shares []*record.Volume, state *pass) error {
 	wait, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
 	op.Every(wait, serverInterval, rc.isNFSStarting)

@@ -20,7 +20,7 @@ import (
 type earlyTargets struct {
 	rc    *Reconciler
 	p     *pool.Pool
-	state *round
+	state *pass
 	// slots limits the number of running writers.
 	slots   chan struct{}
 	writers sync.WaitGroup
@@ -33,7 +33,7 @@ type earlyTargets struct {
 	written []*record.Volume
 }
 
-func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *round) *earlyTargets {
+func (rc *Reconciler) newEarlyTargets(p *pool.Pool, state *pass) *earlyTargets {
 	return &earlyTargets{rc: rc, p: p, state: state, slots: make(chan struct{}, reconcileWorkers), started: map[string]bool{}}
 }
 

@@ -32,7 +32,7 @@ func (rc *Reconciler) awaitedProtocols(records []*record.Volume) (list []string)
 
 // openGates opens the gates of the protocols that are restored. A failure becomes the export error of
 // each published volume, which also delays the pool's announcement.
-func (rc *Reconciler) openGates(ctx context.Context, p *pool.Pool, before pool.ImportState, running []string, records []*record.Volume, state *round) {
+func (rc *Reconciler) openGates(ctx context.Context, p *pool.Pool, before pool.ImportState, running []string, records []*record.Volume, state *pass) {
 	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
 	outcomes := state.outcomes(records)
@@ -62,7 +62,7 @@ func (rc *Reconciler) countAttempt(key string, o outcome) (mustWait bool) {
 	return false
 }
 
-func (r *round) failProtocol(records []*record.Volume, protocol string, err error) {
+func (r *pass) failProtocol(records []*record.Volume, protocol string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rec := range records {

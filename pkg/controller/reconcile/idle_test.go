@@ -42,7 +42,7 @@ func (h idleHost) wantUntampered(attribute string) {
 	}
 }
 
-func TestIdleRoundReadsEachTargetOnce(t *testing.T) {
+func TestIdlePassReadsEachTargetOnce(t *testing.T) {
 	h := newIdleHost(t)
 	reads, attribute := h.passwordReads(func(string) {})
 	if reads != 1 {
@@ -53,7 +53,7 @@ func TestIdleRoundReadsEachTargetOnce(t *testing.T) {
 	h.wantUntampered(attribute)
 }
 
-func TestTargetIsReadAgainInASlowRound(t *testing.T) {
+func TestTargetIsReadAgainInASlowPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newIdleHost(t, func(c *controller.Config) { c.Operation = time.Minute })
 		h.queue.afterRead = func() { time.Sleep(11 * time.Second) }
@@ -74,9 +74,9 @@ func TestTargetIsReadAgainAfterACall(t *testing.T) {
 	h.wantUntampered(attribute)
 }
 
-// Parsing a volume takes dozens of allocations, so their number shows whether a round parses again.
+// Parsing a volume takes dozens of allocations, so their number shows whether a pass parses again.
 // The limit leaves room for the race detector, which makes sync.Pool drop items at random.
-func TestIdleRoundDoesLittleForAnUnpublishedVolume(t *testing.T) {
+func TestIdlePassDoesLittleForAnUnpublishedVolume(t *testing.T) {
 	const volumes, limit = 100, 20
 	h := newIdleHost(t)
 	allocations := func() float64 { return testing.AllocsPerRun(3, func() { h.wantListing("while idle", false) }) }

@@ -16,7 +16,7 @@ const maxNamedKeys = 2000
 
 // readKeyStates returns the states of the keys of a pool's volumes and tombstones. If the pool has no
 // encrypted volumes, it returns nil without running a command.
-func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume, state *round) (map[string]zfs.KeyState, error) {
+func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records []*record.Volume, state *pass) (map[string]zfs.KeyState, error) {
 	encrypted := slices.DeleteFunc(slices.Concat(records, p.Index.ListTombstones()), func(r *record.Volume) bool { return !r.IsEncrypted() })
 	if len(encrypted) == 0 {
 		return nil, nil
@@ -40,7 +40,7 @@ func (rc *Reconciler) readKeyStates(ctx context.Context, p *pool.Pool, records [
 // refreshKeys returns a copy of cached with the current states of the given volumes. ZFS cannot
 // unload the key of a mounted filesystem or an exported zvol, so only the others are read. The
 // result is false if the caller must list the pool instead, as after a concurrent deletion.
-func (rc *Reconciler) refreshKeys(ctx context.Context, cached map[string]zfs.KeyState, encrypted []*record.Volume, state *round) (map[string]zfs.KeyState, bool) {
+func (rc *Reconciler) refreshKeys(ctx context.Context, cached map[string]zfs.KeyState, encrypted []*record.Volume, state *pass) (map[string]zfs.KeyState, bool) {
 	mounts, err := rc.cfg.Host.Mounts(ctx)
 	if err != nil {
 		return nil, false

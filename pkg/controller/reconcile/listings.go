@@ -24,7 +24,7 @@ func newListings(z listing.ZFS, pools *pool.Set) map[*pool.Pool]*listing.Cache {
 	return all
 }
 
-// updateListings discards the cached listings that may be stale. The round must already track
+// updateListings discards the cached listings that may be stale. The pass must already track
 // the changes of calls, and must call the result before it lists the snapshots of a pool.
 func (rc *Reconciler) updateListings(ctx context.Context) (beforeSnapshots func(*pool.Pool)) {
 	// A cached listing is as old as the events, so the indexes must keep every change from now on.
@@ -34,7 +34,7 @@ func (rc *Reconciler) updateListings(ctx context.Context) (beforeSnapshots func(
 	events := sync.OnceValue(func() []zfs.Event { return rc.readEvents(ctx) })
 	update := func(p *pool.Pool) { rc.listings[p].Update(events(), p.CountChanges()) }
 	if !slices.ContainsFunc(rc.pools.All(), func(p *pool.Pool) bool { return p.Err() == nil }) {
-		// Nodes may be waiting for their exports, so read the events after those. The next round can
+		// Nodes may be waiting for their exports, so read the events after those. The next pass can
 		// then keep the listing of snapshots.
 		for _, cache := range rc.listings {
 			cache.Empty()

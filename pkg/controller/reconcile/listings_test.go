@@ -101,7 +101,7 @@ func TestRevokedAccessIsNotRestoredFromTheCache(t *testing.T) {
 		h.wantListing("after the call", true)
 		h.WantOpened()
 	})
-	t.Run("by a call during the round", func(t *testing.T) {
+	t.Run("by a call during the pass", func(t *testing.T) {
 		h := newIdleHost(t)
 		h.queue.afterRead = func() { rig.Must(t, h.Unpublish(t.Context(), h.volume.ID, rig.NodeA)) }
 		rig.Must(t, h.Reconcile(t.Context()))
@@ -130,8 +130,8 @@ func TestSnapshotTakenAfterTheEventsWereReadStaysIndexed(t *testing.T) {
 func TestUnreadableEventsMakeEachReconcileList(t *testing.T) {
 	h := newIdleHost(t)
 	h.queue.err = errors.New("zpool: command not found")
-	h.wantListing("in the first round", true)
-	h.wantListing("in the second round", true)
+	h.wantListing("in the first pass", true)
+	h.wantListing("in the second pass", true)
 }
 
 func TestFirstReconcileReadsEventsAfterTheExports(t *testing.T) {
@@ -141,7 +141,7 @@ func TestFirstReconcileReadsEventsAfterTheExports(t *testing.T) {
 	h.listed.snapshots.Store(0)
 	rig.Must(t, h.Reconcile(t.Context()))
 	if h.listed.snapshots.Load() > 0 {
-		t.Error("the second round lists the snapshots again")
+		t.Error("the second pass lists the snapshots again")
 	}
 }
 
@@ -162,8 +162,8 @@ func TestExportErrorMakesTheNextReconcileList(t *testing.T) {
 	exporter := &failingExporter{Exporter: rig.NopExporter{}}
 	h := newIdleHost(t, func(c *controller.Config) { c.Exporters = map[string]export.Exporter{volume.ISCSI: exporter} })
 	exporter.broken.Store(true)
-	h.wantListing("in the round that fails", false)
-	h.wantListing("in the next round", true)
+	h.wantListing("in the pass that fails", false)
+	h.wantListing("in the next pass", true)
 }
 
 // The second pool stays open, so the reconcile keeps reading the events.
@@ -172,7 +172,7 @@ func TestPoolIsListedAfterItWasUnusable(t *testing.T) {
 	rig.Must(t, h.Pool.Make("tank/other"))
 	rig.SecondPool(&h.Config)
 	h.Start()
-	h.wantListing("in the second round", true)
+	h.wantListing("in the second pass", true)
 	h.wantListing("while both pools are idle", false)
 	setDriver := func(name string) {
 		rig.Must(t, h.Pool.Set(t.Context(), storage.Parent, zfs.Setting{Name: volume.PropDriver, Value: name}))

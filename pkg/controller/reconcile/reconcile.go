@@ -30,7 +30,7 @@ func (rc *Reconciler) Reconcile(ctx context.Context) error { return rc.reconcile
 func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 	defer rc.pools.TrackChanges()() // before the exports are read, because a call outdates that reading too
 	isNFSStarting := rc.isNFSStarting()
-	state := newRound(rc.publisher.ReadTables(ctx))
+	state := newPass(rc.publisher.ReadTables(ctx))
 	state.wasNFSStarting = isNFSStarting
 	rc.heartbeat.Beat()
 	errs := rc.recordServers(state)
@@ -59,7 +59,7 @@ func (rc *Reconciler) reconcile(ctx context.Context, restored func()) error {
 }
 
 // recordServers returns the errors of the servers that are down, and updates the result of Ready.
-func (rc *Reconciler) recordServers(state *round) []error {
+func (rc *Reconciler) recordServers(state *pass) []error {
 	var errs []error
 	for _, protocol := range rc.publisher.Protocols() {
 		if err := state.before[protocol].Down; err != nil {
@@ -77,7 +77,7 @@ func (rc *Reconciler) recordServers(state *round) []error {
 }
 
 // finishRestore runs the steps that need the volumes of all pools.
-func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
+func (rc *Reconciler) finishRestore(ctx context.Context, state *pass) {
 	known, listed := map[string]*record.Volume{}, map[volume.ID]bool{}
 	complete := !state.unread.Load()
 	var keyed []*record.Volume
@@ -106,7 +106,7 @@ func (rc *Reconciler) finishRestore(ctx context.Context, state *round) {
 //
 // The operation timeout applies to opening the pool. The listing timeout, which can be
 // longer, applies to each listing.
-func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *round, restored func()) {
+func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *pass, restored func()) {
 	defer restored()
 	if away, stale := rc.isAway(ctx, p); away {
 		state.recordPoolError(p, p.ImportState().Refusal)
@@ -152,7 +152,7 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *ro
 
 // restorePool exports the published volumes of an open pool, and returns its datasets. Once the
 // volumes have been listed, the result has all of them, even if a later step fails.
-func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool.ImportState, state *round) (index.Listing, error) {
+func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool.ImportState, state *pass) (index.Listing, error) {
 	listCtx, cancel := context.WithTimeout(ctx, rc.pools.ListTimeout(p.Name))
 	defer cancel()
 	early := rc.newEarlyTargets(p, state)
@@ -177,7 +177,7 @@ func (rc *Reconciler) restorePool(ctx context.Context, p *pool.Pool, before pool
 
 // reconcileVolumes exports the published volumes of a pool. It logs and skips damaged
 // volumes.
-func (rc *Reconciler) reconcileVolumes(ctx context.Context, records []*record.Volume, state *round) error {
+func (rc *Reconciler) reconcileVolumes(ctx context.Context, records []*record.Volume, state *pass) error {
 	// Read the mount table once. Reading it for each volume would take quadratic time.
 	mounts, err := rc.cfg.Host.Mounts(ctx)
 	if err != nil {
@@ -210,7 +210,7 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, records []*record.Vo
 	return nil
 }
 
-func (rc *Reconciler) reconcileEach(ctx context.Context, list []*record.Volume, workers int, mounts map[string]string, state *round) {
+func (rc *Reconciler) reconcileEach(ctx context.Context, list []*record.Volume, workers int, mounts map[string]string, state *pass) {
 	var group errgroup.Group
 	group.SetLimit(workers)
 	for _, r := range list {
@@ -223,7 +223,7 @@ func (rc *Reconciler) reconcileEach(ctx context.Context, list []*record.Volume, 
 }
 
 // recordExport stores the result of reconcileVolume, and logs an error once.
-func (rc *Reconciler) recordExport(state *round, r *record.Volume, err error) {
+func (rc *Reconciler) recordExport(state *pass, r *record.Volume, err error) {
 	state.recordExportError(r.UUID, err)
 	if rc.logOnce.IsNewError(r.ID.String(), err) {
 		rc.pools.Log(r.ID).WithError(err).Error("cannot export published volume")
@@ -231,7 +231,7 @@ func (rc *Reconciler) recordExport(state *round, r *record.Volume, err error) {
 }
 
 // reconcileVolume updates a volume's export to match the volume's ZFS properties. r, mounts and
-// the optional surveyed hold readings from earlier in the round. If an RPC has changed the volume since
+// the optional surveyed hold readings from earlier in the pass. If an RPC has changed the volume since
 // then, reconcileVolume reads the current state instead.
 func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mounts map[string]string, exporters map[string]export.Exporter, surveyed export.Exporter) error {
 	return rc.pools.Background("reconcile", r.ID.Pool, r.ID.String()).Do(ctx, func(ctx context.Context) error {

@@ -31,7 +31,7 @@ func (rc *Reconciler) Last() report.Reconcile {
 func (rc *Reconciler) Stuck() error { return rc.heartbeat.Stuck() }
 
 // storeResult builds the result that Last returns.
-func (rc *Reconciler) storeResult(ctx context.Context, state *round, err error) {
+func (rc *Reconciler) storeResult(ctx context.Context, state *pass, err error) {
 	old := rc.Last()
 	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
 	if err != nil {
@@ -85,7 +85,7 @@ func lostVolumes(old, now report.Reconcile, gone map[string]bool) []report.Entry
 
 // poolResult builds the result for one pool. It starts from was, the result of the previous
 // reconcile.
-func (rc *Reconciler) poolResult(ctx context.Context, r *round, p *pool.Pool, was report.Pool) report.Pool {
+func (rc *Reconciler) poolResult(ctx context.Context, r *pass, p *pool.Pool, was report.Pool) report.Pool {
 	now := was
 	ctx, cancel := context.WithTimeout(ctx, rc.cfg.Operation)
 	defer cancel()
@@ -153,7 +153,7 @@ func withConditions(list []report.Volume, conditions ...volume.Condition) []repo
 
 // volumeResult builds the result for one volume. It counts a repair if the reconcile
 // restored the export.
-func (rc *Reconciler) volumeResult(ctx context.Context, state *round, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
+func (rc *Reconciler) volumeResult(ctx context.Context, state *pass, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
 	e := report.Volume{Entry: rc.observer.Entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
 	if err := state.exportErrs[rec.UUID]; err != nil {

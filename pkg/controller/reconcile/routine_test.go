@@ -53,7 +53,7 @@ func (c *countedExporter) List(ctx context.Context) ([]export.Status, error) {
 	return c.Exporter.List(ctx)
 }
 
-func TestRoutineRoundReadsCorrectExportsOnce(t *testing.T) {
+func TestRoutinePassReadsCorrectExportsOnce(t *testing.T) {
 	h := newIdleHost(t)
 	counted := &countedExporter{Exporter: h.Exporters(storage.Quiet())[volume.ISCSI]}
 	h.Config.Exporters = map[string]export.Exporter{volume.ISCSI: counted}
@@ -67,7 +67,7 @@ func TestRoutineRoundReadsCorrectExportsOnce(t *testing.T) {
 	h.WantOpened("worker-a")
 }
 
-func TestRoutineRoundSkipsTheSnapshotsOfTombstones(t *testing.T) {
+func TestRoutinePassSkipsTheSnapshotsOfTombstones(t *testing.T) {
 	h := newIdleHost(t)
 	gone := h.MustCreate(rig.Request("gone", volume.NFS))
 	rig.Must(t, h.Pool.TakeSnapshot(rig.Parent+"/gone@hourly"))
@@ -84,7 +84,7 @@ func TestRoutineRoundSkipsTheSnapshotsOfTombstones(t *testing.T) {
 	h.WantDatasets("v")
 }
 
-func TestRoutineRoundReadsTheTrashOnlyWhenAVolumeExpires(t *testing.T) {
+func TestRoutinePassReadsTheTrashOnlyWhenAVolumeExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newIdleHost(t)
 		old := h.MustCreate(rig.With(rig.Request("old", volume.NFS), "keepDeleted", "1h"))
@@ -110,13 +110,13 @@ func TestTrashIsMeasuredWhileAFullPoolHasDeletedClones(t *testing.T) {
 	h.wantReads("while the pool lacks its headroom", "inventory "+rig.Parent)
 }
 
-func TestRoutineRoundReadsOnlyKeysThatCanBeUnloaded(t *testing.T) {
+func TestRoutinePassReadsOnlyKeysThatCanBeUnloaded(t *testing.T) {
 	h := newIdleHost(t, rig.WithKMS(t))
 	h.MustCreate(rig.Encrypted("mounted", volume.NFS))
 	h.MustPublish(rig.To(h.MustCreate(rig.Encrypted("exported", volume.ISCSI)), rig.NodeA))
 	h.MustCreate(rig.Encrypted("closed", volume.ISCSI))
 	h.settle()
-	h.wantReads("in an idle round", "keystatesof closed")
+	h.wantReads("in an idle pass", "keystatesof closed")
 
 	rig.Must(t, h.Pool.UnloadKey(t.Context(), rig.Parent+"/closed"))
 	rig.Must(t, h.LoseConfigfs(t.Context()))

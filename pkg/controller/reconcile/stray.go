@@ -19,7 +19,7 @@ import (
 //
 // Unless allRead is true, the export of an unknown volume is not removed, because the volume could
 // be in a pool that is not imported. The exports of a refused pool are always removed.
-func (rc *Reconciler) removeStray(ctx context.Context, state *round, known map[string]*record.Volume, allRead bool) {
+func (rc *Reconciler) removeStray(ctx context.Context, state *pass, known map[string]*record.Volume, allRead bool) {
 	state.after = map[string]publish.Table{}
 	for _, protocol := range rc.publisher.Protocols() {
 		if rc.wasCorrect(state, protocol) {
@@ -78,9 +78,9 @@ func (rc *Reconciler) isRefused(ctx context.Context, st export.Status) bool {
 	})
 }
 
-// wasCorrect reports whether a round began with an open export for each published volume of a
-// protocol, and with no other export. The round then skips its second reading of the exports.
-func (rc *Reconciler) wasCorrect(state *round, protocol string) bool {
+// wasCorrect reports whether a pass began with an open export for each published volume of a
+// protocol, and with no other export. The pass then skips its second reading of the exports.
+func (rc *Reconciler) wasCorrect(state *pass, protocol string) bool {
 	table, published := state.before[protocol], 0
 	for _, p := range rc.pools.All() {
 		for _, rec := range state.records[p.Name] {

@@ -19,7 +19,7 @@ import (
 
 // unlockAndExport unlocks and exports the volumes of a pool. Each KMS has its own workers, so
 // a KMS that hangs delays only its own locked volumes.
-func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *round) error {
+func (rc *Reconciler) unlockAndExport(ctx context.Context, p *pool.Pool, records []*record.Volume, state *pass) error {
 	keys, err := rc.readKeyStates(ctx, p, records, state)
 	var ready []*record.Volume
 	byKMS := map[string][]*record.Volume{}
@@ -53,7 +53,7 @@ type unlockPass struct {
 	p      *pool.Pool
 	client *kms.Client // nil if the KMS is not configured
 	states map[string]zfs.KeyState
-	state  *round
+	state  *pass
 	// loaded is the set of encryption roots that this pass has unlocked.
 	loaded sync.Map
 	// outage is set once the KMS is found to be down. The remaining volumes then fail without
@@ -168,7 +168,7 @@ func (rc *Reconciler) hasKMSReturned() (returned bool) {
 
 // relockIdle unloads the keys of unpublished volumes that have the parameter relock. Such a
 // key can still be loaded after a crash or a failed relock.
-func (rc *Reconciler) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *round) {
+func (rc *Reconciler) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *pass) {
 	byRoot := map[string][]*record.Volume{}
 	for _, r := range slices.Concat(records, p.Index.ListTombstones()) {
 		if key := keys[r.Dataset.Name]; key.Loaded {

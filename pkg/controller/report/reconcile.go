@@ -23,6 +23,7 @@ type Reconcile struct {
 	// remove.
 	Unwanted map[string]int
 	// Rounds counts the reconciles since startup. Failed counts those that returned an error.
+	// Hosts send both to routers under these names.
 	Rounds, Failed uint64
 	// Repairs counts the repairs since startup, by kind.
 	Repairs map[Repair]uint64

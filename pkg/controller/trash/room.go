@@ -39,7 +39,7 @@ func lacksSpace(err error) bool {
 // the eviction are fault.Unavailable, so that the orchestrator retries. The caller must not hold the lock of a trash.
 func (b *Bin) WithRoom(ctx context.Context, call func() error, needs NeedsFunc) error {
 	// The call is repeated once without a new eviction, because ZFS may have been freeing blocks.
-	for idleRounds := 0; ; {
+	for idleAttempts := 0; ; {
 		before := b.countEvictions()
 		refusal := call()
 		if !lacksSpace(refusal) || !b.usesTrash() {
@@ -50,9 +50,9 @@ func (b *Bin) WithRoom(ctx context.Context, call func() error, needs NeedsFunc) 
 			return fault.New(fault.Unavailable, "cannot free the space of deleted volumes: %v; retry later", err)
 		}
 		if b.countEvictions() == before {
-			idleRounds++
+			idleAttempts++
 		}
-		if !fits || idleRounds > 1 {
+		if !fits || idleAttempts > 1 {
 			return refusal
 		}
 	}

@@ -27,10 +27,10 @@ import (
 )
 
 const (
-	// roundInterval is the time between two deliveries, and knockInterval that between two calls of an invited machine.
-	roundInterval = 15 * time.Second
-	knockInterval = time.Second
-	callTimeout   = 20 * time.Second
+	// deliveryInterval is the time between two deliveries, and knockInterval that between two calls of an invited machine.
+	deliveryInterval = 15 * time.Second
+	knockInterval    = time.Second
+	callTimeout      = 20 * time.Second
 )
 
 // Config holds the settings and dependencies of a Service.
@@ -90,9 +90,9 @@ func (a *Service) Run(ctx context.Context) {
 		})
 	})
 	var once op.LogOnce
-	for range (retry.Backoff{First: 200 * time.Millisecond, Max: roundInterval}).Attempts(ctx) {
-		silent, err := a.round(ctx)
-		if a.problem.Store(&err); once.IsNewError("round", err) && ctx.Err() == nil {
+	for range (retry.Backoff{First: 200 * time.Millisecond, Max: deliveryInterval}).Attempts(ctx) {
+		silent, err := a.syncHosts(ctx)
+		if a.problem.Store(&err); once.IsNewError("delivery", err) && ctx.Err() == nil {
 			a.cfg.Log.WithError(err).Warn("cannot update all machines")
 		}
 		// These machines can be repeating a join, or waiting with a token that must be refused.
@@ -102,7 +102,7 @@ func (a *Service) Run(ctx context.Context) {
 	}
 }
 
-// Problem returns the reason why the last round left a machine out of date, or nil.
+// Problem returns the reason why the last delivery left a machine out of date, or nil.
 func (a *Service) Problem() error {
 	if err := a.problem.Load(); err != nil {
 		return *err
@@ -118,8 +118,8 @@ func (a *Service) CheckNotRemoved() error {
 	return fault.New(fault.Precondition, "machine %[1]s was removed, so all hosts refuse it: start a holder of the CA on another machine, in a cluster with router.nodeNames; only there can you run `tarn machines allow %[1]s`", a.cfg.Name)
 }
 
-// round delivers the roster, and returns the addresses of the hosts outside the cluster that did not take it.
-func (a *Service) round(ctx context.Context) (silent []string, err error) {
+// syncHosts delivers the roster, and returns the addresses of the hosts outside the cluster that did not take it.
+func (a *Service) syncHosts(ctx context.Context) (silent []string, err error) {
 	s, err := a.maintain(ctx)
 	if errors.Is(err, ErrNotHolder) {
 		return nil, nil

@@ -29,14 +29,14 @@ type Config struct {
 type Poller struct {
 	cfg     Config
 	reader  *Reader
-	last    atomic.Pointer[round]
+	last    atomic.Pointer[sample]
 	logOnce op.LogOnce
 }
 
 // NewPoller returns a poller. Call Run to start it.
 func NewPoller(cfg Config) *Poller {
 	p := &Poller{cfg: cfg, reader: NewReader(cfg.Hosts)}
-	p.last.Store(&round{})
+	p.last.Store(&sample{})
 	return p
 }
 
@@ -71,7 +71,7 @@ func (p *Poller) poll(ctx context.Context) {
 	p.last.Store(&next)
 }
 
-func (r *round) indexOf(address string) int {
+func (r *sample) indexOf(address string) int {
 	return slices.IndexFunc(r.members, func(m member) bool { return m.Server == address })
 }
 

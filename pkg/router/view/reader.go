@@ -27,17 +27,17 @@ type Reader struct {
 // NewReader returns a reader for the hosts of a set.
 func NewReader(set *hosts.Set) *Reader { return &Reader{set: set, timeout: answerTimeout} }
 
-// round is the result of one call of getStatus on each host. Its lists have the order of fleet.Hosts.
-type round struct {
+// sample is the result of one call of getStatus on each host. Its lists have the order of fleet.Hosts.
+type sample struct {
 	fleet    status.Fleet
 	members  []member
 	findings [][]kube.Finding
 	metrics  []monitoring.Families
 }
 
-func (r *Reader) read(ctx context.Context, isLeader bool, volumeMetricsLimit int) round {
+func (r *Reader) read(ctx context.Context, isLeader bool, volumeMetricsLimit int) sample {
 	all, pools := r.set.Hosts(), r.set.Pools()
-	result := round{members: assign(all, pools)}
+	result := sample{members: assign(all, pools)}
 	share := (volumeMetricsLimit + len(result.members) - 1) / len(result.members)
 	answers, errs := callAll(ctx, result.members, r.timeout, func(ctx context.Context, m member) (hostStatus, error) {
 		return getStatus.Call(ctx, m, statusRequest{Pools: m.pools, IsLeader: isLeader, Server: m.Server, VolumeMetricsLimit: share})

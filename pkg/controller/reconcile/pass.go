@@ -14,12 +14,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// surveyLifetime limits the age of the reading with which a round compares an export. After a slow
-// listing, the round reads each export again.
+// surveyLifetime limits the age of the reading with which a pass compares an export. After a slow
+// listing, the pass reads each export again.
 const surveyLifetime = 10 * time.Second
 
-// round collects the results of a running reconcile.
-type round struct {
+// pass collects the results of a running reconcile.
+type pass struct {
 	began time.Time
 	// before and after are the kernel's exports at the start and the end of the reconcile.
 	before, after map[string]publish.Table
@@ -43,15 +43,15 @@ type round struct {
 	lost       map[string]bool // UUIDs of published volumes that have disappeared
 }
 
-func newRound(before map[string]publish.Table) *round {
-	return &round{
+func newPass(before map[string]publish.Table) *pass {
+	return &pass{
 		began: time.Now(), before: before, unwanted: map[string]int{}, records: map[string][]*record.Volume{}, errs: map[string]error{},
 		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
 	}
 }
 
-// recentSurvey returns the exporter that remembers the round's first reading, or nil.
-func (r *round) recentSurvey(protocol string) export.Exporter {
+// recentSurvey returns the exporter that remembers the pass's first reading, or nil.
+func (r *pass) recentSurvey(protocol string) export.Exporter {
 	if time.Since(r.began) > surveyLifetime {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (r *round) recentSurvey(protocol string) export.Exporter {
 
 // recordMissingKeys records the datasets that a reconcile could not mount because their key
 // is not loaded.
-func (r *round) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
+func (r *pass) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var locked []string
@@ -73,7 +73,7 @@ func (r *round) recordMissingKeys(p *pool.Pool, records []*record.Volume) {
 }
 
 // recordPool stores the volumes of a pool, and the reason why they could not be restored.
-func (r *round) recordPool(p *pool.Pool, records []*record.Volume, err error) {
+func (r *pass) recordPool(p *pool.Pool, records []*record.Volume, err error) {
 	if err != nil {
 		r.unread.Store(true)
 	}
@@ -84,32 +84,32 @@ func (r *round) recordPool(p *pool.Pool, records []*record.Volume, err error) {
 }
 
 // recordPoolError stores an error that does not prevent the removal of stray exports.
-func (r *round) recordPoolError(p *pool.Pool, err error) {
+func (r *pass) recordPoolError(p *pool.Pool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.errs[p.Name] = err
 }
 
-func (r *round) recordExportError(uuid string, err error) {
+func (r *pass) recordExportError(uuid string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.exportErrs[uuid] = err
 }
 
-func (r *round) countRepair(kind report.Repair) {
+func (r *pass) countRepair(kind report.Repair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.repairs[kind]++
 }
 
-func (r *round) setLocked(rec *record.Volume, locked bool) {
+func (r *pass) setLocked(rec *record.Volume, locked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.locked[rec.Dataset.Name] = locked
 }
 
 // isLocked reports whether the dataset has a wrapped key that is not loaded.
-func (r *round) isLocked(dataset string) bool {
+func (r *pass) isLocked(dataset string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.locked[dataset]
