@@ -69,13 +69,13 @@ func (o *output) String() string {
 // process is a running node service whose mount(8) blocks until release is called.
 type process struct {
 	*testing.T
-	dir    string
-	socket string
-	cmd    *exec.Cmd
-	log    output
-	gate   *os.File
-	exit   chan error
-	conn   *grpc.ClientConn
+	dir     string
+	socket  string
+	cmd     *exec.Cmd
+	log     output
+	unblock *os.File
+	exit    chan error
+	conn    *grpc.ClientConn
 }
 
 func start(t *testing.T, more ...string) *process {
@@ -87,13 +87,13 @@ func start(t *testing.T, more ...string) *process {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	p := &process{T: t, dir: dir, socket: dir + "/csi.sock", exit: make(chan error, 1)}
 	tools := filepath.Join(dir, "bin")
-	script := "#!/bin/sh\necho started >" + dir + "/started\nread line <" + dir + "/gate\necho released >&2\nexit 32\n"
+	script := "#!/bin/sh\necho started >" + dir + "/started\nread line <" + dir + "/unblock\necho released >&2\nexit 32\n"
 	if err := errors.Join(os.Mkdir(tools, 0o755), os.WriteFile(tools+"/mount", []byte(script), 0o755),
-		os.Symlink("mount", tools+"/mount.nfs"), syscall.Mkfifo(dir+"/gate", 0o600)); err != nil {
+		os.Symlink("mount", tools+"/mount.nfs"), syscall.Mkfifo(dir+"/unblock", 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	// A FIFO opened read-write buffers data until a reader arrives.
-	if p.gate, err = os.OpenFile(dir+"/gate", os.O_RDWR, 0); err != nil {
+	if p.unblock, err = os.OpenFile(dir+"/unblock", os.O_RDWR, 0); err != nil {
 		t.Fatal(err)
 	}
 	p.cmd = command(t, append([]string{"serve", "--mode=node", "--protocols=nfs", "--node-name=worker-1", "--node-address=192.0.2.21",
@@ -107,7 +107,7 @@ func start(t *testing.T, more ...string) *process {
 	go func() { p.exit <- p.cmd.Wait(); close(ended) }()
 	t.Cleanup(func() {
 		_ = p.cmd.Process.Kill()
-		_ = p.gate.Close()
+		_ = p.unblock.Close()
 		<-ended
 		if t.Failed() {
 			t.Logf("the log:\n%s", p.log.String())
@@ -133,7 +133,7 @@ func (p *process) listens() bool {
 // release unblocks a waiting mount(8).
 func (p *process) release() {
 	p.Helper()
-	if _, err := p.gate.WriteString("\n"); err != nil {
+	if _, err := p.unblock.WriteString("\n"); err != nil {
 		p.Fatal(err)
 	}
 }

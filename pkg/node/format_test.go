@@ -190,7 +190,7 @@ func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
 		"the daemon ended in mkfs": func(e *env, v *vol) {
 			e.abandonStage(v)
 			must(e.t, e.call(e.s.Drain))
-			e.ToolGate = nil
+			e.UnblockTool = nil
 			if len(e.Sessions) != 0 {
 				e.t.Error("the failed stage has left a session")
 			}
@@ -226,10 +226,10 @@ func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
 }
 
 // abandonStage starts a stage and abandons the call while mkfs or fsck runs. The tool keeps waiting
-// for e.ToolGate.
+// for e.UnblockTool.
 func (e *env) abandonStage(v *vol) {
 	e.t.Helper()
-	e.ToolGate, e.ToolStarted = make(chan struct{}), make(chan struct{}, 2)
+	e.UnblockTool, e.ToolStarted = make(chan struct{}), make(chan struct{}, 2)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() { <-e.ToolStarted; cancel() }()
@@ -251,7 +251,7 @@ func TestMkfsAndCheckOutliveTheirCaller(t *testing.T) {
 			}
 			wantKind(t, e.stage(v.stageRequest()), fault.Busy)
 			wantKind(t, e.unstage(v, v.staging), fault.Busy)
-			close(e.ToolGate)
+			close(e.UnblockTool)
 			must(t, e.call(e.s.operations.Drain))
 			e.wantClean()
 			must(t, e.stage(v.stageRequest()))

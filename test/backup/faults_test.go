@@ -60,7 +60,7 @@ func (h *host) resticOf(command string) int {
 }
 
 func TestKilledRestic(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	h.survives(func(command string) {
 		p := h.begin(command)
 		check(t, unix.Kill(h.resticOf(command), unix.SIGKILL))
@@ -69,7 +69,7 @@ func TestKilledRestic(t *testing.T) {
 }
 
 func TestKilledDaemon(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	h.survives(func(command string) {
 		p := h.begin(command)
 		restic := h.resticOf(command)
@@ -81,12 +81,12 @@ func TestKilledDaemon(t *testing.T) {
 }
 
 func TestHungTarget(t *testing.T) {
-	h := newGatedHost(t, "timeout: 15s")
+	h := newProxiedHost(t, "timeout: 15s")
 	h.survives(func(command string) { h.wantError(h.begin(command).wait(), "no progress") })
 }
 
 func TestFullTarget(t *testing.T) {
-	h := newGatedHost(t, "timeout: 15s")
+	h := newProxiedHost(t, "timeout: 15s")
 	claims, contents := h.prepareFaults()
 	store, run := filepath.Dir(h.target.dir), h.begin("run shop/data")
 	h.sh("mount", "-o", fmt.Sprint("remount,size=", 4*mib), store)
@@ -104,7 +104,7 @@ func TestFullTarget(t *testing.T) {
 }
 
 func TestWrongPassword(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, contents := h.prepareFaults()
 	run := h.begin("run shop/data") // saves its data, but no receipt
 	check(t, os.WriteFile(h.pool.Dir+"/offsite.env", []byte(strings.Replace(secrets, password, "mistyped", 1)), 0o600))

@@ -17,7 +17,7 @@ import (
 )
 
 // beginRead changes a volume, and holds its backup.
-func (g *gatedHost) beginRead(c *claim) (p pending, content string) {
+func (g *proxiedHost) beginRead(c *claim) (p pending, content string) {
 	g.Helper()
 	content = c.change()
 	return g.begin("run shop/" + c.name), content
@@ -33,7 +33,7 @@ func (h *host) wantNoVolume() {
 }
 
 func TestDelete(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, contents := h.pair()
 	bystander := h.create("bystander", "nfs", 8*mib, "backup=none", "backups=none")
 	for _, c := range claims {
@@ -49,7 +49,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestTrash(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, _ := h.pair("keepDeleted=1d")
 	for _, c := range claims {
 		run, _ := h.beginRead(c)
@@ -73,7 +73,7 @@ func (c *claim) source() *csi.VolumeContentSource {
 }
 
 func TestClones(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, _ := h.pair()
 	for _, c := range claims {
 		run, content := h.beginRead(c)
@@ -89,7 +89,7 @@ func TestClones(t *testing.T) {
 }
 
 func TestRollback(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, contents := h.pair()
 	for i, c := range claims {
 		h.ok(h.controller().CreateSnapshot(h.deadline(), &csi.CreateSnapshotRequest{Name: "good-" + c.name, SourceVolumeId: c.id}))
@@ -104,8 +104,8 @@ func TestRollback(t *testing.T) {
 	h.wantClean()
 }
 
-func newMovableHost(t *testing.T) *gatedHost {
-	h := newGatedHost(t, "")
+func newMovableHost(t *testing.T) *proxiedHost {
+	h := newProxiedHost(t, "")
 	check(t, certs.Create(filepath.Join(h.daemon.Dir, "state", "certs"), nil))
 	h.daemon.Args = append(h.daemon.Args, "--directory-address", harness.Address, "--directory-server", harness.Address)
 	h.restart()
@@ -170,7 +170,7 @@ func TestTakeover(t *testing.T) {
 }
 
 func TestKeys(t *testing.T) {
-	h := newGatedHost(t, "", "kms")
+	h := newProxiedHost(t, "", "kms")
 	for _, kind := range []string{"nfs", "block"} {
 		c := h.create(kind, kind, 2*mib, "encryption=on", "relock=onUnpublish")
 		backUpLocked := func() bool {
@@ -201,7 +201,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestRecursiveSnapshots(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	claims, _ := h.pair()
 	for _, c := range claims {
 		run, content := h.beginRead(c)
@@ -281,7 +281,7 @@ func TestFullPool(t *testing.T) {
 
 // A reconcile must neither sweep nor lock the datasets that are in use.
 func TestReconcile(t *testing.T) {
-	h := newGatedHost(t, "", "kms")
+	h := newProxiedHost(t, "", "kms")
 	h.daemon.Args = append(h.daemon.Args, "--reconcile-interval", "10s")
 	h.restart()
 	disk := h.create("db", "block", 2*mib, "encryption=on", "relock=onUnpublish")
@@ -302,7 +302,7 @@ func TestReconcile(t *testing.T) {
 
 // Without systemd, a host's mounts can be private. An unmount then does not reach restic's namespace.
 func TestPrivateMounts(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	h.sh("mount", "--make-rprivate", "/")
 	files, bystander := h.create("data", "nfs", 8*mib), h.create("bystander", "nfs", 8*mib, "backup=none", "backups=none")
 	run, _ := h.beginRead(files)

@@ -13,7 +13,7 @@ var boot = flag.Int("boot", 0, "the number of power cuts so far")
 // TestBoot is one boot of TestPowerCuts. Only the files in /mnt/offsite are safe from the cut.
 func TestBoot(t *testing.T) {
 	const dir, offsite = "/var/tank", "/mnt/offsite/"
-	h, s := &gatedHost{}, &target{t: t, dir: offsite + "bucket"}
+	h, s := &proxiedHost{}, &target{t: t, dir: offsite + "bucket"}
 	check(t, os.MkdirAll(dir, 0o755), os.RemoveAll(dir+"/daemon/run")) // like /run
 	h.host = hostAt(t, dir, h.guard(s.serveS3()))
 	t.Cleanup(h.destroy)

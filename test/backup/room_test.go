@@ -17,13 +17,13 @@ import (
 
 // crowdedHost has a small pool, in which a pod keeps writing to ext4.
 type crowdedHost struct {
-	*gatedHost
+	*proxiedHost
 	pod string
 }
 
 // newCrowdedHost returns a pool of about 110 MiB, of which jobs must leave 5%.
 func newCrowdedHost(t *testing.T, kms ...string) *crowdedHost {
-	h := &crowdedHost{gatedHost: newGatedHost(t, "", kms...)}
+	h := &crowdedHost{proxiedHost: newProxiedHost(t, "", kms...)}
 	h.daemon.Kill()
 	check(t, h.pool.Down(t.Context()))
 	h.sh("../../hack/zpool/up", h.pool.Name, h.pool.Dir, "256M")

@@ -108,7 +108,7 @@ func (h *host) awaitLog(pattern string) {
 
 // Neither a reader, nor its bookmark, nor scheduled snapshots prevent an eviction.
 func TestEviction(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	h.create("reserved", "nfs", 100*mib, withoutBackups("thin=false")...) // makes the headroom exceed 10 MiB
 	for _, kind := range []string{"nfs", "block"} {
 		c, other := h.create(kind, kind, 8*mib, schedule, "keepDeleted=1d", "zfs.compression=off"), h.create(kind+"-other", kind, 2*mib)

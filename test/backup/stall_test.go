@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// changeLittle writes too little for the gate, and returns the volume's content.
+// changeLittle writes too little for the proxy to hold it, and returns the volume's content.
 func (c *claim) changeLittle() string {
 	c.Helper()
 	check(c, writeAt(c.file(), 0, random(1000)))
@@ -23,7 +23,7 @@ func (c *claim) changeLittle() string {
 }
 
 func TestSlowUploadDelaysNoOtherVolume(t *testing.T) {
-	h := newGatedHost(t, "bandwidthBytes: 1Mi")
+	h := newProxiedHost(t, "bandwidthBytes: 1Mi")
 	early, large := h.create("early", "nfs", 8*mib), h.create("large", "block", 2*mib)
 	early.changeLittle()
 	large.change()
@@ -55,7 +55,7 @@ func moveClock(t *testing.T, by time.Duration) {
 }
 
 func TestUnfinishedUploadOutlastsThePrune(t *testing.T) {
-	h := newGatedHost(t, "")
+	h := newProxiedHost(t, "")
 	h.create("old", "nfs", 8*mib).changeLittle()
 	h.rows("run")
 	large := h.create("large", "nfs", 8*mib)
@@ -103,7 +103,7 @@ func (h *host) neighbor() *host {
 }
 
 func TestHostsShareARepository(t *testing.T) {
-	h := newGatedHost(t, "bandwidthBytes: 1Mi")
+	h := newProxiedHost(t, "bandwidthBytes: 1Mi")
 	old, own := h.create("old", "nfs", 8*mib), h.create("own", "nfs", 8*mib)
 	old.change()
 	h.backup("run", 2)

@@ -40,7 +40,7 @@ type pods struct {
 	t        *testing.T
 	n        csiv1.NodeClient
 	c        csiv1.ControllerClient
-	gate     *gate
+	flaky    *flakyController
 	protocol string
 	config   ephemeral.Config
 	chap     volume.CHAPMode
@@ -48,13 +48,13 @@ type pods struct {
 	empty []string
 }
 
-// gate wraps a local or remote controller and becomes unavailable after a number of calls.
-type gate struct {
+// flakyController wraps a local or remote controller and becomes unavailable after a number of calls.
+type flakyController struct {
 	ephemeral.Controller
 	left int // remaining calls; negative means unlimited
 }
 
-func (g *gate) pass() error {
+func (g *flakyController) pass() error {
 	if g.left == 0 {
 		return fault.New(fault.Unavailable, "nobody listens")
 	}
@@ -62,35 +62,35 @@ func (g *gate) pass() error {
 	return nil
 }
 
-func (g *gate) Get(ctx context.Context, id string) (volume.Volume, error) {
+func (g *flakyController) Get(ctx context.Context, id string) (volume.Volume, error) {
 	if err := g.pass(); err != nil {
 		return volume.Volume{}, err
 	}
 	return g.Controller.Get(ctx, id)
 }
 
-func (g *gate) Create(ctx context.Context, r provision.CreateRequest) (volume.Volume, error) {
+func (g *flakyController) Create(ctx context.Context, r provision.CreateRequest) (volume.Volume, error) {
 	if err := g.pass(); err != nil {
 		return volume.Volume{}, err
 	}
 	return g.Controller.Create(ctx, r)
 }
 
-func (g *gate) Publish(ctx context.Context, r publish.Request) (map[string]string, error) {
+func (g *flakyController) Publish(ctx context.Context, r publish.Request) (map[string]string, error) {
 	if err := g.pass(); err != nil {
 		return nil, err
 	}
 	return g.Controller.Publish(ctx, r)
 }
 
-func (g *gate) Unpublish(ctx context.Context, id, node string) error {
+func (g *flakyController) Unpublish(ctx context.Context, id, node string) error {
 	if err := g.pass(); err != nil {
 		return err
 	}
 	return g.Controller.Unpublish(ctx, id, node)
 }
 
-func (g *gate) Delete(ctx context.Context, id string) error {
+func (g *flakyController) Delete(ctx context.Context, id string) error {
 	if err := g.pass(); err != nil {
 		return err
 	}
@@ -108,13 +108,13 @@ func eachOfPods(t *testing.T, test func(*pods)) {
 }
 
 func newPods(t *testing.T, protocol string, socket bool) *pods {
-	p := &pods{answers: answers{t}, t: t, gate: &gate{left: -1}, protocol: protocol, chap: volume.CHAPDerived}
+	p := &pods{answers: answers{t}, t: t, flaky: &flakyController{left: -1}, protocol: protocol, chap: volume.CHAPDerived}
 	p.config = ephemeral.Config{Pool: "tank", Protocols: []string{volume.NFS, volume.ISCSI}, DefaultBytes: 64 << 20, MaxBytes: 1 << 30, MaxVolumes: 3}
 	p.Driver = Start(t, func(parts *Parts) {
 		parts.Pods, parts.CHAP = p.config, p.chap
 		parts.Controller = func(c ephemeral.Controller) ephemeral.Controller {
-			p.gate.Controller = c
-			return p.gate
+			p.flaky.Controller = c
+			return p.flaky
 		}
 	})
 	if socket {
@@ -123,9 +123,9 @@ func newPods(t *testing.T, protocol string, socket bool) *pods {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = remote.Close() })
-		p.gate.Controller = remote
+		p.flaky.Controller = remote
 		p.change = append(p.change, func(parts *Parts) {
-			parts.Controller = func(ephemeral.Controller) ephemeral.Controller { return p.gate }
+			parts.Controller = func(ephemeral.Controller) ephemeral.Controller { return p.flaky }
 		})
 	}
 	conn, err := grpc.NewClient(p.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
@@ -299,7 +299,7 @@ func TestVolumesOfTwoPods(t *testing.T) {
 func TestControllerGoesAwayFromAPodsVolume(t *testing.T) {
 	eachOfPods(t, func(p *pods) {
 		for after := range 20 {
-			p.gate.left = after
+			p.flaky.left = after
 			err := p.publish(handle)
 			if err == nil {
 				if after < 3 {
@@ -319,7 +319,7 @@ func TestControllerGoesAwayFromAPodsVolume(t *testing.T) {
 				p.wantCode(err, codes.Unavailable)
 			}
 			p.Restart()
-			p.gate.left = -1
+			p.flaky.left = -1
 			if after%2 == 0 {
 				p.must(p.publish(handle))
 				p.wantAll(handle)
@@ -328,12 +328,12 @@ func TestControllerGoesAwayFromAPodsVolume(t *testing.T) {
 			p.wantNothing()
 		}
 		// An existing volume keeps working without the controller.
-		p.gate.left = 0
+		p.flaky.left = 0
 		p.Restart()
 		p.must(p.publish(handle))
 		p.wantAll(handle)
 		for after := range 20 {
-			p.gate.left = after
+			p.flaky.left = after
 			err := p.unpublish(handle)
 			if err == nil {
 				break
@@ -348,7 +348,7 @@ func TestControllerGoesAwayFromAPodsVolume(t *testing.T) {
 // A volume is found even if the controller's response to its creation was lost.
 func TestLostAnswerAboutAPodsVolume(t *testing.T) {
 	p := newPods(t, volume.NFS, false)
-	p.gate.Controller = lossy{p.gate.Controller}
+	p.flaky.Controller = lossy{p.flaky.Controller}
 	p.wantCode(p.publish(handle), codes.Unavailable)
 	if list, err := p.below(); err != nil || len(list) != 1 {
 		t.Fatalf("%q, %v", list, err)
@@ -523,9 +523,9 @@ func TestPersistentVolumesAreNoPods(t *testing.T) {
 		_, err = p.c.DeleteVolume(t.Context(), &csiv1.DeleteVolumeRequest{VolumeId: strings.Replace(list[0], storage.Parent, "tank", 1)})
 		p.must(err)
 		// The persistent volume appears between the lookup and the creation.
-		p.gate.left = 1
+		p.flaky.left = 1
 		p.wantCode(p.publish(handle), codes.Unavailable)
-		p.gate.left = -1
+		p.flaky.left = -1
 		persistent()
 		p.must(p.unpublish(handle))
 		if list, err := p.below(); err != nil || len(list) != 1 || harness.IsContainer(list[0]) {
@@ -568,7 +568,7 @@ func TestPodsVolumeWhereThereIsNoController(t *testing.T) {
 	remote, err := csi.NewClient(p.Storage.Dir("nobody.sock"))
 	p.must(err)
 	t.Cleanup(func() { _ = remote.Close() })
-	p.gate.Controller = remote
+	p.flaky.Controller = remote
 	err = p.publish(handle)
 	p.wantCode(err, codes.Unavailable)
 	if !strings.Contains(status.Convert(err).Message(), "nobody.sock") {

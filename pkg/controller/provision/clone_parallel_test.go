@@ -30,8 +30,8 @@ func TestParallelClonesShareTheirSource(t *testing.T) {
 			e.MustCreate(source)
 			e.WriteData("v", protocol, "data")
 			e.MustSnapshot("s", "tank/v")
-			gate, entered := make(chan struct{}), make(chan struct{}, 64)
-			g := &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: c.verb, Gate: gate, Entered: entered}
+			unblock, entered := make(chan struct{}), make(chan struct{}, 64)
+			g := &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: c.verb, Unblock: unblock, Entered: entered}
 			e.Config.ZFS = g
 			e.Start()
 			done := make(chan error, clones)
@@ -46,22 +46,22 @@ func TestParallelClonesShareTheirSource(t *testing.T) {
 					select {
 					case <-entered:
 					case err := <-done:
-						close(gate)
+						close(unblock)
 						t.Fatalf("%+v: a call ended early: %v", c, err)
 					}
 				}
 			}
 			waitForAll()
 			if c.mode == "full" { // a copy reads its source once before it takes the lock
-				first := gate
-				gate = make(chan struct{})
-				g.Gate = gate
+				first := unblock
+				unblock = make(chan struct{})
+				g.Unblock = unblock
 				close(first)
 				waitForAll()
 			}
 			rig.WantKind(t, e.Delete(t.Context(), "tank/v"), fault.Busy, "CreateVolume", "tank/v")
 			rig.WantKind(t, e.DeleteSnapshot(t.Context(), "tank/v@s"), fault.Busy)
-			close(gate)
+			close(unblock)
 			for range clones {
 				rig.Must(t, <-done)
 			}

@@ -403,8 +403,8 @@ func TestClonesInterruptedAtEachStep(t *testing.T) {
 func TestCloneLocksItsSource(t *testing.T) {
 	e := rig.New(t)
 	e.MustCreate(rig.Request("v", "nfs"))
-	gate, entered := make(chan struct{}), make(chan struct{}, 64)
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "clone", Gate: gate, Entered: entered}
+	unblock, entered := make(chan struct{}), make(chan struct{}, 64)
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "clone", Unblock: unblock, Entered: entered}
 	e.Start()
 	done := make(chan error, 1)
 	go func() {
@@ -414,6 +414,6 @@ func TestCloneLocksItsSource(t *testing.T) {
 	<-entered
 	rig.WantKind(t, e.Delete(t.Context(), "tank/v"), fault.Busy, "CreateVolume")
 	rig.WantKind(t, e.Delete(t.Context(), "tank/c"), fault.Busy, "CreateVolume")
-	close(gate)
+	close(unblock)
 	rig.Must(t, <-done)
 }

@@ -228,7 +228,7 @@ func (f *failing) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
 // slowCopy blocks a copy until it is released or its context ends.
 type slowCopy struct {
 	pool.ZFS
-	entered, gate chan struct{}
+	entered, unblock chan struct{}
 }
 
 func (z slowCopy) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
@@ -237,7 +237,7 @@ func (z slowCopy) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
 	default:
 	}
 	select {
-	case <-z.gate:
+	case <-z.unblock:
 		return z.ZFS.Copy(ctx, snapshot, s)
 	case <-ctx.Done():
 		return ctx.Err()
@@ -247,7 +247,7 @@ func (z slowCopy) Copy(ctx context.Context, snapshot string, s zfs.Spec) error {
 // copying starts a copy of tank/v to tank/c that does not end by itself.
 func copying(e *rig.Env, timeout time.Duration) (z slowCopy, done chan error) {
 	e.T.Helper()
-	z = slowCopy{ZFS: e.Config.ZFS, entered: make(chan struct{}, 1), gate: make(chan struct{})}
+	z = slowCopy{ZFS: e.Config.ZFS, entered: make(chan struct{}, 1), unblock: make(chan struct{})}
 	e.MustCreate(rig.Request("v", "nfs"))
 	e.Config.ZFS, e.Config.Operation = z, timeout
 	e.Start()
@@ -284,7 +284,7 @@ func TestLongCopy(t *testing.T) {
 		rig.Must(t, e.Unpublish(t.Context(), "tank/v", rig.NodeA))
 		rig.Must(t, e.Delete(t.Context(), "tank/v"))
 		rig.Must(t, e.Reconcile(t.Context()))
-		close(z.gate)
+		close(z.unblock)
 		if err := <-done; err != nil {
 			// The copy used the snapshot's old name. A retry reports that the source is gone.
 			rig.WantKind(t, err, fault.NotFound)
@@ -301,7 +301,7 @@ func TestShutdownInterruptsACopy(t *testing.T) {
 		defer cancel()
 		rig.Must(t, e.Shutdown(ctx))
 		rig.WantKind(t, <-done, fault.Unavailable, "resume the copy")
-		close(z.gate)
+		close(z.unblock)
 		e.Start()
 		e.MustCreate(rig.FullCopy(rig.Request("c", "nfs"), rig.OfVolume("tank/v")))
 		rig.Must(t, e.Delete(t.Context(), "tank/c"))

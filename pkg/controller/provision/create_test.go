@@ -200,7 +200,7 @@ func TestForeignDatasetIsUntouched(t *testing.T) {
 func TestConcurrentCreations(t *testing.T) {
 	rig.EachProtocol(t, func(t *testing.T, e *rig.Env, protocol string) {
 		slow := make(chan struct{})
-		e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "create", Gate: slow, Entered: make(chan struct{}, 64)}
+		e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "create", Unblock: slow, Entered: make(chan struct{}, 64)}
 		e.Start()
 		var wg sync.WaitGroup
 		results := make(chan error, 16)
@@ -232,7 +232,7 @@ func TestConcurrentCreations(t *testing.T) {
 func TestCreateOutlivesItsCaller(t *testing.T) {
 	rig.EachProtocol(t, func(t *testing.T, e *rig.Env, protocol string) {
 		slow, entered := make(chan struct{}), make(chan struct{}, 64)
-		e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "create", Gate: slow, Entered: entered}
+		e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "create", Unblock: slow, Entered: entered}
 		e.Start()
 		ctx, giveUp := context.WithCancel(t.Context())
 		defer giveUp()

@@ -60,8 +60,8 @@ func TestReconcileBesideAPoolThatDoesNotAnswer(t *testing.T) {
 		rig.Must(t, e.Pool.Make("tank/other"))
 		rig.SecondPool(&e.Config)
 		slices.Reverse(e.Config.Pools) // the one that hangs comes first
-		gate := make(chan struct{})
-		e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "get tank/other", Gate: gate, Entered: make(chan struct{}, 64)}
+		unblock := make(chan struct{})
+		e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "get tank/other", Unblock: unblock, Entered: make(chan struct{}, 64)}
 		e.Config.Operation = 300 * time.Millisecond
 		loseExports(e)
 		begin := time.Now()
@@ -78,7 +78,7 @@ func TestReconcileBesideAPoolThatDoesNotAnswer(t *testing.T) {
 		}
 		_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
 		rig.WantKind(t, err, fault.Unavailable, "does not respond")
-		close(gate)
+		close(unblock)
 		poll.Until(t, "a reconcile without errors", func() bool { return e.Reconcile(t.Context()) == nil })
 		e.MustCreate(rig.With(rig.Request("w", "nfs"), "pool", "other"))
 	})
@@ -115,8 +115,8 @@ func TestExportsComeBeforeSnapshots(t *testing.T) {
 	e.MustPublish(rig.To(e.MustCreate(rig.Request("v", "nfs")), rig.NodeA))
 	e.MustPublish(rig.To(e.MustCreate(rig.Request("w", "iscsi")), rig.NodeA))
 	before := e.Opened()
-	gate, entered := make(chan struct{}), make(chan struct{}, 64)
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "snapshots", Gate: gate, Entered: entered}
+	unblock, entered := make(chan struct{}), make(chan struct{}, 64)
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "snapshots", Unblock: unblock, Entered: entered}
 	loseExports(e)
 	e.WantOpened()
 	done := make(chan struct{})
@@ -126,7 +126,7 @@ func TestExportsComeBeforeSnapshots(t *testing.T) {
 	}()
 	<-entered
 	e.WantOpened(before...)
-	close(gate)
+	close(unblock)
 	<-done
 }
 
@@ -228,13 +228,13 @@ func (s *slowly) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, e
 // hanging is an exporter that blocks indefinitely for one volume.
 type hanging struct {
 	export.Exporter
-	source string
-	gate   chan struct{}
+	source  string
+	unblock chan struct{}
 }
 
 func (h hanging) Ensure(ctx context.Context, v export.Volume) error {
 	if strings.HasSuffix(v.Source, h.source) {
-		<-h.gate
+		<-h.unblock
 	}
 	return h.Exporter.Ensure(ctx, v)
 }
@@ -245,9 +245,9 @@ func TestReconcileBesideAVolumeThatHangs(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			e.MustPublish(rig.To(e.MustCreate(rig.Request(name, "nfs")), rig.NodeA))
 		}
-		gate := make(chan struct{})
+		unblock := make(chan struct{})
 		e.Config.Exporters = e.Exporters(e.Config.Log.(*logrus.Logger))
-		e.Config.Exporters["nfs"] = hanging{e.Config.Exporters["nfs"], "/a", gate}
+		e.Config.Exporters["nfs"] = hanging{e.Config.Exporters["nfs"], "/a", unblock}
 		e.Config.Operation = time.Second
 		loseExports(e)
 		begin := time.Now()
@@ -256,7 +256,7 @@ func TestReconcileBesideAVolumeThatHangs(t *testing.T) {
 			t.Errorf("the reconcile took %s", d)
 		}
 		e.WantOpened("b 192.0.2.21 rw", "c 192.0.2.21 rw")
-		close(gate)
+		close(unblock)
 		poll.Until(t, "the end of the operations", func() bool { return len(e.Pools().Operations()) == 0 })
 	})
 }

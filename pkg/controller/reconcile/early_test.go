@@ -61,7 +61,7 @@ func TestTargetsAreRestoredDuringTheListing(t *testing.T) {
 			close(enabled)
 		}
 	})
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "children", Gate: enabled, Entered: make(chan struct{}, 64)}
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "children", Unblock: enabled, Entered: make(chan struct{}, 64)}
 	e.Start()
 	if last := e.Reconciler().Last(); last.Err != nil || last.Repairs[report.RepairedExport] != 1 {
 		t.Errorf("the reconcile returned %v and the repairs %v", last.Err, last.Repairs)

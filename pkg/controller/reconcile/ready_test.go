@@ -21,14 +21,14 @@ import (
 // slowSnapshots delays the result of listing the snapshots of the first pool.
 type slowSnapshots struct {
 	pool.ZFS
-	gate chan struct{}
-	err  error
+	unblock chan struct{}
+	err     error
 }
 
 func (z *slowSnapshots) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := z.ZFS.Snapshots(ctx, parent)
 	if parent == rig.Parent {
-		<-z.gate
+		<-z.unblock
 		err = errors.Join(err, z.err)
 	}
 	return list, err
@@ -39,14 +39,14 @@ func (z *slowSnapshots) Snapshots(ctx context.Context, parent string) ([]zfs.Dat
 func startSlowly(t *testing.T, e *rig.Env, listErr error) (finish func()) {
 	t.Helper()
 	rig.Must(t, e.Close())
-	cfg, slow := e.Config, &slowSnapshots{ZFS: e.Config.ZFS, gate: make(chan struct{}), err: listErr}
+	cfg, slow := e.Config, &slowSnapshots{ZFS: e.Config.ZFS, unblock: make(chan struct{}), err: listErr}
 	cfg.ZFS, cfg.Exporters, cfg.Operation = slow, e.Exporters(storage.Quiet()), time.Hour
 	s, err := controller.New(cfg)
 	rig.Must(t, err)
 	e.Service = s
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
-	finish = sync.OnceFunc(func() { close(slow.gate) })
+	finish = sync.OnceFunc(func() { close(slow.unblock) })
 	t.Cleanup(running.Wait)
 	t.Cleanup(finish)
 	poll.Until(t, "readiness", func() bool { return s.Ready() == nil })

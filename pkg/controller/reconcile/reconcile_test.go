@@ -101,18 +101,18 @@ func TestReconcileContinuesAfterAFailure(t *testing.T) {
 // returned function resumes the reconcile and waits for it.
 func reconciling(e *rig.Env) (goOn func()) {
 	e.T.Helper()
-	return reconcilingAt(e, func(cfg *controller.Config, entered chan struct{}, gate <-chan struct{}) {
-		cfg.ZFS = &rig.GatedZFS{ZFS: cfg.ZFS, Verb: "children", Gate: gate, Entered: entered}
+	return reconcilingAt(e, func(cfg *controller.Config, entered chan struct{}, unblock <-chan struct{}) {
+		cfg.ZFS = &rig.BlockingZFS{ZFS: cfg.ZFS, Verb: "children", Unblock: unblock, Entered: entered}
 	})
 }
 
 // reconcilingAt is like reconciling, but set chooses where the reconcile pauses.
-func reconcilingAt(e *rig.Env, set func(cfg *controller.Config, entered chan struct{}, gate <-chan struct{})) (goOn func()) {
+func reconcilingAt(e *rig.Env, set func(cfg *controller.Config, entered chan struct{}, unblock <-chan struct{})) (goOn func()) {
 	e.T.Helper()
 	rig.Must(e.T, e.Close())
-	entered, gate := make(chan struct{}, 64), make(chan struct{})
+	entered, unblock := make(chan struct{}, 64), make(chan struct{})
 	cfg := e.Config
-	set(&cfg, entered, gate)
+	set(&cfg, entered, unblock)
 	cfg.Exporters = e.Exporters(storage.Quiet())
 	s, err := controller.New(cfg)
 	rig.Must(e.T, err)
@@ -121,7 +121,7 @@ func reconcilingAt(e *rig.Env, set func(cfg *controller.Config, entered chan str
 	go func() { result <- s.Reconcile(context.Background()) }()
 	<-entered
 	return func() {
-		close(gate)
+		close(unblock)
 		rig.Must(e.T, <-result)
 	}
 }
@@ -144,8 +144,8 @@ func TestReconcileRereadsStaleMounts(t *testing.T) {
 	e := rig.New(t)
 	v := e.MustCreate(rig.Request("v", "nfs"))
 	e.MustPublish(rig.To(v, rig.NodeA))
-	goOn := reconcilingAt(e, func(cfg *controller.Config, entered chan struct{}, gate <-chan struct{}) {
-		cfg.Host = &oldTable{Host: cfg.Host, wait: func() { entered <- struct{}{}; <-gate }}
+	goOn := reconcilingAt(e, func(cfg *controller.Config, entered chan struct{}, unblock <-chan struct{}) {
+		cfg.Host = &oldTable{Host: cfg.Host, wait: func() { entered <- struct{}{}; <-unblock }}
 	})
 	rig.Must(t, e.Unpublish(t.Context(), v.ID, rig.NodeA))
 	e.MustPublish(rig.To(v, rig.NodeA))

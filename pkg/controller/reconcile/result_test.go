@@ -173,8 +173,8 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	e := rig.New(t)
 	opens, closes := e.MustCreate(rig.Request("opens", volume.NFS)), e.MustCreate(rig.Request("closes", volume.NFS))
 	e.MustPublish(rig.To(closes, rig.NodeA))
-	entered, gate, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "snapshots", Gate: gate, Entered: entered}
+	entered, unblock, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "snapshots", Unblock: unblock, Entered: entered}
 	rig.Must(t, e.Close())
 	s, err := controller.New(withExporters(e))
 	rig.Must(t, err)
@@ -184,7 +184,7 @@ func TestConcurrentCallsAreNotReportedAsProblems(t *testing.T) {
 	_, err = s.Publish(t.Context(), rig.To(opens, rig.NodeA))
 	rig.Must(t, err)
 	rig.Must(t, s.Unpublish(t.Context(), closes.ID, rig.NodeA))
-	close(gate)
+	close(unblock)
 	<-ended
 	r := s.Reconciler().Last()
 	if o := find(t, r, opens.ID); o.Export != report.ExportNone || len(o.Conditions) != 0 {
@@ -208,8 +208,8 @@ func TestLastDoesNotWaitForAPool(t *testing.T) {
 	e := rig.New(t)
 	v := e.MustCreate(rig.Request("v", volume.NFS))
 	reconcileOnce(e)
-	entered, gate, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "get " + rig.Parent, Gate: gate, Entered: entered}
+	entered, unblock, ended := make(chan struct{}, 8), make(chan struct{}), make(chan struct{})
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "get " + rig.Parent, Unblock: unblock, Entered: entered}
 	rig.Must(t, e.Close())
 	s, err := controller.New(withExporters(e))
 	rig.Must(t, err)
@@ -219,7 +219,7 @@ func TestLastDoesNotWaitForAPool(t *testing.T) {
 	if r := s.Reconciler().Last(); !r.Ended.IsZero() || len(s.Pools().Operations()) == 0 || s.Reconciler().Stuck() != nil {
 		t.Errorf("the reconcile result is %+v, running %v", r, s.Pools().Operations())
 	}
-	close(gate)
+	close(unblock)
 	<-ended
 	if r := s.Reconciler().Last(); len(r.Pools[0].Volumes) != 1 || r.Pools[0].Volumes[0].ID != v.ID {
 		t.Errorf("the reconcile result is %+v", r)

@@ -267,17 +267,17 @@ func TestSnapshotsWhileThePoolIsListed(t *testing.T) {
 	e.MustCreate(rig.Request("v", "nfs"))
 	e.MustCreate(rig.Request("w", "nfs"))
 	e.MustSnapshot("old", "tank/v")
-	gate, entered := make(chan struct{}), make(chan struct{}, 64)
-	e.Config.ZFS = &rig.GatedZFS{ZFS: e.Config.ZFS, Verb: "none", Gate: gate, Entered: entered}
+	unblock, entered := make(chan struct{}), make(chan struct{}, 64)
+	e.Config.ZFS = &rig.BlockingZFS{ZFS: e.Config.ZFS, Verb: "none", Unblock: unblock, Entered: entered}
 	e.Start()
-	e.Config.ZFS.(*rig.GatedZFS).Verb = "snapshots"
+	e.Config.ZFS.(*rig.BlockingZFS).Verb = "snapshots"
 	done := make(chan error, 1)
 	go func() { done <- e.Reconcile(t.Context()) }()
 	<-entered
 	e.MustSnapshot("new", "tank/v")
 	rig.Must(t, e.DeleteSnapshot(t.Context(), "tank/v@old"))
 	rig.Must(t, e.Delete(t.Context(), "tank/v"))
-	close(gate)
+	close(unblock)
 	rig.Must(t, <-done)
 	// The index alone knows where the tombstone is.
 	if n, err := e.GetSnapshot(t.Context(), "tank/v@new"); err != nil || n.ID == "" {

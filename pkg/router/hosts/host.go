@@ -38,9 +38,9 @@ type Host struct {
 type channel struct {
 	port uint16
 	conn *grpc.ClientConn
-	// gates maps each method to its *gate, so that slow creations do not delay a publication.
-	gates sync.Map
-	queue *queue
+	// limiters maps each method to its *limiter, so that slow creations do not delay a publication.
+	limiters sync.Map
+	queue    *queue
 }
 
 // after returns the state of the host after an answer of its directory.
@@ -86,21 +86,21 @@ func (h *Host) disconnect(log logrus.FieldLogger) {
 	}
 }
 
-func (c *channel) gateOf(method string) *gate {
-	g, ok := c.gates.Load(method)
+func (c *channel) limiterOf(method string) *limiter {
+	l, ok := c.limiters.Load(method)
 	if !ok {
 		q := c.queue
 		if link.IsOwn(method) { // such a call needs all hosts, so a faster host must not displace it
 			q = &queue{}
 		}
-		g, _ = c.gates.LoadOrStore(method, newGate(method, q))
+		l, _ = c.limiters.LoadOrStore(method, newLimiter(method, q))
 	}
-	return g.(*gate)
+	return l.(*limiter)
 }
 
 // IsStalled reports whether a call of the method would be refused, because the earlier calls hang.
 func (h *Host) IsStalled(method string) bool {
-	return h.channel != nil && h.channel.gateOf(method).isStalled()
+	return h.channel != nil && h.channel.limiterOf(method).isStalled()
 }
 
 // Invoke sends a call once. It fails with the host's status, or with fault.Unavailable.
@@ -108,12 +108,12 @@ func (h *Host) Invoke(ctx context.Context, method string, request, reply any, op
 	if h.Err != nil {
 		return fault.New(fault.Unavailable, "%w", h.Err)
 	}
-	g := h.channel.gateOf(method)
-	if !g.enter(ctx) {
+	l := h.channel.limiterOf(method)
+	if !l.enter(ctx) {
 		return fault.New(fault.Unavailable, "%w: host %s is still working on %d calls of %s: if this lasts, run `tarn check` there", ErrNotSent, h.Name, maxCalls, path.Base(method))
 	}
 	err := h.channel.conn.Invoke(ctx, method, request, reply, options...)
-	g.leave(fault.Kind(err) == nil && status.Code(err) != codes.DeadlineExceeded)
+	l.leave(fault.Kind(err) == nil && status.Code(err) != codes.DeadlineExceeded)
 	return err
 }
 

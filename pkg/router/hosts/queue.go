@@ -9,7 +9,7 @@ import (
 // maxOvertakes is how many calls other hosts may answer while the host of a waiting call answers no call.
 const maxOvertakes = 2 * maxCalls
 
-// queue holds the calls that wait at the gates of all hosts. Each occupies a worker of a sidecar, so it
+// queue holds the calls that wait at the limiters of all hosts. Each occupies a worker of a sidecar, so it
 // must give way if its host is silent while other hosts have work. The zero value is ready for concurrent use.
 type queue struct {
 	mu      sync.Mutex
@@ -17,13 +17,13 @@ type queue struct {
 }
 
 type waiter struct {
-	at        *gate
+	at        *limiter
 	overtakes int
 	giveWay   context.CancelFunc
 }
 
 // join returns a context that ends when the call must give way, and a function that removes the call.
-func (q *queue) join(ctx context.Context, at *gate) (_ context.Context, remove func()) {
+func (q *queue) join(ctx context.Context, at *limiter) (_ context.Context, remove func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &waiter{at: at, giveWay: cancel}
 	q.mu.Lock()
@@ -37,8 +37,8 @@ func (q *queue) join(ctx context.Context, at *gate) (_ context.Context, remove f
 	}
 }
 
-// countAnswer records that the host behind a gate has answered a call.
-func (q *queue) countAnswer(at *gate) {
+// countAnswer records that the host behind a limiter has answered a call.
+func (q *queue) countAnswer(at *limiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, w := range q.waiting {

@@ -96,18 +96,18 @@ func (r *Repository) Get(id string) (s Snapshot, exists bool) {
 	return s, exists
 }
 
-// command passes the pool's gate before and after its effect, so that the pool's faults also hit restic.
+// command calls checkFaults before and after its effect, so that the pool's faults also hit restic.
 func (r *Repository) command(ctx context.Context, verb string, effect func() error) error {
 	var call Hook
 	r.locked(func() { r.Calls[verb]++ })
-	err := r.ZFS.gate(ctx)
+	err := r.ZFS.checkFaults(ctx)
 	if r.locked(func() { call = r.Hooks[verb] }); err == nil && call != nil {
 		err = call(ctx)
 	}
 	if err == nil {
 		err = effect()
 	}
-	return errors.Join(err, r.ZFS.gate(ctx))
+	return errors.Join(err, r.ZFS.checkFaults(ctx))
 }
 
 // onDataset keeps the dataset busy that was last mounted or opened.
@@ -253,7 +253,7 @@ func (r *Repository) Forget(ctx context.Context, ids []string) error {
 	return r.command(ctx, "forget", func() error {
 		for _, id := range ids {
 			r.locked(func() { delete(r.Stored, id) })
-			if err := r.ZFS.gate(ctx); err != nil {
+			if err := r.ZFS.checkFaults(ctx); err != nil {
 				return err
 			}
 		}
@@ -307,14 +307,14 @@ func (r *Repository) Repair(ctx context.Context, _ restic.Damage) (damaged []str
 // Stall blocks the next command with a verb until resume is called. began reports whether it has started.
 func (r *Repository) Stall(verb string) (began func() bool, resume func()) {
 	var hasBegun atomic.Bool
-	gate := make(chan struct{})
+	unblock := make(chan struct{})
 	r.During(verb, func(ctx context.Context) error {
 		hasBegun.Store(true)
 		select {
-		case <-gate:
+		case <-unblock:
 		case <-ctx.Done():
 		}
 		return ctx.Err()
 	})
-	return hasBegun.Load, func() { close(gate) }
+	return hasBegun.Load, func() { close(unblock) }
 }

@@ -40,8 +40,8 @@ func NewZFS(h *storage.Host) *ZFS {
 	}
 }
 
-// gate counts as a call of the pool, and has no effect.
-func (z *ZFS) gate(ctx context.Context) error {
+// checkFaults counts as a call of the pool, and has no effect.
+func (z *ZFS) checkFaults(ctx context.Context) error {
 	_, _, err := z.PeekAvailable(ctx, "")
 	return err
 }
@@ -60,7 +60,7 @@ func (z *ZFS) Read(dataset string) string {
 
 // Sync implements backup.ZFS.
 func (z *ZFS) Sync(ctx context.Context, _ string) error {
-	err := z.gate(ctx)
+	err := z.checkFaults(ctx)
 	if err == nil {
 		clear(z.Unsynced)
 	}
@@ -115,7 +115,7 @@ func (z *ZFS) effective(ctx context.Context, name string, properties []string, h
 
 // SetEach implements backup.ZFS.
 func (z *ZFS) SetEach(ctx context.Context, settings map[string]zfs.Setting) error {
-	if err := z.gate(ctx); err != nil {
+	if err := z.checkFaults(ctx); err != nil {
 		return err
 	}
 	for name, s := range settings {

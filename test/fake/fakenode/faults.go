@@ -24,8 +24,8 @@ type Faults struct {
 	IgnoreUnmount bool
 	// UnmountBeforeBind names a mount that disappears just before the next Bind.
 	UnmountBeforeBind string
-	// If ToolGate is set, mkfs and fsck send on ToolStarted and wait for ToolGate.
-	ToolGate, ToolStarted chan struct{}
+	// If UnblockTool is set, mkfs and fsck send on ToolStarted and wait for UnblockTool.
+	UnblockTool, ToolStarted chan struct{}
 	// Unstuck releases the logouts of stuck devices when the test closes it.
 	Unstuck chan struct{}
 }
@@ -77,17 +77,17 @@ func (n *Node) Effect(what string, fn func() error) error {
 	return err
 }
 
-// waitAtGate blocks mkfs or fsck at ToolGate. The caller holds Mu.
-func (n *Node) waitAtGate(ctx context.Context) error {
-	if n.ToolGate == nil {
+// blockTool blocks mkfs or fsck until UnblockTool is closed. The caller holds Mu.
+func (n *Node) blockTool(ctx context.Context) error {
+	if n.UnblockTool == nil {
 		return nil
 	}
-	gate, started := n.ToolGate, n.ToolStarted
+	unblock, started := n.UnblockTool, n.ToolStarted
 	n.Mu.Unlock()
 	started <- struct{}{}
 	defer n.Mu.Lock()
 	select {
-	case <-gate:
+	case <-unblock:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -80,7 +80,7 @@ func (n *Node) Format(ctx context.Context, device, fsType string, probed mount.C
 			return fault.New(fault.Precondition, "%s is not formatted", device)
 		}
 		begun = true
-		if err := n.waitAtGate(ctx); err != nil {
+		if err := n.blockTool(ctx); err != nil {
 			return fmt.Errorf("mkfs: %w", err)
 		}
 		d.LUN.format(fsType, fmt.Sprint("uuid-", len(n.Effects)), d.Size)
@@ -113,7 +113,7 @@ func (n *Node) Check(ctx context.Context, device, _ string) error {
 		if d.LUN.Damaged {
 			return fault.New(fault.Precondition, "%s: run fsck by hand", device)
 		}
-		return n.waitAtGate(ctx)
+		return n.blockTool(ctx)
 	})
 }
 

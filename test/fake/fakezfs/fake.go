@@ -24,7 +24,7 @@ type ZFS struct {
 	size     int64
 	poolName string
 
-	gate gate
+	faults faults
 
 	mu    sync.Mutex
 	nodes map[string]*node // by full name, snapshots too
@@ -41,9 +41,9 @@ type ZFS struct {
 // mount them, with dir in place of "/".
 func New(pool string, sizeBytes int64, dir string) *ZFS {
 	f := &ZFS{dir: dir, size: sizeBytes, poolName: pool, nodes: map[string]*node{}, guids: 1<<60 + pools.Add(1)<<32, fresh: 20 * time.Millisecond}
-	f.gate.state = "ONLINE"
-	f.gate.resumed = make(chan struct{})
-	close(f.gate.resumed)
+	f.faults.state = "ONLINE"
+	f.faults.resumed = make(chan struct{})
+	close(f.faults.resumed)
 	root := f.newNode(pool, zfs.Filesystem)
 	root.local["mountpoint"] = filepath.Join(dir, pool)
 	f.nodes[pool] = root

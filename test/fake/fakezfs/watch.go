@@ -10,43 +10,43 @@ import (
 // PoolState implements controller.Watcher. It does not block on a suspended pool.
 func (f *ZFS) PoolState(_ context.Context, dataset string) (string, error) {
 	pool, _, _ := strings.Cut(dataset, "/")
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	suspended := f.gate.refuses
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	suspended := f.faults.refuses
 	select {
-	case <-f.gate.resumed:
+	case <-f.faults.resumed:
 	default:
 		suspended = true
 	}
 	switch {
-	case pool != f.poolName || f.gate.state == "":
+	case pool != f.poolName || f.faults.state == "":
 		return "", refuse(zfs.ErrNotExist, "pool %s is not imported", pool)
 	case suspended:
 		return zfs.Suspended, nil
 	}
-	return f.gate.state, nil
+	return f.faults.state, nil
 }
 
 // SetState sets the state that the pool reports unless it is suspended. An empty state means
 // that the pool is not imported.
 func (f *ZFS) SetState(state string) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.state = state
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.state = state
 }
 
 // IsMounting implements controller.Watcher.
 func (f *ZFS) IsMounting(context.Context) (bool, error) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	return f.gate.mounting, nil
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	return f.faults.mounting, nil
 }
 
 // SetMounting sets whether another process, such as an import, is mounting filesystems.
 func (f *ZFS) SetMounting(mounting bool) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.mounting = mounting
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.mounting = mounting
 }
 
 // Mounts implements controller.Watcher.

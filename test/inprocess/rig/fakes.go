@@ -46,63 +46,63 @@ func (NopExporter) ListForeign(context.Context) ([]export.Foreign, error) { retu
 // Run returns at once.
 func (NopExporter) Run(context.Context) {}
 
-// GatedZFS blocks one kind of ZFS call until Gate is closed. Each blocked call first sends to Entered.
-type GatedZFS struct {
+// BlockingZFS blocks one kind of ZFS call until Unblock is closed. Each blocked call first sends to Entered.
+type BlockingZFS struct {
 	pool.ZFS
 	Verb    string
-	Gate    <-chan struct{}
+	Unblock <-chan struct{}
 	Entered chan struct{}
 }
 
-func (g *GatedZFS) wait(verb string) {
+func (g *BlockingZFS) wait(verb string) {
 	if verb == g.Verb {
-		gate := g.Gate // a test may replace the gate once all calls have entered
+		unblock := g.Unblock // a test may replace the channel once all calls have entered
 		g.Entered <- struct{}{}
-		<-gate
+		<-unblock
 	}
 }
 
 // Create waits before the call if Verb is "create".
-func (g *GatedZFS) Create(ctx context.Context, s zfs.Spec) error {
+func (g *BlockingZFS) Create(ctx context.Context, s zfs.Spec) error {
 	g.wait("create")
 	return g.ZFS.Create(ctx, s)
 }
 
 // Clone waits before the call if Verb is "clone".
-func (g *GatedZFS) Clone(ctx context.Context, snapshot string, s zfs.Spec) error {
+func (g *BlockingZFS) Clone(ctx context.Context, snapshot string, s zfs.Spec) error {
 	g.wait("clone")
 	return g.ZFS.Clone(ctx, snapshot, s)
 }
 
 // Children waits after the call if Verb is "children".
-func (g *GatedZFS) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
+func (g *BlockingZFS) Children(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := g.ZFS.Children(ctx, parent)
 	g.wait("children") // the listing is stale by the time it is used
 	return list, err
 }
 
 // ScanChildren waits like Children.
-func (g *GatedZFS) ScanChildren(ctx context.Context, parent string, found func(zfs.Dataset)) ([]zfs.Dataset, error) {
+func (g *BlockingZFS) ScanChildren(ctx context.Context, parent string, found func(zfs.Dataset)) ([]zfs.Dataset, error) {
 	list, err := g.ZFS.ScanChildren(ctx, parent, found)
 	g.wait("children")
 	return list, err
 }
 
 // Snapshots waits after the call if Verb is "snapshots".
-func (g *GatedZFS) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
+func (g *BlockingZFS) Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := g.ZFS.Snapshots(ctx, parent)
 	g.wait("snapshots")
 	return list, err
 }
 
 // Get waits before the call if Verb is "get NAME".
-func (g *GatedZFS) Get(ctx context.Context, name string) (zfs.Dataset, error) {
+func (g *BlockingZFS) Get(ctx context.Context, name string) (zfs.Dataset, error) {
 	g.wait("get " + name)
 	return g.ZFS.Get(ctx, name)
 }
 
 // Lookup waits like Get.
-func (g *GatedZFS) Lookup(ctx context.Context, name string) (zfs.Dataset, error) {
+func (g *BlockingZFS) Lookup(ctx context.Context, name string) (zfs.Dataset, error) {
 	g.wait("get " + name)
 	return g.ZFS.Lookup(ctx, name)
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 )
 
-// gatedHost has a proxy before its S3 server, which can hold restic in the middle of its work.
-type gatedHost struct {
+// proxiedHost has a proxy before its S3 server, which can hold restic in the middle of its work.
+type proxiedHost struct {
 	*host
 	held atomic.Pointer[hold]
 }
@@ -32,14 +32,14 @@ type hold struct {
 	released chan struct{}
 }
 
-func newGatedHost(t *testing.T, settings string, kms ...string) *gatedHost {
-	g, s := &gatedHost{}, newStore(t)
+func newProxiedHost(t *testing.T, settings string, kms ...string) *proxiedHost {
+	g, s := &proxiedHost{}, newStore(t)
 	s.settings = settings
 	g.host = newHost(t, g.guard(s.serveS3()), kms...)
 	return g
 }
 
-func (g *gatedHost) guard(s *target) *target {
+func (g *proxiedHost) guard(s *target) *target {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -71,7 +71,7 @@ type pending struct {
 }
 
 // begin starts a command below `tarn backup`, and returns when restic uploads, downloads or deletes data.
-func (g *gatedHost) begin(command string) pending {
+func (g *proxiedHost) begin(command string) pending {
 	g.Helper()
 	method := map[string]string{"run": http.MethodPut, "restore": http.MethodGet, "verify": http.MethodGet, "forget": http.MethodDelete}[strings.Fields(command)[0]]
 	reached, released := make(chan struct{}), make(chan struct{})

@@ -9,45 +9,45 @@ import (
 
 func TestABurstWaitsForAHostThatMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const rounds, callTime = 5, patience - time.Second
-		g, began := newGate("create", &queue{}), time.Now()
+		const batches, callTime = 5, patience - time.Second
+		l, began := newLimiter("create", &queue{}), time.Now()
 		var calls sync.WaitGroup
-		for range rounds * maxCalls {
+		for range batches * maxCalls {
 			calls.Go(func() {
-				if !g.enter(t.Context()) {
+				if !l.enter(t.Context()) {
 					t.Error("a call was refused")
 					return
 				}
 				time.Sleep(callTime)
-				g.leave(true)
+				l.leave(true)
 			})
 		}
-		if calls.Wait(); time.Since(began) != rounds*callTime {
-			t.Errorf("the calls took %s, want %d rounds", time.Since(began), rounds)
+		if calls.Wait(); time.Since(began) != batches*callTime {
+			t.Errorf("the calls took %s, want %d batches", time.Since(began), batches)
 		}
 	})
 }
 
 func TestAHungHostHoldsOnlyItsRunningCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate("create", &queue{})
+		l := newLimiter("create", &queue{})
 		refusesAfter := func(want time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if g.enter(t.Context()) || time.Since(began) != want || !g.isStalled() {
+			if l.enter(t.Context()) || time.Since(began) != want || !l.isStalled() {
 				t.Errorf("the call has waited %s, want a refusal after %s", time.Since(began), want)
 			}
 		}
 		for range maxCalls {
-			g.enter(t.Context())
+			l.enter(t.Context())
 		}
 		refusesAfter(patience)
 		refusesAfter(0)
-		g.leave(false) // a timeout is not progress
-		g.enter(t.Context())
+		l.leave(false) // a timeout is not progress
+		l.enter(t.Context())
 		refusesAfter(0)
-		g.leave(true)
-		g.enter(t.Context())
+		l.leave(true)
+		l.enter(t.Context())
 		refusesAfter(patience)
 	})
 }
@@ -55,13 +55,13 @@ func TestAHungHostHoldsOnlyItsRunningCalls(t *testing.T) {
 func TestWaitingCallsGiveWayToHostsThatAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var q queue
-		slow, other := newGate("create", &q), newGate("create", &q)
-		answers := func(g *gate, calls, wantWaiting int) {
+		slow, other := newLimiter("create", &q), newLimiter("create", &q)
+		answers := func(l *limiter, calls, wantWaiting int) {
 			t.Helper()
 			synctest.Wait()
 			for range calls {
-				g.enter(t.Context())
-				g.leave(true)
+				l.enter(t.Context())
+				l.leave(true)
 			}
 			if synctest.Wait(); len(q.waiting) != wantWaiting {
 				t.Errorf("%d calls wait, want %d", len(q.waiting), wantWaiting)
@@ -70,7 +70,7 @@ func TestWaitingCallsGiveWayToHostsThatAnswer(t *testing.T) {
 		for range maxCalls + 3 {
 			go slow.enter(t.Context())
 		}
-		answers(newGate("publish", &q), 100, 3)
+		answers(newLimiter("publish", &q), 100, 3)
 		answers(other, maxOvertakes, 3)
 		slow.leave(true)
 		answers(other, maxOvertakes, 2)
@@ -82,7 +82,7 @@ func TestACallForAllHostsGivesWayToNone(t *testing.T) {
 	var q queue
 	a, b := channel{queue: &q}, channel{queue: &q}
 	for method, want := range map[string]bool{"/csi.v1.Controller/CreateVolume": true, "/tarn.router.v1.Host/FindEarlierVolumes": false} {
-		if isShared := a.gateOf(method).queue == b.gateOf(method).queue; isShared != want {
+		if isShared := a.limiterOf(method).queue == b.limiterOf(method).queue; isShared != want {
 			t.Errorf("the hosts share the queue of %s: %t", method, isShared)
 		}
 	}

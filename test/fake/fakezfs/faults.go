@@ -16,8 +16,8 @@ type Call struct {
 	Err        error
 }
 
-// gate holds the injected faults and the pool state, which apply to every call.
-type gate struct {
+// faults holds the injected faults and the pool state, which apply to every call.
+type faults struct {
 	mu       sync.Mutex
 	count    int
 	failAt   int
@@ -36,55 +36,55 @@ type gate struct {
 // FailNth makes the n-th call from now fail once with err and without effect; 1
 // is the next.
 func (f *ZFS) FailNth(n int, err error) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.failAt, f.gate.failErr = f.gate.count+n, err
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.failAt, f.faults.failErr = f.faults.count+n, err
 }
 
 // FailAfterNth makes the n-th call from now take effect but return err. This simulates a
 // caller that is killed before it sees the result.
 func (f *ZFS) FailAfterNth(n int, err error) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.lateAt, f.gate.lateErr = f.gate.count+n, err
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.lateAt, f.faults.lateErr = f.faults.count+n, err
 }
 
 // CutAfter allows n more calls and fails all later ones with err. This simulates a process
 // that is killed at that point.
 func (f *ZFS) CutAfter(n int, err error) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.cutAt, f.gate.cutErr = f.gate.count+n+1, err
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.cutAt, f.faults.cutErr = f.faults.count+n+1, err
 }
 
 // Heal cancels FailNth, FailAfterNth and CutAfter.
 func (f *ZFS) Heal() {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.failAt, f.gate.lateAt, f.gate.cutAt = 0, 0, 0
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.failAt, f.faults.lateAt, f.faults.cutAt = 0, 0, 0
 }
 
 // Calls returns the number of calls so far.
 func (f *ZFS) Calls() int {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	return f.gate.count
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	return f.faults.count
 }
 
 // Observe sets a function to call after each call. A nil fn removes it.
 func (f *ZFS) Observe(fn func(Call)) {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.observe = fn
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.observe = fn
 }
 
 // Suspend makes every call hang until Resume, or until its context ends.
 func (f *ZFS) Suspend() {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
 	select {
-	case <-f.gate.resumed:
-		f.gate.resumed = make(chan struct{})
+	case <-f.faults.resumed:
+		f.faults.resumed = make(chan struct{})
 	default:
 	}
 }
@@ -92,20 +92,20 @@ func (f *ZFS) Suspend() {
 // SuspendRefusing makes every command, including reads, fail immediately with
 // zfs.ErrSuspended. The kernel does this once it has detected the suspension.
 func (f *ZFS) SuspendRefusing() {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.refuses = true
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.refuses = true
 }
 
 // Resume simulates `zpool clear` and unblocks waiting calls.
 func (f *ZFS) Resume() {
-	f.gate.mu.Lock()
-	defer f.gate.mu.Unlock()
-	f.gate.refuses = false
+	f.faults.mu.Lock()
+	defer f.faults.mu.Unlock()
+	f.faults.refuses = false
 	select {
-	case <-f.gate.resumed:
+	case <-f.faults.resumed:
 	default:
-		close(f.gate.resumed)
+		close(f.faults.resumed)
 	}
 }
 
@@ -140,9 +140,9 @@ func do[T any](ctx context.Context, f *ZFS, verb, name string, call func() (T, e
 	}
 	defer ended()
 	result, err := pass(ctx, f, verb, name, call)
-	f.gate.mu.Lock()
-	observe := f.gate.observe
-	f.gate.mu.Unlock()
+	f.faults.mu.Lock()
+	observe := f.faults.observe
+	f.faults.mu.Unlock()
 	if observe != nil {
 		observe(Call{Verb: verb, Name: name, Err: err})
 	}
@@ -156,10 +156,10 @@ func do0(ctx context.Context, f *ZFS, verb, name string, call func() error) erro
 
 func pass[T any](ctx context.Context, f *ZFS, verb, name string, call func() (T, error)) (T, error) {
 	var none T
-	f.gate.mu.Lock()
-	f.gate.count++
+	f.faults.mu.Lock()
+	f.faults.count++
 	var early, late error
-	switch g := &f.gate; {
+	switch g := &f.faults; {
 	case g.count == g.failAt:
 		early = g.failErr
 	case g.cutAt > 0 && g.count >= g.cutAt:
@@ -167,11 +167,11 @@ func pass[T any](ctx context.Context, f *ZFS, verb, name string, call func() (T,
 	case g.refuses && commands[verb]:
 		early = refuse(zfs.ErrSuspended, "cannot open '%s': pool I/O is currently suspended", name)
 	}
-	if f.gate.count == f.gate.lateAt {
-		late = f.gate.lateErr
+	if f.faults.count == f.faults.lateAt {
+		late = f.faults.lateErr
 	}
-	resumed := f.gate.resumed
-	f.gate.mu.Unlock()
+	resumed := f.faults.resumed
+	f.faults.mu.Unlock()
 	if early != nil {
 		return none, early
 	}
