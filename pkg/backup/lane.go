@@ -19,13 +19,13 @@ import (
 // lane is a target with the state of its work.
 type lane struct {
 	*target.Target
-	// turn is held by a run until only its slow uploads remain, and by all work that removes data.
-	turn slot
-	// upkeep is held during a verification or a prune. Take it before turn.
-	upkeep slot
-	// queue has the slow uploads. Only the owner of turn adds to it.
+	// runLock is held by a run until only its slow uploads remain, and by all work that removes data.
+	runLock slot
+	// upkeepLock is held during a verification or a prune. Take it before runLock.
+	upkeepLock slot
+	// queue has the slow uploads. Only the owner of runLock adds to it.
 	queue *queue.Queue
-	// unexpired has the UUIDs of the volumes whose retention is pending. It and expiry belong to the owner of turn.
+	// unexpired has the UUIDs of the volumes whose retention is pending. It and expiry belong to the owner of runLock.
 	unexpired map[string]bool
 	expiry    postponement
 	// restores counts the readers that a prune would disturb, because they take no lock in the repository.
@@ -40,7 +40,7 @@ type lane struct {
 }
 
 func newLane(t *target.Target) *lane {
-	return &lane{Target: t, turn: make(slot, 1), upkeep: make(slot, 1), queue: queue.New(), unexpired: map[string]bool{}, uploadErrs: map[string]error{}}
+	return &lane{Target: t, runLock: make(slot, 1), upkeepLock: make(slot, 1), queue: queue.New(), unexpired: map[string]bool{}, uploadErrs: map[string]error{}}
 }
 
 // slot is a mutex whose waiters can give up.
@@ -88,7 +88,7 @@ func (l *lane) await(ctx context.Context, left <-chan struct{}, progress Progres
 func (l *lane) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
 	for {
 		var uploads map[string]<-chan struct{}
-		err := l.holding(ctx, l.turn, progress, func() error {
+		err := l.holding(ctx, l.runLock, progress, func() error {
 			if uploads = l.queue.Volumes(); len(uploads) > 0 {
 				return nil
 			}
@@ -107,7 +107,7 @@ func (l *lane) withoutUploads(ctx context.Context, progress Progress, work func(
 
 // alone calls work once all uploads, verifications and removals have ended.
 func (l *lane) alone(ctx context.Context, progress Progress, work func() error) error {
-	return l.holding(ctx, l.upkeep, progress, func() error { return l.withoutUploads(ctx, progress, work) })
+	return l.holding(ctx, l.upkeepLock, progress, func() error { return l.withoutUploads(ctx, progress, work) })
 }
 
 // set stores one of the lane's errors, and logs it if it is new.

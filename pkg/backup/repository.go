@@ -76,7 +76,7 @@ func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progre
 	if err != nil {
 		return r, err
 	}
-	err = l.holding(ctx, l.upkeep, progress, func() error {
+	err = l.holding(ctx, l.upkeepLock, progress, func() error {
 		progress(admin.Progress{Total: 1, Text: "verifying target " + l.Name})
 		c, err := s.verify(ctx, l, req.Subset, progress)
 		if err != nil {

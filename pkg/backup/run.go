@@ -74,7 +74,7 @@ func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
 	if c.postponed = nil; len(pools) == 0 {
 		return
 	}
-	c.result.fail(l.holding(ctx, l.turn, c.progress, func() error {
+	c.result.fail(l.holding(ctx, l.runLock, c.progress, func() error {
 		done, err := c.backUp(ctx, l, pools, c.progress, func(v *record.Volume, _ catalog.Series) bool { return wanted[v.ID.String()] })
 		c.slow, c.postponed = done.Background, slices.DeleteFunc(done.Skipped, func(v *record.Volume) bool { return !wanted[v.ID.String()] })
 		for _, o := range done.Outcomes {
@@ -169,7 +169,7 @@ func (s *Service) listVolumes(ctx context.Context) (all []*record.Volume, unread
 	return all, unreadable
 }
 
-// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must have the turn,
+// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must hold the target's runLock,
 // and must pass the outcome of each slow upload to settleSlow.
 func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
 	for _, p := range pools {
@@ -181,9 +181,9 @@ func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progr
 	return all, err
 }
 
-// settleSlow calls settle and then next in one turn.
+// settleSlow calls settle and then next, and holds the target's runLock across both.
 func (s *Service) settleSlow(ctx context.Context, l *lane, o capture.Outcome, next func()) {
-	err := l.holding(ctx, l.turn, silently, func() error {
+	err := l.holding(ctx, l.runLock, silently, func() error {
 		s.settle(ctx, l, o)
 		next()
 		return nil
@@ -193,7 +193,7 @@ func (s *Service) settleSlow(ctx context.Context, l *lane, o capture.Outcome, ne
 	}
 }
 
-// settle logs the outcomes, and applies the retention. The caller must have the turn.
+// settle logs the outcomes, and applies the retention. The caller must hold the target's runLock.
 func (s *Service) settle(ctx context.Context, l *lane, outcomes ...capture.Outcome) {
 	for _, o := range outcomes {
 		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": l.Name})

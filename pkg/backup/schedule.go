@@ -95,7 +95,7 @@ func (s *schedule) step(ctx context.Context) {
 	if !l.isStale.Swap(false) && (!hasWork || idle < pause) {
 		return
 	}
-	err := l.holding(ctx, l.turn, silently, func() error { s.runDue(ctx, pools); return nil })
+	err := l.holding(ctx, l.runLock, silently, func() error { s.runDue(ctx, pools); return nil })
 	if s.lastStart, s.lastRun, s.tried = now, s.cfg.Now(), due; err != nil || l.hasFailed() {
 		s.pause = min(2*max(s.pause, firstPause), maxPause)
 	} else {
@@ -133,11 +133,11 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 	for _, outcome := range done.Background {
 		s.background.Go(func() { s.finishSlow(ctx, <-outcome) })
 	}
-	if err != nil || !l.upkeep.tryTake() {
+	if err != nil || !l.upkeepLock.tryTake() {
 		return
 	}
 	s.background.Go(func() {
-		defer l.upkeep.release()
+		defer l.upkeepLock.release()
 		if u := s.upkeep; !isNew || !u.failed.IsZero() {
 			u.attempt(func() error { return u.run(ctx) })
 		}
@@ -153,10 +153,10 @@ func (s *schedule) finishSlow(ctx context.Context, o capture.Outcome) {
 		l.mu.Unlock()
 	}
 	s.settleSlow(ctx, l, o, func() {
-		if l.upkeep.tryTake() {
-			defer l.upkeep.release()
+		if l.upkeepLock.tryTake() {
+			defer l.upkeepLock.release()
 			if u.needsPrune {
-				u.attempt(func() error { return u.pruneInTurn(ctx) })
+				u.attempt(func() error { return u.pruneLocked(ctx) })
 			}
 		}
 	})

@@ -18,7 +18,7 @@ import (
 // A failed verification or prune waits long, because each attempt can download much data.
 const upkeepPause = 6 * time.Hour
 
-// upkeep verifies and prunes a repository once a week. It belongs to the owner of the lane's slot upkeep.
+// upkeep verifies and prunes a repository once a week. It belongs to the owner of the target's upkeepLock.
 type upkeep struct {
 	*Service
 	lane *lane
@@ -63,10 +63,10 @@ func (u *upkeep) run(ctx context.Context) error {
 	if !u.needsPrune {
 		return nil
 	}
-	return l.holding(ctx, l.turn, silently, func() error { return u.pruneInTurn(ctx) })
+	return l.holding(ctx, l.runLock, silently, func() error { return u.pruneLocked(ctx) })
 }
 
-func (u *upkeep) pruneInTurn(ctx context.Context) error {
+func (u *upkeep) pruneLocked(ctx context.Context) error {
 	l := u.lane
 	if len(l.queue.Volumes()) > 0 {
 		return l.uploadingError("free the space of")
@@ -84,12 +84,12 @@ func (l *lane) uploadingError(verb string) error {
 	return fmt.Errorf("cannot %s old backups in target %s: %w: back up large volumes less often, or give them their own target", verb, l.Name, target.ErrUnfinished)
 }
 
-// verify needs the lane's slot upkeep.
+// verify needs the target's upkeepLock.
 func (s *Service) verify(ctx context.Context, l *lane, subset string, progress Progress) (*catalog.Catalog, error) {
 	return l.Verify(ctx, subset, s.cfg.Now(), func(repair func() error) error { return l.withoutUploads(ctx, progress, repair) })
 }
 
-// prune needs both slots of the lane. It returns target.ErrUnfinished if it has to wait.
+// prune needs the target's runLock and upkeepLock. It returns target.ErrUnfinished if it has to wait.
 func (s *Service) prune(ctx context.Context, l *lane, c *catalog.Catalog) error {
 	return l.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, l, u) })
 }
@@ -116,7 +116,7 @@ func guarded(p *pool.Pool) []*record.Volume {
 	return slices.DeleteFunc(slices.Clone(p.Index.ListTombstones()), func(v *record.Volume) bool { return v.Trash == nil || !v.IsGuarded() })
 }
 
-// expire applies the pending retention. The caller must have the turn.
+// expire applies the pending retention. The caller must hold the target's runLock.
 func (s *Service) expire(ctx context.Context, l *lane) {
 	if len(l.unexpired) == 0 || l.restores.Load() > 0 {
 		return

@@ -137,7 +137,7 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	names := rank(list, bytes, c.source, zonesOf(c.request.GetAccessibilityRequirements().GetPreferred()))
 	return placement.Place(ctx, c.router.placements, placement.Request{
 		Name: c.request.GetName(), Candidates: names, Refusal: refusal,
-		Send: func(pool string, hasLaterTurn bool) (bool, error) {
+		Send: func(pool string, isListedAgain bool) (bool, error) {
 			p, err := c.router.hosts.Locate(pool)
 			if errors.Is(err, fault.NotFound) {
 				err = fault.New(fault.Precondition, "an earlier request went to pool %q, which is retired: recreate the claim", pool)
@@ -146,7 +146,7 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 				return false, err
 			}
 			var spareBytes int64
-			if hasLaterTurn {
+			if isListedAgain {
 				spareBytes = list[slices.IndexFunc(list, func(other candidate) bool { return other.Name == pool })].neededBytes(bytes)
 			}
 			if err = c.sendUnless(ctx, p, c.checkSettings(p), spareBytes); errors.Is(err, trash.ErrSpared) {

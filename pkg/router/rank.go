@@ -44,7 +44,7 @@ func (c candidate) fit(required int64) fit {
 // and then a preferred zone. Otherwise the order is random, and weighted by free space. Always taking the
 // emptiest pool would send a whole burst of claims to one host, because new thin volumes take no space.
 //
-// If several pools have room beside their trash, each is listed twice. Its first turn spares the trash.
+// If several pools have room beside their trash, each is listed twice. The first attempt spares the trash.
 func rank(list []candidate, bytes int64, source string, preferred []string) (names []string) {
 	keys, roomy := map[string][]float64{}, 0
 	for _, c := range list {

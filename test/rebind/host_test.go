@@ -114,8 +114,8 @@ type steppedZFS struct {
 	host *host
 }
 
-// turn returns a context that has ended if the command must fail.
-func (z steppedZFS) turn(ctx context.Context, verb, name string) context.Context {
+// awaitStep returns a context that has ended if the command must fail.
+func (z steppedZFS) awaitStep(ctx context.Context, verb, name string) context.Context {
 	if z.host.steps.await(ctx, step{what: verb + " " + z.host.name + strings.TrimPrefix(name, rig.Parent), inside: z.host}) == nil {
 		return ctx
 	}
@@ -125,19 +125,19 @@ func (z steppedZFS) turn(ctx context.Context, verb, name string) context.Context
 }
 
 func (z steppedZFS) Get(ctx context.Context, name string) (zfs.Dataset, error) {
-	return z.ZFS.Get(z.turn(ctx, "read", name), name)
+	return z.ZFS.Get(z.awaitStep(ctx, "read", name), name)
 }
 
 func (z steppedZFS) Lookup(ctx context.Context, name string) (zfs.Dataset, error) {
-	return z.ZFS.Lookup(z.turn(ctx, "read", name), name)
+	return z.ZFS.Lookup(z.awaitStep(ctx, "read", name), name)
 }
 
 func (z steppedZFS) Children(ctx context.Context, name string) ([]zfs.Dataset, error) {
-	return z.ZFS.Children(z.turn(ctx, "read below", name), name)
+	return z.ZFS.Children(z.awaitStep(ctx, "read below", name), name)
 }
 
 func (z steppedZFS) Create(ctx context.Context, s zfs.Spec) error {
-	return z.ZFS.Create(z.turn(ctx, "create", s.Name), s)
+	return z.ZFS.Create(z.awaitStep(ctx, "create", s.Name), s)
 }
 
 func (z steppedZFS) Set(ctx context.Context, name string, s zfs.Setting) error {
@@ -145,19 +145,19 @@ func (z steppedZFS) Set(ctx context.Context, name string, s zfs.Setting) error {
 }
 
 func (z steppedZFS) SetAll(ctx context.Context, name string, list []zfs.Setting) error {
-	return z.ZFS.SetAll(z.turn(ctx, "set", name), name, list)
+	return z.ZFS.SetAll(z.awaitStep(ctx, "set", name), name, list)
 }
 
 func (z steppedZFS) Inherit(ctx context.Context, name, property string) error {
-	return z.ZFS.Inherit(z.turn(ctx, "inherit", name), name, property)
+	return z.ZFS.Inherit(z.awaitStep(ctx, "inherit", name), name, property)
 }
 
 func (z steppedZFS) Rename(ctx context.Context, from, to string) error {
-	return z.ZFS.Rename(z.turn(ctx, "rename", from), from, to)
+	return z.ZFS.Rename(z.awaitStep(ctx, "rename", from), from, to)
 }
 
 func (z steppedZFS) Destroy(ctx context.Context, name string) error {
-	return z.ZFS.Destroy(z.turn(ctx, "destroy", name), name)
+	return z.ZFS.Destroy(z.awaitStep(ctx, "destroy", name), name)
 }
 
 // Freeing makes the pool lack one byte of its floor, but only for an eviction.

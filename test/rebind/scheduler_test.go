@@ -74,7 +74,7 @@ func (s *scheduler) start(j job, about string, work func(context.Context) error,
 	synctest.Wait()
 }
 
-// await returns when it is the turn of a step. After an error, the step must have no effect.
+// await returns when a step may run. After an error, the step must have no effect.
 func (s *scheduler) await(ctx context.Context, next step) error {
 	if next.job = jobOf(ctx); next.job == nil {
 		return nil

@@ -13,8 +13,8 @@ type temporary struct {
 	name string
 	// watched ends before the snapshot fills the pool. It is nil if the snapshot is not read.
 	watched context.Context
-	// turn is held while the snapshot is read or destroyed. It protects the fields below.
-	turn chan struct{}
+	// lock is held while the snapshot is read or destroyed. It protects the fields below.
+	lock chan struct{}
 	// release is nil once the snapshot is destroyed. unwatch must follow it.
 	release func(snapshots ...string)
 	unwatch func()
@@ -22,7 +22,7 @@ type temporary struct {
 
 func (r *run) newTemporary(ctx context.Context, v *record.Volume) *temporary {
 	id, release := r.Scratch.Reserve(ctx, r.Pool)
-	return &temporary{name: v.Dataset.Name + "@" + record.BackupPrefix + id, turn: make(chan struct{}, 1), release: release, unwatch: func() {}}
+	return &temporary{name: v.Dataset.Name + "@" + record.BackupPrefix + id, lock: make(chan struct{}, 1), release: release, unwatch: func() {}}
 }
 
 // watch destroys a volume's snapshot when the pool needs its space, even if the run is waiting for the repository.
@@ -42,8 +42,8 @@ func (t *temporary) isGivenUp() bool {
 
 // read calls upload, during which the snapshot is not destroyed.
 func (t *temporary) read(ctx context.Context, upload func(context.Context) error) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
+	t.lock <- struct{}{}
+	defer func() { <-t.lock }()
 	err := upload(cmp.Or(t.watched, ctx))
 	if err != nil && t.isGivenUp() {
 		return context.Cause(t.watched)
@@ -57,8 +57,8 @@ func releaseSnapshots(items []*item, mayExist bool) {
 	var names []string
 	for _, it := range items {
 		t := it.snapshot
-		t.turn <- struct{}{}
-		defer func() { <-t.turn }()
+		t.lock <- struct{}{}
+		defer func() { <-t.lock }()
 		if t.release != nil {
 			remaining, names = append(remaining, t), append(names, t.name)
 		}

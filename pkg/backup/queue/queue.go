@@ -18,8 +18,8 @@ const (
 	// Share is the time after which an upload leaves the shared slot to a waiting one. restic records its
 	// progress every ten minutes, so most of the uploaded data still counts.
 	Share = 30 * time.Minute
-	// maxTurn limits the time for which an upload keeps the shared slot from a displaced one.
-	maxTurn = 24 * time.Hour
+	// maxTimeSlice limits the time for which an upload keeps the shared slot from a displaced one.
+	maxTimeSlice = 24 * time.Hour
 )
 
 // Queue holds the uploads in the background. It is safe for concurrent use.
@@ -80,9 +80,9 @@ func (q *Queue) Run(ctx context.Context, upload func(context.Context) error, onS
 		}
 		a = start(ctx, upload)
 	}
-	// The turns grow, because each attempt reads a disk from its start.
-	for turn := 2 * Share; slot == q.shared; turn = min(2*turn, maxTurn) {
-		if q.runShared(a, turn) {
+	// The time slices grow, because each attempt reads a disk from its start.
+	for timeSlice := 2 * Share; slot == q.shared; timeSlice = min(2*timeSlice, maxTimeSlice) {
+		if q.runShared(a, timeSlice) {
 			return a.err
 		}
 		if slot = q.await(ctx, q.wantedAgain); slot == nil {
@@ -121,10 +121,10 @@ func (q *Queue) await(ctx context.Context, request chan<- struct{}) chan struct{
 }
 
 // runShared gives up the shared slot, and reports whether the upload is over. A displaced upload can take
-// the slot only after turn.
-func (q *Queue) runShared(a *attempt, turn time.Duration) (isOver bool) {
+// the slot only after timeSlice.
+func (q *Queue) runShared(a *attempt, timeSlice time.Duration) (isOver bool) {
 	var wanted, wantedAgain chan struct{}
-	for shareEnd, turnEnd := time.After(Share), time.After(turn); ; {
+	for shareEnd, sliceEnd := time.After(Share), time.After(timeSlice); ; {
 		select {
 		case <-a.ended:
 			<-q.shared
@@ -135,7 +135,7 @@ func (q *Queue) runShared(a *attempt, turn time.Duration) (isOver bool) {
 			return true
 		case <-shareEnd:
 			wanted = q.wanted
-		case <-turnEnd:
+		case <-sliceEnd:
 			wantedAgain = q.wantedAgain
 		case <-wanted:
 			return a.stop()

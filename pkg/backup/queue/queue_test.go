@@ -57,7 +57,7 @@ func TestUploadsWaitOnlyForTheirLike(t *testing.T) {
 		"three slow and medium":    {[]int{900, 900, 900, 5}, []string{"900/1", "1687/4", "1800/5", "67/2"}},
 		"displaced by a quick one": {[]int{4320, 40, 2}, []string{"4320/1", "74/2", "34/2"}},
 		"displaced by a slow one":  {[]int{4320, 40, 900}, []string{"4320/1", "132/2", "1032/3"}},
-		"turns grow":               {[]int{4320, 900, 100}, []string{"4320/1", "1212/3", "312/3"}},
+		"time slices grow":         {[]int{4320, 900, 100}, []string{"4320/1", "1212/3", "312/3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -43,7 +43,7 @@ type Program struct {
 	name string
 	root os.FileInfo
 
-	turn    chan struct{} // guards the fields below
+	lock    chan struct{} // guards the fields below
 	checked os.FileInfo
 	version version
 }
@@ -51,7 +51,7 @@ type Program struct {
 // Find returns the program at path, or the one in PATH if path is empty. Call it before a chroot.
 // A static executable then remains usable, and a path that is missing now refers to the new root.
 func Find(path string) *Program {
-	p := &Program{path: cmp.Or(path, "restic"), turn: make(chan struct{}, 1)}
+	p := &Program{path: cmp.Or(path, "restic"), lock: make(chan struct{}, 1)}
 	file, err := filepath.EvalSymlinks(path)
 	if err != nil || !filepath.IsAbs(path) {
 		return p
@@ -82,8 +82,8 @@ func (p *Program) command(ctx context.Context, runner *run.Runner) (run.Cmd, ver
 		return cmd, version{}, fmt.Errorf("cannot find the program %s: %s", p.path, howToGet)
 	}
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return cmd, version{}, ctx.Err()
 	}

@@ -84,7 +84,7 @@ type Repository struct {
 // New returns a Repository without accessing it.
 func New(c Config) *Repository {
 	c.Timeout, c.LockWait = cmp.Or(c.Timeout, defaultTimeout), cmp.Or(c.LockWait, defaultLockWait)
-	return &Repository{config: c, uplink: uplink{turn: make(chan struct{}, 1)}, lockers: semaphore.NewWeighted(allLockers)}
+	return &Repository{config: c, uplink: uplink{lock: make(chan struct{}, 1)}, lockers: semaphore.NewWeighted(allLockers)}
 }
 
 // Init creates the repository, or returns ErrExists.

@@ -21,11 +21,11 @@ const (
 
 // uplink makes simultaneous uploads take turns, because the limit of a running restic cannot be changed.
 type uplink struct {
-	turn    chan struct{}
+	lock    chan struct{}
 	uploads atomic.Int32
 }
 
-// share pauses a process while another one has the turn. It returns nil when ctx or the process ends.
+// share pauses a process while another one has the lock. It returns nil when ctx or the process ends.
 func (u *uplink) share(ctx context.Context, pid int, w *watchdog) error {
 	process, err := os.FindProcess(pid) // a pidfd, so no signal can reach a later process with this ID
 	if err == nil {
@@ -49,16 +49,16 @@ func (u *uplink) alternate(ctx context.Context, pause func(bool) error) error {
 	err := pause(true)
 	for err == nil && ctx.Err() == nil {
 		select {
-		case u.turn <- struct{}{}:
-			err = u.useTurn(ctx, pause)
-			<-u.turn
+		case u.lock <- struct{}{}:
+			err = u.runSlices(ctx, pause)
+			<-u.lock
 		case <-ctx.Done():
 		}
 	}
 	return err
 }
 
-func (u *uplink) useTurn(ctx context.Context, pause func(bool) error) error {
+func (u *uplink) runSlices(ctx context.Context, pause func(bool) error) error {
 	if err := pause(false); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ type Bin struct {
 
 	// trashes holds the state of each pool's trash. The map never changes.
 	trashes map[*pool.Pool]*trashState
-	// saving has the turn of each ZFS pool for a snapshot that takes space. The map never changes.
+	// saving has a lock for each ZFS pool, which is held while a snapshot that takes space is created. The map never changes.
 	saving  map[string]*semaphore.Weighted
 	logOnce op.LogOnce
 }

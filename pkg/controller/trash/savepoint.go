@@ -43,11 +43,11 @@ func (b *Bin) save(ctx context.Context, p *pool.Pool, r *record.Volume, rebind R
 		points = points.Without(last.Savepoint.Name())
 	}
 	if d.Bytes("refreservation") > 0 { // simultaneous rebinds would all count on the same free space
-		turn := b.saving[zfs.PoolOf(p.Parent)]
-		if err := turn.Acquire(ctx, 1); err != nil {
+		sem := b.saving[zfs.PoolOf(p.Parent)]
+		if err := sem.Acquire(ctx, 1); err != nil {
 			return err
 		}
-		defer turn.Release(1)
+		defer sem.Release(1)
 	}
 	failure, err := b.checkSavepoint(ctx, p, d, points, rebind.GrowthBytes)
 	if failure == "" && err == nil {

@@ -52,12 +52,12 @@ func NewLock(path string) *Lock {
 	path = filepath.Clean(path)
 	semaphoresMu.Lock()
 	defer semaphoresMu.Unlock()
-	turn := semaphores[path]
-	if turn == nil {
-		turn = semaphore.NewWeighted(exclusive)
-		semaphores[path] = turn
+	sem := semaphores[path]
+	if sem == nil {
+		sem = semaphore.NewWeighted(exclusive)
+		semaphores[path] = sem
 	}
-	return &Lock{path: path, semaphore: turn}
+	return &Lock{path: path, semaphore: sem}
 }
 
 // Acquire waits for the exclusive lock and returns a function that releases it. It returns

@@ -60,7 +60,7 @@ func TestTwoWritersCreateTheSameTarget(t *testing.T) {
 	must(t, other)
 }
 
-func TestOnlyUnusedDevicesAreOpenedInTurn(t *testing.T) {
+func TestOnlyUnusedDevicesAreOpenedSerially(t *testing.T) {
 	h := fakeHost(t)
 	served, slow, next := grants(h.volume(t, 1), chapA), grants(h.volume(t, 2), chapA), grants(h.volume(t, 3), chapA)
 	synctest.Test(t, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestOnlyUnusedDevicesAreOpenedInTurn(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- i.Ensure(t.Context(), slow) }()
 		synctest.Wait()
-		for want, v := range map[time.Duration]export.Volume{0: served, zvol.MaxTurnWait: next} {
+		for want, v := range map[time.Duration]export.Volume{0: served, zvol.MaxSerialWait: next} {
 			began := time.Now()
 			if err := i.Ensure(t.Context(), v); err != nil || time.Since(began) != want {
 				t.Errorf("%s: %v after %s, want success after %s", v.ID, err, time.Since(began), want)

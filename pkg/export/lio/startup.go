@@ -34,7 +34,7 @@ func (e *Exporter) OpenDevices(ctx context.Context, dir string) map[string]io.Cl
 			continue
 		}
 		path := filepath.Join(dir, link.Name())
-		device, err := e.zvols.OpenInTurn(ctx, path, false)
+		device, err := e.zvols.OpenSerially(ctx, path, false)
 		if err == nil {
 			open[path] = device
 			continue

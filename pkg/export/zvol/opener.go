@@ -100,17 +100,17 @@ func RetryIfTransient(path string, err error) error {
 	return nil
 }
 
-// MaxTurnWait limits the wait in OpenInTurn, so that one hung zvol does not block the others.
-const MaxTurnWait = 5 * time.Second
+// MaxSerialWait limits the wait in OpenSerially, so that one hung zvol does not block the others.
+const MaxSerialWait = 5 * time.Second
 
-// OpenInTurn opens a device. Devices that the target does not serve yet are opened one at a time.
+// OpenSerially opens a device. Devices that the target does not serve yet are opened one at a time.
 //
 // The first open of a zvol takes a ZFS lock that all pools share. In OpenZFS 2.1, concurrent
 // opens spin until that lock is free, which slows down the open that holds the lock (zvol_open
 // in zvol_os.c).
-func (o *Opener) OpenInTurn(ctx context.Context, path string, served bool) (Device, error) {
+func (o *Opener) OpenSerially(ctx context.Context, path string, served bool) (Device, error) {
 	if !served {
-		waiting, cancel := context.WithTimeout(ctx, MaxTurnWait)
+		waiting, cancel := context.WithTimeout(ctx, MaxSerialWait)
 		defer cancel()
 		if o.firstOpen.Acquire(waiting, 1) == nil {
 			defer o.firstOpen.Release(1)
@@ -140,7 +140,7 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 	})
 	relinkAfter := o.TriggerAfter
 	err = poll(waiting, func() error {
-		d, err := o.OpenInTurn(waiting, path, wasServed)
+		d, err := o.OpenSerially(waiting, path, wasServed)
 		if since := time.Since(began); errors.Is(err, ErrStaleLink) && since > relinkAfter && o.UdevIdle() {
 			relinkAfter = 2 * since
 			recreateErr = errors.Join(recreateErr, relink(waiting, path))

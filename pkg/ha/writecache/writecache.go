@@ -90,8 +90,8 @@ func (h host) apply(disk string, action func(cache) (bool, error)) (bool, error)
 	return changed, nil
 }
 
-// turns maps each disk to a semaphore, so that a hung disk blocks only one thread.
-var turns sync.Map
+// semaphores maps each disk to a semaphore, so that a hung disk blocks only one thread.
+var semaphores sync.Map
 
 // bounded stops waiting for work after limit. The timeout of a command does not cover the time
 // that it waits for a blocked queue.
@@ -100,16 +100,16 @@ func bounded(disk string, limit time.Duration, work func() (bool, error)) (bool,
 		changed bool
 		err     error
 	}
-	value, _ := turns.LoadOrStore(disk, make(chan struct{}, 1))
-	turn, done, expired := value.(chan struct{}), make(chan result, 1), time.After(limit)
+	value, _ := semaphores.LoadOrStore(disk, make(chan struct{}, 1))
+	sem, done, expired := value.(chan struct{}), make(chan result, 1), time.After(limit)
 	select {
-	case turn <- struct{}{}:
+	case sem <- struct{}{}:
 	case <-expired:
 		return false, errors.New("cannot reach the device: an earlier command has not returned")
 	}
 	go func() {
 		changed, err := work()
-		<-turn
+		<-sem
 		done <- result{changed, err}
 	}()
 	select {

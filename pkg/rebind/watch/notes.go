@@ -36,7 +36,7 @@ func (w *Claims) observe(c kube.Claim, before claim) {
 	case n.From != now.UID && n.To == "" && !now.hasVolume && time.Since(n.Time) < noteLifetime:
 		n.To = now.UID
 		w.setNote(n)
-	default: // the annotation is removed, or the next claim has had its turn
+	default: // the annotation is removed, or the next claim has used it
 		w.dropNote(key)
 	}
 }

@@ -60,7 +60,7 @@ func TestAClaimWaitsForADefiniteAnswer(t *testing.T) {
 		"no list":            "claims=500 start create gets=error claims=0 gets=",
 		"no notes":           "notes=500 start create gets=error notes=0 gets=",
 		"passing denial":     annotated + "claims=403 delete create gets=error claims=0 gets=empty",
-		"turn is not stored": annotated + "notes=500 delete create gets=error notes=0 gets=empty",
+		"use is not stored":  annotated + "notes=500 delete create gets=error notes=0 gets=empty",
 		"silent watch":       annotated + "silence delete create gets=error gets=empty",
 		"no right to claims": "claims=403 start create gets=",
 	})

@@ -9,7 +9,7 @@ import (
 const (
 	// maxCalls limits the running calls of one method on one host.
 	maxCalls = 8
-	// patience is how long after a host's last answer further calls still wait for their turn.
+	// patience is how long after a host's last answer further calls still wait for a free slot.
 	patience = 5 * time.Second
 )
 

@@ -52,9 +52,9 @@ type Request struct {
 	Candidates []string
 	Refusal    error
 	// Send creates the volume in a pool. A gRPC status in its error must be the host's own answer.
-	// isSent may be false only if the request can never take effect. hasLaterTurn is true if Candidates lists
+	// isSent may be false only if the request can never take effect. isListedAgain is true if Candidates lists
 	// the pool again. Only then may Send return false and ErrDeferred.
-	Send func(pool string, hasLaterTurn bool) (isSent bool, err error)
+	Send func(pool string, isListedAgain bool) (isSent bool, err error)
 }
 
 // choice is the placement that one attempt uses.

@@ -25,18 +25,18 @@ type world struct {
 	lease, pv kube.Placement
 	versions  int
 	volumes   map[string]bool
-	// actors resumes each actor, and endTurn suspends the running one.
+	// actors resumes each actor, and suspend suspends the running one.
 	actors  []func() (struct{}, bool)
-	endTurn func()
+	suspend func()
 }
 
 var errLost = errors.New("the reply was lost")
 
 func (w *world) start(actor func()) {
 	resume, _ := iter.Pull(func(yield func(struct{}) bool) { // play runs each actor to its end
-		var endTurn func()
-		endTurn = func() { yield(struct{}{}); w.endTurn = endTurn }
-		w.endTurn = endTurn
+		var suspend func()
+		suspend = func() { yield(struct{}{}); w.suspend = suspend }
+		w.suspend = suspend
 		actor()
 	})
 	w.actors = append(w.actors, resume)
@@ -65,16 +65,16 @@ func (w *world) play(ctx context.Context) {
 	}
 }
 
-// request runs handle in a later turn. It can lose the reply, and then the request can arrive much later.
+// request runs handle in a later step. It can lose the reply, and then the request can arrive much later.
 func (w *world) request(handle func() (kube.Placement, bool)) (kube.Placement, bool, error) {
-	w.endTurn()
+	w.suspend()
 	switch w.random.IntN(12) {
 	case 0:
 		handle()
 	case 1:
 		w.start(func() {
 			for range w.random.IntN(10) {
-				w.endTurn()
+				w.suspend()
 			}
 			handle()
 		})

@@ -86,11 +86,11 @@ func TestACallThatEndsUnsentLeavesNoLease(t *testing.T) {
 	}
 }
 
-func TestOnlyAPoolThatDeferredGetsItsSecondTurn(t *testing.T) {
+func TestOnlyAPoolThatDeferredIsTriedAgain(t *testing.T) {
 	_, store := placedInA(t)
 	var tried string
-	err := Place(t.Context(), store, Request{Name: "new", Candidates: strings.Fields("a b a b c d e f"), Send: func(pool string, hasLaterTurn bool) (bool, error) {
-		if tried += pool; pool == "a" && hasLaterTurn {
+	err := Place(t.Context(), store, Request{Name: "new", Candidates: strings.Fields("a b a b c d e f"), Send: func(pool string, isListedAgain bool) (bool, error) {
+		if tried += pool; pool == "a" && isListedAgain {
 			return false, ErrDeferred
 		}
 		return true, errFull
