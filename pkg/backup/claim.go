@@ -16,7 +16,7 @@ import (
 
 // Targets returns the names of the configured targets.
 func (s *Service) Targets() (names []string) {
-	for _, l := range s.lanes {
+	for _, l := range s.targets {
 		names = append(names, l.Name)
 	}
 	return names
@@ -73,7 +73,7 @@ func (s *Service) Reader(ctx context.Context) (r catalog.Reader, _ error) {
 		r.Parents = append(r.Parents, guid)
 		r.HasVolumes = r.HasVolumes || len(p.KnownVolumes()) > 0
 		for _, v := range p.Protected() {
-			r.Volumes, r.Clusters = append(r.Volumes, v.UUID), append(r.Clusters, v.Tenure().OwnCluster())
+			r.Volumes, r.Clusters = append(r.Volumes, v.UUID), append(r.Clusters, v.Assignment().OwnCluster())
 			if restored := record.ReadRestored(v.Dataset); restored.Backup != "" && len(restored.Predecessors) > 0 {
 				r.Sources = append(r.Sources, restored.Predecessors[0])
 			}
@@ -86,7 +86,7 @@ func (s *Service) Reader(ctx context.Context) (r catalog.Reader, _ error) {
 }
 
 // view reads a target for a command.
-func (s *Service) view(ctx context.Context, l *lane, progress Progress) (catalog.View, error) {
+func (s *Service) view(ctx context.Context, l *targetState, progress Progress) (catalog.View, error) {
 	progress(admin.Progress{Total: 1, Text: "reading the receipts of target " + l.Name})
 	c, err := l.Load(ctx)
 	if err != nil {

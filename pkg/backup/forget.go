@@ -95,7 +95,7 @@ func (r *Result) warnOfRemoval(count int, what string) {
 	}
 }
 
-func (l *lane) checkForget(c catalog.View, req ForgetRequest) error {
+func (l *targetState) checkForget(c catalog.View, req ForgetRequest) error {
 	switch {
 	case l.restores.Load() > 0:
 		return fault.New(fault.Busy, "a restore is reading target %s: retry when it has ended", l.Name)

@@ -65,7 +65,7 @@ func (h *host) connect() {
 		Now:     func() time.Time { return h.now }, Log: storage.Quiet(),
 		Volumes: h.Service, Driver: rig.Driver, KMS: h.Config.KMS.Names(), ZFS: h.zfs, ReleaseDevice: h.zfs.ReleaseDevice,
 	})
-	h.schedule = h.backups.newSchedule(h.backups.lanes[0])
+	h.schedule = h.backups.newSchedule(h.backups.targets[0])
 }
 
 func (h *host) restart() {

@@ -35,7 +35,7 @@ func (h *host) initWith(doubt string, address ...string) answer {
 func TestADoubtfulPasswordCreatesNoRepository(t *testing.T) {
 	h := newHost(t)
 	repo := &absentRepository{Repository: h.repo}
-	h.backups.lanes[0].Repository = repo
+	h.backups.targets[0].Repository = repo
 	h.initWith("it has a comment", "odd address").fails("because it has a comment").fails("tarn backup password").fails("odd address")
 	wantEqual(t, "the repository exists", repo.exists, false)
 	h.initWith("", "odd address").ok().warns("odd address").warns("no volume")

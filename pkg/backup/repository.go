@@ -14,8 +14,8 @@ import (
 
 // List returns the backups of the selected volumes, including deleted ones and those of other hosts.
 func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r Result, err error) {
-	lanes, err := s.find(scope.Target)
-	for _, l := range lanes {
+	targets, err := s.find(scope.Target)
+	for _, l := range targets {
 		v, err := s.view(ctx, l, progress)
 		if r.fail(err); err != nil {
 			continue
@@ -38,7 +38,7 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 }
 
 // addAll adds some backups of a volume.
-func (r *Result) addAll(l *lane, v catalog.View, series, some catalog.Series) {
+func (r *Result) addAll(l *targetState, v catalog.View, series, some catalog.Series) {
 	origin := v.InstallationOf(series)
 	for _, e := range some {
 		r.add(l, e).Origin = origin
@@ -54,7 +54,7 @@ func othersHint(v catalog.View, s catalog.Selection) string {
 }
 
 // checkFound returns an error unless each name has backups.
-func (l *lane) checkFound(v catalog.View, s catalog.Selection) error {
+func (l *targetState) checkFound(v catalog.View, s catalog.Selection) error {
 	for _, part := range s.Parts() {
 		if len(v.Select(part)) == 0 {
 			return fault.New(fault.NotFound, "target %s has no backup of %s: %s", l.Name, part, cmp.Or(othersHint(v, part), v.Damage(), "see `tarn backup list`"))

@@ -173,7 +173,7 @@ func (r *Result) newestOf(series catalog.Series, acceptsIncomplete bool) (catalo
 	}
 }
 
-func (s *Service) restoreOne(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
+func (s *Service) restoreOne(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
 	if req.DryRun {
 		return nil, s.tryOut(ctx, l, b, req, r)
 	}
@@ -203,7 +203,7 @@ func (s *Service) restoreOne(ctx context.Context, l *lane, b catalog.Backup, req
 
 // tryOut fails only for a lack of space, because a dry run also lists the backups for which this host lacks the
 // pool or the KMS.
-func (s *Service) tryOut(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest, r *Result) error {
+func (s *Service) tryOut(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
 	if s.restore == nil || req.To != "" {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (s *Service) tryOut(ctx context.Context, l *lane, b catalog.Backup, req Res
 	return err
 }
 
-func (s *Service) extract(ctx context.Context, l *lane, b catalog.Backup, req RestoreRequest) error {
+func (s *Service) extract(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest) error {
 	switch {
 	case b.Kind() != volume.Filesystem:
 		return fault.New(fault.Invalid, "the backup is the image of a disk: restore it with --as, and copy the files in a pod")

@@ -276,7 +276,7 @@ func TestNothingIsRemovedDuringARestore(t *testing.T) {
 	wantEqual(t, "the backups", h.saved("a"), "a2")
 
 	clear(h.repo.Calls)
-	h.repo.During("check", func(context.Context) error { h.schedule.lane.restores.Add(1); return nil })
+	h.repo.During("check", func(context.Context) error { h.schedule.target.restores.Add(1); return nil })
 	h.step(7 * day)
 	h.wantCalls("check", 1)
 	h.wantCalls("prune", 0)

@@ -26,7 +26,7 @@ type Row struct {
 	Restored *record.Recoverable `json:"restored,omitempty"`
 }
 
-func (r *Result) add(l *lane, e catalog.Entry) *Row {
+func (r *Result) add(l *targetState, e catalog.Entry) *Row {
 	r.Backups = append(r.Backups, Row{ID: e.ID(), Target: l.Name, Entry: e})
 	return &r.Backups[len(r.Backups)-1]
 }

@@ -33,14 +33,14 @@ func (s *Service) Review(ctx context.Context, scope Scope, _ Progress) (r Result
 	return r, nil
 }
 
-func (s *Service) review(ctx context.Context, l *lane, c *catalog.Catalog, r *Result) {
+func (s *Service) review(ctx context.Context, l *targetState, c *catalog.Catalog, r *Result) {
 	r.warn(c.AskForName())
 	r.warn(s.unusedWarning(ctx, l, len(c.All()) > 0))
 }
 
 // unusedWarning returns a warning if no volume uses a target, or "". It exempts a former target, which is configured for
 // its backups, and a host that cannot see all its volumes, such as a standby.
-func (s *Service) unusedWarning(ctx context.Context, l *lane, hasBackups bool) string {
+func (s *Service) unusedWarning(ctx context.Context, l *targetState, hasBackups bool) string {
 	if s.cfg.Volumes == nil || slices.ContainsFunc(s.cfg.Volumes.Pools().All(), func(p *pool.Pool) bool { return p.ImportState().IsAbsent() }) {
 		return ""
 	}

@@ -21,11 +21,11 @@ import (
 
 // BackUp backs up the selected volumes now.
 func (s *Service) BackUp(ctx context.Context, scope Scope, progress Progress) (r Result, err error) {
-	lanes, err := s.find(scope.Target)
+	targets, err := s.find(scope.Target)
 	if err != nil {
 		return r, err
 	}
-	volumes, err := s.selectProtected(ctx, scope, lanes, &r)
+	volumes, err := s.selectProtected(ctx, scope, targets, &r)
 	if err != nil {
 		return r, err
 	}
@@ -37,9 +37,9 @@ func (s *Service) BackUp(ctx context.Context, scope Scope, progress Progress) (r
 	}
 	// A slow target does not delay another.
 	var commands []*command
-	for _, l := range lanes {
+	for _, l := range targets {
 		if own := slices.DeleteFunc(slices.Clone(volumes), func(v *record.Volume) bool { return v.Policy.Backup != l.Name }); len(own) > 0 {
-			c := &command{Service: s, lane: l, progress: serialized, result: &r}
+			c := &command{Service: s, target: l, progress: serialized, result: &r}
 			c.begin(ctx, own)
 			commands = append(commands, c)
 		}
@@ -53,7 +53,7 @@ func (s *Service) BackUp(ctx context.Context, scope Scope, progress Progress) (r
 // command is the part of BackUp for one target.
 type command struct {
 	*Service
-	lane     *lane
+	target   *targetState
 	progress Progress
 	result   *Result
 	// slow has the command's own uploads in the background.
@@ -64,7 +64,7 @@ type command struct {
 
 // begin returns when only slow uploads remain.
 func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
-	l, wanted := c.lane, map[string]bool{}
+	l, wanted := c.target, map[string]bool{}
 	for _, v := range volumes {
 		wanted[v.ID.String()] = true
 	}
@@ -86,7 +86,7 @@ func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
 
 // finish waits for the slow uploads, and then backs up the postponed volumes.
 func (c *command) finish(ctx context.Context) {
-	l := c.lane
+	l := c.target
 	for len(c.slow)+len(c.postponed) > 0 {
 		for _, outcome := range c.slow {
 			o := <-outcome
@@ -115,7 +115,7 @@ func (c *command) finish(ctx context.Context) {
 
 func (c *command) add(o capture.Outcome) {
 	if c.result.fail(o.Err); o.Backup != nil {
-		c.result.add(c.lane, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
+		c.result.add(c.target, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
 		c.result.fail(o.Backup.CheckComplete())
 	}
 }
@@ -125,7 +125,7 @@ func isSelected(s catalog.Selection, v *record.Volume) bool {
 }
 
 // selectProtected returns the selected volumes that have one of the targets. It reports all that cannot be backed up.
-func (s *Service) selectProtected(ctx context.Context, scope Scope, lanes []*lane, r *Result) (list []*record.Volume, err error) {
+func (s *Service) selectProtected(ctx context.Context, scope Scope, targets []*targetState, r *Result) (list []*record.Volume, err error) {
 	if s.cfg.Volumes == nil {
 		return nil, errNoDaemon
 	}
@@ -133,7 +133,7 @@ func (s *Service) selectProtected(ctx context.Context, scope Scope, lanes []*lan
 	for _, v := range volumes {
 		switch {
 		case !isSelected(scope.Selection, v):
-		case slices.ContainsFunc(lanes, func(l *lane) bool { return l.Name == v.Policy.Backup }):
+		case slices.ContainsFunc(targets, func(l *targetState) bool { return l.Name == v.Policy.Backup }):
 			list = append(list, v)
 		case v.Policy.Backup != "" && scope.Target == "":
 			r.fail(fault.New(fault.Precondition, "cannot back up volume %s: its target %s is not configured", v.ID, v.Policy.Backup))
@@ -171,7 +171,7 @@ func (s *Service) listVolumes(ctx context.Context) (all []*record.Volume, unread
 
 // backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must hold the target's runLock,
 // and must pass the outcome of each slow upload to settleSlow.
-func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
+func (s *Service) backUp(ctx context.Context, l *targetState, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
 	for _, p := range pools {
 		done, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Queue: l.queue, Wants: wants, Progress: progress})
 		all.Outcomes, all.Background, all.Skipped = append(all.Outcomes, done.Outcomes...), append(all.Background, done.Background...), append(all.Skipped, done.Skipped...)
@@ -182,7 +182,7 @@ func (s *Service) backUp(ctx context.Context, l *lane, pools []*pool.Pool, progr
 }
 
 // settleSlow calls settle and then next, and holds the target's runLock across both.
-func (s *Service) settleSlow(ctx context.Context, l *lane, o capture.Outcome, next func()) {
+func (s *Service) settleSlow(ctx context.Context, l *targetState, o capture.Outcome, next func()) {
 	err := l.holding(ctx, l.runLock, silently, func() error {
 		s.settle(ctx, l, o)
 		next()
@@ -194,7 +194,7 @@ func (s *Service) settleSlow(ctx context.Context, l *lane, o capture.Outcome, ne
 }
 
 // settle logs the outcomes, and applies the retention. The caller must hold the target's runLock.
-func (s *Service) settle(ctx context.Context, l *lane, outcomes ...capture.Outcome) {
+func (s *Service) settle(ctx context.Context, l *targetState, outcomes ...capture.Outcome) {
 	for _, o := range outcomes {
 		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": l.Name})
 		if o.Err != nil {

@@ -29,7 +29,7 @@ const (
 // Run backs up the volumes that are due, until ctx ends. A slow target does not delay another.
 func (s *Service) Run(ctx context.Context) {
 	var all sync.WaitGroup
-	for _, l := range s.lanes {
+	for _, l := range s.targets {
 		sc := s.newSchedule(l)
 		all.Go(func() {
 			op.Every(ctx, tick, func() bool { sc.step(ctx); return true })
@@ -42,7 +42,7 @@ func (s *Service) Run(ctx context.Context) {
 // schedule is the loop of one target.
 type schedule struct {
 	*Service
-	lane   *lane
+	target *targetState
 	upkeep *upkeep
 	// The last run began at lastStart, and ended at lastRun. tried has the UUIDs that were due at its start.
 	lastStart, lastRun time.Time
@@ -54,13 +54,13 @@ type schedule struct {
 	background sync.WaitGroup
 }
 
-func (s *Service) newSchedule(l *lane) *schedule {
-	return &schedule{Service: s, lane: l, upkeep: &upkeep{Service: s, lane: l}}
+func (s *Service) newSchedule(l *targetState) *schedule {
+	return &schedule{Service: s, target: l, upkeep: &upkeep{Service: s, target: l}}
 }
 
 // step starts no process unless there is work.
 func (s *schedule) step(ctx context.Context) {
-	l, now := s.lane, s.cfg.Now()
+	l, now := s.target, s.cfg.Now()
 	var pools []*pool.Pool
 	protected, due, uploading, pause := map[string]bool{}, map[string]bool{}, l.queue.Volumes(), s.pause
 	for _, p := range s.activePools() {
@@ -103,7 +103,7 @@ func (s *schedule) step(ctx context.Context) {
 	}
 }
 
-func (l *lane) hasFailed() bool {
+func (l *targetState) hasFailed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.backupErr != nil || l.expiryErr != nil || l.upkeepErr != nil || len(l.uploadErrs) > 0
@@ -120,7 +120,7 @@ func (s *Service) activePools() (list []*pool.Pool) {
 
 func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 	// A new repository gets no upkeep, so that the first backups of other hosts do not meet its lock.
-	l, isNew := s.lane, true
+	l, isNew := s.target, true
 	s.incomplete = map[string]time.Time{}
 	done, err := s.backUp(ctx, l, pools, silently, func(v *record.Volume, series catalog.Series) bool {
 		isNew = isNew && (len(series) == 0 || s.cfg.Now().Sub(series[0].Time).Abs() < minHistory)
@@ -146,7 +146,7 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 
 // finishSlow catches up on the removals, before the volume's next upload postpones them again.
 func (s *schedule) finishSlow(ctx context.Context, o capture.Outcome) {
-	l, u := s.lane, s.upkeep
+	l, u := s.target, s.upkeep
 	if isFailure(o) {
 		l.mu.Lock()
 		l.uploadErrs[o.Volume.UUID] = o.Err

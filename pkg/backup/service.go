@@ -62,7 +62,7 @@ type Config struct {
 // Service manages the backups of one host.
 type Service struct {
 	cfg     Config
-	lanes   []*lane
+	targets []*targetState
 	capture *capture.Host
 	restore *restore.Host
 }
@@ -80,7 +80,7 @@ type Scope struct {
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	for _, t := range cfg.Targets {
-		s.lanes = append(s.lanes, newLane(t))
+		s.targets = append(s.targets, newTargetState(t))
 	}
 	if v := cfg.Volumes; v != nil {
 		space := &scratch.Space{ZFS: cfg.ZFS, Pools: v.Pools(), ReleaseDevice: cfg.ReleaseDevice, Log: cfg.Log}
@@ -92,7 +92,7 @@ func New(cfg Config) *Service {
 
 // Status returns the last known problems of each target.
 func (s *Service) Status() (list []report.BackupTarget) {
-	for _, l := range s.lanes {
+	for _, l := range s.targets {
 		l.mu.Lock()
 		failure := l.backupErr
 		for _, uuid := range slices.Sorted(maps.Keys(l.uploadErrs)) {
@@ -110,31 +110,31 @@ func (s *Service) Status() (list []report.BackupTarget) {
 var errNoDaemon = fault.New(fault.Unavailable, "this command needs the daemon of a storage host: start `tarn serve`, and run the command there as root")
 
 // find returns the named target, or all targets for an empty name.
-func (s *Service) find(name string) ([]*lane, error) {
-	if len(s.lanes) == 0 {
+func (s *Service) find(name string) ([]*targetState, error) {
+	if len(s.targets) == 0 {
 		return nil, fault.New(fault.Precondition, "no backup target is configured: add one under backup.targets on the storage host, and restart Tarn")
 	}
 	if name == "" {
-		return s.lanes, nil
+		return s.targets, nil
 	}
-	for _, l := range s.lanes {
+	for _, l := range s.targets {
 		if l.Name == input.Word(name) {
-			return []*lane{l}, nil
+			return []*targetState{l}, nil
 		}
 	}
 	return nil, fault.New(fault.Invalid, "no backup target %q is configured: use one of %s", volume.Printable(name), s.names())
 }
 
 // findOne is like find, but refuses to guess among several targets.
-func (s *Service) findOne(name string) (*lane, error) {
-	lanes, err := s.find(name)
+func (s *Service) findOne(name string) (*targetState, error) {
+	targets, err := s.find(name)
 	if err != nil {
 		return nil, err
 	}
-	if len(lanes) > 1 {
+	if len(targets) > 1 {
 		return nil, fault.New(fault.Invalid, "several backup targets are configured: pass --target with one of %s", s.names())
 	}
-	return lanes[0], nil
+	return targets[0], nil
 }
 
 func (s *Service) names() string { return strings.Join(s.Targets(), ", ") }

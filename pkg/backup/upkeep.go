@@ -21,7 +21,7 @@ const upkeepPause = 6 * time.Hour
 // upkeep verifies and prunes a repository once a week. It belongs to the owner of the target's upkeepLock.
 type upkeep struct {
 	*Service
-	lane *lane
+	target *targetState
 	// failed is the time of the last failure.
 	failed time.Time
 	// needsPrune is true from a verification until a prune has succeeded.
@@ -31,7 +31,7 @@ type upkeep struct {
 
 // attempt runs work unless the last one has failed recently, and records its result.
 func (u *upkeep) attempt(work func() error) {
-	l := u.lane
+	l := u.target
 	if l.restores.Load() > 0 || u.cfg.Now().Sub(u.failed).Abs() < upkeepPause {
 		return
 	}
@@ -47,7 +47,7 @@ func (u *upkeep) attempt(work func() error) {
 
 // run does the work that is due. Only its repair and its prune delay backups.
 func (u *upkeep) run(ctx context.Context) error {
-	l := u.lane
+	l := u.target
 	c, err := l.Load(ctx)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (u *upkeep) run(ctx context.Context) error {
 }
 
 func (u *upkeep) pruneLocked(ctx context.Context) error {
-	l := u.lane
+	l := u.target
 	if len(l.queue.Volumes()) > 0 {
 		return l.uploadingError("free the space of")
 	}
@@ -80,23 +80,23 @@ func (u *upkeep) pruneLocked(ctx context.Context) error {
 	return err
 }
 
-func (l *lane) uploadingError(verb string) error {
+func (l *targetState) uploadingError(verb string) error {
 	return fmt.Errorf("cannot %s old backups in target %s: %w: back up large volumes less often, or give them their own target", verb, l.Name, target.ErrUnfinished)
 }
 
 // verify needs the target's upkeepLock.
-func (s *Service) verify(ctx context.Context, l *lane, subset string, progress Progress) (*catalog.Catalog, error) {
+func (s *Service) verify(ctx context.Context, l *targetState, subset string, progress Progress) (*catalog.Catalog, error) {
 	return l.Verify(ctx, subset, s.cfg.Now(), func(repair func() error) error { return l.withoutUploads(ctx, progress, repair) })
 }
 
 // prune needs the target's runLock and upkeepLock. It returns target.ErrUnfinished if it has to wait.
-func (s *Service) prune(ctx context.Context, l *lane, c *catalog.Catalog) error {
+func (s *Service) prune(ctx context.Context, l *targetState, c *catalog.Catalog) error {
 	return l.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, l, u) })
 }
 
 // hasGivenUp reports whether an upload is proven to be that of a volume of this host that no longer has the target.
 // A volume with rebind keeps it in the trash. Only the UUID outlasts the renaming.
-func (s *Service) hasGivenUp(ctx context.Context, l *lane, u target.Upload) bool {
+func (s *Service) hasGivenUp(ctx context.Context, l *targetState, u target.Upload) bool {
 	if s.cfg.Volumes == nil {
 		return false
 	}
@@ -117,7 +117,7 @@ func guarded(p *pool.Pool) []*record.Volume {
 }
 
 // expire applies the pending retention. The caller must hold the target's runLock.
-func (s *Service) expire(ctx context.Context, l *lane) {
+func (s *Service) expire(ctx context.Context, l *targetState) {
 	if len(l.unexpired) == 0 || l.restores.Load() > 0 {
 		return
 	}

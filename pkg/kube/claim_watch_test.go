@@ -77,7 +77,7 @@ func TestAClaimGetsEachMessageOnce(t *testing.T) {
 	cluster := new(fakekube.Cluster)
 	api, _ := inMemory(t, cluster.ServeHTTP)
 	for _, message := range []string{"one", "two", "one"} {
-		must(t, Cluster{api, "tarn"}.Tell(t.Context(), Claim{Reference: Reference{Namespace: "shop", Name: "data"}}, ReasonEarlierVolume, message))
+		must(t, Cluster{api, "tarn"}.RecordEvent(t.Context(), Claim{Reference: Reference{Namespace: "shop", Name: "data"}}, ReasonEarlierVolume, message))
 	}
 	if n := cluster.Count("/api/v1/namespaces/shop/events"); n != 2 {
 		t.Errorf("the claim has %d events", n)

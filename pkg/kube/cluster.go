@@ -80,8 +80,8 @@ func (c Cluster) PVNames(ctx context.Context) (map[string][]string, error) {
 	return names, readError("the PersistentVolumes", err)
 }
 
-// Tell creates an event on a claim, once for each reason and message.
-func (c Cluster) Tell(ctx context.Context, claim Claim, reason, message string) error {
+// RecordEvent creates an event on a claim, once for each reason and message.
+func (c Cluster) RecordEvent(ctx context.Context, claim Claim, reason, message string) error {
 	e := NewEvent(c.Driver, claim.Reference, message, reason, message, time.Now())
 	return ignoreStatus(c.API.Create(ctx, "/api/v1/namespaces/"+claim.Namespace+"/events", e, nil), http.StatusConflict)
 }

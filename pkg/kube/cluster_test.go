@@ -79,5 +79,5 @@ func TestClusterTakesNoRefusalForAnAnswer(t *testing.T) {
 	if _, err := c.ID(t.Context()); err == nil {
 		t.Error("a namespace without a UID identifies the cluster")
 	}
-	must(t, c.Tell(t.Context(), Claim{Reference: Reference{Namespace: "shop", Name: "data"}}, ReasonRebound, "a repeated event"))
+	must(t, c.RecordEvent(t.Context(), Claim{Reference: Reference{Namespace: "shop", Name: "data"}}, ReasonRebound, "a repeated event"))
 }

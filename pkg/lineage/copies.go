@@ -12,14 +12,14 @@ import (
 // MayBeUnused reports whether a volume was restored, and nothing proves that it has been used since.
 // For the copies of version 0.4.0, nothing proves the opposite either.
 func MayBeUnused(c reassign.Candidate) bool {
-	isCopy := c.Restored.Backup != "" || c.Backup.IsCopy || c.Tenure.IsWaiting && c.Tenure.From == record.InBackup
-	return c.Restored.IsUnused || isCopy && c.Restored.Last.IsZero() && c.Tenure.Turn == 0
+	isCopy := c.Restored.Backup != "" || c.Backup.IsCopy || c.Assignment.IsWaiting && c.Assignment.From == record.InBackup
+	return c.Restored.IsUnused || isCopy && c.Restored.Last.IsZero() && c.Assignment.Turn == 0
 }
 
 // copyTime returns the time of the backup from which a volume was made, or zero if it is unknown.
 func copyTime(c reassign.Candidate) time.Time {
-	if c.Tenure.From == record.InBackup {
-		return cmp.Or(c.Restored.CopyOf, c.Tenure.Time)
+	if c.Assignment.From == record.InBackup {
+		return cmp.Or(c.Restored.CopyOf, c.Assignment.Time)
 	}
 	return c.Restored.CopyOf
 }

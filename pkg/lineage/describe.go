@@ -42,8 +42,8 @@ func Origin(c reassign.Candidate) (text string) {
 	switch {
 	case c.Backup.Installation != "":
 		text = "installation " + c.Backup.Installation
-	case c.Tenure.Cluster != "":
-		text = "cluster " + c.Tenure.Cluster
+	case c.Assignment.Cluster != "":
+		text = "cluster " + c.Assignment.Cluster
 	}
 	if text != "" && c.Backup.Host != "" {
 		text += " on host " + c.Backup.Host

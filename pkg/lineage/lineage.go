@@ -69,11 +69,13 @@ func (a asker) owns(c reassign.Candidate) bool {
 	if a == "" {
 		return c.Backup.Standing == reassign.Own
 	}
-	return c.Tenure.Cluster == string(a)
+	return c.Assignment.Cluster == string(a)
 }
 
 // isForeign is false for a volume that a command has restored, because any cluster can have bound it.
-func (a asker) isForeign(c reassign.Candidate) bool { return !a.owns(c) && c.Tenure.OwnCluster() != "" }
+func (a asker) isForeign(c reassign.Candidate) bool {
+	return !a.owns(c) && c.Assignment.OwnCluster() != ""
+}
 
 // withoutForeign omits the volumes of other clusters that cannot be meant, because the claim has its own.
 func (a asker) withoutForeign(list Volumes) Volumes {
@@ -84,8 +86,8 @@ func (a asker) withoutForeign(list Volumes) Volumes {
 			}
 			// A volume that is only recovered does not count, because the recovery may be incomplete. Neither
 			// does one that an application has started on, without a search for its earlier data.
-			hasSearched := own.Tenure.Turn > 0 && c.Place != record.InBackup
-			return a.isForeign(c) && a.owns(own) && !own.Tenure.IsWaiting && !own.Restored.IsUnused && (hasSearched || Follows(own, c) || Follows(c, own))
+			hasSearched := own.Assignment.Turn > 0 && c.Place != record.InBackup
+			return a.isForeign(c) && a.owns(own) && !own.Assignment.IsWaiting && !own.Restored.IsUnused && (hasSearched || Follows(own, c) || Follows(c, own))
 		})
 	})
 }
@@ -93,7 +95,7 @@ func (a asker) withoutForeign(list Volumes) Volumes {
 // replaces reports whether old is out of date because of next. A volume that is live, or was used after its
 // successor, never is.
 func (a asker) replaces(next, old reassign.Candidate) bool {
-	isSuccessor := Follows(next, old) && (next.Tenure.Turn == 0 || next.Tenure.Turn > old.Tenure.Turn)
+	isSuccessor := Follows(next, old) && (next.Assignment.Turn == 0 || next.Assignment.Turn > old.Assignment.Turn)
 	switch {
 	case old.Place == record.InPool, a.isForeign(next) && a.owns(old):
 		return false
@@ -119,31 +121,31 @@ func (a asker) replaces(next, old reassign.Candidate) bool {
 
 func isSameCluster(a, b reassign.Candidate) bool {
 	isSameWriter := a.Backup.Installation == "" || b.Backup.Installation == "" || a.Backup.Installation == b.Backup.Installation
-	return a.Tenure.OwnCluster() != "" && a.Tenure.OwnCluster() == b.Tenure.OwnCluster() && isSameWriter
+	return a.Assignment.OwnCluster() != "" && a.Assignment.OwnCluster() == b.Assignment.OwnCluster() && isSameWriter
 }
 
 // isOutlived reports whether a user has gone back from a successor that has left its pool since.
 func isOutlived(successor, earlier reassign.Candidate) bool {
-	isRelated := isSameCluster(successor, earlier) || earlier.Tenure.Former != "" && earlier.Tenure.Former == successor.Tenure.Cluster
+	isRelated := isSameCluster(successor, earlier) || earlier.Assignment.Former != "" && earlier.Assignment.Former == successor.Assignment.Cluster
 	return !IsAtHand(successor) && HasData(earlier) && isRelated && Follows(successor, earlier) && earlier.Restored.Last.After(end(successor))
 }
 
 // mayBeTrial reports whether another cluster may have restored old for a trial, shortly before old's own cluster
 // was lost. A rebuilt cluster differs only in that it continues when old's next backup is missing.
 func mayBeTrial(next, old reassign.Candidate) bool {
-	isElsewhere := next.Tenure.Cluster != old.Tenure.Cluster && next.Tenure.First != old.Tenure.Cluster || next.Backup.Installation != old.Backup.Installation
-	return next.Tenure.Cluster != "" && old.Tenure.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
+	isElsewhere := next.Assignment.Cluster != old.Assignment.Cluster && next.Assignment.First != old.Assignment.Cluster || next.Backup.Installation != old.Backup.Installation
+	return next.Assignment.Cluster != "" && old.Assignment.Cluster != "" && isElsewhere && isOnlyBackup(next) && isOnlyBackup(old) &&
 		next.Backup.Standing != reassign.Own && !next.Time.After(old.Backup.Overdue)
 }
 
 // outranksBackup reports whether a pool's volume with rebind is later than an unrelated one that only has backups.
 // That is not so for a volume that has started empty after the loss of old's cluster.
 func outranksBackup(next, old reassign.Candidate) bool {
-	hasStartedEmpty := next.Tenure.From == "" && !next.Tenure.IsWaiting && next.Restored.Backup == ""
+	hasStartedEmpty := next.Assignment.From == "" && !next.Assignment.IsWaiting && next.Restored.Backup == ""
 	switch {
 	case !isOnlyBackup(old), isOnlyBackup(next), next.Place == record.Expired, !next.HasRebind, Follows(old, next):
 		return false
-	case hasStartedEmpty && old.Tenure.Cluster != "" && old.Tenure.Cluster != next.Tenure.Cluster:
+	case hasStartedEmpty && old.Assignment.Cluster != "" && old.Assignment.Cluster != next.Assignment.Cluster:
 		return false
 	case next.Place == record.InPool:
 		return next.Since.IsZero() || !old.Since.After(next.Since)

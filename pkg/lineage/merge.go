@@ -44,7 +44,7 @@ func Merge(list Volumes) (merged Volumes) {
 				best.Backup.Skipped = c.Backup.Skipped
 			}
 		case best.Place == record.InBackup && !c.Time.Before(best.Backup.Deleted):
-			best.Backup.Loss, best.Backup.Deleted, best.Tenure, best.HasRebind = c.Place, c.Time, c.Tenure, true
+			best.Backup.Loss, best.Backup.Deleted, best.Assignment, best.HasRebind = c.Place, c.Time, c.Assignment, true
 			best.Restored = best.Restored.Replacing(c.Restored.Predecessors...)
 			best.Restored.Use = cmp.Or(c.Restored.Use, best.Restored.Use)
 		}

@@ -26,7 +26,7 @@ type Cluster interface {
 	Claim(ctx context.Context, o volume.Owner) (kube.Claim, error)
 	PV(ctx context.Context, name string) (kube.PV, error)
 	PVNames(ctx context.Context) (map[string][]string, error)
-	Tell(ctx context.Context, claim kube.Claim, reason, message string) error
+	RecordEvent(ctx context.Context, claim kube.Claim, reason, message string) error
 }
 
 // Claims is implemented by watch.Claims, which documents the methods.
@@ -124,7 +124,7 @@ func (b *Binder) rebind(ctx context.Context, req provision.CreateRequest, o volu
 		return err
 	}
 	if isFor(claim, o) && !hasSource {
-		b.tellResult(ctx, s, claim, chosen)
+		b.recordResult(ctx, s, claim, chosen)
 	}
 	if isFor(claim, o) {
 		b.warnPopulated(ctx, s, claim)

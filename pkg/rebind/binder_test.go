@@ -71,7 +71,7 @@ func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 		"evicted with backup": {scene{volumes: "a evicted, a backup, b backup"}, "takes a.*its backup"},
 		"reused name":         {scene{volumes: "a pool", pv: kube.PV{Name: "a", VolumeID: "p/b"}}, "takes a"},
 		"events off":          {scene{volumes: "a pool", hasNoEvents: true}, "takes a$"},
-		"refused event":       {scene{volumes: "a pool", fails: "Tell"}, "takes a, Rebound"},
+		"refused event":       {scene{volumes: "a pool", fails: "RecordEvent"}, "takes a, Rebound"},
 		"retry":               {scene{volumes: "a pool, pvc-1 pool"}, "takes pvc-1$"},
 		"late retry":          {scene{volumes: "pvc-1 pool", isGone: true}, "takes pvc-1$"},
 		"late request":        {scene{volumes: "a pool", isGone: true}, "fails: claim shop/data was deleted"},

@@ -55,7 +55,7 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 // checkFree returns the reason why the claim must wait for its earlier volume.
 func (b *Binder) checkFree(ctx context.Context, c reassign.Candidate, cluster string) error {
 	pv, err := b.pvOf(ctx, c)
-	isForeign := c.Tenure.Cluster != cluster
+	isForeign := c.Assignment.Cluster != cluster
 	switch {
 	case err != nil:
 		return err
@@ -80,10 +80,10 @@ func waitError(c reassign.Candidate, format string, args ...any) error {
 }
 
 func clusterOf(c reassign.Candidate) string {
-	if c.Tenure.Cluster == "" {
+	if c.Assignment.Cluster == "" {
 		return "an unknown cluster"
 	}
-	return "another cluster (" + c.Tenure.Cluster + ")"
+	return "another cluster (" + c.Assignment.Cluster + ")"
 }
 
 // holdTrash keeps the volumes of a waiting claim from expiring. A search holds only those that have no successor.

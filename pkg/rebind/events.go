@@ -20,13 +20,13 @@ const (
 	peekTimeout = 10 * time.Second
 )
 
-func (b *Binder) tell(ctx context.Context, claim kube.Claim, reason, message string) {
+func (b *Binder) recordEvent(ctx context.Context, claim kube.Claim, reason, message string) {
 	log := b.cfg.Log.WithFields(logrus.Fields{"owner": claim.Namespace + "/" + claim.Name, "result": message})
 	log.Info("claim has an earlier volume")
 	if !b.cfg.Events {
 		return
 	}
-	if err := b.cfg.Cluster.Tell(ctx, claim, reason, message); err != nil {
+	if err := b.cfg.Cluster.RecordEvent(ctx, claim, reason, message); err != nil {
 		log.WithError(err).Warn("cannot create an event on the claim")
 	}
 }
@@ -60,7 +60,7 @@ func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 		if err != nil {
 			return err
 		}
-		if c.Tenure.Cluster == cluster && !c.Tenure.IsWaiting {
+		if c.Assignment.Cluster == cluster && !c.Assignment.IsWaiting {
 			continue
 		}
 		pv, err := b.pvOf(ctx, c)
@@ -72,7 +72,7 @@ func (b *Binder) warn(ctx context.Context, o volume.Owner) error {
 		}
 		claim, err := b.cfg.Cluster.Claim(ctx, o)
 		if isFor(claim, o) && !claim.BelongsToPod {
-			b.tell(ctx, claim, kube.ReasonEarlierVolume, fmt.Sprintf("the claim has a new, empty volume, but %s has the data of an earlier claim with this name: "+
+			b.recordEvent(ctx, claim, kube.ReasonEarlierVolume, fmt.Sprintf("the claim has a new, empty volume, but %s has the data of an earlier claim with this name: "+
 				"to get it, save any new data, run `tarn recover`, and recreate the claim in a class with the parameter rebind", c.Volume))
 		}
 		return err

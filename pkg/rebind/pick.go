@@ -28,7 +28,7 @@ func (s *search) pick() (*reassign.Candidate, error) {
 
 func (s *search) choiceError(rivals lineage.Volumes) error {
 	var remedy string
-	if slices.ContainsFunc(rivals, func(c reassign.Candidate) bool { return lineage.IsAtHand(c) && c.Tenure.Cluster != s.cluster }) {
+	if slices.ContainsFunc(rivals, func(c reassign.Candidate) bool { return lineage.IsAtHand(c) && c.Assignment.Cluster != s.cluster }) {
 		remedy = "; if the other cluster is lost, run `tarn recover` first"
 	}
 	return fault.New(fault.Unavailable, "the claim has %d earlier volumes: annotate it with %s=UUID, using one of %s, or %s%s", len(rivals), reassign.Annotation, rivals, reassign.AskForEmpty, remedy)
@@ -45,7 +45,7 @@ func (s *search) named() lineage.Volumes {
 	// A restore changes the UUID. An annotation that stays in git must not bring the old backup back each time.
 	restored := all.Only(func(c reassign.Candidate) bool {
 		isRestored := c.IsRestoredFrom(uuid) || c.Place == record.InBackup && !c.Restored.CopyOf.IsZero() && slices.Index(c.Restored.Predecessors, uuid) == 0
-		return isRestored && lineage.HasData(c) && (!s.isInherited && (c.Tenure.Cluster == s.cluster || continues(c, exact)) || lineage.IsAtHand(c) && c.Restored.IsUnused)
+		return isRestored && lineage.HasData(c) && (!s.isInherited && (c.Assignment.Cluster == s.cluster || continues(c, exact)) || lineage.IsAtHand(c) && c.Restored.IsUnused)
 	})
 	if used := restored.Only(func(c reassign.Candidate) bool { return !c.Restored.IsUnused }); len(used) > 0 {
 		return used

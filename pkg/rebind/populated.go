@@ -24,7 +24,7 @@ func (b *Binder) warnPopulated(ctx context.Context, made *search, temporary kube
 	silence := s.askPools(ctx, source.Find)
 	s.askBackups(ctx)
 	if message := s.unusedData(silence, "delete the claim and any DataVolume, and create the claim without a data source and"); message != "" {
-		b.tell(ctx, claim, kube.ReasonEarlierVolume, "a populator fills a new volume for the claim, "+message)
+		b.recordEvent(ctx, claim, kube.ReasonEarlierVolume, "a populator fills a new volume for the claim, "+message)
 	}
 }
 

@@ -47,7 +47,7 @@ type Lost struct {
 }
 
 // Cluster returns the ID of the volume's cluster, or UnknownCluster.
-func (l Lost) Cluster() string { return cmp.Or(l.Tenure.Cluster, UnknownCluster) }
+func (l Lost) Cluster() string { return cmp.Or(l.Assignment.Cluster, UnknownCluster) }
 
 func (l Lost) hasName(name string) bool {
 	return record.RefersTo(name, l.Volume, l.UUID, l.Dataset, l.Owner)
@@ -68,7 +68,7 @@ func (b *Binder) Plan(ctx context.Context, s Selection) (p Plan, err error) {
 	}
 	for _, c := range a.Candidates {
 		switch l := (Lost{Candidate: c}); {
-		case c.Tenure.Cluster == p.Cluster, len(pvNames[c.Volume]) > 0, c.Place == record.InTrash && !c.HasRebind:
+		case c.Assignment.Cluster == p.Cluster, len(pvNames[c.Volume]) > 0, c.Place == record.InTrash && !c.HasRebind:
 		case len(s.Volumes) > 0 && !slices.ContainsFunc(s.Volumes, l.hasName), len(s.Clusters) > 0 && !slices.Contains(s.Clusters, l.Cluster()):
 		case c.Owner.Claim == "" || c.Owner.Namespace == "":
 			p.Warnings = append(p.Warnings, fmt.Sprintf("volume %s has no recorded claim, and stays as it is: bind it with `tarn volumes --pv-yaml`", c.Volume))

@@ -24,16 +24,16 @@ func describe(from record.Place, at time.Time) string {
 	return "from the pool, with all writes up to its last use"
 }
 
-func (b *Binder) tellResult(ctx context.Context, s *search, claim kube.Claim, chosen *reassign.Candidate) {
+func (b *Binder) recordResult(ctx context.Context, s *search, claim kube.Claim, chosen *reassign.Candidate) {
 	if chosen == nil {
 		return
 	}
-	if t := chosen.TenureFor(s.cluster, s.owner.Volume); t.From != "" {
+	if t := chosen.AssignmentFor(s.cluster, s.owner.Volume); t.From != "" {
 		message := "the claim has its earlier data back " + describe(t.From, t.Time)
 		if from := s.backupOf(*chosen); from != nil && lineage.Origin(*from) != "" {
 			message += ", made by " + lineage.Origin(*from)
 		}
-		if b.tell(ctx, claim, kube.ReasonRebound, message); chosen.Place != record.InBackup {
+		if b.recordEvent(ctx, claim, kube.ReasonRebound, message); chosen.Place != record.InBackup {
 			b.warnUnsaved(ctx, s, claim, chosen.ID().Pool)
 		}
 	}
@@ -49,7 +49,7 @@ func (b *Binder) warnUnsaved(ctx context.Context, s *search, claim kube.Claim, p
 	}
 	for _, c := range a.Candidates {
 		if c.IsNamed(s.owner.Volume) && c.Saving.Failure != "" {
-			b.tell(ctx, claim, kube.ReasonEarlierVolume, "no snapshot can undo what new pods do to the claim's earlier data: "+c.Saving.Failure)
+			b.recordEvent(ctx, claim, kube.ReasonEarlierVolume, "no snapshot can undo what new pods do to the claim's earlier data: "+c.Saving.Failure)
 		}
 	}
 }

@@ -39,18 +39,18 @@ func parseVolume(text string) reassign.Candidate {
 	words := strings.Fields(text)
 	c := reassign.Candidate{
 		Volume: "p/" + words[0], UUID: words[0], Place: record.Place(words[1]), HasRebind: true,
-		Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: words[0]}, Tenure: record.Tenure{Cluster: "here"},
+		Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: words[0]}, Assignment: record.Assignment{Cluster: "here"},
 	}
 	for _, option := range words[2:] {
 		key, value, _ := strings.Cut(option, "=")
 		n, _ := strconv.Atoi(value)
 		at := time.Now().Add(-time.Duration(n) * time.Hour)
 		map[string]func(){
-			"cluster":  func() { c.Tenure.Cluster = value },
+			"cluster":  func() { c.Assignment.Cluster = value },
 			"claim":    func() { c.Owner.Claim = value },
 			"plain":    func() { c.HasRebind = false },
-			"waiting":  func() { c.Tenure.IsWaiting = true },
-			"turn":     func() { c.Tenure.Turn = n },
+			"waiting":  func() { c.Assignment.IsWaiting = true },
+			"turn":     func() { c.Assignment.Turn = n },
 			"age":      func() { c.Time = at },
 			"since":    func() { c.Since = at },
 			"replaces": func() { c.Restored.Predecessors = []string{value} },
@@ -104,9 +104,9 @@ func (s *scene) PVNames(context.Context) (map[string][]string, error) {
 	return map[string][]string{s.pv.VolumeID: {s.pv.Name}}, s.failure("PVNames")
 }
 
-func (s *scene) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
+func (s *scene) RecordEvent(_ context.Context, _ kube.Claim, reason, message string) error {
 	s.events = append(s.events, reason+": "+message)
-	return s.failure("Tell")
+	return s.failure("RecordEvent")
 }
 
 func (*scene) Pools() []string { return []string{"p"} }

@@ -117,7 +117,7 @@ func (s *search) seenUUIDs() []string {
 func (s *search) nextTurn() int {
 	last := 0
 	for _, c := range s.local {
-		last = max(last, c.Tenure.Turn)
+		last = max(last, c.Assignment.Turn)
 	}
 	return last + 1
 }
@@ -182,7 +182,7 @@ func fate(loss record.Place) string {
 // checkBackup returns the reason why the claim must not get a backup on its own.
 func (s *search) checkBackup(c reassign.Candidate) error {
 	switch {
-	case c.Backup.Standing.IsUncertain() && c.Tenure.Cluster != s.cluster && s.wanted == "":
+	case c.Backup.Standing.IsUncertain() && c.Assignment.Cluster != s.cluster && s.wanted == "":
 		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because several share the repository: "+
 			"annotate the claim with %s=UUID to use %s, or %s; to avoid this, set installation in the backup target of each", reassign.Annotation, lineage.Describe(c), reassign.AskForEmpty)
 	case c.Backup.Lacks != "" && c.Place == record.InBackup:

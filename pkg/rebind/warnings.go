@@ -23,7 +23,7 @@ const maxNamed = 3
 
 func (b *Binder) warnAll(ctx context.Context, claim kube.Claim, messages []string) {
 	for _, message := range messages {
-		b.tell(ctx, claim, kube.ReasonEarlierVolume, message)
+		b.recordEvent(ctx, claim, kube.ReasonEarlierVolume, message)
 	}
 }
 

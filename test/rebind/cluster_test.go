@@ -89,4 +89,4 @@ func (k *cluster) PVNames(ctx context.Context) (map[string][]string, error) {
 	return names, err
 }
 
-func (*cluster) Tell(context.Context, kube.Claim, string, string) error { return nil }
+func (*cluster) RecordEvent(context.Context, kube.Claim, string, string) error { return nil }

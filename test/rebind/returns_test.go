@@ -128,7 +128,7 @@ func (h twoHosts) Claim(context.Context, volume.Owner) (kube.Claim, error) {
 }
 func (twoHosts) PV(context.Context, string) (kube.PV, error)          { return kube.PV{}, nil }
 func (twoHosts) PVNames(context.Context) (map[string][]string, error) { return nil, nil }
-func (h twoHosts) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
+func (h twoHosts) RecordEvent(_ context.Context, _ kube.Claim, reason, message string) error {
 	*h.event += reason + ": " + message + "\n"
 	return nil
 }

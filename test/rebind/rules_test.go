@@ -39,11 +39,11 @@ func (w *world) checkPools(kind string) {
 		w.require(exists || kind == "evict" && old.Place == record.InTrash, "%s is lost", old.Volume)
 		if exists && kind == "create" {
 			w.require(len(now.Nodes) == len(old.Nodes), "%s was taken from its node", old.Volume)
-			w.require(now.Tenure.Cluster == old.Tenure.Cluster, "%s has changed its cluster without a recovery", old.Volume)
+			w.require(now.Assignment.Cluster == old.Assignment.Cluster, "%s has changed its cluster without a recovery", old.Volume)
 			w.require(w.claimOf(now) >= w.claimOf(old), "%s has gone to an earlier claim", old.Volume)
 		}
 		if kind == "recover" && now.Place == record.InPool {
-			w.require(now.Tenure.Cluster == old.Tenure.Cluster || now.Volume != old.Volume, "the lost cluster can reach the recovered volume %s", old.Volume)
+			w.require(now.Assignment.Cluster == old.Assignment.Cluster || now.Volume != old.Volume, "the lost cluster can reach the recovered volume %s", old.Volume)
 		}
 	}
 	for uuid, now := range w.volumes {
@@ -129,7 +129,7 @@ func (w *world) followRemedy(m *team) {
 	case m.last == nil:
 	case found[0] == "=UUID" && strings.Contains(message, m.last.uuid):
 		c.annotation = m.last.uuid
-	case slices.Contains(m.lost, w.volumes[m.last.uuid].Tenure.Cluster), found[0] == "tarn recover":
+	case slices.Contains(m.lost, w.volumes[m.last.uuid].Assignment.Cluster), found[0] == "tarn recover":
 		w.recoverLost(m)
 	case found[0] == "=UUID":
 		for _, uuid := range regexp.MustCompile("[0-9a-f]{32}").FindAllString(message, -1) {

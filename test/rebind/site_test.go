@@ -209,7 +209,7 @@ func (s *site) evictClaim() {
 func (s *site) recoverCluster() {
 	s.act()
 	for _, c := range s.volumes() {
-		if c.Tenure.Cluster != s.cluster.Name {
+		if c.Assignment.Cluster != s.cluster.Name {
 			_, err := s.Registry().Recover(s.t.Context(), c, s.cluster.Name)
 			rig.Must(s.t, err)
 		}

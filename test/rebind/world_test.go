@@ -174,8 +174,8 @@ func (w *world) evict(pool string) {
 func (w *world) recoverLost(m *team) {
 	var s rebind.Selection
 	for _, d := range w.volumes {
-		if slices.Contains(m.lost, d.Tenure.Cluster) {
-			s.Clusters = append(s.Clusters, d.Tenure.Cluster)
+		if slices.Contains(m.lost, d.Assignment.Cluster) {
+			s.Clusters = append(s.Clusters, d.Assignment.Cluster)
 		}
 	}
 	if r := &m.routers[0]; len(s.Clusters) > 0 {

@@ -16,11 +16,11 @@ func (r *run) describe(it *item, now time.Time) error {
 	v, last := it.Volume, it.series.Newest()
 	it.draft = catalog.Backup{
 		Time: wholeSeconds(now), Generation: r.Pool.ImportState().Role.Generation, Serial: catalog.NextSerial(last.Serial, now),
-		Driver: r.Driver, Cluster: v.Tenure().Cluster, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
+		Driver: r.Driver, Cluster: v.Assignment().Cluster, Volume: v.ID.String(), UUID: v.UUID, Predecessors: record.ReadRestored(v.Dataset).Predecessors,
 		Owner: record.ReadOwner(v.Dataset), Request: v.Request, Policy: v.Policy, SizeBytes: v.SizeBytes, ClaimedBytes: v.ClaimedBytes(),
 		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
 		Additions: catalog.Additions{
-			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: allocatedBytes(it.state), Tenure: v.Tenure(),
+			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: allocatedBytes(it.state), Assignment: v.Assignment(),
 			Use: v.Use(now), Since: v.BackupSince,
 		},
 	}

@@ -15,7 +15,7 @@ func (v View) Candidate(all Series, at time.Time) reassign.Candidate {
 	s := all.Until(at)
 	newest, usable := s.Newest(), s.Undamaged()
 	c := reassign.Candidate{
-		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Tenure: record.Tenure{Cluster: newest.Cluster, First: newest.Tenure.First},
+		Place: record.InBackup, Volume: newest.Volume, UUID: newest.UUID, Owner: newest.Owner, Assignment: record.Assignment{Cluster: newest.Cluster, First: newest.Assignment.First},
 		HasRebind: newest.Policy.Rebind, SizeBytes: newest.SizeBytes, Time: cmp.Or(usable.Newest().Time, newest.Time), Since: s[0].Time,
 		Restored: record.Restored{Predecessors: newest.Predecessors, Use: newest.Use},
 		Backup: reassign.Backup{
@@ -23,8 +23,8 @@ func (v View) Candidate(all Series, at time.Time) reassign.Candidate {
 			Changed: usable.changed(), Overdue: newest.overdue(), IsDamaged: len(usable) == 0, IsCopy: s.mayBeUnusedCopy(),
 		},
 	}
-	if t := newest.Tenure; t.OwnCluster() != t.Cluster {
-		c.Tenure = t
+	if t := newest.Assignment; t.OwnCluster() != t.Cluster {
+		c.Assignment = t
 	}
 	if newest.Damaged {
 		c.Backup.Skipped = newest.Time

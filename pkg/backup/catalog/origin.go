@@ -37,7 +37,7 @@ func (b Backup) ownCluster(clusters map[string]map[string]bool) string {
 	if b.Parent == "" && len(b.Predecessors) > 0 && (clusters[b.Predecessors[0]] == nil || clusters[b.Predecessors[0]][b.Cluster]) {
 		return ""
 	}
-	t := b.Tenure
+	t := b.Assignment
 	t.Cluster = b.Cluster
 	return t.OwnCluster()
 }

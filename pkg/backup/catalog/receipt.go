@@ -85,8 +85,8 @@ type Additions struct {
 	Parent string `json:"parent,omitempty"`
 	// AllocatedBytes is the space that the data took in its pool, or zero if that is unknown.
 	AllocatedBytes int64 `json:"allocatedBytes,omitempty"`
-	// Tenure is that of the volume.
-	Tenure record.Tenure `json:"tenure,omitzero"`
+	// Assignment is that of the volume.
+	Assignment record.Assignment `json:"tenure,omitzero"`
 	// Use is that of the volume, and Since the time at which it got its target.
 	Use   record.Use `json:"use,omitzero"`
 	Since time.Time  `json:"since,omitzero"`

@@ -163,7 +163,7 @@ func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b c
 	}
 	req.Restored.IsImported = b.Use.IsImported || !req.Owner.HasClaimOf(b.Owner)
 	req.Restored = req.Restored.Replacing(o.Earlier[req.Owner.String()]...)
-	req.Tenure = record.Tenure{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
+	req.Assignment = record.Assignment{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
 	return nil
 }
 

@@ -7,11 +7,11 @@ import (
 
 // Claim is what the index knows about the claim of a dataset.
 type Claim struct {
-	Owner  volume.Owner
-	Tenure record.Tenure
+	Owner      volume.Owner
+	Assignment record.Assignment
 }
 
-func claimOf(r *record.Volume) Claim { return Claim{record.ReadOwner(r.Dataset), r.Tenure()} }
+func claimOf(r *record.Volume) Claim { return Claim{record.ReadOwner(r.Dataset), r.Assignment()} }
 
 // SetClaim records the claim of a dataset, which does not have to exist yet.
 func (x *Index) SetClaim(dataset string, c Claim) {

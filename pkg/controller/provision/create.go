@@ -28,9 +28,9 @@ type CreateRequest struct {
 	// Parameters. Create ignores them when it compares a request with an existing volume.
 	Mutable map[string]string
 	Source  volume.Source
-	// Tenure and Restored are stored with a new volume unless they are empty. A retry does not compare them.
-	Tenure   record.Tenure
-	Restored record.Restored
+	// Assignment and Restored are stored with a new volume unless they are empty. A retry does not compare them.
+	Assignment record.Assignment
+	Restored   record.Restored
 	// scheduled is empty, or names the scheduled snapshot of the source volume that provides the data.
 	scheduled string
 }
@@ -213,7 +213,7 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
-	owner, err := record.ClaimSettings(c.owner, c.request.Tenure, c.request.Restored)
+	owner, err := record.ClaimSettings(c.owner, c.request.Assignment, c.request.Restored)
 	if err != nil {
 		return spec, err
 	}

@@ -21,7 +21,7 @@ type FillRequest struct {
 	Capabilities            []string
 	SizeBytes, ClaimedBytes int64
 	Owner                   volume.Owner
-	Tenure                  record.Tenure
+	Assignment              record.Assignment
 	Restored                record.Restored
 	// Dataset is an unused name below IncomingDir. After an error, the caller must destroy that dataset.
 	Dataset string
@@ -50,7 +50,7 @@ func (pr *Provisioner) CreateFilled(ctx context.Context, req FillRequest) error 
 	}
 	c, err := creation{
 		provisioner: pr, cfg: &pr.cfg, pools: pr.pools, keys: pr.keys, attempt: &attempt{}, id: req.ID(), Variant: req.Variant,
-		request: CreateRequest{Name: req.Name, Size: volume.Range{RequiredBytes: req.ClaimedBytes}, Tenure: req.Tenure, Restored: req.Restored},
+		request: CreateRequest{Name: req.Name, Size: volume.Range{RequiredBytes: req.ClaimedBytes}, Assignment: req.Assignment, Restored: req.Restored},
 		owner:   req.Owner, caps: req.Capabilities, bytes: req.SizeBytes,
 	}.withKMS()
 	if err != nil {

@@ -29,7 +29,7 @@ func (pr *Provisioner) RecordClaim(ctx context.Context, b report.Binding) error 
 		if err := pr.cfg.ZFS.SetAll(ctx, r.Dataset.Name, record.OwnerSettings(o)); err != nil {
 			return pool.WrapError(err, "record the claim of volume %s", id)
 		}
-		p.Index.SetClaim(r.Dataset.Name, index.Claim{Owner: o, Tenure: r.Tenure()})
+		p.Index.SetClaim(r.Dataset.Name, index.Claim{Owner: o, Assignment: r.Assignment()})
 		pr.pools.Log(id).WithField("owner", o.String()).Info("recorded the volume's new claim")
 		return nil
 	})
@@ -37,5 +37,5 @@ func (pr *Provisioner) RecordClaim(ctx context.Context, b report.Binding) error 
 
 // indexClaim lets a rebind find the new volume before the next reconcile.
 func (c creation) indexClaim(p *pool.Pool) {
-	p.Index.SetClaim(p.Dataset(c.id.Component), index.Claim{Owner: c.owner, Tenure: c.request.Tenure})
+	p.Index.SetClaim(p.Dataset(c.id.Component), index.Claim{Owner: c.owner, Assignment: c.request.Assignment})
 }

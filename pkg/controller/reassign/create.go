@@ -25,7 +25,7 @@ func WantsRebind(req provision.CreateRequest) bool {
 
 // Create carries out an order that needs no backup.
 func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, order Order) (volume.Volume, error) {
-	req.Tenure, req.Restored = record.Tenure{Cluster: order.Cluster, Turn: order.Turn}, record.Restored{}.Replacing(order.Replaces...)
+	req.Assignment, req.Restored = record.Assignment{Cluster: order.Cluster, Turn: order.Turn}, record.Restored{}.Replacing(order.Replaces...)
 	req.Restored.Last = time.Now().UTC()
 	if !WantsRebind(req) || req.Source != (volume.Source{}) {
 		return g.provisioner.Create(ctx, req)
@@ -37,7 +37,7 @@ func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, orde
 	switch c := order.Take; {
 	case !order.IsChecked:
 		return volume.Volume{}, fault.New(fault.Precondition, "parameter rebind needs the Kubernetes API: set --kubeconfig, or upgrade the router")
-	case c == nil || c.IsNamed(req.Name) && c.Tenure.From == "":
+	case c == nil || c.IsNamed(req.Name) && c.Assignment.From == "":
 		return g.createEmpty(ctx, w, order)
 	}
 	v, err := g.rebind(ctx, w, order)
@@ -52,7 +52,7 @@ func (g *Registry) createEmpty(ctx context.Context, w Wish, order Order) (volume
 	return op.Get(ctx, g.pools.Operation(p.Name, lockOf("CreateVolume", p.Name, w.Owner)), func(ctx context.Context) (volume.Volume, error) {
 		found, err := g.find(ctx, p, w.Owner)
 		switch {
-		case err != nil, slices.ContainsFunc(found, func(c Candidate) bool { return c.IsNamed(w.Name) && c.Tenure.From == "" }):
+		case err != nil, slices.ContainsFunc(found, func(c Candidate) bool { return c.IsNamed(w.Name) && c.Assignment.From == "" }):
 		case order.Take != nil: // a later claim has the volume of this request
 			err = changedError(w.Owner)
 		default:
@@ -73,14 +73,14 @@ func (g *Registry) rebind(ctx context.Context, w Wish, order Order) (volume.Volu
 			if nodes := r.Nodes(); len(nodes) > 0 {
 				return fault.New(fault.Precondition, "the claim's earlier volume %s is still published: if nothing uses it, run `tarn unpublish %[1]s %s`", r.ID, nodes[0])
 			}
-			to, err := g.deedFor(w, r, order)
+			to, err := g.destinationFor(w, r, order)
 			if c.Place == record.InTrash {
 				g.bin.Hold(ctx, r) // an annotation can select a volume that Find does not hold
 				if err == nil {
 					err = g.leaveTrash(ctx, p, r)
 				}
 			}
-			if equalsBackup := to.tenure.From == record.InBackup && record.ReadRestored(r.Dataset).IsUnused && !order.IsWritten; err == nil && !equalsBackup {
+			if equalsBackup := to.assignment.From == record.InBackup && record.ReadRestored(r.Dataset).IsUnused && !order.IsWritten; err == nil && !equalsBackup {
 				err = g.save(ctx, p, r, id, w, to.params)
 			}
 			if err != nil {
@@ -129,8 +129,8 @@ func (g *Registry) freeName(ctx context.Context, p *pool.Pool, deleted *record.V
 	if err := cmp.Or(r.Err, r.PolicyErr); err != nil {
 		return err
 	}
-	to := deed{name: "restored-" + volume.NewUUID()[:16], owner: c.Owner, tenure: c.Tenure, params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
-	to.owner.Volume, to.tenure.Former = to.name, c.Tenure.Cluster
+	to := destination{name: "restored-" + volume.NewUUID()[:16], owner: c.Owner, assignment: c.Assignment, params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
+	to.owner.Volume, to.assignment.Former = to.name, c.Assignment.Cluster
 	return g.reassign(ctx, p, r, to)
 }
 

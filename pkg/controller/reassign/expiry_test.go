@@ -132,7 +132,7 @@ func TestEndOfADeletedVolumeLeavesANote(t *testing.T) {
 				h.WantTrash()
 				got := h.expired()
 				if len(got) != 1 || got[0].Place != record.Expired || got[0].UUID != e.UUID || !got[0].Time.Equal(e.Deleted) ||
-					got[0].Tenure != (record.Tenure{Cluster: "first", Turn: 2}) || !slices.Equal(got[0].Restored.Predecessors, []string{first.UUID}) {
+					got[0].Assignment != (record.Assignment{Cluster: "first", Turn: 2}) || !slices.Equal(got[0].Restored.Predecessors, []string{first.UUID}) {
 					t.Errorf("the expired volumes are %+v", got)
 				}
 				wantEqual(t, "the only candidate for an older router", h.candidate().UUID, first.UUID)

@@ -32,7 +32,7 @@ func (g *Registry) Find(ctx context.Context, poolName string, o volume.Owner, is
 			}
 			for _, c := range all {
 				if c.Owner.HasClaimOf(o) {
-					p.Index.SetClaim(c.Dataset, index.Claim{Owner: c.Owner, Tenure: c.Tenure})
+					p.Index.SetClaim(c.Dataset, index.Claim{Owner: c.Owner, Assignment: c.Assignment})
 				}
 			}
 		}
@@ -106,8 +106,8 @@ func (g *Registry) findAndHold(ctx context.Context, p *pool.Pool, o volume.Owner
 
 // isFollowedBy reports whether next has replaced the deleted volume c.
 func (c Candidate) isFollowedBy(next Candidate) bool {
-	isLater := next.Tenure.Turn > c.Tenure.Turn && (next.Place == record.InPool || !c.Time.After(next.Time))
-	return isLater && !next.Tenure.IsWaiting && slices.Contains(next.Restored.Predecessors, c.UUID)
+	isLater := next.Assignment.Turn > c.Assignment.Turn && (next.Place == record.InPool || !c.Time.After(next.Time))
+	return isLater && !next.Assignment.IsWaiting && slices.Contains(next.Restored.Predecessors, c.UUID)
 }
 
 // WithExpired adds a claim's expired volumes to the result of Find. They cannot be taken, and need not be in an Order.
@@ -127,7 +127,7 @@ func withNotes(list []Candidate, place record.Place, notes map[string]record.Not
 	for _, uuid := range slices.Sorted(maps.Keys(notes)) {
 		if e := notes[uuid]; e.Owner.HasClaimOf(o) && !slices.ContainsFunc(list, func(c Candidate) bool { return c.UUID == uuid }) {
 			list = append(list, Candidate{
-				Place: place, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Tenure: e.Tenure,
+				Place: place, Volume: e.Volume, UUID: uuid, Owner: e.Owner, Assignment: e.Assignment,
 				HasRebind: true, Time: e.Deleted, Restored: record.Restored{Predecessors: e.Predecessors, Use: e.Use},
 			})
 		}
@@ -171,7 +171,7 @@ func (g *Registry) List(ctx context.Context, poolName string) ([]Candidate, erro
 	})
 }
 
-// Peek returns the ID, owner and tenure of a claim's live volumes from the index. It starts no process.
+// Peek returns the ID, owner and assignment of a claim's live volumes from the index. It starts no process.
 func (g *Registry) Peek(ctx context.Context, poolName string, o volume.Owner) (list []Candidate, err error) {
 	p, err := g.open(ctx, poolName)
 	if err != nil {
@@ -180,7 +180,7 @@ func (g *Registry) Peek(ctx context.Context, poolName string, o volume.Owner) (l
 	found, err := p.Index.DatasetsOf(p.Name, o)
 	for dataset, c := range found {
 		if id, _ := p.VolumeOf(dataset); dataset == p.Dataset(id.Component) {
-			list = append(list, Candidate{Place: record.InPool, Volume: id.String(), Owner: c.Owner, Tenure: c.Tenure})
+			list = append(list, Candidate{Place: record.InPool, Volume: id.String(), Owner: c.Owner, Assignment: c.Assignment})
 		}
 	}
 	return list, err

@@ -19,27 +19,27 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// deed describes a volume after its reassignment.
-type deed struct {
-	name     string
-	owner    volume.Owner
-	tenure   record.Tenure
-	params   class.Params
-	caps     []string
-	policy   class.Policy
-	replaces []string
+// destination describes a volume after its reassignment.
+type destination struct {
+	name       string
+	owner      volume.Owner
+	assignment record.Assignment
+	params     class.Params
+	caps       []string
+	policy     class.Policy
+	replaces   []string
 }
 
 // settings returns only user properties, which ZFS sets together.
-func (d deed) settings(r *record.Volume) ([]zfs.Setting, error) {
+func (d destination) settings(r *record.Volume) ([]zfs.Setting, error) {
 	others := slices.DeleteFunc(slices.Clone(d.replaces), func(uuid string) bool { return uuid == r.UUID })
 	marks, err1 := record.VolumeSettings(d.name, r.UUID, d.params, d.caps, r.CreatedBytes)
 	restored := record.ReadRestored(r.Dataset)
 	restored.Use = r.Use(time.Now()) // the reassignment ends the publications, which show a use
-	if !d.tenure.IsWaiting {
+	if !d.assignment.IsWaiting {
 		restored.Last = time.Now().UTC()
 	}
-	claim, err2 := record.ClaimSettings(d.owner, d.tenure, restored.Replacing(others...))
+	claim, err2 := record.ClaimSettings(d.owner, d.assignment, restored.Replacing(others...))
 	policy, err3 := r.ChangedPolicy(d.policy, time.Now())
 	identity, err4 := record.NewIdentity(r.Dataset, volume.NewUUID())
 	return slices.Concat(marks, claim, policy, identity), errors.Join(err1, err2, err3, err4)
@@ -61,7 +61,7 @@ func (g *Registry) withLocked(ctx context.Context, what string, c Candidate, to 
 			return pool.WrapParentError(p, err, "read %s", c.Dataset)
 		}
 		r, now := parse(p, d)
-		if r == nil || now.UUID != c.UUID || now.Owner != c.Owner || now.Tenure.Cluster != c.Tenure.Cluster {
+		if r == nil || now.UUID != c.UUID || now.Owner != c.Owner || now.Assignment.Cluster != c.Assignment.Cluster {
 			return changedError(c.Owner)
 		}
 		if err := cmp.Or(r.Err, r.PolicyErr, g.pools.CheckUniqueUUID(ctx, r)); err != nil {
@@ -75,7 +75,7 @@ func (g *Registry) withLocked(ctx context.Context, what string, c Candidate, to 
 }
 
 // reassign ends all access to a live volume, and gives it a new ID and identity.
-func (g *Registry) reassign(ctx context.Context, p *pool.Pool, r *record.Volume, to deed) error {
+func (g *Registry) reassign(ctx context.Context, p *pool.Pool, r *record.Volume, to destination) error {
 	list, err := to.settings(r)
 	if err != nil {
 		return err
@@ -97,9 +97,9 @@ func (g *Registry) reassign(ctx context.Context, p *pool.Pool, r *record.Volume,
 	})
 }
 
-func (g *Registry) rename(ctx context.Context, p *pool.Pool, r *record.Volume, to deed) error {
+func (g *Registry) rename(ctx context.Context, p *pool.Pool, r *record.Volume, to destination) error {
 	id := volume.ID{Pool: p.Name, Component: volume.NameComponent(to.name)}
-	dataset, claim := p.Dataset(id.Component), index.Claim{Owner: to.owner, Tenure: to.tenure}
+	dataset, claim := p.Dataset(id.Component), index.Claim{Owner: to.owner, Assignment: to.assignment}
 	if id != r.ID {
 		err := pool.RetryBusy(ctx, r.ID, func() error { return g.zfs.Rename(ctx, r.Dataset.Name, dataset) })
 		if err != nil && (errors.Is(err, zfs.ErrExists) || !g.pools.DatasetExists(ctx, dataset)) {
@@ -108,7 +108,7 @@ func (g *Registry) rename(ctx context.Context, p *pool.Pool, r *record.Volume, t
 		}
 	}
 	p.Index.RenameVolume(r, dataset, claim)
-	g.pools.Log(id).WithFields(logrus.Fields{"former": r.ID.String(), "owner": to.owner.String(), "from": to.tenure.From}).Info("reassigned volume")
+	g.pools.Log(id).WithFields(logrus.Fields{"former": r.ID.String(), "owner": to.owner.String(), "from": to.assignment.From}).Info("reassigned volume")
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (g *Registry) Recover(ctx context.Context, c Candidate, cluster string) (st
 	id := volume.ID{Pool: c.ID().Pool, Component: "recovered-" + volume.NewUUID()[:16]}
 	if c.Place == record.InTrash {
 		return c.Volume, g.withLocked(ctx, "recover", c, id, func(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-			list, err := record.Tenure{Cluster: cluster, Former: cluster, First: r.Tenure().FirstFor(cluster), From: c.Place, Time: c.Time, IsWaiting: true, Turn: r.Tenure().Turn}.Settings()
+			list, err := record.Assignment{Cluster: cluster, Former: cluster, First: r.Assignment().FirstFor(cluster), From: c.Place, Time: c.Time, IsWaiting: true, Turn: r.Assignment().Turn}.Settings()
 			if err == nil {
 				err = g.zfs.SetAll(ctx, r.Dataset.Name, list)
 			}
@@ -140,8 +140,8 @@ func (g *Registry) Recover(ctx context.Context, c Candidate, cluster string) (st
 		})
 	}
 	return id.String(), g.withLocked(ctx, "recover", c, id, func(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-		to := deed{name: id.Component, owner: c.Owner, tenure: c.TenureFor(cluster, id.Component), params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
-		to.owner.Volume, to.tenure.IsWaiting, to.policy.Rebind = id.Component, true, true
+		to := destination{name: id.Component, owner: c.Owner, assignment: c.AssignmentFor(cluster, id.Component), params: r.Params, caps: r.Request.Capabilities, policy: r.Policy}
+		to.owner.Volume, to.assignment.IsWaiting, to.policy.Rebind = id.Component, true, true
 		// A full pool must not prevent a recovery. An eviction tries this step again.
 		if err := g.bin.PrepareFor(ctx, p, to.policy); err != nil && !errors.Is(err, zfs.ErrNoSpace) {
 			return err

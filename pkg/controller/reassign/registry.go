@@ -41,7 +41,7 @@ type Order struct {
 	// IsChecked is true if the caller has looked for earlier volumes. Replaces lists their UUIDs.
 	IsChecked bool     `json:"checked,omitempty"`
 	Replaces  []string `json:"replaces,omitempty"`
-	// Turn becomes the turn in the volume's tenure.
+	// Turn becomes the turn in the volume's assignment.
 	Turn int `json:"turn,omitempty"`
 	// Take is nil for a new volume.
 	Take *Candidate `json:"take,omitempty"`
@@ -61,14 +61,14 @@ func (o Order) CheckCovers(found []Candidate) error {
 
 // Candidate is an earlier volume of a claim.
 type Candidate struct {
-	Place     record.Place  `json:"place"`
-	Volume    string        `json:"volume"`
-	UUID      string        `json:"uuid"`
-	Owner     volume.Owner  `json:"owner"`
-	Tenure    record.Tenure `json:"tenure"`
-	HasRebind bool          `json:"rebind"`
-	SizeBytes int64         `json:"sizeBytes"`
-	Nodes     []string      `json:"nodes,omitempty"`
+	Place      record.Place      `json:"place"`
+	Volume     string            `json:"volume"`
+	UUID       string            `json:"uuid"`
+	Owner      volume.Owner      `json:"owner"`
+	Assignment record.Assignment `json:"tenure"`
+	HasRebind  bool              `json:"rebind"`
+	SizeBytes  int64             `json:"sizeBytes"`
+	Nodes      []string          `json:"nodes,omitempty"`
 	// Time is that of the deletion or the newest sound backup, and Since that of the oldest backup.
 	Time     time.Time       `json:"time,omitzero"`
 	Since    time.Time       `json:"since,omitzero"`
@@ -86,7 +86,7 @@ func CandidateOf(r *record.Volume) Candidate {
 	restored := record.ReadRestored(r.Dataset)
 	restored.Use = r.Use(time.Now())
 	return Candidate{
-		Place: record.InPool, Volume: r.ID.String(), UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Tenure: r.Tenure(), HasRebind: r.Policy.Rebind,
+		Place: record.InPool, Volume: r.ID.String(), UUID: r.UUID, Owner: record.ReadOwner(r.Dataset), Assignment: r.Assignment(), HasRebind: r.Policy.Rebind,
 		SizeBytes: r.SizeBytes, Nodes: r.Nodes(), Restored: restored, Dataset: r.Dataset.Name,
 		Backup: Backup{Lacks: r.MissingFiles(), Saved: r.LastBackup(), Missed: r.MissedBackup()}, Saving: r.Saving(),
 	}
@@ -108,12 +108,12 @@ func (c Candidate) IsRestoredFrom(uuid string) bool {
 	return c.Restored.Backup != "" && slices.Index(c.Restored.Predecessors, uuid) == 0
 }
 
-// TenureFor returns the tenure that the volume has once the request with this name has got it.
-func (c Candidate) TenureFor(cluster, name string) record.Tenure {
-	t := record.Tenure{Cluster: cluster, Former: c.Tenure.Cluster, First: c.Tenure.FirstFor(cluster), From: c.Place, Time: c.Time, Turn: c.Tenure.Turn}
-	isBoundByHand := c.Tenure.From == record.InBackup && c.Tenure.Turn == 0 && !c.Restored.Last.IsZero()
-	if c.IsNamed(name) || c.Place == record.InPool && c.Tenure.IsWaiting && !isBoundByHand {
-		t.From, t.Time = c.Tenure.From, c.Tenure.Time
+// AssignmentFor returns the assignment that the volume has once the request with this name has got it.
+func (c Candidate) AssignmentFor(cluster, name string) record.Assignment {
+	t := record.Assignment{Cluster: cluster, Former: c.Assignment.Cluster, First: c.Assignment.FirstFor(cluster), From: c.Place, Time: c.Time, Turn: c.Assignment.Turn}
+	isBoundByHand := c.Assignment.From == record.InBackup && c.Assignment.Turn == 0 && !c.Restored.Last.IsZero()
+	if c.IsNamed(name) || c.Place == record.InPool && c.Assignment.IsWaiting && !isBoundByHand {
+		t.From, t.Time = c.Assignment.From, c.Assignment.Time
 	}
 	return t
 }

@@ -79,12 +79,12 @@ func (w Wish) misfit(had, wants class.Params, caps []string, bytes int64) string
 	return ""
 }
 
-func (g *Registry) deedFor(w Wish, r *record.Volume, order Order) (to deed, err error) {
-	to = deed{name: w.Name, owner: w.Owner, tenure: order.Take.TenureFor(order.Cluster, w.Name), replaces: order.Replaces}
+func (g *Registry) destinationFor(w Wish, r *record.Volume, order Order) (to destination, err error) {
+	to = destination{name: w.Name, owner: w.Owner, assignment: order.Take.AssignmentFor(order.Cluster, w.Name), replaces: order.Replaces}
 	if to.params, err = w.Fit(r.ID.String(), r.Request, r.SizeBytes); err != nil {
 		return to, err
 	}
-	to.tenure.Turn = order.Turn
+	to.assignment.Turn = order.Turn
 	to.caps = class.CanonicalCaps(to.params, w.Capabilities)
 	to.policy, err = g.provisioner.PolicyAfter(r, class.PolicyChangeOf(w.Parameters, w.Mutable))
 	return to, err

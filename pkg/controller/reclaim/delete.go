@@ -58,10 +58,10 @@ func (rc *Reclaimer) DeleteFor(ctx context.Context, volumeID, cluster string) er
 }
 
 func (rc *Reclaimer) recordCluster(ctx context.Context, r *record.Volume, cluster string) (*record.Volume, error) {
-	if cluster == "" || !r.Policy.Rebind || r.Tenure().Cluster == cluster {
+	if cluster == "" || !r.Policy.Rebind || r.Assignment().Cluster == cluster {
 		return r, nil
 	}
-	list, err := record.Tenure{Cluster: cluster, Former: cluster, Turn: r.Tenure().Turn}.Settings()
+	list, err := record.Assignment{Cluster: cluster, Former: cluster, Turn: r.Assignment().Turn}.Settings()
 	if err == nil {
 		err = rc.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
 	}

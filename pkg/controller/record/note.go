@@ -15,7 +15,7 @@ import (
 type Note struct {
 	Volume       string       `json:"volume"`
 	Owner        volume.Owner `json:"owner"`
-	Tenure       Tenure       `json:"tenure"`
+	Assignment   Assignment   `json:"tenure"`
 	Deleted      time.Time    `json:"deleted"`
 	Predecessors []string     `json:"predecessors,omitempty"`
 	Use          Use          `json:"use,omitzero"`
@@ -26,7 +26,7 @@ type Note struct {
 // Note describes a volume that is leaving the trash now.
 func (r *Volume) Note() Note {
 	now := time.Now().UTC()
-	return Note{r.ID.String(), ReadOwner(r.Dataset), r.Tenure(), r.Trash.At, ReadRestored(r.Dataset).Predecessors, r.Use(now), now}
+	return Note{r.ID.String(), ReadOwner(r.Dataset), r.Assignment(), r.Trash.At, ReadRestored(r.Dataset).Predecessors, r.Use(now), now}
 }
 
 // NoteProperty returns the property of IncomingDir for a volume. kind is Evicted or Expired.
@@ -45,7 +45,7 @@ func (n Note) Setting(kind Place, uuid string) (zfs.Setting, error) {
 // Covers reports whether n belongs to a later volume that replaces the volume of old, and all that this has replaced.
 func (n Note) Covers(uuid string, old Note) bool {
 	isMissing := func(uuid string) bool { return !slices.Contains(n.Predecessors, uuid) }
-	isLater := n.Tenure.Cluster == old.Tenure.Cluster && n.Tenure.Turn > old.Tenure.Turn && !n.Tenure.IsWaiting && !n.Use.IsUnused && !old.Deleted.After(n.Deleted)
+	isLater := n.Assignment.Cluster == old.Assignment.Cluster && n.Assignment.Turn > old.Assignment.Turn && !n.Assignment.IsWaiting && !n.Use.IsUnused && !old.Deleted.After(n.Deleted)
 	return isLater && n.Owner.HasClaimOf(old.Owner) && !isMissing(uuid) && !slices.ContainsFunc(old.Predecessors, isMissing)
 }
 

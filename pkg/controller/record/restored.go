@@ -45,7 +45,7 @@ func (r *Volume) Use(now time.Time) Use {
 	if len(r.Publications) > 0 {
 		u.IsUnused, u.Last = false, now.UTC()
 	}
-	u.IsUnused, u.LacksFiles = u.IsUnused && r.Tenure().Turn == 0, r.MissingFiles() != ""
+	u.IsUnused, u.LacksFiles = u.IsUnused && r.Assignment().Turn == 0, r.MissingFiles() != ""
 	u.IsImported = u.IsImported && u.IsUnused
 	return u
 }

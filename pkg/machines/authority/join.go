@@ -23,15 +23,15 @@ import (
 
 const joinTimeout = 2 * time.Minute
 
-// knock completes or refuses the join of a machine that waits at an address. Usually none does.
-func (a *Service) knock(ctx context.Context, address string) {
+// tryJoin completes or refuses the join of a machine that waits at an address. Usually none does.
+func (a *Service) tryJoin(ctx context.Context, address string) {
 	if a.CheckNotRemoved() != nil { // the hosts would not pass on their keys
 		return
 	}
-	if _, isBusy := a.knocking.LoadOrStore(address, true); isBusy {
+	if _, isBusy := a.joining.LoadOrStore(address, true); isBusy {
 		return
 	}
-	defer a.knocking.Delete(address)
+	defer a.joining.Delete(address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var tokenID atomic.Value

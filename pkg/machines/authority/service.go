@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// deliveryInterval is the time between two deliveries, and knockInterval that between two calls of an invited machine.
+	// deliveryInterval is the time between two deliveries, and joinInterval that between two calls of an invited machine.
 	deliveryInterval = 15 * time.Second
-	knockInterval    = time.Second
+	joinInterval     = time.Second
 	callTimeout      = 20 * time.Second
 )
 
@@ -70,8 +70,8 @@ type Service struct {
 	problem     atomic.Pointer[error]
 	// maintaining serializes maintain.
 	maintaining sync.Mutex
-	// knocking holds the addresses with a running call of knock.
-	knocking sync.Map
+	// joining holds the addresses with a running call of tryJoin.
+	joining sync.Map
 }
 
 // New returns a service. It reads nothing yet.
@@ -82,9 +82,9 @@ func (a *Service) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() {
-		op.Every(ctx, knockInterval, func() bool {
+		op.Every(ctx, joinInterval, func() bool {
 			for _, address := range a.awaited(invitation.isOpen) {
-				all.Go(func() { a.knock(ctx, address) })
+				all.Go(func() { a.tryJoin(ctx, address) })
 			}
 			return true
 		})
@@ -97,7 +97,7 @@ func (a *Service) Run(ctx context.Context) {
 		}
 		// These machines can be repeating a join, or waiting with a token that must be refused.
 		for _, address := range append(silent, a.awaited(func(i invitation) bool { return i.Role != certs.Host })...) {
-			all.Go(func() { a.knock(ctx, address) })
+			all.Go(func() { a.tryJoin(ctx, address) })
 		}
 	}
 }

@@ -110,7 +110,7 @@ func (h *Host) restore(ctx context.Context, req provision.CreateRequest, order r
 		return reassign.Candidate{}, err
 	case err != nil:
 		return reassign.Candidate{}, fault.Pending(err)
-	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool() || made[0].Tenure.Cluster != order.Cluster:
+	case !made[0].IsRestoredFrom(order.Take.UUID) || made[0].ID().Pool != w.Pool() || made[0].Assignment.Cluster != order.Cluster:
 		return reassign.Candidate{}, fault.New(fault.Aborted, "an earlier restore for claim %s has just ended: retry", w.Owner)
 	case made[0].Backup.Lacks != "": // the retry finds the volume, and warns the claim
 		return reassign.Candidate{}, fault.New(fault.Aborted, "the claim's backup was restored without %s", made[0].Backup.Lacks)

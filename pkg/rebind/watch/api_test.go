@@ -104,7 +104,7 @@ func (a *api) DeleteNote(_ context.Context, claim string) error {
 	return a.changeNotes(func() { delete(a.notes, claim) })
 }
 
-func (a *api) Tell(_ context.Context, _ kube.Claim, _, message string) error {
+func (a *api) RecordEvent(_ context.Context, _ kube.Claim, _, message string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.events = append(a.events, message)

@@ -32,7 +32,7 @@ type API interface {
 	Notes(ctx context.Context) ([]kube.Note, error)
 	SaveNote(ctx context.Context, n kube.Note) error
 	DeleteNote(ctx context.Context, claim string) error
-	Tell(ctx context.Context, claim kube.Claim, reason, message string) error
+	RecordEvent(ctx context.Context, claim kube.Claim, reason, message string) error
 }
 
 // Config holds the dependencies of Claims.

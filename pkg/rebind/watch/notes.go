@@ -157,7 +157,7 @@ func (w *Claims) confirm(ctx context.Context, c claim, denial error) {
 	if !w.cfg.Events {
 		return
 	}
-	if err := w.cfg.API.Tell(ctx, kube.Claim{Reference: c.Reference}, kube.ReasonNextClaim, message); err != nil {
+	if err := w.cfg.API.RecordEvent(ctx, kube.Claim{Reference: c.Reference}, kube.ReasonNextClaim, message); err != nil {
 		log.WithError(err).Warn("cannot create an event on the claim")
 	}
 }

@@ -104,7 +104,7 @@ func (api) PV(context.Context, string) (kube.PV, error) { return kube.PV{}, nil 
 
 func (api) PVNames(context.Context) (map[string][]string, error) { return nil, nil }
 
-func (a api) Tell(_ context.Context, _ kube.Claim, reason, message string) error {
+func (a api) RecordEvent(_ context.Context, _ kube.Claim, reason, message string) error {
 	a.Event += reason + ": " + message + "\n"
 	return nil
 }

@@ -254,7 +254,7 @@ func TestTheRoleIsWhatTheSidecarsNeed(t *testing.T) {
 
 // A controller pod has the permissions and the pod name that it needs to send events. See
 // docs/monitoring.md.
-func TestTheDriverMayTellEvents(t *testing.T) {
+func TestTheDriverMayRecordEvents(t *testing.T) {
 	for _, overlay := range []string{"combined", "split", "csi-0.2"} {
 		objects, err := render.Kustomize(overlay)
 		if err != nil {

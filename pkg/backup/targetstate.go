@@ -16,8 +16,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
-// lane is a target with the state of its work.
-type lane struct {
+// targetState is a target with the state of its work.
+type targetState struct {
 	*target.Target
 	// runLock is held by a run until only its slow uploads remain, and by all work that removes data.
 	runLock slot
@@ -39,8 +39,8 @@ type lane struct {
 	uploadErrs map[string]error
 }
 
-func newLane(t *target.Target) *lane {
-	return &lane{Target: t, runLock: make(slot, 1), upkeepLock: make(slot, 1), queue: queue.New(), unexpired: map[string]bool{}, uploadErrs: map[string]error{}}
+func newTargetState(t *target.Target) *targetState {
+	return &targetState{Target: t, runLock: make(slot, 1), upkeepLock: make(slot, 1), queue: queue.New(), unexpired: map[string]bool{}, uploadErrs: map[string]error{}}
 }
 
 // slot is a mutex whose waiters can give up.
@@ -59,8 +59,8 @@ func (s slot) release() { <-s }
 
 func silently(admin.Progress) {}
 
-// holding calls work while it has one of the lane's slots.
-func (l *lane) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
+// holding calls work while it has one of the target's slots.
+func (l *targetState) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
 	if !s.tryTake() {
 		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
 		select {
@@ -74,7 +74,7 @@ func (l *lane) holding(ctx context.Context, s slot, progress Progress, work func
 }
 
 // await returns when a volume has left the queue.
-func (l *lane) await(ctx context.Context, left <-chan struct{}, progress Progress) error {
+func (l *targetState) await(ctx context.Context, left <-chan struct{}, progress Progress) error {
 	progress(admin.Progress{Total: 1, Text: "waiting for a slow upload to target " + l.Name})
 	select {
 	case <-left:
@@ -85,7 +85,7 @@ func (l *lane) await(ctx context.Context, left <-chan struct{}, progress Progres
 }
 
 // withoutUploads calls work that needs restic's exclusive lock. Backups continue while it waits.
-func (l *lane) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
+func (l *targetState) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
 	for {
 		var uploads map[string]<-chan struct{}
 		err := l.holding(ctx, l.runLock, progress, func() error {
@@ -106,12 +106,12 @@ func (l *lane) withoutUploads(ctx context.Context, progress Progress, work func(
 }
 
 // alone calls work once all uploads, verifications and removals have ended.
-func (l *lane) alone(ctx context.Context, progress Progress, work func() error) error {
+func (l *targetState) alone(ctx context.Context, progress Progress, work func() error) error {
 	return l.holding(ctx, l.upkeepLock, progress, func() error { return l.withoutUploads(ctx, progress, work) })
 }
 
-// set stores one of the lane's errors, and logs it if it is new.
-func (l *lane) set(field *error, err error, log logrus.FieldLogger) {
+// set stores one of the target's errors, and logs it if it is new.
+func (l *targetState) set(field *error, err error, log logrus.FieldLogger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil && err.Error() != report.ErrorText(*field) && !errors.Is(err, context.Canceled) {

@@ -23,8 +23,9 @@ const (
 	Expired Place = "expired"
 )
 
-// Tenure is the value of volume.PropCluster.
-type Tenure struct {
+// Assignment records which cluster a volume belongs to, and how its claim got it. It is the value of
+// volume.PropCluster. Receipts, notes and calls have it under the JSON key "tenure".
+type Assignment struct {
 	// Cluster is the UID of the namespace kube-system, or empty if it is unknown.
 	Cluster string `json:"cluster,omitempty"`
 	// Former is the cluster before the last change of the volume's name.
@@ -41,38 +42,38 @@ type Tenure struct {
 }
 
 // OwnCluster returns Cluster, or "" if a restore has only taken it from the backup.
-func (t Tenure) OwnCluster() string {
-	if t.IsWaiting && t.From == InBackup {
+func (a Assignment) OwnCluster() string {
+	if a.IsWaiting && a.From == InBackup {
 		return ""
 	}
-	return t.Cluster
+	return a.Cluster
 }
 
-// Settings returns the property that stores t, or nil for the zero value.
-func (t Tenure) Settings() ([]zfs.Setting, error) {
-	if t == (Tenure{}) {
+// Settings returns the property that stores a, or nil for the zero value.
+func (a Assignment) Settings() ([]zfs.Setting, error) {
+	if a == (Assignment{}) {
 		return nil, nil
 	}
-	s, err := jsonSetting(volume.PropCluster, t)
+	s, err := jsonSetting(volume.PropCluster, a)
 	return []zfs.Setting{s}, err
 }
 
-// Tenure returns the zero value if the property is missing or invalid. A rebind sets the properties before it renames
+// Assignment returns the zero value if the property is missing or invalid. A rebind sets the properties before it renames
 // the dataset. The volume belongs to the former cluster until then, because that cluster's ID for it still works.
-func (r *Volume) Tenure() (t Tenure) {
-	if raw, _ := r.Dataset.Own(volume.PropCluster); json.Unmarshal([]byte(raw), &t) != nil {
-		return Tenure{}
+func (r *Volume) Assignment() (a Assignment) {
+	if raw, _ := r.Dataset.Own(volume.PropCluster); json.Unmarshal([]byte(raw), &a) != nil {
+		return Assignment{}
 	}
 	var name string
 	if json.Unmarshal([]byte(r.Name), &name) != nil || volume.NameComponent(name) != r.ID.Component {
-		t.Cluster, t.IsWaiting = t.Former, t.From != ""
+		a.Cluster, a.IsWaiting = a.Former, a.From != ""
 	}
-	return t
+	return a
 }
 
 // ClaimSettings returns the properties by which a later claim finds a volume. It omits the empty ones.
-func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) {
-	list, err := t.Settings()
+func ClaimSettings(o volume.Owner, a Assignment, r Restored) ([]zfs.Setting, error) {
+	list, err := a.Settings()
 	if list = append(OwnerSettings(o), list...); err != nil || len(r.Predecessors) == 0 {
 		return list, err
 	}
@@ -81,8 +82,8 @@ func ClaimSettings(o volume.Owner, t Tenure, r Restored) ([]zfs.Setting, error) 
 }
 
 // FirstFor returns the value of First after a cluster has taken the volume.
-func (t Tenure) FirstFor(cluster string) string {
-	if first := cmp.Or(t.First, t.OwnCluster()); first != cluster {
+func (a Assignment) FirstFor(cluster string) string {
+	if first := cmp.Or(a.First, a.OwnCluster()); first != cluster {
 		return first
 	}
 	return ""
