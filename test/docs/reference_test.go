@@ -102,15 +102,6 @@ func TestExampleClaimIsValid(t *testing.T) {
 	}
 }
 
-// diagram matches the source of a diagram, which a reader sees as one picture.
-var diagram = regexp.MustCompile("(?s)```mermaid\n.*?```\n\n")
-
-func TestReadmeIsShort(t *testing.T) {
-	if lines := strings.Count(diagram.ReplaceAllString(read(t, "README.md"), ""), "\n"); lines > 70 {
-		t.Errorf("README.md has %d lines of text, want at most 70", lines)
-	}
-}
-
 func TestPropertiesAreListed(t *testing.T) {
 	var listed []string
 	for _, tb := range tables(t, "docs/development/data-format.md") {

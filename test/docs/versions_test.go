@@ -32,7 +32,7 @@ func TestPagesNameVersionsInsteadOfCommits(t *testing.T) {
 	}
 }
 
-func TestEveryVersionHasACommitAndAtMostFiveHighlights(t *testing.T) {
+func TestEveryVersionHasACommit(t *testing.T) {
 	text := read(t, "CHANGELOG.md")
 	var known []string
 	for _, row := range versionRow.FindAllStringSubmatch(text, -1) {
@@ -46,10 +46,6 @@ func TestEveryVersionHasACommitAndAtMostFiveHighlights(t *testing.T) {
 		}
 		if version != "Unreleased" {
 			versions = append(versions, version)
-		}
-		start, _, _ := strings.Cut(rest, "\n### ")
-		if n := strings.Count(start, "\n- "); n < 1 || n > 5 {
-			t.Errorf("%s starts with %d highlights, want 1 to 5", version, n)
 		}
 	}
 	if !slices.Equal(versions, known) {

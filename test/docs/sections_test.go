@@ -1,0 +1,28 @@
+package docs
+
+import (
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/tarn-csi/tarn/test/docs/markdown"
+)
+
+// The Kubernetes tests would detect a renamed heading only after their cluster has started.
+func TestSectionsOfTheKubernetesTestsExist(t *testing.T) {
+	code, paths := sources(t, "test/k8s"), map[string]string{}
+	for _, m := range regexp.MustCompile(`(\w+) += "(docs/.+\.md)"`).FindAllStringSubmatch(code, -1) {
+		paths[m[1]] = m[2]
+	}
+	calls := regexp.MustCompile(`\.sectionOf\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
+	for _, m := range calls {
+		page, anchor := paths[m[1]], markdown.Parse("# " + m[2]).Headings[0]
+		d := markdown.Parse(read(t, page))
+		if !slices.ContainsFunc(d.Blocks, func(b markdown.Block) bool { return d.Headings[b.Section-1] == anchor }) {
+			t.Errorf("%s#%s is missing, or has no blocks", page, anchor)
+		}
+	}
+	if len(calls) < 10 {
+		t.Errorf("only %d sections were found", len(calls))
+	}
+}
