@@ -84,7 +84,8 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 	return r, err
 }
 
-// givesUp reports whether the request includes what no readable receipt describes. That can have any volume and time.
+// givesUp reports whether the request also removes unreadable receipts, and data without a receipt. These can belong
+// to any volume and time, so it takes --damaged without a filter for volumes or times.
 func (req ForgetRequest) givesUp() bool {
 	return req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
 }

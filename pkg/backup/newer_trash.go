@@ -28,7 +28,8 @@ func (s *Service) newerTrash(o volume.Owner, at time.Time) (list []*record.Volum
 	return list
 }
 
-// holdNewerTrash protects such volumes like those of a waiting claim, so that no older backup takes their space.
+// holdNewerTrash protects the volumes in the trash that are newer than their claims' backups, as a waiting claim
+// would. The restore could otherwise evict newer data to make room for older data.
 func (s *Service) holdNewerTrash(ctx context.Context, backups []catalog.Backup) error {
 	for _, b := range backups {
 		for _, v := range s.newerTrash(b.Owner, b.DataTime()) {

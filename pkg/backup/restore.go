@@ -201,8 +201,8 @@ func (s *Service) restoreOne(ctx context.Context, l *targetState, b catalog.Back
 	return &made, nil
 }
 
-// tryOut fails only for a lack of space, because a dry run also lists the backups for which this host lacks the
-// pool or the KMS.
+// tryOut is the dry run of one restore. It fails only for a lack of space. Other obstacles become warnings, so that
+// the dry run also lists the backups for which this host lacks the pool or the KMS.
 func (s *Service) tryOut(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
 	if s.restore == nil || req.To != "" {
 		return nil

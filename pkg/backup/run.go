@@ -169,8 +169,8 @@ func (s *Service) listVolumes(ctx context.Context) (all []*record.Volume, unread
 	return all, unreadable
 }
 
-// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must hold the target's runLock,
-// and must pass the outcome of each slow upload to settleSlow.
+// backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must hold
+// the target's runLock, and must pass the outcome of each slow upload to settleSlow.
 func (s *Service) backUp(ctx context.Context, l *targetState, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
 	for _, p := range pools {
 		done, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Queue: l.queue, Wants: wants, Progress: progress})

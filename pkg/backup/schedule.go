@@ -18,7 +18,8 @@ import (
 
 const (
 	tick = 10 * time.Second
-	// The pause after a run doubles with each failure. A volume that has become due since waits only for the first.
+	// The pause after a run doubles with each failure, up to maxPause. A volume that has become due since the last run
+	// began has not failed yet, so it waits only for firstPause.
 	firstPause, maxPause = 2 * time.Minute, 30 * time.Minute
 	// A repository is read at least this often, to notice lost backups and the findings of other hosts.
 	maxIdle = 24 * time.Hour

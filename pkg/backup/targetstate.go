@@ -59,7 +59,7 @@ func (s slot) release() { <-s }
 
 func silently(admin.Progress) {}
 
-// holding calls work while it has one of the target's slots.
+// holding calls work while it holds s, which is runLock or upkeepLock.
 func (l *targetState) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
 	if !s.tryTake() {
 		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
@@ -126,7 +126,8 @@ const maxPostponement = 7 * 24 * time.Hour
 // postponement measures how long some work has waited for an upload.
 type postponement struct{ since time.Time }
 
-// isPostponed includes a lock, because the upload of another host holds it until its end.
+// isPostponed reports whether work has to wait for an upload. A locked repository counts, because the upload of
+// another host holds its lock until it ends.
 func isPostponed(err error) bool {
 	return errors.Is(err, target.ErrUnfinished) || errors.Is(err, restic.ErrLocked)
 }

@@ -94,8 +94,9 @@ func (s *Service) prune(ctx context.Context, l *targetState, c *catalog.Catalog)
 	return l.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, l, u) })
 }
 
-// hasGivenUp reports whether an upload is proven to be that of a volume of this host that no longer has the target.
-// A volume with rebind keeps it in the trash. Only the UUID outlasts the renaming.
+// hasGivenUp reports whether an unfinished upload will never continue: it came from a pool of this host, and its
+// volume is gone or no longer uses the target. A volume in the trash still counts if a claim can get it back. Volumes
+// are compared by UUID, because the trash and a rebind rename them.
 func (s *Service) hasGivenUp(ctx context.Context, l *targetState, u target.Upload) bool {
 	if s.cfg.Volumes == nil {
 		return false

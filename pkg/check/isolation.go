@@ -8,7 +8,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// isolation checks that the rules against pods exist. The daemon reports their gaps.
+// isolation checks that the firewall rules that keep pods from the storage hosts are loaded. It does not check whether
+// traffic can bypass them, because the daemon reports that as a problem.
 func (c *Checker) isolation(_ context.Context, add func(...Finding)) {
 	if !c.cfg.Isolation.Enabled && c.cfg.Serves(volume.NFS) {
 		add(warn(status.IsolationSubject, "set `isolation: {enabled: true}` on this node and restart Tarn",

@@ -26,7 +26,8 @@ func ofProblem(p status.Problem, isFailure bool) Finding {
 // AddProblems adds the problems of the running daemon to the findings, or the error of reading them. It
 // keeps one line for each subject.
 //
-// Scripts rely on the exit status, so a problem is a warning unless it has always failed the command.
+// Scripts rely on the exit status, so the daemon's problems are only warnings. The exception is a master key that
+// differs, for which earlier versions of `tarn check` already failed.
 func AddProblems(list []Finding, problems []status.Problem, err error) []Finding {
 	if err != nil && !errors.Is(err, admin.ErrNotRunning) {
 		return append(list, warn("daemon", "restart Tarn if it was upgraded, or see its log", "cannot read its problems: %v", err))

@@ -85,8 +85,9 @@ func ParseShared(text string) (Config, error) {
 	return c, err
 }
 
-// TryShared returns the configuration that a file would give with other shared settings. It refuses if
-// the file overrides a name that must match.
+// TryShared returns the configuration that the file at path, with the content text, would give on top of new shared
+// settings. It writes nothing. It fails if the file sets another driverName, instance or iqnPrefix than the shared
+// settings, because these must be equal on all machines.
 func TryShared(path, text, shared string) (Config, error) {
 	c, err := ParseShared(shared)
 	if err != nil {

@@ -15,7 +15,8 @@ var ErrBypassed = errors.New("imported without DRBD")
 // a pool from other devices than its DRBD volumes. It returns nil if the pool is not imported, or if
 // volumes is 0. It runs no command and cannot block.
 //
-// Only a primary can be opened, and it holds its disks exclusively. The roles therefore show the devices.
+// A DRBD device can be opened only while it is primary, and then holds its disk exclusively. An imported pool is
+// therefore on DRBD if all volumes are primary, and has bypassed DRBD otherwise.
 func CheckImport(root fs.FS, pool string, volumes int) error {
 	if volumes == 0 || !HasPool(root, pool) {
 		return nil

@@ -126,7 +126,8 @@ func (r Roster) Put(ca *certs.Authority, record Record) (err error) {
 func (r Roster) Merge(ca *x509.Certificate, other Roster) (changed bool) {
 	for _, s := range other {
 		old := r[s.key()]
-		// Of two removals with one serial, the one that is not lifted has the greater text.
+		// The bytes break a tie, so that all machines choose the same record. Of two removals with one serial, the one
+		// that is not lifted sorts last and wins.
 		isNewer := cmp.Or(cmp.Compare(s.Serial, old.Serial), bytes.Compare(s.envelope.Data, old.envelope.Data)) > 0
 		if isNewer && s.key() != "" && certs.CheckSignature(ca, s.envelope.Data, s.envelope.Signature) == nil {
 			r[s.key()], changed = s, true

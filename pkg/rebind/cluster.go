@@ -62,8 +62,9 @@ func (b *Binder) PlainOrder(ctx context.Context) reassign.Order {
 	return reassign.Order{Cluster: id}
 }
 
-// pvOf returns the PersistentVolume that names a volume, or the zero value. The list only adds the names that
-// an administrator has chosen, and each name is read again.
+// pvOf returns the PersistentVolume that names a volume, or the zero value. It tries the names that the volume itself
+// records. A PersistentVolume that an administrator has written can have any name, so pvOf also tries those in a
+// cached list. It reads each PersistentVolume again, because the list can be stale.
 func (b *Binder) pvOf(ctx context.Context, c reassign.Candidate) (kube.PV, error) {
 	listed, err := b.pvNames.get(ctx, func(map[string][]string) (map[string][]string, error) { return b.cfg.Cluster.PVNames(ctx) })
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 )
 
-// decide returns nil for a new volume.
+// decide returns the earlier volume or backup that the claim gets, or nil if it gets a new volume.
 func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSource bool) (*reassign.Candidate, error) {
 	silence := s.askPools(ctx, source.Find)
 	var chosen *reassign.Candidate
@@ -45,7 +45,8 @@ func (b *Binder) decide(ctx context.Context, s *search, claim kube.Claim, hasSou
 	if claim, err = b.cfg.Cluster.Claim(ctx, s.owner); !isFor(claim, s.owner) {
 		return nil, cmp.Or(err, goneError(s.owner))
 	}
-	// The warnings precede the order, because a retry no longer finds their causes.
+	// Warn before the order is sent. The order makes the other volumes predecessors of the chosen one, so a retry
+	// would find nothing to warn about.
 	if chosen == nil || !chosen.IsNamed(s.owner.Volume) {
 		b.warnAll(ctx, claim, s.warnings(chosen))
 	}
@@ -86,7 +87,8 @@ func clusterOf(c reassign.Candidate) string {
 	return "another cluster (" + c.Assignment.Cluster + ")"
 }
 
-// holdTrash keeps the volumes of a waiting claim from expiring. A search holds only those that have no successor.
+// holdTrash keeps all deleted volumes of a waiting claim from expiring. The search itself has only protected those
+// that have no successor.
 func (b *Binder) holdTrash(ctx context.Context, s *search) {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()

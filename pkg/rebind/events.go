@@ -39,7 +39,8 @@ func (b *Binder) warnLater(o volume.Owner) {
 	}
 }
 
-// Run warns the new claims without rebind that another cluster has left their data. It returns when ctx ends.
+// Run warns each new claim without rebind if a volume with the data of an earlier claim is waiting, for example from
+// another cluster. It returns when ctx ends.
 func (b *Binder) Run(ctx context.Context) {
 	for {
 		select {

@@ -42,7 +42,8 @@ func (s *search) named() lineage.Volumes {
 	if atHand := exact.Only(lineage.IsAtHand); len(atHand) > 0 {
 		return atHand
 	}
-	// A restore changes the UUID. An annotation that stays in git must not bring the old backup back each time.
+	// A restored volume has a new UUID, but an annotation that stays in git still names the old one. The restored
+	// volume therefore stands in for it, or each new claim would go back to the old backup.
 	restored := all.Only(func(c reassign.Candidate) bool {
 		isRestored := c.IsRestoredFrom(uuid) || c.Place == record.InBackup && !c.Restored.CopyOf.IsZero() && slices.Index(c.Restored.Predecessors, uuid) == 0
 		return isRestored && lineage.HasData(c) && (!s.isInherited && (c.Assignment.Cluster == s.cluster || continues(c, exact)) || lineage.IsAtHand(c) && c.Restored.IsUnused)

@@ -58,7 +58,7 @@ type search struct {
 	wanted, target string
 	// isInherited is true if wanted comes from the previous claim.
 	isInherited bool
-	// others has the backups that are no candidates.
+	// others has the backups that the claim cannot get by default, such as those of other installations.
 	local, backups, others lineage.Volumes
 	// unsearched is the reason why backups may be missing.
 	unsearched error
@@ -145,8 +145,9 @@ func (s *search) choose(ctx context.Context) (*reassign.Candidate, error) {
 	return c, s.checkBackup(*c)
 }
 
-// needsNoMore reports whether a choice is at hand, and can stand even if a repository is silent. A used volume must
-// not depend on the repositories, but a copy may well have newer data there.
+// needsNoMore reports whether the search can end with c, which must be in a pool or its trash. A used volume is
+// accepted even if a repository has not answered, so that an outage of the backups does not block claims. A restored
+// copy that may be unused is then accepted only with an annotation, because the repository may have newer data.
 func (s *search) needsNoMore(c *reassign.Candidate) bool {
 	return c != nil && lineage.IsAtHand(*c) && (s.unsearched == nil || s.wanted != "" || !lineage.MayBeUnused(*c))
 }

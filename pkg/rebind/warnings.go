@@ -40,7 +40,7 @@ func toGet(list lineage.Volumes, how string) string {
 
 const recreate = "and recreate the claim"
 
-// warnings lists what the claim lacks with a volume, or with an empty one for nil.
+// warnings describes the data that the claim misses with the chosen volume, or with an empty one if chosen is nil.
 func (s *search) warnings(chosen *reassign.Candidate) (list []string) {
 	if chosen == nil {
 		return s.emptyWarnings()
@@ -155,7 +155,8 @@ func (s *search) lastData() lineage.Volumes {
 	return firstOf(lineage.Last(s.all().Only(func(c reassign.Candidate) bool { return !c.IsNamed(s.owner.Volume) }), s.cluster))
 }
 
-// sourceWarnings serves a claim with a data source. silence is the result of askPools.
+// sourceWarnings warns a claim with a data source that its earlier data stays unused. silence is the error of
+// askPools.
 func (s *search) sourceWarnings(silence error) []string {
 	if text := s.unusedData(silence, "and recreate the claim without its data source and"); text != "" {
 		return []string{"the claim starts from its data source, " + text}

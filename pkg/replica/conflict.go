@@ -143,7 +143,8 @@ func (s state) summary() string {
 	return fmt.Sprintf("%s of generation %d, last round: %s", role, s.Role.Generation, date)
 }
 
-// askQuietly is like ask, but does not delay a promotion on the other host.
+// askQuietly is like ask, but the other host does not record the call as a sign that this host is active. Such a sign
+// would delay a promotion there.
 func (p *Pool) askQuietly(ctx context.Context, host netip.AddrPort) answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

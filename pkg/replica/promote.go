@@ -150,8 +150,8 @@ func (p *Pool) checkNoNewerStandby(ctx context.Context, l local, answers []answe
 	return nil
 }
 
-// whileAlone calls fn with the lineage of a promotion, if no other host may be active. This copy must be active with
-// again, and otherwise a standby.
+// whileAlone calls fn with the lineage of a promotion, if no other host may be active. If again is true, this copy
+// must be the active one. Otherwise it must be a standby.
 func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Context, *local, record.Lineage, []answer) error) error {
 	before, err := p.read(ctx)
 	switch isActiveCopy := before.isActive() && before.role.IsCopied(); {
@@ -192,7 +192,7 @@ func (p *Pool) nextLineage(role record.Role, answers []answer) (record.Lineage, 
 		switch {
 		case errors.Is(a.err, peer.ErrSilent):
 		case a.err != nil:
-			// The kernel serves the volumes without Tarn's process.
+			// The machine is up. Even if Tarn has stopped there, its kernel may still serve the volumes.
 			return next, fault.New(fault.Precondition, "%s is running and may serve pool %s (%v): switch it off, or repair it", a.host.Addr(), p.Name, a.err)
 		case a.Role.ID != role.ID:
 		case a.IsActive && !role.IsStandby:

@@ -19,7 +19,8 @@ const (
 	takeOver peer.Method[envelope[handover], none]               = "v1/take-over"
 	join     peer.Method[envelope[state], state]                 = "v1/join"
 
-	// Version 0.3.0 lacks these calls. A promotion does not take describe for a sign of an active host.
+	// Version 0.3.0 lacks these calls. Unlike getState, describe does not count as a sign that the caller is active,
+	// so it delays no promotion.
 	describe peer.Method[envelope[detail], description]  = "v1/describe"
 	restore  peer.Method[envelope[offer], manifest.Plan] = "v1/restore"
 )

@@ -69,8 +69,9 @@ func (k *link) round(ctx context.Context, why purpose, progress *send.Progress) 
 	return result, cmp.Or(err, manifest.Summarize(result.Problems))
 }
 
-// Prepare stores the round's name after its snapshots, and before the receiver gets any of their data. Each earlier
-// state of this copy therefore lacks the name.
+// Prepare stores the round's name after its snapshots are taken, and before the receiver gets any of their data. If
+// this pool is later rewound to an earlier state, it lacks the name, so the receiver detects that its own data may be
+// newer.
 func (k *link) Prepare(ctx context.Context, m manifest.Manifest) (plan manifest.Plan, err error) {
 	err = k.p.change(ctx, func(ctx context.Context, l *local) error {
 		if !l.isActive() || l.importID != k.local.importID {

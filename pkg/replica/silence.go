@@ -19,8 +19,8 @@ type callers struct {
 
 func (c *callers) note(host netip.Addr) { c.last.Store(host, time.Now()) }
 
-// lastCall returns the time of the last call of a host without an answer. Such a call may have just preceded the
-// start of this process.
+// lastCall returns the last time at which a host that does not answer has called this one. The result is never before
+// the start of this process, because a call just before that would not have been recorded.
 func (c *callers) lastCall(answers []answer) time.Time {
 	latest := c.started
 	for host, called := range c.last.Range {

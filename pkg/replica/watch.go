@@ -49,7 +49,7 @@ func (p *Pool) watch(ctx context.Context, checked func()) {
 // Check reads the pool's role, demotes an active copy that another host has superseded, and reports conflicts.
 func (p *Pool) Check(ctx context.Context) error {
 	if !p.changing.TryAcquire(exclusive) {
-		return nil // a waiting call would block the streams of a round, and the owner keeps the role current
+		return nil // waiting would block the streams of a round, and the lock's owner keeps the role current
 	}
 	l, err := p.refresh(ctx)
 	p.changing.Release(exclusive)
@@ -172,7 +172,8 @@ func (p *Pool) keepStandby(ctx context.Context) {
 	}
 }
 
-// hasVolumesToCopy is false for a new, empty pool. That may be the place for the other host's copy.
+// hasVolumesToCopy reports whether this host should send rounds. It is false for an empty pool that was never copied,
+// because that pool may have been created to receive the other host's copy.
 func (p *Pool) hasVolumesToCopy(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

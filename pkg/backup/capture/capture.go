@@ -113,12 +113,13 @@ type run struct {
 	Request
 	items      []*item
 	parentGUID string
-	// unconfirmed waits for a receipt. The last one was saved at lastReceipt.
+	// unconfirmed has the uploaded volumes that still need a receipt. The last receipt was saved at lastReceipt.
 	unconfirmed []*item
 	lastReceipt time.Time
 	done        int
 	reach       *reach
-	// background has the items that this run must no longer use, and skipped the volumes of earlier runs.
+	// background has the items whose slow uploads continue on their own, so this run must no longer touch them.
+	// skipped has the volumes that an earlier run is still uploading.
 	background map[*item]<-chan Outcome
 	skipped    []*record.Volume
 	// missed has the new values of record.Volume.MissedBackup, by UUID.
@@ -177,7 +178,8 @@ func (r *run) inForeground(items []*item) []*item {
 // step returns the runner for short work on the pool. A drained pool refuses it.
 func (r *run) step() op.Runner { return r.Pools.Read("backup", r.Pool.Name) }
 
-// choose selects the volumes. It also corrects their marks, because backups can be lost, damaged or forgotten.
+// choose selects the volumes to back up. It also corrects each volume's mark, the property with the time of its last
+// backup, because that backup may have been lost, damaged or forgotten since.
 func (r *run) choose(ctx context.Context) error {
 	uploading := r.Queue.Volumes() // an upload that ends after this point may be missing from the listings
 	volumes, err := op.Get(ctx, r.step(), r.Pool.ListVolumes)
@@ -214,7 +216,9 @@ func (r *run) choose(ctx context.Context) error {
 	return nil
 }
 
-// noteMissed keeps the evidence that a volume may be older than its backups, before its mark is corrected.
+// noteMissed records that the repository has a newer backup, with other data, than the volume's mark shows. The volume
+// may then be older than that backup, for example after the promotion of a standby. Correcting the mark would
+// otherwise erase this evidence.
 func (r *run) noteMissed(v *record.Volume, series catalog.Series) {
 	newest, recorded := series.Newest(), v.LastBackup()
 	if !recorded.IsZero() && newest.Time.After(recorded) && newest.Data != series.Until(recorded).Newest().Data {
@@ -223,7 +227,8 @@ func (r *run) noteMissed(v *record.Volume, series catalog.Series) {
 	}
 }
 
-// countUUIDs finds the copies that `zfs send` has made. Their backups would push out those of their originals.
+// countUUIDs returns how many volumes of this target have each UUID. A copy from `zfs send` has the UUID of its
+// original, so retention would treat their backups as one series, and let the copy's replace the original's.
 func (r *run) countUUIDs() map[string]int {
 	counts := map[string]int{}
 	for _, p := range r.Pools.All() {

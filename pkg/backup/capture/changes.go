@@ -62,8 +62,9 @@ func (it *item) parent() restic.Parent {
 	return restic.Parent{ID: last.Data, From: last.Frozen.From, To: last.Frozen.To}
 }
 
-// frozen bounds the instant of a snapshot that was requested at a time. ZFS records the creation only when it has written
-// the snapshot out. Both times are whole seconds, and the clock for files lags.
+// frozen returns the span of time within which a backup's snapshot froze the files. That instant lies between the
+// request and the property creation, which ZFS sets only when it writes the snapshot out. The span has an extra second
+// at each end, because both times are whole seconds, and the kernel's clock for files lags.
 func frozen(snapshot zfs.Dataset, requested time.Time) catalog.Span {
 	if !record.IsBackupSnapshot(snapshot.Name) {
 		return catalog.Span{}

@@ -30,7 +30,8 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 	err := cmp.Or(r.reach.err(), ctx.Err())
 	mayExist := err == nil
 	defer func() { releaseSnapshots(r.inForeground(items), mayExist) }()
-	// The snapshots of thick volumes take their space before they are watched.
+	// The snapshot of a thick volume takes its space at once, before watch can give it up. Evictions pause until then,
+	// so that a temporary snapshot does not push volumes out of the trash.
 	resumeEvictions := r.Room.PauseEvictions(r.Pool)
 	if err == nil {
 		failures, err = op.Get(ctx, r.Pools.ChangeHistory("backup", r.Pool.Name), func(ctx context.Context) (map[string]error, error) {

@@ -33,7 +33,7 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 			err = cmp.Or(context.Cause(ctx), err)
 		}
 		end()
-		relock() // calls the KMS, so no call must wait for it
+		relock() // calls the KMS, so it follows end, for which a deletion may be waiting
 	}()
 	s, err := op.Get(ctx, r.Pools.Background("begin backup", r.Pool.Name, v.ID.String()), func(ctx context.Context) (s source, err error) {
 		if _, s.volume, err = r.Pools.Load(ctx, v.ID, pool.OnlyUsable); err == nil {
@@ -77,7 +77,7 @@ func (r *run) readImage(ctx context.Context, it *item, snapshot string) (string,
 	container := r.Pool.Dataset(record.IncomingDir)
 	clone := container + "/" + record.BackupPrefix + id
 	defer release(clone)
-	// A killed command could create the clone after its release.
+	// The command is not canceled, because a killed one could still create the clone after release has run.
 	err := r.step().Do(context.WithoutCancel(ctx), func(ctx context.Context) error {
 		if err := r.Pools.CreateContainer(ctx, container); err != nil {
 			return err

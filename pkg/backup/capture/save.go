@@ -70,7 +70,8 @@ func (r *run) finish(ctx context.Context, it *item, ended <-chan error, conclude
 
 // upload reads a snapshot when the queue allows it, and closes slow if that takes long.
 func (r *run) upload(ctx context.Context, it *item, snapshot string, slow chan<- struct{}) error {
-	// This job lets a call end the wait for a slot. It keeps nothing busy, so the call does not wait for it.
+	// As a job, the upload can be canceled by a call such as a deletion while it still waits for a slot. Waiting keeps
+	// no dataset busy, so this job ends as soon as it is canceled, and does not delay that call.
 	ctx, end := r.Pool.BeginJob(ctx, it.Volume.ID)
 	end = sync.OnceFunc(end)
 	context.AfterFunc(ctx, end)
@@ -93,7 +94,7 @@ func (r *run) upload(ctx context.Context, it *item, snapshot string, slow chan<-
 	}, func() { close(slow) })
 }
 
-// reach detects an error that the remaining volumes of a run would repeat.
+// reach remembers that the repository is unreachable, so that the remaining volumes of a run fail at once.
 type reach struct {
 	mu          sync.Mutex
 	unreachable error

@@ -11,11 +11,11 @@ import (
 // temporary is the snapshot that a run takes of a volume.
 type temporary struct {
 	name string
-	// watched ends before the snapshot fills the pool. It is nil if the snapshot is not read.
+	// watched is canceled when the snapshot is about to fill the pool. It is nil if the snapshot is not read.
 	watched context.Context
 	// lock is held while the snapshot is read or destroyed. It protects the fields below.
 	lock chan struct{}
-	// release is nil once the snapshot is destroyed. unwatch must follow it.
+	// release destroys the snapshot, and is nil afterwards. Call unwatch after it.
 	release func(snapshots ...string)
 	unwatch func()
 }

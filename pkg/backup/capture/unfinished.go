@@ -35,8 +35,8 @@ func (r *run) keepAnnouncing(ctx context.Context, it *item) (stop func()) {
 	}
 }
 
-// announceFailures protects the data of failed uploads from a prune, so that their next attempts resume.
-// A full target needs that prune instead.
+// announceFailures protects the data of failed uploads from a prune, so that their next attempts resume. If the target
+// is full, it lifts the protection of all uploads instead, because only a prune frees space.
 func (r *run) announceFailures(ctx context.Context, items []*item) error {
 	var uploads []target.Upload
 	for _, it := range items {
@@ -44,7 +44,7 @@ func (r *run) announceFailures(ctx context.Context, items []*item) error {
 			continue
 		}
 		if restic.IsFull(it.Err) {
-			// An error would stop the upkeep, which frees space.
+			// The error is only logged. Returning it would skip the upkeep, whose prune frees space.
 			if err := r.Target.VoidNotices(ctx, r.Now()); err != nil {
 				r.Pools.Log(it.Volume.ID).WithError(err).Warn("cannot let other hosts prune a full target")
 			}

@@ -56,7 +56,8 @@ func (v View) OfClaim(o volume.Owner) (list []reassign.Candidate) {
 		}
 		c := v.Candidate(s, time.Time{})
 		for _, other := range namespace {
-			// A volume that came later, such as one that has just been restored, does not belong to that instant.
+			// Ahead shows that another claim of the namespace has a newer backup, so their data may not match. A
+			// volume whose backups only began after this one's ended, such as a freshly restored one, does not count.
 			isNeighbor := !other.Newest().Owner.HasClaimOf(o) && v.origins[other[0].UUID] == v.origins[s[0].UUID] && !other[0].Time.After(s.Newest().Time)
 			if t := other.Undamaged().Newest().Time; isNeighbor && t.After(c.Time) && t.After(c.Backup.Ahead) {
 				c.Backup.Ahead = t

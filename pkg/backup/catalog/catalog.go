@@ -30,7 +30,8 @@ type Catalog struct {
 	// series and origins are indexed by UUID. A series can have the backups of several installations.
 	series  map[string]Series
 	origins map[string]*origin
-	// removing has the IDs in each Receipt.Removing, and replaced those in each Verification.Replaces.
+	// removing has the IDs of the data whose removal a receipt has announced, so that its absence is not damage.
+	// replaced has the IDs of the receipts whose verification a later one has superseded.
 	removing, replaced map[string]bool
 }
 
@@ -81,7 +82,8 @@ func (c *Catalog) addVerification(id string, v Verification) {
 	all.Unrepaired, all.Damaged = cmp.Or(all.Unrepaired, v.Unrepaired), append(all.Damaged, v.Damaged...)
 }
 
-// isHalfRemoved also covers version 0.4.0, which removes the data of an incomplete backup without an announcement.
+// isHalfRemoved reports whether a backup's data was removed on purpose while its receipt remains. Usually a receipt
+// has announced that, but version 0.4.0 removes the data of an incomplete backup without an announcement.
 func (c *Catalog) isHalfRemoved(b Backup) bool {
 	return (c.removing[b.Data] || !b.IsComplete()) && c.Data[b.Data] == nil
 }

@@ -31,8 +31,9 @@ const (
 	byVolume  = "volume "
 )
 
-// ownCluster returns the cluster of a backup, or "" if a restore may have only taken it from the original. Version
-// 0.4.0 did not record that. clusters has the clusters of all volumes by UUID.
+// ownCluster returns the cluster of a backup, or "" if the volume is a restored copy that may only have inherited the
+// cluster of its original. Version 0.4.0 did not record that, so its copies count only if the original is known to
+// have had another cluster. clusters has the clusters of all volumes by UUID.
 func (b Backup) ownCluster(clusters map[string]map[string]bool) string {
 	if b.Parent == "" && len(b.Predecessors) > 0 && (clusters[b.Predecessors[0]] == nil || clusters[b.Predecessors[0]][b.Cluster]) {
 		return ""

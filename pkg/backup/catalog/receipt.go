@@ -85,7 +85,7 @@ type Additions struct {
 	Parent string `json:"parent,omitempty"`
 	// AllocatedBytes is the space that the data took in its pool, or zero if that is unknown.
 	AllocatedBytes int64 `json:"allocatedBytes,omitempty"`
-	// Assignment is that of the volume.
+	// Assignment records the volume's cluster, and how its claim got it.
 	Assignment record.Assignment `json:"tenure,omitzero"`
 	// Use is that of the volume, and Since the time at which it got its target.
 	Use   record.Use `json:"use,omitzero"`
@@ -120,8 +120,8 @@ type Verification struct {
 	Replaces []string `json:"replaces,omitempty"`
 }
 
-// stored is a Receipt in a repository. Its field Backups has only the complete backups, so that neither version 0.4.0
-// nor a user of restic alone takes another one for complete.
+// stored is the form of a Receipt in a repository. Its field Backups has only the complete backups, so that neither
+// version 0.4.0 nor a user of restic alone mistakes an incomplete backup for a complete one.
 type stored struct {
 	Receipt
 	Incomplete []Backup `json:"incomplete,omitempty"`

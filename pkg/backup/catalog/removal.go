@@ -26,8 +26,8 @@ func (s Series) lastBeforePromotion() Entry {
 	return slices.DeleteFunc(s.Sound(), func(e Entry) bool { return e.Generation == s.Newest().Generation }).Newest()
 }
 
-// beyondRule returns the backups that the rule of the newest one does not keep. A damaged backup takes no place
-// from an undamaged one, and expires after the undamaged ones before and after it.
+// beyondRule returns the backups that the retention rule does not keep. The rule is that of the newest backup, and
+// counts only undamaged backups. A damaged one expires once its undamaged neighbors on both sides do.
 func (s Series) beyondRule() (expired []Entry) {
 	var times []time.Time
 	for _, e := range s.Undamaged() {
@@ -51,8 +51,9 @@ func (s Series) beyondRule() (expired []Entry) {
 type Removal struct {
 	// Save replaces the receipts that also name other backups.
 	Save []Receipt
-	// LastData has no later backup. Without its receipt, it would look like the data of a running backup.
-	// A receipt with the field Removing must announce it first, and goes last.
+	// LastData is the data of volumes that have no later backup. It is removed before its receipts, because it would
+	// otherwise look like the data of a running backup. So that its absence does not count as damage, a receipt with
+	// the field Removing announces it first. That receipt is removed last.
 	LastData []string
 	Receipts []string
 	// OlderData follows the receipts, because a receipt without its data would count as damage.

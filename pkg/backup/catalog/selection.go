@@ -59,7 +59,8 @@ func (v View) Select(sel Selection) []Series {
 	})
 }
 
-// Choose returns the backups up to a time of the volume with a claim's last data. The rivals have had that claim.
+// Choose finds the volume that had a claim's last data at a time, and returns its backups up to that time. rivals has
+// the backups of each volume that has belonged to the claim.
 func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, error) {
 	var list lineage.Volumes
 	for _, s := range rivals {
@@ -70,7 +71,8 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 		if sel.Installation != AllInstallations && v.IsNamed(sel, s) {
 			c.Backup.Standing = reassign.Own
 		}
-		// The rules merge the backups of one UUID, but two installations have different data.
+		// Two series with one UUID come from two installations, and have different data. lineage.Last would treat them
+		// as one volume, so the user must choose.
 		if slices.ContainsFunc(list, func(other reassign.Candidate) bool { return other.UUID == c.UUID }) {
 			return nil, v.InstallationError(rivals)
 		}

@@ -99,8 +99,10 @@ func (v View) isShared(hasOurName bool) bool {
 	return !hasOurName && len(names) > 0
 }
 
-// MayRemove reports whether backups are the reader's, although nobody has named their installation. An earlier cluster
-// looks like a living one with a trial, until it has missed a backup. A machine without volumes must trust its user.
+// MayRemove reports whether the reader may remove backups although the user has not named their installation. It may
+// always remove its own. A cluster that seems to be its predecessor may still be alive, for example if the reader only
+// tries out a restore, so that cluster must first have missed a backup. A machine without volumes or backups has no
+// such evidence, and trusts its user unless installations have written side by side.
 func (v View) MayRemove(s Series, now time.Time) bool {
 	switch o := v.origins[s[0].UUID]; v.Standing(s) {
 	case reassign.Own:

@@ -25,7 +25,8 @@ const (
 // Queue holds the uploads in the background. It is safe for concurrent use.
 type Queue struct {
 	shared, unlimited chan struct{}
-	// The owner of the shared slot passes it to a sender by receiving. Displaced uploads send on wantedAgain.
+	// An upload requests the shared slot by sending on wanted, or on wantedAgain if it has been displaced from that
+	// slot before. The upload that has the slot hands it over by receiving.
 	wanted, wantedAgain chan struct{}
 
 	mu      sync.Mutex
@@ -171,7 +172,8 @@ func start(ctx context.Context, upload func(context.Context) error) *attempt {
 	return a
 }
 
-// stop ends the call, and reports whether it has a result of its own.
+// stop cancels the call and waits for it. It reports whether the result is final, which is false if the call failed
+// after this cancellation and must be repeated.
 func (a *attempt) stop() bool {
 	a.cancel()
 	<-a.ended

@@ -23,7 +23,7 @@ type command struct {
 	args []string
 	// isRead selects normal priority, no bandwidth limit and no lock.
 	isRead bool
-	// skipsLock selects only the last of these.
+	// skipsLock runs restic without a lock, but keeps the low priority and the bandwidth limit.
 	skipsLock bool
 	// skipsCache prevents a sound copy in the cache from hiding a damaged file.
 	skipsCache bool

@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// restic reads one snapshot's files in each process, but lists the records of all snapshots at once. A record therefore
-// holds a copy of a small file. It is in an exclude pattern that matches nothing, because restic's table shows tags.
+// Reading a file takes one restic process for each snapshot, whereas one process lists the metadata of all snapshots.
+// The metadata therefore holds a copy of a small file, such as a receipt. The copy is stored as an exclude pattern
+// that matches nothing, because a tag would clutter the table of `restic snapshots`.
 const (
 	copyPrefix = "tarn-copy:"
 	// maxCopyBytes is below the kernel's limit for one argument, and maxContentBytes limits what a copy may expand to.

@@ -108,7 +108,8 @@ func isRunnable(pid int) bool {
 	})
 }
 
-// procField returns a word of a process's file, or "". It counts from the end of the process's name.
+// procField returns the field with an index in /proc/PID/FILE, or "" if it cannot be read. The process's name in the
+// file stat can contain spaces, so counting starts after it: in "812 (restic) R 1", field 0 is "R".
 func procField(pid int, file string, index int) string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]); err == nil && index < len(fields) {

@@ -53,7 +53,8 @@ func (s *Space) Reserve(ctx context.Context, p *pool.Pool) (id string, release f
 	}
 }
 
-// sweepPause follows a failure, because a sweep lists all snapshots, and another tool's hold can last for days.
+// sweepPause is the wait after a failed sweep. Each sweep lists all snapshots of the pool, and the cause of a failure,
+// such as another tool's hold on a snapshot, can last for days.
 const sweepPause = time.Minute
 
 // Sweep destroys the leftovers in a pool. It starts no process unless there can be any.

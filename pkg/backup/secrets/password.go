@@ -30,7 +30,8 @@ func NewPassword() string {
 	return strings.Join(list, "-")
 }
 
-// doubts lists what suggests a mistake in a password. Syntax is deliberate inside the quotes of a file.
+// doubts lists the patterns that suggest a mistake in a password. Those with isSyntax, such as a "#", do not apply to
+// a value that a file has in quotes, because the quotes show that the characters are intended.
 var doubts = []struct {
 	pattern  func() *regexp.Regexp
 	isSyntax bool

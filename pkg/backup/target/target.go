@@ -43,7 +43,7 @@ type Target struct {
 	Installation string
 
 	mu sync.Mutex
-	// receipts saves a process for each receipt. The content of an ID never changes.
+	// receipts caches the receipts by ID, because reading one can take a restic process. Their content never changes.
 	receipts map[string]catalog.Receipt
 	damage   string
 	// void has the IDs of the notices that existed when the target was last full.

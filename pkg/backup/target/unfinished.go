@@ -22,7 +22,7 @@ const (
 
 	// noticeInterval is the age at which Announce renews a notice.
 	noticeInterval = day
-	// noticeLife ends the notices of a lost host.
+	// noticeLife is the age at which a notice expires, so that a lost host does not block prunes indefinitely.
 	noticeLife = week
 )
 

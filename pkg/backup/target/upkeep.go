@@ -92,7 +92,8 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 	}
 	var damaged []string
 	if damage.Text != "" {
-		// The finding must outlast an interrupted repair. A damaged index can refuse it, and needs the repair all the more.
+		// Save the finding first, so that it outlasts an interrupted repair. A damaged index can make that save fail,
+		// so the repair runs in any case.
 		unsaved := save(damage.Text, v.Damaged)
 		if err = t.CheckDeletable(); err == nil {
 			err = alone(func() (err error) {

@@ -37,8 +37,10 @@ func (s *setup) chooseLayout(ctx context.Context) error {
 	return nil
 }
 
-// followLayout gives a replaced host the layout of its cluster, which it learns only by joining. It also
-// keeps a host from undoing the split that the other host has begun.
+// followLayout makes this host use the cluster's drbd.Layout. A replaced host starts with one DRBD resource for each
+// disk, and can only read after joining Pacemaker that the cluster still has one resource for all disks. followLayout
+// then rewrites DRBD's configuration. In the opposite case, the other host has begun to split the disks, and
+// followLayout fails so that this host does not undo that.
 func (s *setup) followLayout(status pacemaker.Status) error {
 	switch {
 	case s.SharedDisks || !status.HasPool() || s.SplitDisks && status.Options.StopAll || s.Joined == status.HasJoinedDisks():

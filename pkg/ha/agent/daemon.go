@@ -23,7 +23,8 @@ func (a Agent) revive(ctx context.Context, limit time.Duration) error {
 	if ocf.Await(ctx, limit/2, a.checkDaemon) == nil {
 		return nil
 	}
-	// The unit or its environment file is broken. Its next start ends the spare daemon.
+	// The unit or its environment file is broken, so run a spare daemon in a transient unit. The two units conflict,
+	// so systemd stops the spare daemon when the regular unit starts again.
 	a.Log("starting " + spareUnit + ", because " + daemonUnit + " does not start")
 	command, err := a.Daemon.Command()
 	if err != nil {

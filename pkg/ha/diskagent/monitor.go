@@ -10,7 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/ha/ocf"
 )
 
-// The promotion scores of a copy. The gap between the last two exceeds the pool's stickiness.
+// The promotion scores of a copy. The gap between partial and complete exceeds the pool's stickiness, so that
+// Pacemaker moves the pool to a host that has all its disks.
 const (
 	// unusable is published too, because the setup's constraint lets a missing score count as complete.
 	unusable = -1

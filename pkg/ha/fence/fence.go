@@ -104,7 +104,9 @@ func (h Handler) checkDisks(r drbd.Resource) error {
 	return nil
 }
 
-// checkCluster succeeds if the other host cannot take over without this host's configuration.
+// checkCluster succeeds if the other host cannot take over without seeing this host's changes to Pacemaker's
+// configuration, such as the mark of a stale copy. The other host must either have received them, or be out of the
+// cluster.
 func (h Handler) checkCluster(ctx context.Context, r drbd.Resource) (pacemaker.Status, error) {
 	s, err := h.Pacemaker.Status(ctx)
 	if err != nil {
@@ -112,7 +114,7 @@ func (h Handler) checkCluster(ctx context.Context, r drbd.Resource) (pacemaker.S
 	}
 	peer, isStale := s.Node(h.Peer), s.IsStale(h.Self)
 	var silence error
-	// After a pause, this host's own configuration is outdated.
+	// If a hypervisor has paused this host, its own configuration is outdated, so read the other host's too.
 	if !isStale && r.IsPromoted() && !peer.IsOff() {
 		isStale, silence = h.Pacemaker.IsStaleAt(ctx, h.Peer, h.Self)
 	}

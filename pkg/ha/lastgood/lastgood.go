@@ -37,14 +37,16 @@ func (f Files) Cluster() (*ha.Cluster, error) {
 	return c, errors.Join(err, savedErr)
 }
 
-// Covers reports whether ConfigFile can replace a configuration file.
+// Covers reports whether the saved ConfigFile can stand in for a file. That holds only for the default configuration
+// file of a highly available host.
 func (f Files) Covers(file string) bool {
 	_, clusterErr := os.Stat(f.path(ha.File))
 	_, savedErr := os.Stat(f.path(ConfigFile))
 	return file == config.DefaultFile && clusterErr == nil && savedErr == nil
 }
 
-// HasChanged is like Covers, but false if the two files are equal. A failure then has another cause.
+// HasChanged is like Covers, but false if the file equals its saved copy. Falling back to the copy would then not help
+// a daemon that has failed to start.
 func (f Files) HasChanged(file string) bool {
 	if !f.Covers(file) {
 		return false

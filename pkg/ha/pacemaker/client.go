@@ -100,8 +100,8 @@ func (c Client) Ping(ctx context.Context, host string) error {
 	return c.do(ctx, nil, "crmadmin", "--timeout=10s", "--status="+host)
 }
 
-// IsStaleAt reports whether the configuration on another host has the mark of MarkStale for a host.
-// It fails if Pacemaker does not answer there.
+// IsStaleAt reports whether host is marked as stale (see MarkStale). It reads the configuration on the host other,
+// because the local one can be outdated. It fails if Pacemaker does not answer there.
 func (c Client) IsStaleAt(ctx context.Context, other, host string) (bool, error) {
 	out, err := c.output(ctx, nil, "cibadmin", "--query", "--scope=constraints", "--timeout=5", "--node="+other)
 	return bytes.Contains(out, fmt.Appendf(nil, " id=%q", staleID(host))), err

@@ -32,7 +32,8 @@ func (b blockSet) set(s span, present bool) {
 	}
 }
 
-// spans covers the set with spans of at most length blocks. A span has no run of gap missing blocks.
+// spans covers the set with spans of at most length blocks. A span can include blocks that are not in the set, but
+// fewer than gap in a row. For example, with a gap of 3, the blocks 0, 2 and 6 give the spans 0-2 and 6.
 func (b blockSet) spans(length, gap int64) iter.Seq[span] {
 	return func(yield func(span) bool) {
 		for block := int64(0); block < b.size(); block++ {

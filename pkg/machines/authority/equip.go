@@ -29,7 +29,8 @@ func (a *Service) awaitPods(ctx context.Context, s *state, i invitation) error {
 	return nil
 }
 
-// peersOf returns the hosts that share a pool with h, and the first host that is not removed, because classes name their KMS.
+// peersOf returns the hosts whose keys h needs: those that share a pool with it, and the first host that is not
+// removed. The latter counts because a storage class names its KMS, which must then exist on each host.
 func (s *state) peersOf(h config.Host) config.Hosts {
 	hosts := s.hosts()
 	return slices.DeleteFunc(slices.Clone(hosts), func(p config.Host) bool {

@@ -57,7 +57,8 @@ func (s *state) renew() error {
 		if m.Certificate, err = s.CA.Issue(m.Subject, leaf.RawSubjectPublicKeyInfo, addresses); err != nil {
 			return err
 		}
-		// The old serial lets a later join through another holder win.
+		// A renewal is dated like the record that it renews. If the machine has joined again through another holder
+		// meanwhile, the record of that join is then newer, and wins when the rosters merge.
 		if err := s.put(machines.Record{Serial: r.Serial, Machine: &m}); err != nil {
 			return err
 		}

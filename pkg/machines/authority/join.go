@@ -57,8 +57,9 @@ func (a *Service) tryJoin(ctx context.Context, address string) {
 	log.Info("a machine has joined")
 }
 
-// dialOnce returns a connection that cannot reconnect, so the keys reach only the machine that gave the proof.
-// It stores the ID of the server's token. It accepts a daemon without a token, which would log a refused handshake.
+// dialOnce returns a connection that cannot reconnect, so the keys reach only the machine that gave the proof. It
+// stores the ID of the server's token in tokenID. It also completes the handshake with a running daemon, which has no
+// token, because that daemon would log each refused handshake.
 func (a *Service) dialOnce(address string, tokenID *atomic.Value) (*grpc.ClientConn, error) {
 	client, err := a.ledger.last.Load().CA.HolderClient(a.cfg.Name, func(leaf *x509.Certificate) error {
 		if id := token.IDOf(leaf); !tokenID.CompareAndSwap(nil, id) && tokenID.Load() != id {
@@ -138,7 +139,8 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 // use binds a token to a key, and revokes the certificates of any earlier machine with that name.
 func (s *state) use(tokenID string, i invitation, publicKey []byte, holdsCA bool) (machines.Grant, error) {
 	earlier := s.Roster.Machine(i.Role, i.Name)
-	// A revocation covers all roles. If it were repeated, two roles of one machine would lock each other out in turn.
+	// Revoke only if the earlier certificate is still valid, because a revocation covers all roles of a name. If a
+	// machine with two roles joins again, the join of each role would otherwise lock out the other.
 	hasCertificate := earlier != nil && !machines.Record{Machine: earlier}.IsFormerRouter() && s.Roster.Admit(earlier.Subject) == nil
 	if hasCertificate && i.UsedBy == nil {
 		if err := s.revoke(i); err != nil {
@@ -159,7 +161,8 @@ func (s *state) revoke(i invitation) error {
 	maps.DeleteFunc(current, func(_ string, other invitation) bool {
 		return other.Name != i.Name || other.Standing != s.standingOf(other.Role, other.Name)
 	})
-	// With the time of the invitation, this record loses to a later removal that only a host knows.
+	// The record is dated at the invitation. If the name has been removed since, and only a host has that removal so
+	// far, the removal is newer and wins when the rosters merge.
 	err := s.put(machines.Record{Serial: i.Serial, Removal: &machines.Removal{Name: i.Name, IsLifted: true}})
 	for id, other := range current {
 		other.Standing = s.standingOf(other.Role, other.Name)

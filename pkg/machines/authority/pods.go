@@ -16,8 +16,9 @@ type Pods struct{ ledger *ledger }
 // Pods returns the service's part for the key service.
 func (a *Service) Pods() Pods { return Pods{&a.ledger} }
 
-// Issue returns a machines.Grant as JSON, for a pod whose node the caller has verified. A pod that is not listed
-// displaces another only with its first request. Otherwise the pods of a large cluster would displace each other in turn.
+// Issue returns a machines.Grant as JSON, for a pod whose node the caller has verified. The roster lists a limited
+// number of node pods. If it is full, only a pod's first request displaces the oldest entry, because the repeated
+// requests of a large cluster would keep rewriting it. An unlisted pod still gets its grant.
 func (p Pods) Issue(ctx context.Context, role, node string, publicKey []byte, isRepeated bool) ([]byte, error) {
 	var g machines.Grant
 	_, err := p.ledger.change(ctx, func(s *state) (err error) {

@@ -65,7 +65,8 @@ func ConfigOf(c config.Config, id *member.Identity, log logrus.FieldLogger) (cfg
 type Service struct {
 	cfg    Config
 	ledger ledger
-	// isAnnounced is true once the roster has had cfg.Settings. Holders that repeated theirs would overwrite each other.
+	// isAnnounced is true once this process has put cfg.Settings into the roster. It does so only once, because two
+	// holders with different settings would otherwise keep overwriting each other.
 	isAnnounced atomic.Bool
 	problem     atomic.Pointer[error]
 	// maintaining serializes maintain.

@@ -17,8 +17,9 @@ const resultLifetime = 30 * time.Minute
 type tasks struct {
 	background context.Context
 	patience   time.Duration
-	// keepsLate also gives later calls a result that a call has missed. A claim needs the answers of all
-	// pools in one call, and slow pools could otherwise take turns without end.
+	// keepsLate keeps a result for all later calls if one call has timed out waiting for it. A claim needs the answers
+	// of all pools in one call. If collecting a result removed it, one slow pool could always be starting again just
+	// when another has its answer.
 	keepsLate bool
 	running   sync.WaitGroup
 	mu        sync.Mutex

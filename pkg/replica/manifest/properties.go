@@ -41,7 +41,8 @@ func IsNote(name string) bool {
 	return ok && (ofParent == "" || IsForeignProperty(ofParent)) || strings.HasPrefix(name, volume.PropDestroyed) && isUserProperty(name)
 }
 
-// NotesOf returns Manifest.Notes. The bare volume.PropParent shows that the parent's user properties are known.
+// NotesOf returns Manifest.Notes. It always sets the key volume.PropParent without a suffix, so that a receiver can
+// distinguish a parent without user properties from a sender that does not list them.
 func NotesOf(parent, incoming zfs.Dataset) map[string]string {
 	notes := map[string]string{volume.PropParent: "known"}
 	for _, name := range incoming.OwnPropertyNames(volume.PropDestroyed) {
@@ -62,7 +63,8 @@ func IsCopied(name string) bool {
 
 // PropertiesOf returns the properties that the copy of a dataset or snapshot must have.
 //
-// The copy's properties are all local. PropertiesOf therefore omits those that count only if they are local.
+// Some properties, such as publications, count only if they are local, and not if `zfs receive` has brought them.
+// PropertiesOf omits such received values, because a round would make them local on the copy, and so valid.
 func PropertiesOf(d zfs.Dataset) map[string]string {
 	properties := map[string]string{}
 	_, hasContent := record.StoredContent(d)

@@ -96,7 +96,8 @@ func (c Copy) completeParent(ctx context.Context, parent, incoming zfs.Dataset) 
 	return c.ZFS.Inherit(ctx, incoming.Name, volume.PropParent)
 }
 
-// setMountpoint puts a directory outside the altroot below it.
+// setMountpoint sets the mount point of a dataset to dir. ZFS mounts everything below the pool's altroot, so with the
+// altroot /mnt, both /mnt/data and /data end up at /mnt/data.
 func (c Copy) setMountpoint(ctx context.Context, dataset, dir, altroot string) error {
 	value, _ := zfs.MountpointFor(dir, altroot)
 	return c.ZFS.SetAll(ctx, dataset, []zfs.Setting{{Name: "mountpoint", Value: value}})

@@ -52,7 +52,8 @@ func (c Copy) removeScratch(ctx context.Context, l listing) (changed bool, err e
 	return changed || len(failures) < len(snapshots), err
 }
 
-// rollBackTo also passes a bookmark that a backup has created since DropBackups.
+// rollBackTo rolls a dataset back to a snapshot. ZFS refuses that while a newer bookmark exists, so rollBackTo
+// destroys the bookmark that a backup may have created since DropBackups.
 func (c Copy) rollBackTo(ctx context.Context, e *manifest.Entry, snapshot string) error {
 	err := c.ZFS.Rollback(ctx, snapshot)
 	if errors.Is(err, zfs.ErrNotNewest) && c.ZFS.DestroyBookmark(ctx, e.Name, record.BackupBookmark) == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// findMixedRecords marks the filesystems whose recordsize has grown, and restarts them once in each later term.
+// findMixedRecords marks the filesystems whose recordsize has grown. A marked filesystem is sent in full once in each
+// later term, that is, after each change of the active copy.
 //
 // A rewritten file gets larger blocks on the sender, but keeps its small ones on the copy. An incremental stream in the
 // other direction then corrupts that file silently, unless it is raw (https://github.com/openzfs/zfs/pull/18663).

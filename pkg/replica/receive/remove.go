@@ -26,7 +26,7 @@ type fate int
 
 const (
 	unchanged fate = iota
-	// destroyed becomes diverged if mustKeep is true.
+	// destroyed removes the dataset, unless mustKeep is true for it. It is then kept as diverged.
 	destroyed
 	diverged
 )

@@ -56,7 +56,8 @@ type Sender struct {
 	Restarts *Restarts
 	// HasOneReceiver is true if no other host can need the snapshots of rounds.
 	HasOneReceiver bool
-	// Resend names a volume that is sent in full. Only names the only volume of the round. Both can be empty.
+	// Resend, if set, names a volume that is sent in full even if the copy has it. Only, if set, restricts the round
+	// to one volume, as when a standby returns a vanished volume.
 	Resend, Only string
 }
 

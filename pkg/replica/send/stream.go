@@ -170,11 +170,11 @@ func (r *round) transfer(ctx context.Context, j *job, t manifest.Transfer) error
 	deliver := func(stream io.Reader) error {
 		data := bufio.NewReader(stream)
 		guid, err := zfs.PeekStream(data)
-		release() // the first record has the key
+		release() // the key is in the stream's first record, so it may change from here on
 		if err != nil {
 			return err
 		}
-		if guid != t.To { // a token could name any snapshot of this host
+		if guid != t.To { // the receiver's resume token could name any snapshot of this host
 			return errors.New("the snapshot was replaced during the round")
 		}
 		return r.to.Receive(ctx, manifest.Stream{Round: r.manifest.Round, UUID: t.UUID, To: t.To, Key: key}, readerFunc(func(p []byte) (int, error) {
