@@ -16,37 +16,37 @@ import (
 
 // Targets returns the names of the configured targets.
 func (s *Service) Targets() (names []string) {
-	for _, l := range s.targets {
-		names = append(names, l.Name)
+	for _, t := range s.targets {
+		names = append(names, t.Name)
 	}
 	return names
 }
 
 // Catalog reads a target. It fails unless it can read every receipt.
 func (s *Service) Catalog(ctx context.Context, target string) (*catalog.Catalog, error) {
-	l, err := s.findOne(target)
+	t, err := s.findOne(target)
 	if err != nil {
 		return nil, err
 	}
-	c, err := l.Load(ctx)
+	c, err := t.Load(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.CheckComplete(); err != nil {
-		return nil, fmt.Errorf("backup target %s: %w", l.Name, err)
+		return nil, fmt.Errorf("backup target %s: %w", t.Name, err)
 	}
 	return c, nil
 }
 
 // RestoreBackup makes a volume from an entry of the Catalog.
 func (s *Service) RestoreBackup(ctx context.Context, target string, b catalog.Backup, o restore.Options, progress func(doneBytes int64)) (*record.Volume, error) {
-	l, err := s.findOne(target)
+	t, err := s.findOne(target)
 	if err != nil {
 		return nil, err
 	}
-	l.restores.Add(1)
-	defer l.restores.Add(-1)
-	v, _, err := s.restore.Restore(ctx, l.Target, b, o, progress)
+	t.restores.Add(1)
+	defer t.restores.Add(-1)
+	v, _, err := s.restore.Restore(ctx, t.Target, b, o, progress)
 	return v, err
 }
 
@@ -86,9 +86,9 @@ func (s *Service) Reader(ctx context.Context) (r catalog.Reader, _ error) {
 }
 
 // view reads a target for a command.
-func (s *Service) view(ctx context.Context, l *targetState, progress Progress) (catalog.View, error) {
-	progress(admin.Progress{Total: 1, Text: "reading the receipts of target " + l.Name})
-	c, err := l.Load(ctx)
+func (s *Service) view(ctx context.Context, t *targetState, progress Progress) (catalog.View, error) {
+	progress(admin.Progress{Total: 1, Text: "reading the receipts of target " + t.Name})
+	c, err := t.Load(ctx)
 	if err != nil {
 		return catalog.View{}, err
 	}

@@ -28,20 +28,20 @@ type ForgetRequest struct {
 
 // Forget removes backups, and frees their space.
 func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progress) (r Result, err error) {
-	l, err := s.findOne(req.Target)
+	t, err := s.findOne(req.Target)
 	if err != nil {
 		return r, err
 	}
-	if err := l.CheckDeletable(); err != nil {
+	if err := t.CheckDeletable(); err != nil {
 		return r, err
 	}
-	err = l.alone(ctx, progress, func() error {
-		v, err := s.view(ctx, l, progress)
+	err = t.alone(ctx, progress, func() error {
+		v, err := s.view(ctx, t, progress)
 		if err != nil {
 			return err
 		}
 		c := v.Catalog
-		if err := l.checkForget(v, req); err != nil {
+		if err := t.checkForget(v, req); err != nil {
 			return err
 		}
 		selected, err := r.selectRemovable(v, req, s.cfg.Now())
@@ -49,7 +49,7 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 			return err
 		}
 		for _, series := range selected {
-			r.addAll(l, v, series, req.choose(series))
+			r.addAll(t, v, series, req.choose(series))
 		}
 		var ids []string
 		for _, row := range r.Backups {
@@ -65,19 +65,19 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 			_, err := c.Remove(ids, req.givesUp())
 			return err
 		}
-		defer l.isStale.Store(true)
+		defer t.isStale.Store(true)
 		progress(admin.Progress{Total: 1, Text: fmt.Sprintf("removing %d backups", len(ids))})
-		if err := l.Remove(ctx, c, ids, req.givesUp()); err != nil {
+		if err := t.Remove(ctx, c, ids, req.givesUp()); err != nil {
 			return err
 		}
-		s.cfg.Log.WithField("target", l.Name).WithField("backups", len(ids)).Info("removed backups on request")
-		r.fail(l.Repository.Forget(ctx, abandoned))
-		if err := s.prune(ctx, l, c); errors.Is(err, target.ErrUnfinished) {
+		s.cfg.Log.WithField("target", t.Name).WithField("backups", len(ids)).Info("removed backups on request")
+		r.fail(t.Repository.Forget(ctx, abandoned))
+		if err := s.prune(ctx, t, c); errors.Is(err, target.ErrUnfinished) {
 			r.warn(err.Error())
 		} else {
 			r.fail(err)
 		}
-		_, err = l.Load(ctx)
+		_, err = t.Load(ctx)
 		r.fail(err)
 		return nil
 	})
@@ -96,16 +96,16 @@ func (r *Result) warnOfRemoval(count int, what string) {
 	}
 }
 
-func (l *targetState) checkForget(c catalog.View, req ForgetRequest) error {
+func (t *targetState) checkForget(c catalog.View, req ForgetRequest) error {
 	switch {
-	case l.restores.Load() > 0:
-		return fault.New(fault.Busy, "a restore is reading target %s: retry when it has ended", l.Name)
+	case t.restores.Load() > 0:
+		return fault.New(fault.Busy, "a restore is reading target %s: retry when it has ended", t.Name)
 	case c.Verification.Unrepaired != "":
 		return fault.New(fault.Precondition, "%s", c.Damage())
 	case len(req.Names) == 0:
 		return nil
 	}
-	return l.checkFound(c, req.Selection)
+	return t.checkFound(c, req.Selection)
 }
 
 // selectRemovable returns the selected volumes that are this installation's, or that the request names as another's.

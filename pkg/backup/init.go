@@ -13,25 +13,25 @@ import (
 // Init creates the repository of a target, unless its password is doubtful. It accepts an existing one that the
 // password opens. Nothing else creates a repository, so that a mistyped address cannot hide the backups.
 func (s *Service) Init(ctx context.Context, scope Scope, progress Progress) (r Result, err error) {
-	l, err := s.findOne(scope.Target)
+	t, err := s.findOne(scope.Target)
 	if err != nil {
 		return r, err
 	}
-	defer l.isStale.Store(true)
+	defer t.isStale.Store(true)
 	var doubt string
 	if s.cfg.Doubts != nil {
-		doubt, r.Warnings = s.cfg.Doubts(l.Name)
+		doubt, r.Warnings = s.cfg.Doubts(t.Name)
 	}
-	progress(admin.Progress{Total: 1, Text: "creating the repository of target " + l.Name})
+	progress(admin.Progress{Total: 1, Text: "creating the repository of target " + t.Name})
 	if doubt == "" {
-		if err = l.Repository.Init(ctx); err == nil {
-			r.warn(s.unusedWarning(ctx, l, false))
+		if err = t.Repository.Init(ctx); err == nil {
+			r.warn(s.unusedWarning(ctx, t, false))
 			return r, nil
 		} else if !errors.Is(err, restic.ErrExists) {
 			return r, withWarnings(err, r)
 		}
 	}
-	c, err := l.Load(ctx)
+	c, err := t.Load(ctx)
 	switch {
 	case doubt != "" && errors.Is(err, restic.ErrNoRepository):
 		err = fault.New(fault.Invalid, "cannot create the repository, because %s: correct the target's secrets, for example with a password from `tarn backup password`", doubt)
@@ -42,7 +42,7 @@ func (s *Service) Init(ctx context.Context, scope Scope, progress Progress) (r R
 		if doubt != "" {
 			r.warn(PasswordWarning(doubt))
 		}
-		s.review(ctx, l, c, &r)
+		s.review(ctx, t, c, &r)
 		return r, nil
 	}
 	return r, withWarnings(err, r)

@@ -15,20 +15,20 @@ import (
 // List returns the backups of the selected volumes, including deleted ones and those of other hosts.
 func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r Result, err error) {
 	targets, err := s.find(scope.Target)
-	for _, l := range targets {
-		v, err := s.view(ctx, l, progress)
+	for _, t := range targets {
+		v, err := s.view(ctx, t, progress)
 		if r.fail(err); err != nil {
 			continue
 		}
 		r.warn(v.Damage())
 		r.warn(v.AskForName())
 		if n := len(v.Abandoned(scope.Installation, s.cfg.Now())); n > 0 {
-			r.warn(fmt.Sprintf("target %s has %d restic snapshots without a receipt: remove them with `tarn backup forget --damaged`", l.Name, n))
+			r.warn(fmt.Sprintf("target %s has %d restic snapshots without a receipt: remove them with `tarn backup forget --damaged`", t.Name, n))
 		}
 		list := v.Select(scope.Selection)
 		for _, series := range list {
 			r.warn(report.ErrorText(series.Newest().CheckComplete()))
-			r.addAll(l, v, series, series)
+			r.addAll(t, v, series, series)
 		}
 		if len(list) == 0 && scope.Installation == "" {
 			r.warn(othersHint(v, scope.Selection))
@@ -38,10 +38,10 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 }
 
 // addAll adds some backups of a volume.
-func (r *Result) addAll(l *targetState, v catalog.View, series, some catalog.Series) {
+func (r *Result) addAll(t *targetState, v catalog.View, series, some catalog.Series) {
 	origin := v.InstallationOf(series)
 	for _, e := range some {
-		r.add(l, e).Origin = origin
+		r.add(t, e).Origin = origin
 	}
 }
 
@@ -54,10 +54,10 @@ func othersHint(v catalog.View, s catalog.Selection) string {
 }
 
 // checkFound returns an error unless each name has backups.
-func (l *targetState) checkFound(v catalog.View, s catalog.Selection) error {
+func (t *targetState) checkFound(v catalog.View, s catalog.Selection) error {
 	for _, part := range s.Parts() {
 		if len(v.Select(part)) == 0 {
-			return fault.New(fault.NotFound, "target %s has no backup of %s: %s", l.Name, part, cmp.Or(othersHint(v, part), v.Damage(), "see `tarn backup list`"))
+			return fault.New(fault.NotFound, "target %s has no backup of %s: %s", t.Name, part, cmp.Or(othersHint(v, part), v.Damage(), "see `tarn backup list`"))
 		}
 	}
 	return nil
@@ -72,26 +72,26 @@ type VerifyRequest struct {
 
 // Verify checks a whole repository, because volumes share data. It returns the backups of the selected volumes.
 func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progress) (r Result, err error) {
-	l, err := s.findOne(req.Target)
+	t, err := s.findOne(req.Target)
 	if err != nil {
 		return r, err
 	}
-	err = l.holding(ctx, l.upkeepLock, progress, func() error {
-		progress(admin.Progress{Total: 1, Text: "verifying target " + l.Name})
-		c, err := s.verify(ctx, l, req.Subset, progress)
+	err = t.holding(ctx, t.upkeepLock, progress, func() error {
+		progress(admin.Progress{Total: 1, Text: "verifying target " + t.Name})
+		c, err := s.verify(ctx, t, req.Subset, progress)
 		if err != nil {
 			return err
 		}
-		l.isStale.Store(true)
+		t.isStale.Store(true)
 		reader, err := s.Reader(ctx)
 		if err != nil {
 			return err
 		}
 		v := c.View(reader)
 		for _, series := range v.Select(req.Selection) {
-			r.addAll(l, v, series, series)
+			r.addAll(t, v, series, series)
 		}
-		r.fail(l.checkFound(v, req.Selection))
+		r.fail(t.checkFound(v, req.Selection))
 		if damage := c.Damage(); damage != "" {
 			r.fail(errors.New(damage))
 		}

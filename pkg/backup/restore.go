@@ -37,18 +37,18 @@ type RestoreRequest struct {
 
 // Restore makes a volume for each selected claim. One failure does not stop the others.
 func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Progress) (r Result, err error) {
-	l, err := s.findOne(req.Target)
+	t, err := s.findOne(req.Target)
 	if err != nil {
 		return r, err
 	}
 	if s.restore == nil && req.To == "" && !req.DryRun {
 		return r, errNoDaemon
 	}
-	l.restores.Add(1)
-	defer l.restores.Add(-1)
-	c, err := s.view(ctx, l, progress)
+	t.restores.Add(1)
+	defer t.restores.Add(-1)
+	c, err := s.view(ctx, t, progress)
 	if err == nil {
-		err = l.checkFound(c, req.Selection)
+		err = t.checkFound(c, req.Selection)
 	}
 	if err != nil {
 		return r, err
@@ -76,11 +76,11 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 			progress(admin.Progress{Done: i, Total: len(chosen), Text: text})
 		}
 		report(0)
-		if made, err := s.restoreOne(ctx, l, b, req, &r, report); err != nil {
+		if made, err := s.restoreOne(ctx, t, b, req, &r, report); err != nil {
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
 			s.offerTrash(&r, b)
 		} else {
-			row := r.add(l, catalog.Entry{Backup: b})
+			row := r.add(t, catalog.Entry{Backup: b})
 			row.Restored, row.Origin = made, c.InstallationOf(catalog.Series{row.Entry})
 			if req.DryRun {
 				s.offerTrash(&r, b)
@@ -173,14 +173,14 @@ func (r *Result) newestOf(series catalog.Series, acceptsIncomplete bool) (catalo
 	}
 }
 
-func (s *Service) restoreOne(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
+func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
 	if req.DryRun {
-		return nil, s.tryOut(ctx, l, b, req, r)
+		return nil, s.tryOut(ctx, t, b, req, r)
 	}
 	if req.To != "" {
-		return nil, s.extract(ctx, l, b, req)
+		return nil, s.extract(ctx, t, b, req)
 	}
-	v, isNew, err := s.restore.Restore(ctx, l.Target, b, req.Options, report)
+	v, isNew, err := s.restore.Restore(ctx, t.Target, b, req.Options, report)
 	if err != nil {
 		return nil, err
 	}
@@ -203,11 +203,11 @@ func (s *Service) restoreOne(ctx context.Context, l *targetState, b catalog.Back
 
 // tryOut is the dry run of one restore. It fails only for a lack of space. Other obstacles become warnings, so that
 // the dry run also lists the backups for which this host lacks the pool or the KMS.
-func (s *Service) tryOut(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
+func (s *Service) tryOut(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
 	if s.restore == nil || req.To != "" {
 		return nil
 	}
-	_, _, err := s.restore.Restore(ctx, l.Target, b, req.Options, nil)
+	_, _, err := s.restore.Restore(ctx, t.Target, b, req.Options, nil)
 	if err != nil && fault.Kind(err) != fault.Exhausted {
 		r.warn(fmt.Sprintf("a restore of %s would fail: %v", b.Label(), err))
 		return nil
@@ -215,7 +215,7 @@ func (s *Service) tryOut(ctx context.Context, l *targetState, b catalog.Backup, 
 	return err
 }
 
-func (s *Service) extract(ctx context.Context, l *targetState, b catalog.Backup, req RestoreRequest) error {
+func (s *Service) extract(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest) error {
 	switch {
 	case b.Kind() != volume.Filesystem:
 		return fault.New(fault.Invalid, "the backup is the image of a disk: restore it with --as, and copy the files in a pod")
@@ -228,7 +228,7 @@ func (s *Service) extract(ctx context.Context, l *targetState, b catalog.Backup,
 	if err := os.Mkdir(req.To, 0o700); err != nil {
 		return fmt.Errorf("%w: --to must name a new directory", err)
 	}
-	return s.restore.Into(ctx, req.To, func(ctx context.Context) error { return l.Repository.Extract(ctx, b.Data, req.Paths, req.To) })
+	return s.restore.Into(ctx, req.To, func(ctx context.Context) error { return t.Repository.Extract(ctx, b.Data, req.Paths, req.To) })
 }
 
 // warnOfTakenClaims finds claims that were recreated, and got an empty volume, before the restore.

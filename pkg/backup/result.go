@@ -26,8 +26,8 @@ type Row struct {
 	Restored *record.Recoverable `json:"restored,omitempty"`
 }
 
-func (r *Result) add(l *targetState, e catalog.Entry) *Row {
-	r.Backups = append(r.Backups, Row{ID: e.ID(), Target: l.Name, Entry: e})
+func (r *Result) add(t *targetState, e catalog.Entry) *Row {
+	r.Backups = append(r.Backups, Row{ID: e.ID(), Target: t.Name, Entry: e})
 	return &r.Backups[len(r.Backups)-1]
 }
 

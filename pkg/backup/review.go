@@ -16,15 +16,15 @@ const reviewTimeout = 12 * time.Second
 
 // Review returns the warnings about the use of a target for `tarn check`. It changes nothing, and reports no progress.
 func (s *Service) Review(ctx context.Context, scope Scope, _ Progress) (r Result, err error) {
-	l, err := s.findOne(scope.Target)
+	t, err := s.findOne(scope.Target)
 	if err != nil {
 		return r, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()
-	switch c, err := l.Load(ctx); {
+	switch c, err := t.Load(ctx); {
 	case err == nil:
-		s.review(ctx, l, c, &r)
+		s.review(ctx, t, c, &r)
 	case ctx.Err() != nil:
 		r.warn(fmt.Sprintf("cannot read the repository within %v: see `tarn backup list`", reviewTimeout))
 	default:
@@ -33,22 +33,22 @@ func (s *Service) Review(ctx context.Context, scope Scope, _ Progress) (r Result
 	return r, nil
 }
 
-func (s *Service) review(ctx context.Context, l *targetState, c *catalog.Catalog, r *Result) {
+func (s *Service) review(ctx context.Context, t *targetState, c *catalog.Catalog, r *Result) {
 	r.warn(c.AskForName())
-	r.warn(s.unusedWarning(ctx, l, len(c.All()) > 0))
+	r.warn(s.unusedWarning(ctx, t, len(c.All()) > 0))
 }
 
 // unusedWarning returns a warning if no volume uses a target, or "". It exempts a former target, which is configured for
 // its backups, and a host that cannot see all its volumes, such as a standby.
-func (s *Service) unusedWarning(ctx context.Context, l *targetState, hasBackups bool) string {
+func (s *Service) unusedWarning(ctx context.Context, t *targetState, hasBackups bool) string {
 	if s.cfg.Volumes == nil || slices.ContainsFunc(s.cfg.Volumes.Pools().All(), func(p *pool.Pool) bool { return p.ImportState().IsAbsent() }) {
 		return ""
 	}
 	volumes, unreadable := s.listVolumes(ctx)
 	if unreadable != nil || slices.ContainsFunc(volumes, func(v *record.Volume) bool {
-		return v.Policy.Backup == l.Name || hasBackups && slices.Contains(s.Targets(), v.Policy.Backup)
+		return v.Policy.Backup == t.Name || hasBackups && slices.Contains(s.Targets(), v.Policy.Backup)
 	}) {
 		return ""
 	}
-	return fmt.Sprintf("no volume of this host is backed up to %s yet: give its class the parameter `backup: %[1]s`, and existing volumes `tarn protect --backup %[1]s`", l.Name)
+	return fmt.Sprintf("no volume of this host is backed up to %s yet: give its class the parameter `backup: %[1]s`, and existing volumes `tarn protect --backup %[1]s`", t.Name)
 }

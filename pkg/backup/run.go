@@ -37,9 +37,9 @@ func (s *Service) BackUp(ctx context.Context, scope Scope, progress Progress) (r
 	}
 	// A slow target does not delay another.
 	var commands []*command
-	for _, l := range targets {
-		if own := slices.DeleteFunc(slices.Clone(volumes), func(v *record.Volume) bool { return v.Policy.Backup != l.Name }); len(own) > 0 {
-			c := &command{Service: s, target: l, progress: serialized, result: &r}
+	for _, t := range targets {
+		if own := slices.DeleteFunc(slices.Clone(volumes), func(v *record.Volume) bool { return v.Policy.Backup != t.Name }); len(own) > 0 {
+			c := &command{Service: s, target: t, progress: serialized, result: &r}
 			c.begin(ctx, own)
 			commands = append(commands, c)
 		}
@@ -64,7 +64,7 @@ type command struct {
 
 // begin returns when only slow uploads remain.
 func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
-	l, wanted := c.target, map[string]bool{}
+	t, wanted := c.target, map[string]bool{}
 	for _, v := range volumes {
 		wanted[v.ID.String()] = true
 	}
@@ -74,8 +74,8 @@ func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
 	if c.postponed = nil; len(pools) == 0 {
 		return
 	}
-	c.result.fail(l.holding(ctx, l.runLock, c.progress, func() error {
-		done, err := c.backUp(ctx, l, pools, c.progress, func(v *record.Volume, _ catalog.Series) bool { return wanted[v.ID.String()] })
+	c.result.fail(t.holding(ctx, t.runLock, c.progress, func() error {
+		done, err := c.backUp(ctx, t, pools, c.progress, func(v *record.Volume, _ catalog.Series) bool { return wanted[v.ID.String()] })
 		c.slow, c.postponed = done.Background, slices.DeleteFunc(done.Skipped, func(v *record.Volume) bool { return !wanted[v.ID.String()] })
 		for _, o := range done.Outcomes {
 			c.add(o)
@@ -86,17 +86,17 @@ func (c *command) begin(ctx context.Context, volumes []*record.Volume) {
 
 // finish waits for the slow uploads, and then backs up the postponed volumes.
 func (c *command) finish(ctx context.Context) {
-	l := c.target
+	t := c.target
 	for len(c.slow)+len(c.postponed) > 0 {
 		for _, outcome := range c.slow {
 			o := <-outcome
-			c.settleSlow(ctx, l, o, func() {})
+			c.settleSlow(ctx, t, o, func() {})
 			c.add(o)
 		}
 		c.slow = nil
 		for _, v := range c.postponed {
-			if left := l.queue.Volumes()[v.UUID]; left != nil {
-				if err := l.await(ctx, left, c.progress); err != nil {
+			if left := t.queue.Volumes()[v.UUID]; left != nil {
+				if err := t.await(ctx, left, c.progress); err != nil {
 					c.result.fail(err)
 					return
 				}
@@ -104,12 +104,12 @@ func (c *command) finish(ctx context.Context) {
 		}
 		c.begin(ctx, c.postponed)
 	}
-	c.result.warn(l.Damage())
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c.result.warn(report.ErrorText(l.expiryErr))
-	if l.backupErr != nil && len(c.result.Backups) > 0 {
-		l.isStale.Store(true) // the problem may have ended
+	c.result.warn(t.Damage())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c.result.warn(report.ErrorText(t.expiryErr))
+	if t.backupErr != nil && len(c.result.Backups) > 0 {
+		t.isStale.Store(true) // the problem may have ended
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *Service) selectProtected(ctx context.Context, scope Scope, targets []*t
 	for _, v := range volumes {
 		switch {
 		case !isSelected(scope.Selection, v):
-		case slices.ContainsFunc(targets, func(l *targetState) bool { return l.Name == v.Policy.Backup }):
+		case slices.ContainsFunc(targets, func(t *targetState) bool { return t.Name == v.Policy.Backup }):
 			list = append(list, v)
 		case v.Policy.Backup != "" && scope.Target == "":
 			r.fail(fault.New(fault.Precondition, "cannot back up volume %s: its target %s is not configured", v.ID, v.Policy.Backup))
@@ -171,20 +171,20 @@ func (s *Service) listVolumes(ctx context.Context) (all []*record.Volume, unread
 
 // backUp runs the backups, and then the retention of the volumes that have succeeded. The caller must hold
 // the target's runLock, and must pass the outcome of each slow upload to settleSlow.
-func (s *Service) backUp(ctx context.Context, l *targetState, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
+func (s *Service) backUp(ctx context.Context, t *targetState, pools []*pool.Pool, progress Progress, wants func(*record.Volume, catalog.Series) bool) (all capture.Report, err error) {
 	for _, p := range pools {
-		done, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: l.Target, Queue: l.queue, Wants: wants, Progress: progress})
+		done, failure := s.capture.Run(ctx, capture.Request{Pool: p, Target: t.Target, Queue: t.queue, Wants: wants, Progress: progress})
 		all.Outcomes, all.Background, all.Skipped = append(all.Outcomes, done.Outcomes...), append(all.Background, done.Background...), append(all.Skipped, done.Skipped...)
 		err = errors.Join(err, failure)
 	}
-	s.settle(ctx, l, all.Outcomes...)
+	s.settle(ctx, t, all.Outcomes...)
 	return all, err
 }
 
 // settleSlow calls settle and then next, and holds the target's runLock across both.
-func (s *Service) settleSlow(ctx context.Context, l *targetState, o capture.Outcome, next func()) {
-	err := l.holding(ctx, l.runLock, silently, func() error {
-		s.settle(ctx, l, o)
+func (s *Service) settleSlow(ctx context.Context, t *targetState, o capture.Outcome, next func()) {
+	err := t.holding(ctx, t.runLock, silently, func() error {
+		s.settle(ctx, t, o)
 		next()
 		return nil
 	})
@@ -194,17 +194,17 @@ func (s *Service) settleSlow(ctx context.Context, l *targetState, o capture.Outc
 }
 
 // settle logs the outcomes, and applies the retention. The caller must hold the target's runLock.
-func (s *Service) settle(ctx context.Context, l *targetState, outcomes ...capture.Outcome) {
+func (s *Service) settle(ctx context.Context, t *targetState, outcomes ...capture.Outcome) {
 	for _, o := range outcomes {
-		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": l.Name})
+		log := s.cfg.Log.WithFields(logrus.Fields{"volume": o.Volume.ID.String(), "target": t.Name})
 		if o.Err != nil {
 			log.WithError(o.Err).Warn("backup failed")
 			continue
 		}
-		l.mu.Lock()
-		delete(l.uploadErrs, o.Volume.UUID)
-		l.mu.Unlock()
-		l.unexpired[o.Volume.UUID] = true
+		t.mu.Lock()
+		delete(t.uploadErrs, o.Volume.UUID)
+		t.mu.Unlock()
+		t.unexpired[o.Volume.UUID] = true
 		if err := o.Backup.CheckComplete(); err != nil {
 			log.WithError(err).Warn("backup is incomplete")
 		} else if !o.IsIdle {
@@ -213,9 +213,9 @@ func (s *Service) settle(ctx context.Context, l *targetState, outcomes ...captur
 	}
 	// An interrupted restic can leave its lock, which other hosts must respect. After a drain, no later run removes it.
 	if slices.ContainsFunc(outcomes, func(o capture.Outcome) bool { return errors.Is(o.Err, fault.Aborted) }) {
-		if err := l.Repository.Unlock(ctx); err != nil {
-			s.cfg.Log.WithError(err).WithField("target", l.Name).Warn("cannot remove the lock of an interrupted backup")
+		if err := t.Repository.Unlock(ctx); err != nil {
+			s.cfg.Log.WithError(err).WithField("target", t.Name).Warn("cannot remove the lock of an interrupted backup")
 		}
 	}
-	s.expire(ctx, l)
+	s.expire(ctx, t)
 }

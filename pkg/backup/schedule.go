@@ -30,8 +30,8 @@ const (
 // Run backs up the volumes that are due, until ctx ends. A slow target does not delay another.
 func (s *Service) Run(ctx context.Context) {
 	var all sync.WaitGroup
-	for _, l := range s.targets {
-		sc := s.newSchedule(l)
+	for _, t := range s.targets {
+		sc := s.newSchedule(t)
 		all.Go(func() {
 			op.Every(ctx, tick, func() bool { sc.step(ctx); return true })
 			sc.background.Wait()
@@ -55,20 +55,20 @@ type schedule struct {
 	background sync.WaitGroup
 }
 
-func (s *Service) newSchedule(l *targetState) *schedule {
-	return &schedule{Service: s, target: l, upkeep: &upkeep{Service: s, target: l}}
+func (s *Service) newSchedule(t *targetState) *schedule {
+	return &schedule{Service: s, target: t, upkeep: &upkeep{Service: s, target: t}}
 }
 
 // step starts no process unless there is work.
 func (s *schedule) step(ctx context.Context) {
-	l, now := s.target, s.cfg.Now()
+	t, now := s.target, s.cfg.Now()
 	var pools []*pool.Pool
-	protected, due, uploading, pause := map[string]bool{}, map[string]bool{}, l.queue.Volumes(), s.pause
+	protected, due, uploading, pause := map[string]bool{}, map[string]bool{}, t.queue.Volumes(), s.pause
 	for _, p := range s.activePools() {
 		s.capture.Scratch.Sweep(ctx, p, now)
 		isUsed := false
 		for _, v := range p.Protected() {
-			if v.Policy.Backup != l.Name {
+			if v.Policy.Backup != t.Name {
 				continue
 			}
 			isUsed, protected[v.UUID] = true, true
@@ -82,32 +82,32 @@ func (s *schedule) step(ctx context.Context) {
 			pools = append(pools, p)
 		}
 	}
-	l.mu.Lock()
-	maps.DeleteFunc(l.uploadErrs, func(uuid string, _ error) bool { return !protected[uuid] })
-	l.mu.Unlock()
+	t.mu.Lock()
+	maps.DeleteFunc(t.uploadErrs, func(uuid string, _ error) bool { return !protected[uuid] })
+	t.mu.Unlock()
 	if len(pools) == 0 { // another host may have taken over
-		l.set(&l.backupErr, nil, s.cfg.Log)
-		l.set(&l.expiryErr, nil, s.cfg.Log)
-		l.set(&l.upkeepErr, nil, s.cfg.Log)
+		t.set(&t.backupErr, nil, s.cfg.Log)
+		t.set(&t.expiryErr, nil, s.cfg.Log)
+		t.set(&t.upkeepErr, nil, s.cfg.Log)
 		return
 	}
 	idle := now.Sub(s.lastRun).Abs()
-	hasWork := len(due) > 0 || l.hasFailed() || idle >= maxIdle
-	if !l.isStale.Swap(false) && (!hasWork || idle < pause) {
+	hasWork := len(due) > 0 || t.hasFailed() || idle >= maxIdle
+	if !t.isStale.Swap(false) && (!hasWork || idle < pause) {
 		return
 	}
-	err := l.holding(ctx, l.runLock, silently, func() error { s.runDue(ctx, pools); return nil })
-	if s.lastStart, s.lastRun, s.tried = now, s.cfg.Now(), due; err != nil || l.hasFailed() {
+	err := t.holding(ctx, t.runLock, silently, func() error { s.runDue(ctx, pools); return nil })
+	if s.lastStart, s.lastRun, s.tried = now, s.cfg.Now(), due; err != nil || t.hasFailed() {
 		s.pause = min(2*max(s.pause, firstPause), maxPause)
 	} else {
 		s.pause = firstPause
 	}
 }
 
-func (l *targetState) hasFailed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.backupErr != nil || l.expiryErr != nil || l.upkeepErr != nil || len(l.uploadErrs) > 0
+func (t *targetState) hasFailed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.backupErr != nil || t.expiryErr != nil || t.upkeepErr != nil || len(t.uploadErrs) > 0
 }
 
 func (s *Service) activePools() (list []*pool.Pool) {
@@ -121,24 +121,24 @@ func (s *Service) activePools() (list []*pool.Pool) {
 
 func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 	// A new repository gets no upkeep, so that the first backups of other hosts do not meet its lock.
-	l, isNew := s.target, true
+	t, isNew := s.target, true
 	s.incomplete = map[string]time.Time{}
-	done, err := s.backUp(ctx, l, pools, silently, func(v *record.Volume, series catalog.Series) bool {
+	done, err := s.backUp(ctx, t, pools, silently, func(v *record.Volume, series catalog.Series) bool {
 		isNew = isNew && (len(series) == 0 || s.cfg.Now().Sub(series[0].Time).Abs() < minHistory)
 		if e := series.Newest(); !e.IsComplete() && !e.Damaged {
 			s.incomplete[v.UUID] = e.Time
 		}
 		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
-	l.set(&l.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
+	t.set(&t.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
 	for _, outcome := range done.Background {
 		s.background.Go(func() { s.finishSlow(ctx, <-outcome) })
 	}
-	if err != nil || !l.upkeepLock.tryTake() {
+	if err != nil || !t.upkeepLock.tryTake() {
 		return
 	}
 	s.background.Go(func() {
-		defer l.upkeepLock.release()
+		defer t.upkeepLock.release()
 		if u := s.upkeep; !isNew || !u.failed.IsZero() {
 			u.attempt(func() error { return u.run(ctx) })
 		}
@@ -147,15 +147,15 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 
 // finishSlow catches up on the removals, before the volume's next upload postpones them again.
 func (s *schedule) finishSlow(ctx context.Context, o capture.Outcome) {
-	l, u := s.target, s.upkeep
+	t, u := s.target, s.upkeep
 	if isFailure(o) {
-		l.mu.Lock()
-		l.uploadErrs[o.Volume.UUID] = o.Err
-		l.mu.Unlock()
+		t.mu.Lock()
+		t.uploadErrs[o.Volume.UUID] = o.Err
+		t.mu.Unlock()
 	}
-	s.settleSlow(ctx, l, o, func() {
-		if l.upkeepLock.tryTake() {
-			defer l.upkeepLock.release()
+	s.settleSlow(ctx, t, o, func() {
+		if t.upkeepLock.tryTake() {
+			defer t.upkeepLock.release()
 			if u.needsPrune {
 				u.attempt(func() error { return u.pruneLocked(ctx) })
 			}

@@ -92,17 +92,17 @@ func New(cfg Config) *Service {
 
 // Status returns the last known problems of each target.
 func (s *Service) Status() (list []report.BackupTarget) {
-	for _, l := range s.targets {
-		l.mu.Lock()
-		failure := l.backupErr
-		for _, uuid := range slices.Sorted(maps.Keys(l.uploadErrs)) {
-			failure = cmp.Or(failure, l.uploadErrs[uuid])
+	for _, t := range s.targets {
+		t.mu.Lock()
+		failure := t.backupErr
+		for _, uuid := range slices.Sorted(maps.Keys(t.uploadErrs)) {
+			failure = cmp.Or(failure, t.uploadErrs[uuid])
 		}
 		list = append(list, report.BackupTarget{
-			Name: l.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(l.expiryErr, l.upkeepErr)), Damage: l.Damage(),
-			Incomplete: l.Incomplete(),
+			Name: t.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(t.expiryErr, t.upkeepErr)), Damage: t.Damage(),
+			Incomplete: t.Incomplete(),
 		})
-		l.mu.Unlock()
+		t.mu.Unlock()
 	}
 	return list
 }
@@ -117,9 +117,9 @@ func (s *Service) find(name string) ([]*targetState, error) {
 	if name == "" {
 		return s.targets, nil
 	}
-	for _, l := range s.targets {
-		if l.Name == input.Word(name) {
-			return []*targetState{l}, nil
+	for _, t := range s.targets {
+		if t.Name == input.Word(name) {
+			return []*targetState{t}, nil
 		}
 	}
 	return nil, fault.New(fault.Invalid, "no backup target %q is configured: use one of %s", volume.Printable(name), s.names())

@@ -60,9 +60,9 @@ func (s slot) release() { <-s }
 func silently(admin.Progress) {}
 
 // holding calls work while it holds s, which is runLock or upkeepLock.
-func (l *targetState) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
+func (t *targetState) holding(ctx context.Context, s slot, progress Progress, work func() error) error {
 	if !s.tryTake() {
-		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + l.Name})
+		progress(admin.Progress{Total: 1, Text: "waiting for other work on target " + t.Name})
 		select {
 		case s <- struct{}{}:
 		case <-ctx.Done():
@@ -74,8 +74,8 @@ func (l *targetState) holding(ctx context.Context, s slot, progress Progress, wo
 }
 
 // await returns when a volume has left the queue.
-func (l *targetState) await(ctx context.Context, left <-chan struct{}, progress Progress) error {
-	progress(admin.Progress{Total: 1, Text: "waiting for a slow upload to target " + l.Name})
+func (t *targetState) await(ctx context.Context, left <-chan struct{}, progress Progress) error {
+	progress(admin.Progress{Total: 1, Text: "waiting for a slow upload to target " + t.Name})
 	select {
 	case <-left:
 		return nil
@@ -85,11 +85,11 @@ func (l *targetState) await(ctx context.Context, left <-chan struct{}, progress 
 }
 
 // withoutUploads calls work that needs restic's exclusive lock. Backups continue while it waits.
-func (l *targetState) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
+func (t *targetState) withoutUploads(ctx context.Context, progress Progress, work func() error) error {
 	for {
 		var uploads map[string]<-chan struct{}
-		err := l.holding(ctx, l.runLock, progress, func() error {
-			if uploads = l.queue.Volumes(); len(uploads) > 0 {
+		err := t.holding(ctx, t.runLock, progress, func() error {
+			if uploads = t.queue.Volumes(); len(uploads) > 0 {
 				return nil
 			}
 			return work()
@@ -98,7 +98,7 @@ func (l *targetState) withoutUploads(ctx context.Context, progress Progress, wor
 			return err
 		}
 		for _, left := range uploads {
-			if err := l.await(ctx, left, progress); err != nil {
+			if err := t.await(ctx, left, progress); err != nil {
 				return err
 			}
 		}
@@ -106,16 +106,16 @@ func (l *targetState) withoutUploads(ctx context.Context, progress Progress, wor
 }
 
 // alone calls work once all uploads, verifications and removals have ended.
-func (l *targetState) alone(ctx context.Context, progress Progress, work func() error) error {
-	return l.holding(ctx, l.upkeepLock, progress, func() error { return l.withoutUploads(ctx, progress, work) })
+func (t *targetState) alone(ctx context.Context, progress Progress, work func() error) error {
+	return t.holding(ctx, t.upkeepLock, progress, func() error { return t.withoutUploads(ctx, progress, work) })
 }
 
 // set stores one of the target's errors, and logs it if it is new.
-func (l *targetState) set(field *error, err error, log logrus.FieldLogger) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (t *targetState) set(field *error, err error, log logrus.FieldLogger) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if err != nil && err.Error() != report.ErrorText(*field) && !errors.Is(err, context.Canceled) {
-		log.WithError(err).WithField("target", l.Name).Error("backup target needs attention")
+		log.WithError(err).WithField("target", t.Name).Error("backup target needs attention")
 	}
 	*field = err
 }

@@ -31,73 +31,73 @@ type upkeep struct {
 
 // attempt runs work unless the last one has failed recently, and records its result.
 func (u *upkeep) attempt(work func() error) {
-	l := u.target
-	if l.restores.Load() > 0 || u.cfg.Now().Sub(u.failed).Abs() < upkeepPause {
+	t := u.target
+	if t.restores.Load() > 0 || u.cfg.Now().Sub(u.failed).Abs() < upkeepPause {
 		return
 	}
 	err := work()
 	if isPostponed(err) && u.pruning.since.IsZero() {
-		u.cfg.Log.WithError(err).WithField("target", l.Name).Info("postponing the prune")
+		u.cfg.Log.WithError(err).WithField("target", t.Name).Info("postponing the prune")
 	}
 	if err = u.pruning.problem(err, u.cfg.Now()); err != nil {
 		u.failed = u.cfg.Now()
 	}
-	l.set(&l.upkeepErr, err, u.cfg.Log)
+	t.set(&t.upkeepErr, err, u.cfg.Log)
 }
 
 // run does the work that is due. Only its repair and its prune delay backups.
 func (u *upkeep) run(ctx context.Context) error {
-	l := u.target
-	c, err := l.Load(ctx)
+	t := u.target
+	c, err := t.Load(ctx)
 	if err != nil {
 		return err
 	}
-	if subset, isDue := l.DueSubset(c, u.cfg.Now()); isDue {
-		if c, err = u.verify(ctx, l, subset, silently); err != nil {
+	if subset, isDue := t.DueSubset(c, u.cfg.Now()); isDue {
+		if c, err = u.verify(ctx, t, subset, silently); err != nil {
 			return err
 		}
-		if u.needsPrune = !l.AppendOnly; c.Damage() != "" {
-			l.isStale.Store(true)
+		if u.needsPrune = !t.AppendOnly; c.Damage() != "" {
+			t.isStale.Store(true)
 		}
 	}
 	if !u.needsPrune {
 		return nil
 	}
-	return l.holding(ctx, l.runLock, silently, func() error { return u.pruneLocked(ctx) })
+	return t.holding(ctx, t.runLock, silently, func() error { return u.pruneLocked(ctx) })
 }
 
 func (u *upkeep) pruneLocked(ctx context.Context) error {
-	l := u.target
-	if len(l.queue.Volumes()) > 0 {
-		return l.uploadingError("free the space of")
+	t := u.target
+	if len(t.queue.Volumes()) > 0 {
+		return t.uploadingError("free the space of")
 	}
-	c, err := l.Load(ctx)
-	if err != nil || c.Damage() != "" || l.restores.Load() > 0 {
+	c, err := t.Load(ctx)
+	if err != nil || c.Damage() != "" || t.restores.Load() > 0 {
 		return err
 	}
-	err = u.prune(ctx, l, c)
+	err = u.prune(ctx, t, c)
 	u.needsPrune = err != nil
 	return err
 }
 
-func (l *targetState) uploadingError(verb string) error {
-	return fmt.Errorf("cannot %s old backups in target %s: %w: back up large volumes less often, or give them their own target", verb, l.Name, target.ErrUnfinished)
+func (t *targetState) uploadingError(verb string) error {
+	return fmt.Errorf("cannot %s old backups in target %s: %w: back up large volumes less often, or give them their own target", verb, t.Name, target.ErrUnfinished)
 }
 
 // verify needs the target's upkeepLock.
-func (s *Service) verify(ctx context.Context, l *targetState, subset string, progress Progress) (*catalog.Catalog, error) {
-	return l.Verify(ctx, subset, s.cfg.Now(), func(repair func() error) error { return l.withoutUploads(ctx, progress, repair) })
+func (s *Service) verify(ctx context.Context, t *targetState, subset string, progress Progress) (*catalog.Catalog, error) {
+	return t.Verify(ctx, subset, s.cfg.Now(), func(repair func() error) error { return t.withoutUploads(ctx, progress, repair) })
 }
 
 // prune needs the target's runLock and upkeepLock. It returns target.ErrUnfinished if it has to wait.
-func (s *Service) prune(ctx context.Context, l *targetState, c *catalog.Catalog) error {
-	return l.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, l, u) })
+func (s *Service) prune(ctx context.Context, t *targetState, c *catalog.Catalog) error {
+	return t.Prune(ctx, c, s.cfg.Now(), func(u target.Upload) bool { return s.hasGivenUp(ctx, t, u) })
 }
 
 // hasGivenUp reports whether an unfinished upload will never continue: it came from a pool of this host, and its
 // volume is gone or no longer uses the target. A volume in the trash still counts if a claim can get it back. Volumes
 // are compared by UUID, because the trash and a rebind rename them.
-func (s *Service) hasGivenUp(ctx context.Context, l *targetState, u target.Upload) bool {
+func (s *Service) hasGivenUp(ctx context.Context, t *targetState, u target.Upload) bool {
 	if s.cfg.Volumes == nil {
 		return false
 	}
@@ -106,7 +106,7 @@ func (s *Service) hasGivenUp(ctx context.Context, l *targetState, u target.Uploa
 			before := guarded(p) // the volume can enter or leave the trash during the listing
 			volumes, err := op.Get(ctx, s.cfg.Volumes.Pools().Read("list", p.Name), p.ListVolumes)
 			volumes = slices.Concat(before, volumes, guarded(p))
-			return err == nil && !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.UUID == u.UUID && v.Policy.Backup == l.Name })
+			return err == nil && !slices.ContainsFunc(volumes, func(v *record.Volume) bool { return v.UUID == u.UUID && v.Policy.Backup == t.Name })
 		}
 	}
 	return false
@@ -118,15 +118,15 @@ func guarded(p *pool.Pool) []*record.Volume {
 }
 
 // expire applies the pending retention. The caller must hold the target's runLock.
-func (s *Service) expire(ctx context.Context, l *targetState) {
-	if len(l.unexpired) == 0 || l.restores.Load() > 0 {
+func (s *Service) expire(ctx context.Context, t *targetState) {
+	if len(t.unexpired) == 0 || t.restores.Load() > 0 {
 		return
 	}
-	err := l.uploadingError("remove") // restic's forget needs the exclusive lock
-	if len(l.queue.Volumes()) == 0 || l.AppendOnly {
-		err = l.Expire(ctx, slices.Collect(maps.Keys(l.unexpired)))
+	err := t.uploadingError("remove") // restic's forget needs the exclusive lock
+	if len(t.queue.Volumes()) == 0 || t.AppendOnly {
+		err = t.Expire(ctx, slices.Collect(maps.Keys(t.unexpired)))
 	}
-	if l.set(&l.expiryErr, l.expiry.problem(err, s.cfg.Now()), s.cfg.Log); err == nil {
-		clear(l.unexpired)
+	if t.set(&t.expiryErr, t.expiry.problem(err, s.cfg.Now()), s.cfg.Log); err == nil {
+		clear(t.unexpired)
 	}
 }
