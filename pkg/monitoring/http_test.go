@@ -33,7 +33,7 @@ func sources(list ...report.Volume) Sources {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	reconciled := report.Reconcile{
-		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Rounds: 7, Unwanted: map[string]int{volume.NFS: 0},
+		Ended: time.Now().Add(-20 * time.Second), Took: 300 * time.Millisecond, Passes: 7, Unwanted: map[string]int{volume.NFS: 0},
 		Pools: []report.Pool{{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 3 << 40, AvailableBytes: 1 << 40, Volumes: list}},
 	}
 	return Sources{

@@ -49,7 +49,7 @@ func host() Sources {
 		}},
 		LastReconcile: func() report.Reconcile {
 			return report.Reconcile{
-				Ended: time.Unix(1_700_000_000, 0), Took: 1500 * time.Millisecond, Rounds: 9, Failed: 2,
+				Ended: time.Unix(1_700_000_000, 0), Took: 1500 * time.Millisecond, Passes: 9, Failed: 2,
 				Repairs: map[report.Repair]uint64{report.RepairedExport: 3}, Unwanted: map[string]int{volume.NFS: 1},
 				Pools: []report.Pool{
 					{Name: "tank", UsedBytes: 10, AvailableBytes: 90, Volumes: volumes, Snapshots: map[string]int{volume.NFS: 4}, Deleted: 5},

@@ -25,7 +25,7 @@ func TestTheHeaderShowsTheWorstProblem(t *testing.T) {
 func TestThePageCountsInPlainWords(t *testing.T) {
 	s := sources(pageSeen("data"))
 	reconciled := s.LastReconcile()
-	reconciled.Rounds, reconciled.Repairs = 1, map[report.Repair]uint64{report.RepairedExport: 1}
+	reconciled.Passes, reconciled.Repairs = 1, map[report.Repair]uint64{report.RepairedExport: 1}
 	s.LastReconcile = func() report.Reconcile { return reconciled }
 	s.NodeStats = func() sweep.Stats { return sweep.Stats{Sweeps: 1} }
 	text := words(open(t, s, "/").all("", "main")[0])

@@ -56,7 +56,7 @@ func busy() Sources {
 		Severity: volume.Inaccessible, Reason: report.NotMounted, Message: "dataset tank/csi/" + filepath.Base(list[1].ID) + " is not mounted on the storage host"}}
 	s := sources(list...)
 	reconciled := s.LastReconcile()
-	reconciled.Rounds, reconciled.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
+	reconciled.Passes, reconciled.Repairs = 1440, map[report.Repair]uint64{report.RepairedExport: 192}
 	reconciled.Pools[0].Snapshots = map[string]int{volume.NFS: 61, volume.ISCSI: 34}
 	reconciled.Pools = append(reconciled.Pools,
 		report.Pool{Name: "fast", Parent: "nvme/k8s/csi", State: "DEGRADED", UsedBytes: 930 << 30, AvailableBytes: 70 << 30, Deleted: 3, Condition: degradedPool("fast")},

@@ -234,7 +234,7 @@ func (s sink) operations(service string, list []op.Running) {
 }
 
 func (s sink) reconcile(r report.Reconcile) {
-	s.counter(reconciles, r.Rounds)
+	s.counter(reconciles, r.Passes)
 	s.counter(reconcilesFailed, r.Failed)
 	for _, kind := range []report.Repair{report.RepairedExport, report.RemovedExport} {
 		s.counter(repairs, r.Repairs[kind], string(kind))

@@ -192,7 +192,7 @@ func (d *Driver) start() {
 	worked, served := make(chan struct{}), make(chan error, 1)
 	go func() { volumes.Run(ctx); close(worked) }()
 	// An injected fault may keep the driver from ever becoming ready.
-	poll.Until(d.t, "the first reconcile", func() bool { return volumes.Reconciler().Last().Rounds > 0 })
+	poll.Until(d.t, "the first reconcile", func() bool { return volumes.Reconciler().Last().Passes > 0 })
 	go func() { served <- server.Serve(listener) }()
 	d.stop = func() {
 		server.GracefulStop()

@@ -166,9 +166,9 @@ func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	await := func(what string, done func(report.Reconcile) bool) {
 		poll.Until(t, "a reconcile that has "+what, func() bool { return done(h.Reconciler().Last()) })
 	}
-	passes := h.Reconciler().Last().Rounds
+	passes := h.Reconciler().Last().Passes
 	daemon.Go(func() { h.Run(ctx) })
-	await("run", func(r report.Reconcile) bool { return r.Rounds > passes })
+	await("run", func(r report.Reconcile) bool { return r.Passes > passes })
 	h.Plugin.Replace()
 	_, err := h.Config.KMS[0].Refresh(ctx) // as the poller does every minute
 	rig.Must(t, err)

@@ -33,7 +33,7 @@ func (rc *Reconciler) Stuck() error { return rc.heartbeat.Stuck() }
 // storeResult builds the result that Last returns.
 func (rc *Reconciler) storeResult(ctx context.Context, state *pass, err error) {
 	old := rc.Last()
-	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Rounds: old.Rounds + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
+	now := report.Reconcile{Err: err, Unwanted: map[string]int{}, Passes: old.Passes + 1, Failed: old.Failed, Repairs: map[report.Repair]uint64{}}
 	if err != nil {
 		now.Failed++
 	}

@@ -45,7 +45,7 @@ func TestReconcileResult(t *testing.T) {
 	_, err := e.CreateSnapshot(t.Context(), "s", n.ID, nil)
 	rig.Must(t, err)
 	r := reconcileOnce(e)
-	if r.Err != nil || r.Ended.IsZero() || r.Rounds != 2 || r.Failed != 0 || len(r.Pools) != 1 {
+	if r.Err != nil || r.Ended.IsZero() || r.Passes != 2 || r.Failed != 0 || len(r.Pools) != 1 {
 		t.Fatalf("the reconcile result is %+v", r)
 	}
 	p := r.Pools[0]

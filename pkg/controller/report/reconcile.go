@@ -22,9 +22,8 @@ type Reconcile struct {
 	// Unwanted maps each protocol to the number of stray exports that the reconcile failed to
 	// remove.
 	Unwanted map[string]int
-	// Rounds counts the reconciles since startup. Failed counts those that returned an error.
-	// Hosts send both to routers under these names.
-	Rounds, Failed uint64
+	// Passes counts the reconciles since startup. Failed counts those that returned an error.
+	Passes, Failed uint64
 	// Repairs counts the repairs since startup, by kind.
 	Repairs map[Repair]uint64
 	// Lost lists the published volumes whose dataset was destroyed or renamed outside the driver.

@@ -249,12 +249,12 @@ func (w *fakes) Read(path string, block bool, size int) ([]byte, error) {
 // On a slow machine, the controller's timers fire in the middle of a tour.
 func TestStepsOfTheReconcileDoNotCount(t *testing.T) {
 	w := newFakes(t, Use{Parameters: map[string]string{"encryption": "on"}})
-	before := w.Volumes.Reconciler().Last().Rounds
+	before := w.Volumes.Reconciler().Last().Passes
 	if err := w.Plan(Count, 0); err != nil {
 		t.Fatal(err)
 	}
 	w.rotateKey()
-	poll.Until(t, "a reconcile", func() bool { return w.Volumes.Reconciler().Last().Rounds > before })
+	poll.Until(t, "a reconcile", func() bool { return w.Volumes.Reconciler().Last().Passes > before })
 	if o, err := w.End(t.Context()); err != nil || len(o.Steps) > 0 {
 		t.Errorf("got the steps %q: %v", o.Steps, err)
 	}
