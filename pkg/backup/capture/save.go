@@ -94,7 +94,7 @@ func (r *run) upload(ctx context.Context, it *item, snapshot string, slow chan<-
 	}, func() { close(slow) })
 }
 
-// reach remembers that the repository is unreachable, so that the remaining volumes of a run fail at once.
+// reach remembers that the repository is locked or keeps stalling, so that the rest of a run fails at once.
 type reach struct {
 	mu          sync.Mutex
 	unreachable error

@@ -51,7 +51,7 @@ func (s Series) beyondRule() (expired []Entry) {
 type Removal struct {
 	// Save replaces the receipts that also name other backups.
 	Save []Receipt
-	// LastData is the data of volumes that have no later backup. It is removed before its receipts, because it would
+	// LastData is the data that no later backup follows. It is removed before its receipts, because it would
 	// otherwise look like the data of a running backup. So that its absence does not count as damage, a receipt with
 	// the field Removing announces it first. That receipt is removed last.
 	LastData []string
