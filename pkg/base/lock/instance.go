@@ -162,7 +162,7 @@ func (i *Instance) CheckParents() error {
 
 func (i *Instance) hasParent(parent string) bool { return slices.Contains(i.Parents, parent) }
 
-// find returns the first daemon with a lock for which the match function returns true. It does not
+// find returns the first running daemon for which the match function returns true. It does not
 // create files or acquire locks.
 func (i *Instance) find(match func(Daemon) bool) (Daemon, bool, error) {
 	for _, protocol := range i.Protocols {

@@ -58,7 +58,7 @@ func (n Names) lockAs(ctx context.Context, name string, lockType int16) (release
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(name)) // never fails
 	// Callers first lock a second byte, the turnstile, and hold it while they wait. Overlapping shared
-	// owners could otherwise keep an exclusive caller waiting forever.
+	// locks could otherwise keep an exclusive caller waiting forever.
 	own := int64(hash.Sum64()>>3) * 2
 	turnstile := own + 1
 	for _, step := range []unix.Flock_t{{Type: unix.F_WRLCK, Start: turnstile}, {Type: lockType, Start: own}, {Type: unix.F_UNLCK, Start: turnstile}} {

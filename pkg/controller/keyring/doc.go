@@ -3,7 +3,7 @@
 //   - [Keyring] does the work. Calls unlock a volume with [Keyring.Use], and `tarn keys` verifies,
 //     rewraps and rekeys with [Keyring.Manage].
 //   - A [Request] selects an [Action] and its keys. Each dataset gets an [Outcome].
-//   - [Status] has a [KMSEntry] for each KMS and an [Entry] for each [KeyedDataset] of a wrapped key.
+//   - [Status] has a [KMSEntry] for each KMS and an [Entry] for each [KeyedDataset].
 //   - [Backup] is an exported key record, and [ManagedKey] describes a key for `tarn check`.
 //
 // The package writes the key records of existing datasets. In memory, it counts the operations that

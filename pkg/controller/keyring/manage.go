@@ -55,11 +55,11 @@ type Outcome struct {
 // keyResults maps each action to the word that reports its success.
 var keyResults = map[Action]string{Verify: "verified", Rewrap: "rewrapped", Rekey: "rekeyed"}
 
-func keyOutcome(h KeyedDataset, result string, err error) Outcome {
+func keyOutcome(d KeyedDataset, result string, err error) Outcome {
 	if err != nil {
-		return Outcome{KeyedDataset: h, Result: "failed", Error: err.Error()}
+		return Outcome{KeyedDataset: d, Result: "failed", Error: err.Error()}
 	}
-	return Outcome{KeyedDataset: h, Result: result}
+	return Outcome{KeyedDataset: d, Result: result}
 }
 
 // keyFamily is a group of datasets that share one encryption key. It comes from a listing of

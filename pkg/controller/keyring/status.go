@@ -233,9 +233,9 @@ func ManagedKeys(p record.Layout, datasets []zfs.Dataset) []ManagedKey {
 }
 
 // Label names the dataset in a table or message.
-func (h KeyedDataset) Label() string {
-	if h.Deleted {
-		return h.Volume + " (deleted)"
+func (d KeyedDataset) Label() string {
+	if d.Deleted {
+		return d.Volume + " (deleted)"
 	}
-	return cmp.Or(h.Volume, h.Dataset)
+	return cmp.Or(d.Volume, d.Dataset)
 }

@@ -49,7 +49,7 @@ func (a Assignment) OwnCluster() string {
 	return a.Cluster
 }
 
-// Settings returns the property that stores a, or nil for the zero value.
+// Settings returns the property that stores the assignment, or nil for the zero value.
 func (a Assignment) Settings() ([]zfs.Setting, error) {
 	if a == (Assignment{}) {
 		return nil, nil

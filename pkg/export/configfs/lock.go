@@ -69,7 +69,7 @@ func (l *Lock) Acquire(ctx context.Context) (release func(), err error) {
 
 // AcquireShared is like Acquire, but several callers can hold the lock at once. These callers
 // may only add configfs items. Within one process, callers get the lock in the order of their
-// arrival, so shared owners cannot starve Acquire.
+// arrival, so shared locks cannot starve Acquire.
 func (l *Lock) AcquireShared(ctx context.Context) (release func(), err error) {
 	return l.acquire(ctx, 1, unix.LOCK_SH)
 }

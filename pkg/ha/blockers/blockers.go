@@ -23,11 +23,11 @@ type Blocker struct {
 }
 
 // String returns a description such as "bash (PID 812) in /tank".
-func (h Blocker) String() string {
-	if h.PID == 0 {
-		return fmt.Sprintf("%s mounted at %s", h.Name, h.Path)
+func (b Blocker) String() string {
+	if b.PID == 0 {
+		return fmt.Sprintf("%s mounted at %s", b.Name, b.Path)
 	}
-	return fmt.Sprintf("%s (PID %d) in %s", h.Name, h.PID, h.Path)
+	return fmt.Sprintf("%s (PID %d) in %s", b.Name, b.PID, b.Path)
 }
 
 // Find returns the blockers of a pool, processes first. It omits kernel threads, PID 1, the caller,

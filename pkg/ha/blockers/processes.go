@@ -49,7 +49,7 @@ func (s *scan) processes() ([]Blocker, error) {
 		})
 	}
 	group.Wait()
-	return slices.DeleteFunc(found, func(h Blocker) bool { return h.Path == "" }), errors.Join(append(errs, err)...)
+	return slices.DeleteFunc(found, func(b Blocker) bool { return b.Path == "" }), errors.Join(append(errs, err)...)
 }
 
 // candidates also indexes the mounts of the processes.
