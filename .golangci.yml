@@ -59,7 +59,7 @@ linters:
       - path: ^hack/|^test/|_test\.go$
         linters: [forbidigo]
       # These tools ignore errors just before they exit, or during best-effort cleanup after a reported failure.
-      - path: ^hack/|^test/vm/
+      - path: ^hack/|^test/lab/vm/
         linters: [errcheck, unparam]
       # Unchecked Close calls and constant helper arguments are harmless in tests.
       - path: _test\.go$

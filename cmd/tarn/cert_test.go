@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // The test runs the manual's commands beside a directory that keeps running. It does not run
@@ -53,10 +53,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 	check(query(leaked))
 
 	page := markdown.Parse(string(text))
-	for _, block := range page.Blocks {
-		if page.Headings[block.Section-1] != "replace-a-leaked-certificate" {
-			continue
-		}
+	for _, block := range page.Section("replace-a-leaked-certificate") {
 		commands, err := block.Commands()
 		check(err)
 		for _, c := range commands {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 func TestReportChecksBackupsAndHoldsNoSecret(t *testing.T) {
@@ -32,7 +32,7 @@ func TestReportChecksBackupsAndHoldsNoSecret(t *testing.T) {
 			os.WriteFile(dir+"/restic", []byte("#!/bin/sh\necho restic "+c.version), 0o700),
 			os.WriteFile(dir+"/env", []byte(c.secrets), 0o600), os.Chmod(dir+"/env", c.mode))
 		archive, ran := command(t, "report", "-", "--config="+dir+"/tarn.yaml").Output()
-		files, err := harness.UnpackReport(bytes.NewReader(archive))
+		files, err := realdaemon.UnpackReport(bytes.NewReader(archive))
 		var findings []check.Finding
 		if err := errors.Join(written, ran, err, json.Unmarshal([]byte(files["checks.json"]), &findings)); err != nil {
 			t.Fatal(err)

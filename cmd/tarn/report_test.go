@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -30,7 +30,7 @@ func TestReportShowsWhatTheDaemonIsDoing(t *testing.T) {
 	if err != nil || !strings.Contains(summary.String(), "Wrote the report to standard output") {
 		t.Fatalf("%v: %s", err, &summary)
 	}
-	files, err := harness.UnpackReport(bytes.NewReader(archive))
+	files, err := realdaemon.UnpackReport(bytes.NewReader(archive))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -140,7 +140,7 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 		"pkg/backup/restore/restore.go":       all,
 		"deploy/helm/tarn/values.yaml":        all,
 		"hack/vm/packages":                    all,
-		"test/vm/vmctl/guest.go":              all,
+		"test/lab/vm/vmctl/guest.go":          all,
 	} {
 		if _, err := os.Stat(filepath.Join("../..", file)); err != nil || !slices.Equal(readers[file], want) {
 			t.Errorf("%s is an input of %q, want %q (%v)", file, readers[file], want, err)

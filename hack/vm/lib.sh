@@ -12,12 +12,12 @@ hash_of() { cat -- "$@" | sha256sum | cut -c1-16; }
 # build_tools builds vmctl for the host and the agent for the guests. They are cached by source hash.
 build_tools() {
   local key tools temp
-  key=$(cd "$TARN_TREE/test/vm" && find vmctl agent internal ../poll -type f ! -name '*_test.go' | LC_ALL=C sort | xargs cat | hash_of -)
+  key=$(cd "$TARN_TREE/test/lab/vm" && find vmctl agent internal ../../poll -type f ! -name '*_test.go' | LC_ALL=C sort | xargs cat | hash_of -)
   tools=$TARN_VM_CACHE/vm-tools-$key
   if [[ ! -d $tools ]]; then
     mkdir -p "$TARN_VM_CACHE"
     temp=$(mktemp -d "$TARN_VM_CACHE/vm-tools.XXXXXX")
-    (cd "$TARN_TREE" && CGO_ENABLED=0 hack/go build -ldflags '-s -w' -o "$temp/" ./test/vm/vmctl ./test/vm/agent)
+    (cd "$TARN_TREE" && CGO_ENABLED=0 hack/go build -ldflags '-s -w' -o "$temp/" ./test/lab/vm/vmctl ./test/lab/vm/agent)
     chmod 755 "$temp"
     mv -T "$temp" "$tools" 2>/dev/null || rm -rf "$temp" # another runner was faster
   fi

@@ -16,14 +16,14 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
-var pool = machine.Pool{Name: "tarn-blockdev-test", Bytes: 256 << 20, Options: []string{"-O", "volmode=dev"}}
+var pool = realhost.Pool{Name: "tarn-blockdev-test", Bytes: 256 << 20, Options: []string{"-O", "volmode=dev"}}
 
 func TestMain(m *testing.M) {
-	os.Exit(pool.Run(m, func() error { return machine.Run("modprobe", "dm_mod") }, machine.Nothing))
+	os.Exit(pool.Run(m, func() error { return realhost.Run("modprobe", "dm_mod") }, realhost.Nothing))
 }
 
 // guest holds the test fixtures for the guest machine.
@@ -59,15 +59,15 @@ func TestGuestLogicalVolumes(t *testing.T) {
 	g := newGuest(t)
 	dataset := pool.Name + "/z"
 	g.must(g.zfs.Create(t.Context(), zfs.Spec{Name: dataset, VolumeBytes: 64 << 20, Thin: true}))
-	device := machine.Device(t, dataset)
-	g.must(machine.Run("vgcreate", "tarn-vg", device), machine.Run("lvcreate", "-an", "-Zn", "-n", "a-b", "-L", "16M", "tarn-vg"),
-		machine.Run("lvcreate", "-an", "-Zn", "-n", "c", "-L", "16M", "tarn-vg"), machine.Run("vgchange", "-ay", "tarn-vg"))
+	device := realhost.Device(t, dataset)
+	g.must(realhost.Run("vgcreate", "tarn-vg", device), realhost.Run("lvcreate", "-an", "-Zn", "-n", "a-b", "-L", "16M", "tarn-vg"),
+		realhost.Run("lvcreate", "-an", "-Zn", "-n", "c", "-L", "16M", "tarn-vg"), realhost.Run("vgchange", "-ay", "tarn-vg"))
 	if err := g.zfs.Destroy(t.Context(), dataset); !errors.Is(err, zfs.ErrBusy) {
 		t.Fatalf("it should be busy: %v", err)
 	}
 
 	mountpoint := t.TempDir()
-	g.must(machine.Run("mkfs.ext4", "-q", "/dev/tarn-vg/a-b"), machine.Run("mount", "/dev/tarn-vg/a-b", mountpoint))
+	g.must(realhost.Run("mkfs.ext4", "-q", "/dev/tarn-vg/a-b"), realhost.Run("mount", "/dev/tarn-vg/a-b", mountpoint))
 	err := g.ReleaseDevice(t.Context(), device)
 	if err == nil || !strings.Contains(err.Error(), "a--b") || !strings.Contains(err.Error(), "unmount") {
 		t.Errorf("the mounted logical volume is not named: %v", err)

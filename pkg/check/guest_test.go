@@ -20,27 +20,27 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // doctor runs the tarn check binary alongside the daemon.
 type doctor struct {
 	*testing.T
-	pool   harness.Pool
-	daemon *harness.Daemon
+	pool   realdaemon.Pool
+	daemon *realdaemon.Daemon
 	node   string
 }
 
 // check runs `tarn check --json`, and returns its findings and exit status.
 func (d *doctor) check() ([]Finding, int) {
 	d.Helper()
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	if err != nil {
 		d.Fatal(err)
 	}
 	began := time.Now()
-	cmd := exec.Command(filepath.Join(root, "bin", "tarn"), "check", "--json", "--pool", d.daemon.Pool, "--address", harness.Address,
+	cmd := exec.Command(filepath.Join(root, "bin", "tarn"), "check", "--json", "--pool", d.daemon.Pool, "--address", realdaemon.Address,
 		"--node-name", "node-1", "--state-dir", filepath.Join(d.daemon.Dir, "state"), "--run-dir", filepath.Join(d.daemon.Dir, "run"))
 	out, err := cmd.Output()
 	var exit *exec.ExitError
@@ -128,7 +128,7 @@ func (d *doctor) meetsDefaultPortalOfTargetcli(id string) {
 	if err == nil || !strings.Contains(err.Error(), "iscsiPort") {
 		d.Errorf("the publish returned %v", err)
 	}
-	want(d.T, New(config.Config{Pools: []config.Pool{{Addresses: []string{harness.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil).iscsiPorts(), Fail, "org.example:other")
+	want(d.T, New(config.Config{Pools: []config.Pool{{Addresses: []string{realdaemon.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil).iscsiPorts(), Fail, "org.example:other")
 	d.must(nil, errors.Join(os.Remove(dirs[2]), os.Remove(dirs[1]), os.Remove(dirs[0])))
 	d.unpublish(id)
 }
@@ -193,14 +193,14 @@ func TestDoctorOnARealHost(t *testing.T) {
 	if lvmErr != nil && !errors.Is(lvmErr, fs.ErrNotExist) {
 		t.Fatal(lvmErr)
 	}
-	d := &doctor{T: t, pool: harness.Pool{Name: "tarncheck", Dir: dir}}
+	d := &doctor{T: t, pool: realdaemon.Pool{Name: "tarncheck", Dir: dir}}
 	d.must(nil, os.WriteFile(lvmLocal, []byte("devices { global_filter = [ \"r|^/dev/zd|\", \"r|^/dev/zvol/|\" ] }\n"), 0o644))
 	d.must(nil, setClock(true))
 	d.must(nil, d.pool.Up(t.Context()))
-	d.daemon = &harness.Daemon{Dir: dir, Pool: "p=" + d.pool.Parent(), Args: []string{"--reconcile-interval", "12h"}}
+	d.daemon = &realdaemon.Daemon{Dir: dir, Pool: "p=" + d.pool.Parent(), Args: []string{"--reconcile-interval", "12h"}}
 	t.Cleanup(func() {
 		d.daemon.Kill()
-		err := errors.Join(setClock(false), machine.Run("exportfs", "-r"), d.pool.Down(context.Background()), harness.RemoveDir(dir))
+		err := errors.Join(setClock(false), realhost.Run("exportfs", "-r"), d.pool.Down(context.Background()), realdaemon.RemoveDir(dir))
 		if lvmErr == nil {
 			err = errors.Join(err, os.WriteFile(lvmLocal, lvmBefore, 0o644))
 		} else {
@@ -235,19 +235,19 @@ func TestDoctorOnARealHost(t *testing.T) {
 
 	// The daemon dies, and the server stops.
 	d.daemon.Kill()
-	machine.Sh(t, "rpc.nfsd", "0")
+	realhost.Sh(t, "rpc.nfsd", "0")
 	d.finds("nfsd stopped", map[string]Status{"nfs server": Fail, "portal 127.0.0.1:2049": Fail})
 
 	// Boot in the wrong order: start the server, then import the pool without mounting it.
-	machine.ExportPool(t, d.pool.Name, "-ua")
-	_ = machine.Run("exportfs", "-r") // fails for paths that do not exist
-	machine.Sh(t, "rpc.nfsd", "8")
+	realhost.ExportPool(t, d.pool.Name, "-ua")
+	_ = realhost.Run("exportfs", "-r") // fails for paths that do not exist
+	realhost.Sh(t, "rpc.nfsd", "8")
 	list = d.finds("the pool is not imported", map[string]Status{"pool tarncheck": Fail})
 	want(t, named(t, list, "pool tarncheck"), Fail, "zpool import tarncheck")
 
 	// The gap must exceed the resolution of the timestamps that the check compares.
 	time.Sleep((clockTolerance + 1) * time.Second)
-	machine.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", dir, d.pool.Name)
+	realhost.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", dir, d.pool.Name)
 	list = d.finds("nothing is mounted", map[string]Status{"nfs exports of p": Fail, "start order of p": Warn})
 	want(t, named(t, list, "nfs exports of p"), Fail, nfs+" (not mounted at ", "before pool tarncheck was imported")
 

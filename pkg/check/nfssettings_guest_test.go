@@ -20,8 +20,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	csi "github.com/tarn-csi/tarn/proto/csi/v0"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -43,7 +43,7 @@ func (h nfsHost) file(name, text string, reload func()) {
 	reload()
 }
 
-func (h nfsHost) reexport() { machine.Sh(h, "exportfs", "-r") }
+func (h nfsHost) reexport() { realhost.Sh(h, "exportfs", "-r") }
 
 // restartMountd applies nfs.conf without the grace period that a restart of the server has.
 func (h nfsHost) restartMountd() {
@@ -53,7 +53,7 @@ func (h nfsHost) restartMountd() {
 	h.must(nil, unix.Kill(pid, unix.SIGTERM))
 	poll.Until(h, "the end of mountd", func() bool { return len(h.checker.host.processes("rpc.mountd")) == 0 })
 	h.reexport()
-	machine.Sh(h, "rpc.mountd")
+	realhost.Sh(h, "rpc.mountd")
 	poll.Until(h, "the start of mountd", func() bool {
 		_, err := h.checker.host.nfsServer().Settings()
 		return err == nil && h.checker.mountd().Status == OK
@@ -76,7 +76,7 @@ func (h nfsHost) attach(options string) (string, error) {
 		_ = unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH) // the mount may have failed
 		h.must(h.controller().ControllerUnpublishVolume(context.Background(), &csi.ControllerUnpublishVolumeRequest{VolumeId: h.volume, NodeId: h.node}))
 	})
-	return dir, machine.Run("mount", "-t", "nfs", "-o", "retry=0,actimeo=0,"+options, harness.Address+":"+r.GetPublishInfo()["share"], dir)
+	return dir, realhost.Run("mount", "-t", "nfs", "-o", "retry=0,actimeo=0,"+options, realdaemon.Address+":"+r.GetPublishInfo()["share"], dir)
 }
 
 // grantsAndRevokes verifies that a node can write exactly while the volume is published.
@@ -112,22 +112,22 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pool := harness.Pool{Name: "tarnsettings", Dir: dir}
+	pool := realdaemon.Pool{Name: "tarnsettings", Dir: dir}
 	h := nfsHost{
-		doctor:  doctor{T: t, pool: pool, daemon: &harness.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: []string{"--protocols", "nfs", "--reconcile-interval", "12h"}}},
-		checker: New(config.Config{Pools: []config.Pool{{Name: "p", Addresses: []string{harness.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil),
+		doctor:  doctor{T: t, pool: pool, daemon: &realdaemon.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: []string{"--protocols", "nfs", "--reconcile-interval", "12h"}}},
+		checker: New(config.Config{Pools: []config.Pool{{Name: "p", Addresses: []string{realdaemon.Address}, ISCSIPort: volume.DefaultISCSIPort}}}, nil),
 	}
 	h.must(nil, h.pool.Up(t.Context()))
 	t.Cleanup(func() {
 		h.daemon.Kill()
-		machine.Unmounting(t, "zfs", "unmount", pool.Name)
-		h.must(nil, errors.Join(h.pool.Down(context.Background()), harness.RemoveDir(dir)))
+		realhost.Unmounting(t, "zfs", "unmount", pool.Name)
+		h.must(nil, errors.Join(h.pool.Down(context.Background()), realdaemon.RemoveDir(dir)))
 	})
 	h.must(nil, h.daemon.Start(t.Context()))
-	h.node = "node-1@" + harness.Address
+	h.node = "node-1@" + realdaemon.Address
 	h.volume = h.publish("nfs")
 	h.unpublish(h.volume)
-	h.at = strings.TrimSpace(machine.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", pool.Parent()+"/check-nfs"))
+	h.at = strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", pool.Parent()+"/check-nfs"))
 	// After many changes of the exports, the kernel's cache holds the volume for some seconds.
 	defer poll.Until(t, "the deletion of the volume", func() bool {
 		_, err := h.controller().DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: h.volume})
@@ -199,7 +199,7 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 		defer other.Process.Kill()
 		pid, err := strconv.Atoi(own)
 		h.must(nil, errors.Join(err, unix.Kill(pid, unix.SIGTERM)))
-		defer machine.Sh(h, "rpc.mountd")
+		defer realhost.Sh(h, "rpc.mountd")
 		poll.Until(h, "the end of the host's mountd", func() bool {
 			list := h.checker.host.processes("rpc.mountd")
 			return len(list) == 1 && list[0].pid == other.Process.Pid

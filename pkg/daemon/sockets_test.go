@@ -28,8 +28,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/test/docs/markdown"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // A node without mount(8) gets the same mounts as a node with it.
 func TestGuestMountsMatchThoseOfTheHostsProgram(t *testing.T) {
 	m, _ := guestTools(t)
 	_, device := zvol(t, 32<<20)
-	machine.Sh(t, "mkfs.ext4", "-q", device)
+	realhost.Sh(t, "mkfs.ext4", "-q", device)
 	describe := func(options string) string {
 		ctx, dir := guestContext(t), mountpoint(t, m)
 		i, err := m.Mount(ctx, device, dir, "ext4", nil, strings.Fields(options))
@@ -31,7 +31,7 @@ func TestGuestMountsMatchThoseOfTheHostsProgram(t *testing.T) {
 	} {
 		want[options] = describe(options)
 	}
-	machine.HideShellTools(t)
+	realhost.HideShellTools(t)
 	for options := range want {
 		if got := describe(options); got != want[options] {
 			t.Errorf("%s: got %s, want %s", options, got, want[options])
@@ -40,7 +40,7 @@ func TestGuestMountsMatchThoseOfTheHostsProgram(t *testing.T) {
 }
 
 func TestGuestWithoutShellTools(t *testing.T) {
-	machine.HideShellTools(t)
+	realhost.HideShellTools(t)
 	t.Run("Bind", TestGuestBind)
 	t.Run("DeviceNode", TestGuestC01DeviceNodeIsBoundOnAFile)
 	t.Run("FailedBind", TestGuestFailedBindLeavesNothing)

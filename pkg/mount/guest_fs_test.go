@@ -13,7 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -109,14 +109,14 @@ func TestGuestMinimumSizes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(machine.Sh(t, "dumpe2fs", "-h", device), "has_journal") {
+		if strings.Contains(realhost.Sh(t, "dumpe2fs", "-h", device), "has_journal") {
 			t.Errorf("%s has a journal below %d bytes", fsType, least)
 		}
 		_, device = zvol(t, least)
 		if err := f.probeAndFormat(ctx, device, fsType); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(machine.Sh(t, "dumpe2fs", "-h", device), "has_journal") {
+		if !strings.Contains(realhost.Sh(t, "dumpe2fs", "-h", device), "has_journal") {
 			t.Errorf("%s has no journal at %d bytes", fsType, least)
 		}
 		dir := mountpoint(t, m)
@@ -132,7 +132,7 @@ func TestGuestProbeDetectsOtherContent(t *testing.T) {
 	_, device := zvol(t, 64*mib)
 	for what, prepare := range map[string]func(device string){
 		"LVM2_member": func(d string) {
-			machine.Sh(t, "pvcreate", "--yes", "--devices", realPath(t, d), realPath(t, d))
+			realhost.Sh(t, "pvcreate", "--yes", "--devices", realPath(t, d), realPath(t, d))
 		},
 		"partition table": func(d string) {
 			// One Linux partition from sector 2048 on, and the signature.
@@ -140,7 +140,7 @@ func TestGuestProbeDetectsOtherContent(t *testing.T) {
 			put(t, d, "\x55\xaa", 510)
 		},
 		"unknown data": func(d string) { put(t, d, "something", 512) },
-		"swap":         func(d string) { machine.Sh(t, "mkswap", d) },
+		"swap":         func(d string) { realhost.Sh(t, "mkswap", d) },
 	} {
 		prepare(device)
 		c, err := f.Probe(ctx, device)
@@ -150,7 +150,7 @@ func TestGuestProbeDetectsOtherContent(t *testing.T) {
 		if err := f.probeAndFormat(ctx, device, "ext4"); !errors.Is(err, fault.Precondition) {
 			t.Errorf("%s is formatted: %v", what, err)
 		}
-		machine.Sh(t, "blkdiscard", "--force", device)
+		realhost.Sh(t, "blkdiscard", "--force", device)
 	}
 }
 
@@ -166,17 +166,17 @@ func newDM(t *testing.T, table string) dm {
 	d := dm{t: t, name: "tarnmount-test"}
 	d.device = "/dev/mapper/" + d.name
 	_ = exec.Command("dmsetup", "remove", "--force", d.name).Run()
-	machine.Sh(t, "dmsetup", "create", d.name, "--table", table)
-	t.Cleanup(func() { machine.Sh(t, "dmsetup", "remove", "--retry", d.name) })
+	realhost.Sh(t, "dmsetup", "create", d.name, "--table", table)
+	t.Cleanup(func() { realhost.Sh(t, "dmsetup", "remove", "--retry", d.name) })
 	poll.Until(t, d.device, func() bool { _, _, ok := sourceNumber(d.device); return ok })
 	return d
 }
 
 func (d dm) load(table string) {
 	d.t.Helper()
-	machine.Sh(d.t, "dmsetup", "suspend", "--noflush", "--nolockfs", d.name)
-	machine.Sh(d.t, "dmsetup", "load", d.name, "--table", table)
-	machine.Sh(d.t, "dmsetup", "resume", d.name)
+	realhost.Sh(d.t, "dmsetup", "suspend", "--noflush", "--nolockfs", d.name)
+	realhost.Sh(d.t, "dmsetup", "load", d.name, "--table", table)
+	realhost.Sh(d.t, "dmsetup", "resume", d.name)
 }
 
 func TestGuestC31UnreadableDisk(t *testing.T) {
@@ -254,20 +254,20 @@ func TestGuestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		write(t, dir+"/keep.txt", "kept")
-		machine.Sh(t, "sync", "-f", dir)
+		realhost.Sh(t, "sync", "-f", dir)
 		copied := t.TempDir() + "/crashed"
-		machine.Sh(t, "dd", "if="+device, "of="+copied, "bs=1M", "status=none")
+		realhost.Sh(t, "dd", "if="+device, "of="+copied, "bs=1M", "status=none")
 		if err := m.Unmount(ctx, dir); err != nil {
 			t.Fatal(err)
 		}
-		machine.Sh(t, "dd", "if="+copied, "of="+device, "bs=1M", "status=none", "conv=fsync")
-		if !strings.Contains(machine.Sh(t, "dumpe2fs", "-h", device), "needs_recovery") {
+		realhost.Sh(t, "dd", "if="+copied, "of="+device, "bs=1M", "status=none", "conv=fsync")
+		if !strings.Contains(realhost.Sh(t, "dumpe2fs", "-h", device), "needs_recovery") {
 			t.Fatal("the copy of a mounted filesystem has no journal to replay")
 		}
 		if err := f.Check(ctx, device, "ext4"); err != nil {
 			t.Error(err)
 		}
-		if strings.Contains(machine.Sh(t, "dumpe2fs", "-h", device), "needs_recovery") {
+		if strings.Contains(realhost.Sh(t, "dumpe2fs", "-h", device), "needs_recovery") {
 			t.Error("the journal was not replayed")
 		}
 	})
@@ -276,8 +276,8 @@ func TestGuestCheck(t *testing.T) {
 		if err := f.probeAndFormat(ctx, device, "ext4"); err != nil {
 			t.Fatal(err)
 		}
-		machine.Sh(t, "debugfs", "-w", "-R", "clri <2>", device) // the root directory
-		machine.Sh(t, "tune2fs", "-E", "force_fsck", device)
+		realhost.Sh(t, "debugfs", "-w", "-R", "clri <2>", device) // the root directory
+		realhost.Sh(t, "tune2fs", "-E", "force_fsck", device)
 		if err := f.Check(ctx, device, "ext4"); !errors.Is(err, fault.Precondition) || !strings.Contains(err.Error(), "by hand") {
 			t.Error(err)
 		}
@@ -304,7 +304,7 @@ func TestGuestHungDiskEndsWithTheDeadlineError(t *testing.T) {
 	_, f := guestTools(t)
 	_, device := zvol(t, 64*mib)
 	d := newDM(t, fmt.Sprintf("0 %d linear %s 0", 64*mib/512, device))
-	machine.Sh(t, "dmsetup", "suspend", "--noflush", "--nolockfs", d.name)
+	realhost.Sh(t, "dmsetup", "suspend", "--noflush", "--nolockfs", d.name)
 	timer := time.AfterFunc(3*time.Second, func() { _ = exec.Command("dmsetup", "resume", d.name).Run() })
 	defer timer.Stop()
 	short, cancel := context.WithTimeout(ctx, time.Second)
@@ -323,5 +323,5 @@ func TestGuestHungDiskEndsWithTheDeadlineError(t *testing.T) {
 
 func realPath(t *testing.T, path string) string {
 	t.Helper()
-	return strings.TrimSpace(machine.Sh(t, "readlink", "-f", path))
+	return strings.TrimSpace(realhost.Sh(t, "readlink", "-f", path))
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // breakTool replaces a tool by a script that fails with a message.
@@ -41,10 +41,10 @@ func TestGuestReadAfterChroot(t *testing.T) {
 	_, device := zvol(t, 16*mib)
 	put(t, device, "x", 16*mib-1)
 	root := mountpoint(t, m)
-	machine.Sh(t, "mount", "-t", "tmpfs", "tmpfs", root)
+	realhost.Sh(t, "mount", "-t", "tmpfs", "tmpfs", root)
 	for _, dir := range []string{"/proc", "/dev"} {
-		machine.Sh(t, "mount", "--mkdir", "--bind", dir, root+dir)
-		t.Cleanup(func() { machine.Sh(t, "umount", root+dir) })
+		realhost.Sh(t, "mount", "--mkdir", "--bind", dir, root+dir)
+		t.Cleanup(func() { realhost.Sh(t, "umount", root+dir) })
 	}
 	child := exec.CommandContext(guestContext(t), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), "TARN_TEST_ROOT="+root, "TARN_TEST_DEVICE="+device)
@@ -66,7 +66,7 @@ func TestGuestNewFilesystemsArePortable(t *testing.T) {
 		if err := f.probeAndFormat(guestContext(t), device, fsType); err != nil {
 			t.Fatal(err)
 		}
-		features := machine.Sh(t, c.show[0], c.show[1], device)
+		features := realhost.Sh(t, c.show[0], c.show[1], device)
 		for want, names := range map[bool][]string{true: c.want, false: c.unwanted} {
 			for _, name := range names {
 				if strings.Contains(features, name) != want {

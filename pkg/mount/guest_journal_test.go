@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -41,7 +41,7 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 		mountExt4(device, dir)
 		for i := range files {
 			must(unix.Mknod(fmt.Sprint(dir, "/", prefix, i), unix.S_IFREG|0o600, 0))
-			machine.Sh(t, "sync", dir)
+			realhost.Sh(t, "sync", dir)
 		}
 	}
 	fill("old", 8)
@@ -57,7 +57,7 @@ func TestGuestOldJournalIsNotReplayed(t *testing.T) {
 
 	// A copy of a mounted disk is in the same state as after a power loss.
 	_, crashed := zvol(t, sizeBytes)
-	machine.Sh(t, "dd", "if="+device, "of="+crashed, "iflag=direct", "bs=1M", "conv=sparse,fsync")
+	realhost.Sh(t, "dd", "if="+device, "of="+crashed, "iflag=direct", "bs=1M", "conv=sparse,fsync")
 	recovered := mountpoint(t, m)
 	mountExt4(crashed, recovered)
 	entries, err := os.ReadDir(recovered)

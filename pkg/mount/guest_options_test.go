@@ -8,13 +8,13 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestGuestRejectedOptionIsNamed(t *testing.T) {
 	m, _ := guestTools(t)
 	_, device := zvol(t, 32<<20)
-	machine.Sh(t, "mkfs.ext4", "-q", device)
+	realhost.Sh(t, "mkfs.ext4", "-q", device)
 	for _, c := range []struct{ source, fsType, options, want string }{
 		{"127.0.0.1:/v", "nfs", "hard vers=4.2 noatime nofail retry=0 nfsver=4.1", `nfs has no mount option "nfsver": correct`},
 		{"127.0.0.1:/v", "nfs", "hard vers=4.2 lookupcache=sentinel", `the mount option "lookupcache" has an invalid value: correct`},

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // These tests need real zvols.
 
-var pool = machine.Pool{Name: "tarnmount", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
+var pool = realhost.Pool{Name: "tarnmount", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
 
 var makePool = sync.OnceValue(func() error {
 	afterAll = pool.Down

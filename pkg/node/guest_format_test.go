@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // interruptedMkfs leaves a filesystem without its superblock, which mke2fs writes last.
@@ -21,7 +21,7 @@ type interruptedMkfs struct{ Filesystems }
 
 func (f interruptedMkfs) Format(ctx context.Context, device, fsType string, probed mount.Content, again bool) error {
 	return errors.Join(f.Filesystems.Format(ctx, device, fsType, probed, again),
-		machine.Run("dd", "if=/dev/zero", "of="+device, "bs=4K", "count=1", "conv=fsync"), fakenode.ErrInjected)
+		realhost.Run("dd", "if=/dev/zero", "of="+device, "bs=4K", "count=1", "conv=fsync"), fakenode.ErrInjected)
 }
 
 func TestGuestAnInterruptedMkfsIsResumed(t *testing.T) {

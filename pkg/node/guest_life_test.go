@@ -12,7 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestGuestLifecycle(t *testing.T) {
@@ -66,16 +66,16 @@ func TestGuestKubeletDirectoryIsBound(t *testing.T) {
 			source, kubelet := filepath.Join(g.dir, from), filepath.Join(g.dir, "kubelet")
 			must(t, os.MkdirAll(source, 0o755))
 			must(t, os.MkdirAll(kubelet, 0o755))
-			machine.Sh(t, "/bin/mount", "--make-rshared", "/")
-			machine.Sh(t, "/bin/mount", "--bind", source, kubelet)
-			t.Cleanup(func() { machine.Sh(t, "/bin/umount", kubelet) })
+			realhost.Sh(t, "/bin/mount", "--make-rshared", "/")
+			realhost.Sh(t, "/bin/mount", "--bind", source, kubelet)
+			t.Cleanup(func() { realhost.Sh(t, "/bin/umount", kubelet) })
 			v := g.disk(ext4(), "")
 			v.staging = filepath.Join(kubelet, "staging")
 			target := filepath.Join(kubelet, "pod")
 			for range 2 {
 				must(t, v.stage())
 			}
-			if n := strings.Count(machine.Sh(t, "cat", "/proc/self/mountinfo"), "/staging "); n != 2 {
+			if n := strings.Count(realhost.Sh(t, "cat", "/proc/self/mountinfo"), "/staging "); n != 2 {
 				t.Errorf("the mount shows %d times", n)
 			}
 			for _, readOnly := range []bool{true, false} {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -41,7 +41,7 @@ func (v *guestVolume) grow(bytes int64) {
 	if v.context.Protocol == volume.NFS {
 		property = "refquota"
 	}
-	machine.Sh(v.g.t, "zfs", "set", fmt.Sprintf("%s=%d", property, bytes), v.dataset)
+	realhost.Sh(v.g.t, "zfs", "set", fmt.Sprintf("%s=%d", property, bytes), v.dataset)
 }
 
 // wantSize checks the size that is visible to a workload, allowing for filesystem overhead.
@@ -110,7 +110,7 @@ func TestGuestALargerCloneBesideItsSource(t *testing.T) {
 		must(t, a.stage())
 		must(t, a.publish(a.target("a"), false))
 		must(t, a.use(a.target("a"), "from a"))
-		machine.Sh(t, "zfs", "snapshot", a.dataset+"@s")
+		realhost.Sh(t, "zfs", "snapshot", a.dataset+"@s")
 		b := g.disk(c, a.dataset+"@s")
 		b.grow(2 * guestSize)
 		must(t, b.stage())
@@ -143,7 +143,7 @@ func TestGuestQueriesToAnUnresponsiveServerTimeOut(t *testing.T) {
 	v, other := g.share(), g.disk(ext4(), "")
 	must(t, v.stage())
 	must(t, other.stage())
-	speak := machine.Silence(t, "127.0.0.1")
+	speak := realhost.Silence(t, "127.0.0.1")
 	for range 2 {
 		begin := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -211,7 +211,7 @@ func TestGuestHealthOfDisks(t *testing.T) {
 			must(t, v.unstage())
 			must(t, v.stage()) // runs fsck
 		} else {
-			machine.Sh(t, "xfs_io", "-x", "-c", "shutdown", v.staging)
+			realhost.Sh(t, "xfs_io", "-x", "-c", "shutdown", v.staging)
 			v.wantHealth("inaccessible/FilesystemFailed")
 			must(t, v.stage())
 		}

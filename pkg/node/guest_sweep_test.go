@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -41,7 +41,7 @@ func remains(iqn string) (session, record bool) {
 		b, err := os.ReadFile(n)
 		session = session || err == nil && strings.TrimSpace(string(b)) == iqn
 	}
-	_, err := os.Stat(machine.ISCSIDatabase() + "/nodes/" + iqn)
+	_, err := os.Stat(realhost.ISCSIDatabase() + "/nodes/" + iqn)
 	return session, err == nil
 }
 
@@ -57,9 +57,9 @@ func (v *guestVolume) wantAttached(what string, want bool) {
 func (g *guest) foreignSession() (iqn string) {
 	g.t.Helper()
 	zvol := pool.Name + "/foreign"
-	machine.Sh(g.t, "zfs", "create", "-s", "-V", fmt.Sprint(guestSize), zvol)
+	realhost.Sh(g.t, "zfs", "create", "-s", "-V", fmt.Sprint(guestSize), zvol)
 	pool.DestroyAtEnd(g.t, zvol)
-	machine.Device(g.t, zvol)
+	realhost.Device(g.t, zvol)
 	other, err := volume.NewIQNScheme("iqn.2026-01.io.github.tarn-csi", "other")
 	must(g.t, err)
 	log := logrus.New()
@@ -108,7 +108,7 @@ func TestGuestSweep(t *testing.T) {
 	foreign := g.foreignSession()
 	file, err := os.Open(open.device())
 	must(t, err)
-	machine.Sh(t, "iscsiadm", "-m", "node", "-T", recorded.context.IQN, "-u")
+	realhost.Sh(t, "iscsiadm", "-m", "node", "-T", recorded.context.IQN, "-u")
 	g.loseState()
 	t.Logf("a sweep of two orphans beside three that stay took %s", g.sweep())
 	orphan.wantAttached("no record", false)
@@ -142,7 +142,7 @@ func TestGuestSweep(t *testing.T) {
 	must(t, orphan.unstage())
 
 	must(t, file.Close())
-	speak := machine.Silence(t, "127.0.0.1")
+	speak := realhost.Silence(t, "127.0.0.1")
 	took := g.sweep()
 	t.Logf("a sweep took %s while the server was silent", took)
 	if took > sweep.DefaultOrphanTimeout+10*time.Second {

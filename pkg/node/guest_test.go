@@ -26,15 +26,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // These tests need a machine that is storage host and node at once, with the
 // real exporters, initiators and filesystems.
 
-var pool = machine.Pool{Name: "tarnnode", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
+var pool = realhost.Pool{Name: "tarnnode", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
 
-func TestMain(m *testing.M) { os.Exit(pool.Run(m, machine.Nothing, machine.Nothing)) }
+func TestMain(m *testing.M) { os.Exit(pool.Run(m, realhost.Nothing, realhost.Nothing)) }
 
 // guest combines the node service with the storage host's exporters.
 type guest struct {
@@ -109,12 +109,12 @@ func (g *guest) disk(c volume.Capability, origin string) *guestVolume {
 	name := fmt.Sprintf("pvc-%d", guestVolumes)
 	v := &guestVolume{g: g, id: "tank/" + name, dataset: pool.Name + "/" + name, cap: c, staging: filepath.Join(g.dir, "staging", name)}
 	if origin == "" {
-		machine.Sh(g.t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-V", fmt.Sprint(guestSize), v.dataset)
+		realhost.Sh(g.t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-V", fmt.Sprint(guestSize), v.dataset)
 	} else {
-		machine.Sh(g.t, "zfs", "clone", origin, v.dataset)
+		realhost.Sh(g.t, "zfs", "clone", origin, v.dataset)
 	}
 	pool.DestroyAtEnd(g.t, v.dataset)
-	machine.Device(g.t, v.dataset)
+	realhost.Device(g.t, v.dataset)
 	v.context = volume.PublishContext{
 		Protocol: volume.ISCSI, IQN: naming(g.t).Target(uuid), Portals: []string{"127.0.0.1:3260"}, LUN: volume.LUN,
 		Serial: uuid, Initiator: naming(g.t).Initiator(nodeName), CHAP: volume.CHAPDerived,
@@ -172,7 +172,7 @@ func (g *guest) share() *guestVolume {
 		cap:     volume.Capability{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter},
 		context: volume.PublishContext{Protocol: volume.NFS, Server: "127.0.0.1", Share: "/srv/" + name},
 	}
-	machine.Sh(g.t, "zfs", "create", "-o", "mountpoint="+v.context.Share, v.dataset)
+	realhost.Sh(g.t, "zfs", "create", "-o", "mountpoint="+v.context.Share, v.dataset)
 	pool.DestroyAtEnd(g.t, v.dataset)
 	must(g.t, g.nfs.Ensure(context.Background(), exports.Volume{
 		ID: v.id, UUID: uuid, Source: v.context.Share, Squash: exports.Squash{Mode: "none"},

@@ -5,13 +5,13 @@ package node
 import (
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // These tests share their process with the exporters, so they hide the programs instead of
 // entering another root. test/bare does that with the built daemon.
 func TestGuestWithoutShellTools(t *testing.T) {
-	machine.HideShellTools(t)
+	realhost.HideShellTools(t)
 	t.Run("Lifecycle", TestGuestLifecycle)
 	t.Run("ReadOnly", TestGuestReadOnly)
 	t.Run("Replay", TestGuestAReaderLeavesTheDiskUnchanged)

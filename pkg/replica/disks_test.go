@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/replica"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // This file has the situations that only real ZFS shows.
@@ -107,8 +107,8 @@ func TestMissingFeatureAndAltrootOnZFS(t *testing.T) {
 	a.must(a.SetAll(t.Context(), a.parent, settings("mountpoint="+dir+"/csi")))
 	wantError(t, a.migrate(t.Context(), time.Hour), "lacks the pool feature large_dnode")
 	wantError(t, a.pool.Sync(t.Context()), "needs the pool features large_dnode")
-	machine.Sh(t, "zpool", "set", "feature@large_dnode=enabled", "receiver")
-	machine.Sh(t, "zfs", "unmount", "-a") // both pools are on one machine
+	realhost.Sh(t, "zpool", "set", "feature@large_dnode=enabled", "receiver")
+	realhost.Sh(t, "zfs", "unmount", "-a") // both pools are on one machine
 	a.must(a.pool.Sync(t.Context()))
 	a.isOff.Store(true)
 	b.must(b.pool.Promote(t.Context()))
@@ -121,7 +121,7 @@ func TestHeldSpaceOfAThickDiskOnZFS(t *testing.T) {
 	a.create("disk")
 	a.set("disk", "refreservation=auto")
 	a.write("disk", strings.Repeat(noise(), 7))
-	machine.Sh(t, "zpool", "sync")
+	realhost.Sh(t, "zpool", "sync")
 	before := a.get("disk").Bytes("used")
 	a.must(a.pool.Sync(t.Context()))
 	a.must(a.pool.Measure(t.Context()))
@@ -138,13 +138,13 @@ func TestStackedDevicesOnZFS(t *testing.T) {
 	a.sync()
 	for name, uuid := range map[string]string{"disk-lvm": "LVM-" + strings.Repeat("x", 64), "disk-other": "OTHER-1"} {
 		b.storage.(realPool).open(b.child(name), 0, func(device string) {
-			machine.Sh(t, "dmsetup", "create", name, "--uuid", uuid, "--table", "0 8 linear "+device+" 0")
+			realhost.Sh(t, "dmsetup", "create", name, "--uuid", uuid, "--table", "0 8 linear "+device+" 0")
 		})
-		defer machine.Run("dmsetup", "remove", name)
+		defer realhost.Run("dmsetup", "remove", name)
 		a.remove(name)
 	}
 	a.must(a.pool.Sync(t.Context()))
-	if a.wantConcern("device dm-"); machine.Run("dmsetup", "info", "disk-lvm") == nil {
+	if a.wantConcern("device dm-"); realhost.Run("dmsetup", "info", "disk-lvm") == nil {
 		t.Error("the logical volume is still active")
 	}
 	b.promote()

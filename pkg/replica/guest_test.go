@@ -22,7 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -30,7 +30,7 @@ import (
 type realPool struct {
 	*zfs.Client
 	t    *testing.T
-	pool *machine.Pool
+	pool *realhost.Pool
 }
 
 // open unlocks and mounts a dataset while fn runs.
@@ -41,7 +41,7 @@ func (p realPool) open(dataset string, mountFlags uintptr, fn func(path string))
 		rig.Must(p.t, errors.Join(err, new(host).TryKeys(p.t.Context(), d.EncryptionRoot(), key, p.LoadKey)))
 	}
 	if d.Type() == zfs.Volume {
-		fn(machine.Device(p.t, strings.ReplaceAll(dataset, " ", "+")))
+		fn(realhost.Device(p.t, strings.ReplaceAll(dataset, " ", "+")))
 		return
 	}
 	if mountFlags == unix.MS_RDONLY {
@@ -56,7 +56,7 @@ func (p realPool) open(dataset string, mountFlags uintptr, fn func(path string))
 // equalSnapshot returns the snapshot that a filesystem equals, or else the filesystem. Even a read-only mount of
 // a filesystem counts as a change.
 func (p realPool) equalSnapshot(dataset string) string {
-	out := machine.Sh(p.t, "zfs", "list", "-Hp", "-t", "all", "-d", "1", "-o", "written,name", dataset)
+	out := realhost.Sh(p.t, "zfs", "list", "-Hp", "-t", "all", "-d", "1", "-o", "written,name", dataset)
 	if !strings.HasPrefix(out, "0\t") {
 		return dataset
 	}
@@ -84,23 +84,23 @@ func (p realPool) Read(dataset string) string {
 	return string(data)
 }
 
-func (p realPool) Hold(snapshot string) { machine.Sh(p.t, "zfs", "hold", "tool", snapshot) }
+func (p realPool) Hold(snapshot string) { realhost.Sh(p.t, "zfs", "hold", "tool", snapshot) }
 
 func (p realPool) Bookmark(snapshot, name string) {
 	dataset, _, _ := zfs.CutSnapshot(snapshot)
-	machine.Sh(p.t, "zfs", "bookmark", snapshot, dataset+"#"+name)
+	realhost.Sh(p.t, "zfs", "bookmark", snapshot, dataset+"#"+name)
 }
 
 func (p realPool) Checkpoint() (rewind func()) {
-	machine.Sh(p.t, "zpool", "checkpoint", p.pool.Name)
+	realhost.Sh(p.t, "zpool", "checkpoint", p.pool.Name)
 	return func() { p.reimport(func() {}, "--rewind-to-checkpoint") }
 }
 
 // reimport calls fn while the pool is exported.
 func (p realPool) reimport(fn func(), options ...string) {
-	poll.Until(p.t, "the export", func() bool { return machine.Run("zpool", "export", p.pool.Name) == nil })
+	poll.Until(p.t, "the export", func() bool { return realhost.Run("zpool", "export", p.pool.Name) == nil })
 	fn()
-	machine.Sh(p.t, "zpool", slices.Concat([]string{"import", "-N", "-d", p.pool.Dir()}, options, []string{p.pool.Name})...)
+	realhost.Sh(p.t, "zpool", slices.Concat([]string{"import", "-N", "-d", p.pool.Dir()}, options, []string{p.pool.Name})...)
 }
 
 // newRealHosts passes the options to `zpool create` for the receiver.
@@ -108,9 +108,9 @@ func newRealHosts(t *testing.T, options ...string) (a, b *host) {
 	client, err := zfs.New(run.New(quiet.Logger()), time.Minute)
 	rig.Must(t, err)
 	client.UseModule()
-	sender := &machine.Pool{Name: "sender", Bytes: 512 << 20, Options: []string{"-o", "ashift=9"}}
-	receiver := &machine.Pool{Name: "receiver", Bytes: 512 << 20, Options: options}
-	for _, p := range []*machine.Pool{sender, receiver} {
+	sender := &realhost.Pool{Name: "sender", Bytes: 512 << 20, Options: []string{"-o", "ashift=9"}}
+	receiver := &realhost.Pool{Name: "receiver", Bytes: 512 << 20, Options: options}
+	for _, p := range []*realhost.Pool{sender, receiver} {
 		rig.Must(t, p.Up())
 		t.Cleanup(func() { poll.Until(t, "the end of pool "+p.Name, func() bool { return p.Down() == nil }) })
 	}
@@ -128,9 +128,9 @@ func fillPool(h *host) (undo func()) {
 	poll.Until(h.t, "a full pool", func() bool {
 		root, err := h.Get(h.t.Context(), pool)
 		h.must(err)
-		return machine.Run("zfs", "set", fmt.Sprint("refreservation=", root.Bytes("available")), pool) == nil
+		return realhost.Run("zfs", "set", fmt.Sprint("refreservation=", root.Bytes("available")), pool) == nil
 	})
-	return func() { machine.Sh(h.t, "zfs", "set", "refreservation=none", pool) }
+	return func() { realhost.Sh(h.t, "zfs", "set", "refreservation=none", pool) }
 }
 
 // TestHistoriesOnZFS plays one history, or 50 in the long form. TARN_SEED is the first one.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestScenariosOnZFS(t *testing.T) {
@@ -26,12 +26,12 @@ func TestScenariosOnZFS(t *testing.T) {
 func TestFullPoolsOnZFS(t *testing.T) {
 	a, b := newRealHosts(t)
 	limit := func(h *host, room int64) {
-		machine.Sh(t, "zpool", "sync")
+		realhost.Sh(t, "zpool", "sync")
 		parent, err := h.Get(t.Context(), h.parent)
 		h.must(errors.Join(err, h.SetAll(t.Context(), h.parent, settings(fmt.Sprint("quota=", parent.Bytes("used")+room)))))
 	}
 	a.create("disk", "share")
-	machine.Sh(t, "zfs", "set", "sync=disabled", "receiver")
+	realhost.Sh(t, "zfs", "set", "sync=disabled", "receiver")
 	a.write("share", noise())
 	a.set("share", "refquota=2097152 xattr=sa")
 	a.must(a.pool.Sync(t.Context()))

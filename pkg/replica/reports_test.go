@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // This file has situations from the bug reports of other projects, and the mistakes of administrators.
@@ -48,7 +48,7 @@ func TestReportOfARaisedRecordSize(t *testing.T) {
 	for name, size := range sizes {
 		a.set(name, "recordsize=131072")
 		a.withFile(name, func(f *os.File) error { return f.Truncate(0) })
-		machine.Sh(t, "zpool", "sync", "sender")
+		realhost.Sh(t, "zpool", "sync", "sender")
 		a.write(name, noise()[:size])
 	}
 	a.must(a.migrate(t.Context(), time.Hour))
@@ -88,7 +88,7 @@ func TestReportOfAQuotaThatSnapshotsFill(t *testing.T) {
 	b.snapshot("share@foreign")
 	a.write("share", "small")
 	a.must(a.pool.Sync(t.Context()))
-	machine.Sh(t, "zpool", "sync", "sender")
+	realhost.Sh(t, "zpool", "sync", "sender")
 	a.set("share", "quota=3145728")
 	a.write("share", "within the quota")
 	wantError(t, a.pool.Sync(t.Context()), "quota=3145728")
@@ -173,7 +173,7 @@ func TestReportOfAMountedStandby(t *testing.T) {
 	defer f.Close()
 	for _, data := range []string{"second", "third"} {
 		a.write("share", data)
-		machine.Sh(t, "zpool", "sync", "receiver")
+		realhost.Sh(t, "zpool", "sync", "receiver")
 		a.sync()
 		a.wantStreams(0, 1, 0)
 	}
@@ -186,7 +186,7 @@ func TestReportOfATemporaryProperty(t *testing.T) {
 	dir := t.TempDir()
 	a.must(unix.Mount(a.parent, dir, "zfs", unix.MS_RDONLY, ""))
 	defer unix.Unmount(dir, 0)
-	machine.Sh(t, "zfs", "set", "readonly=on", "receiver")
+	realhost.Sh(t, "zfs", "set", "readonly=on", "receiver")
 	a.wantValues(a.parent, "readonly=on")
 	a.wantValues(a.child("share"), "readonly=off")
 	a.must(a.pool.Sync(t.Context()))

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestGuestUnchangedEventsNeedNoProcess(t *testing.T) {
@@ -44,7 +44,7 @@ func TestGuestUnchangedEventsNeedNoProcess(t *testing.T) {
 	name := w.fs("v")
 	isNew := func(e zfs.Event) bool { return e.Dataset == name }
 	equal(w, "the queue has the new event", slices.ContainsFunc(readUntilUnchanged(), isNew), true)
-	machine.Sh(t, "zpool", "events", "-c")
+	realhost.Sh(t, "zpool", "events", "-c")
 	queue, _ := read()
 	equal(w, "the cleared queue has the event", slices.ContainsFunc(queue, isNew), false)
 }

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -175,7 +175,7 @@ func TestGuestForgedLines(t *testing.T) {
 // When a pool's disk fails, a running command may hang until the pool is cleared. Later
 // commands must report the suspension.
 func TestGuestSuspendedPool(t *testing.T) {
-	frail := machine.NewBreakablePool(t, "tarn-zfs-frail", "-m", "none")
+	frail := realhost.NewBreakablePool(t, "tarn-zfs-frail", "-m", "none")
 	pool := frail.Name
 	c := newClient(t)
 	dir := t.TempDir()
@@ -184,7 +184,7 @@ func TestGuestSuspendedPool(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer machine.Sh(t, "umount", dir)
+	defer realhost.Sh(t, "umount", dir)
 
 	frail.Break()
 	// The first command triggers the suspension and may hang until the pool is cleared.

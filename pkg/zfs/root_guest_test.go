@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestGuestRootSurvivesAPowerLoss(t *testing.T) {
@@ -25,18 +25,18 @@ func setRootAndLosePower(t *testing.T, isRetry bool) {
 	w.must(err, os.WriteFile(parameter, []byte("600"), 0))
 	defer func() { w.must(os.WriteFile(parameter, usual, 0)) }()
 	w.must(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 64<<20))
-	machine.Sh(t, "zpool", "create", "-o", "cachefile=none", "-m", root, pool, disk)
-	defer machine.Unmounting(t, "zpool", "destroy", pool)
-	machine.Sh(t, "zpool", "sync", pool)
+	realhost.Sh(t, "zpool", "create", "-o", "cachefile=none", "-m", root, pool, disk)
+	defer realhost.Unmounting(t, "zpool", "destroy", pool)
+	realhost.Sh(t, "zpool", "sync", pool)
 
 	if isRetry {
 		w.must(os.Chown(root, 1000, 1001), os.Chmod(root, 0o770))
 	}
 	w.works(w.SetRoot(t.Context(), root, zfs.Root{UID: 1000, GID: 1001, Mode: 0o770}))
 
-	machine.Sh(t, "cp", disk, disk+".copy")
-	machine.Unmounting(t, "zpool", "destroy", pool)
+	realhost.Sh(t, "cp", disk, disk+".copy")
+	realhost.Unmounting(t, "zpool", "destroy", pool)
 	w.must(os.Rename(disk+".copy", disk))
-	machine.Sh(t, "zpool", "import", "-f", "-o", "cachefile=none", "-d", disk, pool)
-	equal(w, "owner and mode", machine.Sh(t, "stat", "--printf", "%u:%g %a", root), "1000:1001 770")
+	realhost.Sh(t, "zpool", "import", "-f", "-o", "cachefile=none", "-d", disk, pool)
+	equal(w, "owner and mode", realhost.Sh(t, "stat", "--printf", "%u:%g %a", root), "1000:1001 770")
 }

@@ -22,8 +22,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // claim is a volume of the namespace shop.
@@ -58,7 +58,7 @@ func (h *host) createFrom(source *csi.VolumeContentSource, name, kind string, si
 
 // provision calls CreateVolume.
 func (c *claim) provision(volume string, source *csi.VolumeContentSource, sizeBytes int64, parameters []string) error {
-	class := map[string]string{"protocol": harness.DiskProtocol(), "backup": "offsite", "backups": "last=100,yearly=1",
+	class := map[string]string{"protocol": realdaemon.DiskProtocol(), "backup": "offsite", "backups": "last=100,yearly=1",
 		"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": c.name, "csi.storage.k8s.io/pv/name": volume}
 	if c.kind == "nfs" {
 		class["protocol"] = c.kind
@@ -150,7 +150,7 @@ func (c *claim) path() string {
 	if c.kind == "nfs" {
 		return filepath.Join(c.pool.Dir, c.dataset())
 	}
-	return machine.Device(c, c.dataset())
+	return realhost.Device(c, c.dataset())
 }
 
 // file returns a path at which the storage host can write to the volume.

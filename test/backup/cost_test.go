@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 func TestProcesses(t *testing.T) {
@@ -24,7 +24,7 @@ func TestProcesses(t *testing.T) {
 			h.create(fmt.Sprint("v", created), "nfs", mib, fmt.Sprint("csi.storage.k8s.io/pvc/namespace=n", created/10))
 		}
 		h.backup("run", volumes)
-		children, err := harness.WatchChildren(h.daemon.PID())
+		children, err := realdaemon.WatchChildren(h.daemon.PID())
 		check(t, err)
 		var runs []int
 		for range 5 { // the daemon's own work can overlap with a run

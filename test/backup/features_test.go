@@ -12,8 +12,8 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // beginRead changes a volume, and holds its backup.
@@ -26,7 +26,7 @@ func (g *proxiedHost) beginRead(c *claim) (p pending, content string) {
 func (h *host) wantNoVolume() {
 	h.Helper()
 	patiently.Until(h, "the end of all volumes", func() bool {
-		left, err := harness.State(h.pool, h.daemon.Dir)
+		left, err := realdaemon.State(h.pool, h.daemon.Dir)
 		check(h, err)
 		return !strings.Contains(fmt.Sprint(left), "dataset ")
 	})
@@ -107,7 +107,7 @@ func TestRollback(t *testing.T) {
 func newMovableHost(t *testing.T) *proxiedHost {
 	h := newProxiedHost(t, "")
 	check(t, certs.Create(filepath.Join(h.daemon.Dir, "state", "certs"), nil))
-	h.daemon.Args = append(h.daemon.Args, "--directory-address", harness.Address, "--directory-server", harness.Address)
+	h.daemon.Args = append(h.daemon.Args, "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)
 	h.restart()
 	return h
 }
@@ -158,7 +158,7 @@ func TestTakeover(t *testing.T) {
 			h.sh("zpool", "export", h.pool.Name)
 		} else {
 			h.daemon.Kill()
-			machine.Unmounting(h, "zpool", "export", h.pool.Name)
+			realhost.Unmounting(h, "zpool", "export", h.pool.Name)
 		}
 		h.wantError(run.wait(), []string{"drain", "daemon"}[i])
 		h.takeOver("host-" + c.name)

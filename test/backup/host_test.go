@@ -19,8 +19,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -35,8 +35,8 @@ var patiently = poll.Within(4*time.Minute).Between(100*time.Millisecond, 3*time.
 // host is a storage host that is also its only node.
 type host struct {
 	*testing.T
-	pool   harness.Pool
-	daemon *harness.Daemon
+	pool   realdaemon.Pool
+	daemon *realdaemon.Daemon
 	target *target
 	// unpublish holds the steps that release the published volumes.
 	unpublish []func()
@@ -66,8 +66,8 @@ func newHost(t *testing.T, to *target, kms ...string) *host {
 
 // hostAt configures a host without creating its pool.
 func hostAt(t *testing.T, dir string, to *target) *host {
-	h := &host{T: t, pool: harness.Pool{Name: filepath.Base(dir), Dir: dir}, target: to}
-	h.daemon = &harness.Daemon{Dir: filepath.Join(dir, "daemon"), Pool: "p=" + h.pool.Parent(),
+	h := &host{T: t, pool: realdaemon.Pool{Name: filepath.Base(dir), Dir: dir}, target: to}
+	h.daemon = &realdaemon.Daemon{Dir: filepath.Join(dir, "daemon"), Pool: "p=" + h.pool.Parent(),
 		Args: []string{"--config", to.configure(dir), "--reconcile-interval", "12h"}}
 	h.sh("mount", "--make-rshared", "/") // as under systemd
 	return h
@@ -88,8 +88,8 @@ func (h *host) destroy() {
 		h.daemon.Kill()
 		h.checkLogs()
 		h.daemon = nil
-		machine.Unmounting(h, "zpool", "destroy", h.pool.Name)
-		check(h, harness.RemoveDir(h.pool.Dir))
+		realhost.Unmounting(h, "zpool", "destroy", h.pool.Name)
+		check(h, realdaemon.RemoveDir(h.pool.Dir))
 	}()
 	h.stopPods()
 }
@@ -120,7 +120,7 @@ func (h *host) deadline() context.Context {
 
 func (h *host) sh(tool string, args ...string) string {
 	h.Helper()
-	return strings.TrimSpace(machine.Sh(h, tool, args...))
+	return strings.TrimSpace(realhost.Sh(h, tool, args...))
 }
 
 func (h *host) try(command string) (string, error) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // commands returns the commands below a heading of the manual.
@@ -18,10 +18,8 @@ func (h *host) commands(page, heading string) (lines []string) {
 	h.Helper()
 	text, err := os.ReadFile("../../docs/" + page)
 	check(h, err)
-	doc := markdown.Parse(string(text))
-	section := slices.Index(doc.Headings, heading) + 1
-	for _, block := range doc.Blocks {
-		if block.Section == section && block.Language == "console" {
+	for _, block := range markdown.Parse(string(text)).Section(heading) {
+		if block.Language == "console" {
 			lines = slices.AppendSeq(lines, strings.Lines(block.Text))
 		}
 	}
@@ -29,7 +27,7 @@ func (h *host) commands(page, heading string) (lines []string) {
 	lines = slices.DeleteFunc(lines, func(line string) bool {
 		return !slices.ContainsFunc([]string{"tarn backup ", "restic ", "jq ", "cat "}, func(start string) bool { return strings.HasPrefix(line, start) })
 	})
-	if section == 0 || len(lines) == 0 {
+	if len(lines) == 0 {
 		h.Fatalf("%s has no commands below the heading %s", page, heading)
 	}
 	return lines
@@ -90,7 +88,7 @@ func TestLostHost(t *testing.T) {
 	h.wantClean()
 
 	h, manifests := h.replace()
-	diskClass := map[string]string{"iscsi": "tarn-ext4", "nvme": "tarn-nvme"}[harness.DiskProtocol()]
+	diskClass := map[string]string{"iscsi": "tarn-ext4", "nvme": "tarn-nvme"}[realdaemon.DiskProtocol()]
 	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: "+diskClass)
 	for c, content := range want {
 		h.wantText(manifests, "volumeHandle: "+c.id)

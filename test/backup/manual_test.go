@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 func TestManual(t *testing.T) {
@@ -166,7 +166,7 @@ func TestAppendOnly(t *testing.T) {
 	}
 
 	dir, direct := t.TempDir(), &target{t: t, dir: s.dir}
-	other := &host{T: t, daemon: &harness.Daemon{Dir: dir, Args: []string{"--mode", "node", "--config", direct.configure(dir)}}}
+	other := &host{T: t, daemon: &realdaemon.Daemon{Dir: dir, Args: []string{"--mode", "node", "--config", direct.configure(dir)}}}
 	other.follow(h.commands("backups.md", "protect-backups-from-the-storage-host")...)
 	h.backup("list", 1)
 	if packs := s.packs(); len(packs) != 1 {

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/vm"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/vm"
 )
 
 // TestPowerCuts boots a host until TestBoot no longer cuts its power. The pool and the root disk lose their unflushed writes.
 func TestPowerCuts(t *testing.T) {
-	tree, err := harness.Root()
+	tree, err := realdaemon.Root()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // setSecret replaces the file of secrets with the directory that `kubectl --from-env-file` makes of its lines.
@@ -61,7 +61,7 @@ func TestPassword(t *testing.T) {
 		t.Fatalf("the refused commands have left %v, %v", entries, err)
 	}
 
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	check(t, err)
 	generated := h.sh(root+"/bin/tarn", "backup", "password")
 	h.setSecret(generated)
@@ -99,8 +99,8 @@ func TestDoubtfulSetup(t *testing.T) {
 
 func TestZoneWithoutFiles(t *testing.T) {
 	if _, err := os.Stat("/usr/share/zoneinfo"); err == nil {
-		machine.Sh(t, "mount", "-t", "tmpfs", "empty", "/usr/share/zoneinfo")
-		t.Cleanup(func() { machine.Sh(t, "umount", "/usr/share/zoneinfo") })
+		realhost.Sh(t, "mount", "-t", "tmpfs", "empty", "/usr/share/zoneinfo")
+		t.Cleanup(func() { realhost.Sh(t, "umount", "/usr/share/zoneinfo") })
 	}
 	h := newHost(t, newStore(t))
 	h.create("data", "nfs", 8*mib).change()

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 const (
@@ -45,8 +45,8 @@ type target struct {
 // newStore returns an empty repository on its own filesystem.
 func newStore(t *testing.T) *target {
 	root := t.TempDir()
-	machine.Sh(t, "mount", "-t", "tmpfs", "store", root)
-	t.Cleanup(func() { machine.Sh(t, "umount", "--lazy", root) })
+	realhost.Sh(t, "mount", "-t", "tmpfs", "store", root)
+	t.Cleanup(func() { realhost.Sh(t, "umount", "--lazy", root) })
 	s := &target{t: t, dir: filepath.Join(root, "bucket")}
 	s.reset()
 	return s
@@ -99,7 +99,7 @@ const secrets = "RESTIC_PASSWORD=" + password + "\nAWS_ACCESS_KEY_ID=" + accessK
 // configure writes the secrets and the configuration into dir, and returns the path of the latter.
 func (s *target) configure(dir string) string {
 	text := fmt.Sprintf("backup: {restic: %s/restic, targets: [{name: offsite, repository: %q, secrets: %s/offsite.env, %s}]}\n", tools(s.t), s.repository(), dir, s.settings)
-	text += harness.SettingsFor(harness.DiskProtocol())
+	text += realdaemon.SettingsFor(realdaemon.DiskProtocol())
 	check(s.t, os.WriteFile(dir+"/offsite.env", []byte(secrets), 0o600), os.WriteFile(dir+"/tarn.yaml", []byte(text), 0o600))
 	return dir + "/tarn.yaml"
 }

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 )
 
@@ -33,8 +33,8 @@ func must(t *testing.T, err error) {
 
 // cluster is a pool with its controller.
 type cluster struct {
-	pool       harness.Pool
-	controller *harness.Daemon
+	pool       realdaemon.Pool
+	controller *realdaemon.Daemon
 	// share is the only directory that a node shares with the test.
 	share string
 }
@@ -43,28 +43,28 @@ func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "bare-")
 	must(t, err)
-	c := &cluster{pool: harness.Pool{Name: "bare", Dir: dir}, share: filepath.Join(dir, "node")}
+	c := &cluster{pool: realdaemon.Pool{Name: "bare", Dir: dir}, share: filepath.Join(dir, "node")}
 	must(t, errors.Join(c.pool.Up(t.Context()), os.Mkdir(c.share, 0o755),
 		unix.Mount("tmpfs", c.share, "tmpfs", 0, ""), unix.Mount("", c.share, "", unix.MS_SHARED, "")))
-	before, err := harness.State(c.pool, dir)
+	before, err := realdaemon.State(c.pool, dir)
 	must(t, err)
 	t.Cleanup(func() {
 		records, err := filepath.Glob(c.share + "/.var/lib/iscsi/nodes/*")
 		if len(records) > 0 {
 			t.Errorf("left behind: %v", records)
 		}
-		must(t, errors.Join(err, harness.NothingLeft(c.pool, dir, before),
-			unix.Unmount(c.share, unix.MNT_DETACH), c.pool.Down(context.Background()), harness.RemoveDir(dir)))
+		must(t, errors.Join(err, realdaemon.NothingLeft(c.pool, dir, before),
+			unix.Unmount(c.share, unix.MNT_DETACH), c.pool.Down(context.Background()), realdaemon.RemoveDir(dir)))
 	})
-	machine.Sh(t, "modprobe", "nfsv4") // Talos has it built in, and the empty root has no modprobe
+	realhost.Sh(t, "modprobe", "nfsv4") // Talos has it built in, and the empty root has no modprobe
 	master, err := chap.CreateKey(dir + "/master.key")
 	must(t, err)
 	must(t, os.WriteFile(dir+"/node.key", []byte(chap.NodeKey(master, "node-1").Hex()), 0o600))
-	c.controller = c.start(t, &harness.Daemon{Dir: dir + "/controller", Args: []string{"--mode", "controller", "--master-key-file", dir + "/master.key"}})
+	c.controller = c.start(t, &realdaemon.Daemon{Dir: dir + "/controller", Args: []string{"--mode", "controller", "--master-key-file", dir + "/master.key"}})
 	return c
 }
 
-func (c *cluster) start(t *testing.T, d *harness.Daemon) *harness.Daemon {
+func (c *cluster) start(t *testing.T, d *realdaemon.Daemon) *realdaemon.Daemon {
 	t.Helper()
 	d.Pool, d.Args = "p="+c.pool.Parent(), append(d.Args, "--instance", "bare", "--reconcile-interval", "12h")
 	t.Cleanup(func() {
@@ -78,11 +78,11 @@ func (c *cluster) start(t *testing.T, d *harness.Daemon) *harness.Daemon {
 }
 
 // startNode starts a node whose root is "talos" or "empty".
-func (c *cluster) startNode(t *testing.T, root string, args ...string) *harness.Daemon {
+func (c *cluster) startNode(t *testing.T, root string, args ...string) *realdaemon.Daemon {
 	t.Helper()
-	tree, err := harness.Root()
+	tree, err := realdaemon.Root()
 	must(t, err)
-	return c.start(t, &harness.Daemon{
+	return c.start(t, &realdaemon.Daemon{
 		Binary: tree + "/hack/vm/bare-node", Env: []string{"TARN_BARE_SHARE=" + c.share, "TARN_BARE_ROOT=" + root},
 		Dir: filepath.Join(c.share, root), Args: slices.Concat(args, []string{"--mode", "node", "--node-key-file", c.pool.Dir + "/node.key"}),
 	})
@@ -105,7 +105,7 @@ func (k kind) parameters() map[string]string {
 }
 
 // conform runs those checks of the csi.v0 suite whose names match.
-func (c *cluster) conform(t *testing.T, node *harness.Daemon, k kind, only string) {
+func (c *cluster) conform(t *testing.T, node *realdaemon.Daemon, k kind, only string) {
 	t.Helper()
 	t.Run(k.name, func(t *testing.T) {
 		report, err := sanityv0.Execute(t.Context(), sanityv0.Options{

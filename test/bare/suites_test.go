@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	sanityv1 "github.com/tarn-csi/tarn/test/sanity/v1"
 )
 
@@ -57,9 +57,9 @@ func TestCheckPasses(t *testing.T) {
 	wantCheckToPass(t, c.startNode(t, "empty", "--protocols", "nfs"))
 }
 
-func wantCheckToPass(t *testing.T, node *harness.Daemon) {
+func wantCheckToPass(t *testing.T, node *realdaemon.Daemon) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), node.Binary, slices.Concat([]string{"check", "--json", "--address", harness.Address}, node.Args)...)
+	cmd := exec.CommandContext(t.Context(), node.Binary, slices.Concat([]string{"check", "--json", "--address", realdaemon.Address}, node.Args)...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), node.Env...), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // besideCalls adds the periodic calls of an orchestrator, and a pod's restart, to the life of a volume.
@@ -26,8 +26,8 @@ const idleMounts = 6
 
 // contender is a daemon with default settings and its own parent.
 type contender struct {
-	*harness.Daemon
-	children *harness.Children
+	*realdaemon.Daemon
+	children *realdaemon.Children
 	// name is also the instance. All names have the same length.
 	name string
 }
@@ -38,7 +38,7 @@ type contenders [3]*contender
 // beside compares bin/tarn with an earlier program, and that program with itself.
 func beside(ctx context.Context, c config) error {
 	var rows []change
-	if err := inPool(ctx, c, func(b *bench, first *harness.Daemon) error {
+	if err := inPool(ctx, c, func(b *bench, first *realdaemon.Daemon) error {
 		first.Kill() // it has created the master key
 		for _, protocol := range c.protocols {
 			calls, err := b.compareCalls(ctx, protocol)
@@ -86,7 +86,7 @@ func (b *bench) withContenders(ctx context.Context, reconcile time.Duration, env
 	var all contenders
 	for i, program := range []string{"", b.earlier, b.earlier} {
 		name := fmt.Sprint("side-", i)
-		c := &contender{name: name, Daemon: &harness.Daemon{Binary: program, Env: env, Dir: filepath.Join(b.dir, name), Pool: "p=" + b.parent + "-" + name,
+		c := &contender{name: name, Daemon: &realdaemon.Daemon{Binary: program, Env: env, Dir: filepath.Join(b.dir, name), Pool: "p=" + b.parent + "-" + name,
 			Args: []string{"--instance", name, "--log-level", "info", "--reconcile-interval", reconcile.String(),
 				"--master-key-file", filepath.Join(b.dir, "state", "master.key")}}}
 		if err := zfs(ctx, "create", "-p", b.parent+"-"+name); err != nil {
@@ -96,7 +96,7 @@ func (b *bench) withContenders(ctx context.Context, reconcile time.Duration, env
 		if err := c.Start(ctx); err != nil {
 			return fmt.Errorf("%w: %s", err, c.Log())
 		}
-		if c.children, err = harness.WatchChildren(c.PID()); err != nil {
+		if c.children, err = realdaemon.WatchChildren(c.PID()); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, c.children.Close()) }()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // lifeCall is one RPC in the life of a volume.
@@ -58,8 +58,8 @@ func compare(ctx context.Context, c config) error {
 		return errors.New("democratic-csi exports its volumes to all clients: use `make compare`, which runs it in a guest without a network")
 	}
 	var rows []comparison
-	if err := inPool(ctx, c, func(b *bench, _ *harness.Daemon) (err error) {
-		pool := harness.Pool{Name: "other", Dir: b.dir}
+	if err := inPool(ctx, c, func(b *bench, _ *realdaemon.Daemon) (err error) {
+		pool := realdaemon.Pool{Name: "other", Dir: b.dir}
 		defer func() { err = errors.Join(err, destroyPool(pool, err != nil)) }()
 		if err := pool.Up(ctx); err != nil {
 			return err

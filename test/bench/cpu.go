@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -69,7 +69,7 @@ func parseCPUTime(stat string) (total time.Duration, err error) {
 
 // controller is a daemon without the node service, whose reconciles are timed.
 type controller struct {
-	*harness.Daemon
+	*realdaemon.Daemon
 	parent string
 	// timedPasses and timedCPU are the daemon's totals when awaitPass last returned.
 	timedPasses int
@@ -79,7 +79,7 @@ type controller struct {
 // newController returns a controller whose instance is also the last component of its parent.
 func (b *bench) newController(instance string, interval time.Duration) *controller {
 	parent := cmp.Or(b.idle.parent, path.Dir(b.parent)) + "/" + instance
-	return &controller{parent: parent, Daemon: &harness.Daemon{
+	return &controller{parent: parent, Daemon: &realdaemon.Daemon{
 		Dir: filepath.Join(b.dir, instance), Pool: "p=" + parent, ReadyTimeout: restoreTimeout,
 		Args: []string{"--mode", "controller", "--instance", instance, "--reconcile-interval", interval.String(),
 			"--state-dir", filepath.Join(b.dir, "state")}, // has the master key
@@ -87,7 +87,7 @@ func (b *bench) newController(instance string, interval time.Duration) *controll
 }
 
 // startSide times the start of a daemon, until it is ready.
-func startSide(d *harness.Daemon) *side {
+func startSide(d *realdaemon.Daemon) *side {
 	return &side{
 		name: d.Pool,
 		do:   func(ctx context.Context, _ int) error { return d.Start(ctx) },
@@ -97,8 +97,8 @@ func startSide(d *harness.Daemon) *side {
 
 // quiet returns a daemon with the same pool that reconciles only once and logs only warnings. Its
 // Start returns as soon as it is ready.
-func (c *controller) quiet() *harness.Daemon {
-	return &harness.Daemon{Dir: c.Dir, Pool: c.Pool, ReadyTimeout: c.ReadyTimeout,
+func (c *controller) quiet() *realdaemon.Daemon {
+	return &realdaemon.Daemon{Dir: c.Dir, Pool: c.Pool, ReadyTimeout: c.ReadyTimeout,
 		Args: slices.Concat(c.Args, []string{"--log-level", "warn", "--reconcile-interval", "12h"})}
 }
 

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // democraticConfig returns the configuration of democratic-csi for a protocol.
@@ -22,7 +22,7 @@ import (
 // It has the values of that project's examples for zfs-generic-nfs and zfs-generic-iscsi. It omits
 // sshConnection, so the driver runs its commands locally, which is faster. The examples use neither
 // CHAP nor access lists, while Tarn uses both.
-func democraticConfig(pool harness.Pool, protocol string) map[string]any {
+func democraticConfig(pool realdaemon.Pool, protocol string) map[string]any {
 	type object = map[string]any
 	zfs := object{"datasetParentName": pool.Parent(), "detachedSnapshotsDatasetParentName": pool.Name + "/snapshots"}
 	config := object{"driver": "zfs-generic-" + protocol, "zfs": zfs}
@@ -30,7 +30,7 @@ func democraticConfig(pool harness.Pool, protocol string) map[string]any {
 		zfs["datasetEnableQuotas"], zfs["datasetEnableReservation"] = true, false
 		zfs["datasetPermissionsMode"], zfs["datasetPermissionsUser"], zfs["datasetPermissionsGroup"] = "0777", 0, 0
 		config["nfs"] = object{
-			"shareHost":                         harness.Address,
+			"shareHost":                         realdaemon.Address,
 			"shareStrategy":                     "setDatasetProperties",
 			"shareStrategySetDatasetProperties": object{"properties": object{"sharenfs": "on"}},
 		}
@@ -38,7 +38,7 @@ func democraticConfig(pool harness.Pool, protocol string) map[string]any {
 	}
 	zfs["zvolEnableReservation"] = false
 	config["iscsi"] = object{
-		"targetPortal":  harness.Address + ":3260",
+		"targetPortal":  realdaemon.Address + ":3260",
 		"shareStrategy": "targetCli",
 		"shareStrategyTargetCli": object{
 			"basename": "iqn.2026-01.io.example.other",
@@ -51,7 +51,7 @@ func democraticConfig(pool harness.Pool, protocol string) map[string]any {
 
 // withDemocratic calls use while the democratic-csi in dir serves one protocol from the pool. Like
 // Tarn in this benchmark, it runs controller and node in one process and logs only warnings.
-func withDemocratic(ctx context.Context, dir string, pool harness.Pool, protocol string, use func(*driver) error) (err error) {
+func withDemocratic(ctx context.Context, dir string, pool realdaemon.Pool, protocol string, use func(*driver) error) (err error) {
 	config, socket := filepath.Join(pool.Dir, "other.json"), filepath.Join(pool.Dir, "other-"+protocol+".sock")
 	if err := writeJSON(config, democraticConfig(pool, protocol)); err != nil { // JSON is valid YAML
 		return err

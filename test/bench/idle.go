@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // idleConfig holds the sizes of the rows that measure an idle controller.
@@ -36,7 +36,7 @@ func idleRows(ctx context.Context, c config) (all []row, err error) {
 		if !slices.Contains(c.rows, group.name) {
 			continue
 		}
-		if err := inPool(ctx, c, func(b *bench, daemon *harness.Daemon) error {
+		if err := inPool(ctx, c, func(b *bench, daemon *realdaemon.Daemon) error {
 			daemon.Kill() // these rows start their own controllers
 			rows, err := group.measure(b, ctx)
 			for _, r := range rows {
@@ -128,7 +128,7 @@ func (b *bench) populate(ctx context.Context, c *controller, volumes, published 
 	if err := zfs(ctx, "create", "-p", c.parent); err != nil {
 		return err
 	}
-	out, err := machine.Output("zfs", "list", "-H", "-o", "name", "-d", "1", c.parent)
+	out, err := realhost.Output("zfs", "list", "-H", "-o", "name", "-d", "1", c.parent)
 	if err != nil {
 		return err
 	}

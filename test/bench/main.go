@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // row is one line of the result; times are in milliseconds.
@@ -167,12 +167,12 @@ func run(ctx context.Context, c config) error {
 	for _, startup := range []struct {
 		name    string
 		volumes int
-		measure func(*bench, context.Context, *harness.Daemon) (row, error)
+		measure func(*bench, context.Context, *realdaemon.Daemon) (row, error)
 	}{{"restore", c.restore, (*bench).restore}, {"unlock", c.unlock, (*bench).unlock}, {"reboot", c.rebootVolumes, (*bench).reboot}} {
 		if startup.volumes <= 0 || !slices.Contains(c.rows, startup.name) {
 			continue
 		}
-		if err := inPool(ctx, c, func(b *bench, daemon *harness.Daemon) error {
+		if err := inPool(ctx, c, func(b *bench, daemon *realdaemon.Daemon) error {
 			r, err := startup.measure(b, ctx, daemon)
 			rows = append(rows, r)
 			return err
@@ -187,7 +187,7 @@ func run(ctx context.Context, c config) error {
 	}
 	rows = append(rows, idle...)
 	if slices.ContainsFunc(callRows(), func(op string) bool { return slices.Contains(c.rows, op) }) {
-		if err := inPool(ctx, c, func(b *bench, _ *harness.Daemon) error {
+		if err := inPool(ctx, c, func(b *bench, _ *realdaemon.Daemon) error {
 			cells, err := b.all(ctx)
 			rows = append(rows, cells...)
 			return err
@@ -208,7 +208,7 @@ func writeJSON(path string, rows any) error {
 
 // destroyPool destroys a temporary pool. After a failure, a leftover export can keep the pool busy
 // permanently, so destroyPool then gives up early.
-func destroyPool(pool harness.Pool, failed bool) error {
+func destroyPool(pool realdaemon.Pool, failed bool) error {
 	timeout := rpcTimeout
 	if failed {
 		timeout = 10 * time.Second
@@ -219,20 +219,20 @@ func destroyPool(pool harness.Pool, failed bool) error {
 }
 
 // inPool calls measure with a daemon on a temporary pool.
-func inPool(ctx context.Context, c config, measure func(b *bench, daemon *harness.Daemon) error) (err error) {
+func inPool(ctx context.Context, c config, measure func(b *bench, daemon *realdaemon.Daemon) error) (err error) {
 	dir, err := os.MkdirTemp("", "bench-")
 	if err != nil {
 		return err
 	}
-	pool := harness.Pool{Name: "bench", Dir: dir}
+	pool := realdaemon.Pool{Name: "bench", Dir: dir}
 	args := []string{"--log-level", "warn", "--reconcile-interval", c.reconcile.String()}
-	daemon := &harness.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: args, ReadyTimeout: restoreTimeout}
+	daemon := &realdaemon.Daemon{Dir: dir, Pool: "p=" + pool.Parent(), Args: args, ReadyTimeout: restoreTimeout}
 	defer func() {
 		daemon.Kill()
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "--- the daemon's log\n%s---\n", daemon.Log())
 		}
-		err = errors.Join(err, destroyPool(pool, err != nil), harness.RemoveDir(dir))
+		err = errors.Join(err, destroyPool(pool, err != nil), realdaemon.RemoveDir(dir))
 	}()
 	if err := pool.Up(ctx); err != nil {
 		return err

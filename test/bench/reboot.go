@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // reboot measures how long a node takes to stage and publish many formatted iSCSI volumes at once.
 // The node has no sessions, no records and a daemon that has just become ready. The baseline mounts
 // the same disks with one loop for each.
-func (b *bench) reboot(ctx context.Context, daemon *harness.Daemon) (_ row, err error) {
+func (b *bench) reboot(ctx context.Context, daemon *realdaemon.Daemon) (_ row, err error) {
 	claims, err := b.formattedVolumes(ctx)
 	if err != nil {
 		return row{}, err

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -20,7 +20,7 @@ const restorePrefix = "restore"
 // restore measures how long a starting daemon takes to restore the exports of many published
 // volumes. The baseline is the configfs writes and one `exportfs -r`. Both start without exports
 // in the kernel and in mountd's table, but the files in /etc remain.
-func (b *bench) restore(ctx context.Context, daemon *harness.Daemon) (row, error) {
+func (b *bench) restore(ctx context.Context, daemon *realdaemon.Daemon) (row, error) {
 	volumes := b.config.restore
 	created := volumes
 	if b.tarn.encrypted {
@@ -51,7 +51,7 @@ func (b *bench) restore(ctx context.Context, daemon *harness.Daemon) (row, error
 }
 
 // restoreSides returns the two ways to restore all exports: starting the daemon, and bare writes.
-func (b *bench) restoreSides(ctx context.Context, daemon *harness.Daemon, bare *bare, keys [][]byte) (ours, theirs *side) {
+func (b *bench) restoreSides(ctx context.Context, daemon *realdaemon.Daemon, bare *bare, keys [][]byte) (ours, theirs *side) {
 	volumes := b.config.restore
 	var start time.Time
 	ours = &side{name: "tarn"}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // snapshotTool takes and destroys snapshots of all volumes, as sanoid and zrepl do.
@@ -19,7 +19,7 @@ type snapshotTool struct {
 
 // fill takes snapshots until the volumes have the given number in all.
 func (s *snapshotTool) fill(ctx context.Context, total int) error {
-	out, err := machine.Output("zfs", "list", "-H", "-o", "name", "-t", "snapshot", s.parent+"/"+idleVolume(0))
+	out, err := realhost.Output("zfs", "list", "-H", "-o", "name", "-t", "snapshot", s.parent+"/"+idleVolume(0))
 	for full := range strings.FieldsSeq(out) {
 		_, name, _ := strings.Cut(full, "@")
 		s.names = append(s.names, name)

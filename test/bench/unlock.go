@@ -17,14 +17,14 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // unlock is like restore, but the volumes are encrypted and locked. The baseline already has the
 // plain keys, while the daemon must call `tarn kms serve` for each volume.
-func (b *bench) unlock(ctx context.Context, daemon *harness.Daemon) (row, error) {
-	root, err := harness.Root()
+func (b *bench) unlock(ctx context.Context, daemon *realdaemon.Daemon) (row, error) {
+	root, err := realdaemon.Root()
 	if err != nil {
 		return row{}, err
 	}
@@ -70,7 +70,7 @@ func (b *bench) multiplyEncrypted(ctx context.Context) ([][]byte, error) {
 	keys := make([][]byte, b.config.unlock)
 	names := &bare{parent: b.parent, prefix: restorePrefix}
 	for first := range min(len(keys), templates) {
-		out, err := machine.Output("zfs", "get", "-Hp", "-s", "local", "-o", "property,value", "all", names.dataset(first))
+		out, err := realhost.Output("zfs", "get", "-Hp", "-s", "local", "-o", "property,value", "all", names.dataset(first))
 		if err != nil {
 			return nil, err
 		}

@@ -7,20 +7,20 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // driver is a daemon that is both controller and node.
 type driver struct {
 	csi.ControllerClient
 	csi.NodeClient
-	daemon *harness.Daemon
+	daemon *realdaemon.Daemon
 	nodeID string
 }
 
 // startDriver uses the configuration file that the step start has written.
 func startDriver(ctx context.Context) (*driver, error) {
-	daemon := &harness.Daemon{Dir: "/tmp/tarn", Pool: "tank=tank/csi", Args: []string{"--config", "/tmp/tarn/config.yaml", "--log-level", "info"}}
+	daemon := &realdaemon.Daemon{Dir: "/tmp/tarn", Pool: "tank=tank/csi", Args: []string{"--config", "/tmp/tarn/config.yaml", "--log-level", "info"}}
 	if err := daemon.Start(ctx); err != nil {
 		return nil, fmt.Errorf("%w\n%s", err, daemon.Log())
 	}

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // measureColumn runs the missing workloads on a new volume. No other volume exists meanwhile.
@@ -63,10 +63,10 @@ func (b *bench) measureWorkload(ctx context.Context, protocol string, w workload
 
 // flush stores earlier writes, which would otherwise be stored during a measurement.
 func flush() error {
-	if err := machine.Run("sync", "--file-system", mountPoint); err != nil {
+	if err := realhost.Run("sync", "--file-system", mountPoint); err != nil {
 		return err
 	}
-	return machine.Run("zpool", "sync")
+	return realhost.Run("zpool", "sync")
 }
 
 func (f *figure) addRound(work func() error) error {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -28,7 +28,7 @@ func preparePgbench(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	work := func() error {
-		err := machine.Run(postgres, "pgbench", "--host=/tmp", "--no-vacuum", "--protocol=prepared", "--transactions=100", "--random-seed=1", "postgres")
+		err := realhost.Run(postgres, "pgbench", "--host=/tmp", "--no-vacuum", "--protocol=prepared", "--transactions=100", "--random-seed=1", "postgres")
 		return errors.Join(err, server.Process.Signal(os.Interrupt), server.Wait())
 	}
 	return work, poll.Within(2*time.Minute).Wait(ctx, "PostgreSQL to start", func() error {

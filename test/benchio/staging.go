@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 const staging = "staging"
@@ -46,13 +46,13 @@ func (b *bench) measureStaging(ctx context.Context, protocol string) error {
 
 // addCall counts the instructions until udev has finished, and the time until the call returns.
 func (f *figure) addCall(ctx context.Context, call func(context.Context) error) error {
-	if err := machine.Run("udevadm", "settle"); err != nil {
+	if err := realhost.Run("udevadm", "settle"); err != nil {
 		return err
 	}
 	return f.addRound(func() error {
 		start := time.Now()
 		err := call(ctx)
 		f.Milliseconds = append(f.Milliseconds, time.Since(start).Milliseconds())
-		return errors.Join(err, machine.Run("udevadm", "settle"))
+		return errors.Join(err, realhost.Run("udevadm", "settle"))
 	})
 }

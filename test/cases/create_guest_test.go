@@ -16,7 +16,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -30,7 +30,7 @@ func TestAFailedCreateVolumeLeavesNothing(t *testing.T) {
 	_, err := rand.Read(data)
 	step(t, err)
 	step(t, os.WriteFile(filepath.Join(dir, "source", "data"), data, 0o600))
-	datasets := func() string { return machine.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", parent) }
+	datasets := func() string { return realhost.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", parent) }
 	before := datasets()
 	refused := func(r *csi.CreateVolumeRequest, words string, code codes.Code) {
 		t.Helper()
@@ -51,7 +51,7 @@ func TestAFailedCreateVolumeLeavesNothing(t *testing.T) {
 		t.Error("the content of the mount point was removed")
 	}
 
-	machine.Sh(t, "zfs", "set", "quota=16M", parent)
+	realhost.Sh(t, "zfs", "set", "quota=16M", parent)
 	r.Name, r.Parameters["cloneMode"] = "copy", "full"
 	refused(r, "space", codes.ResourceExhausted)
 }
@@ -98,9 +98,9 @@ func TestAnExpansionWaitsForABusyZvol(t *testing.T) {
 	v := newVol(t, newAPI(), creation("owned", "iscsi", 16*mib, asBlock()))
 	device := "/dev/zvol/" + v.dataset()
 	poll.Until(t, "the device", func() bool { return exists(device) })
-	machine.Sh(t, "dd", "if=/dev/urandom", "of="+device, "bs=1M", "count=4", "conv=fsync") // more than a pipe holds
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
-	machine.Sh(t, "udevadm", "settle")
+	realhost.Sh(t, "dd", "if=/dev/urandom", "of="+device, "bs=1M", "count=4", "conv=fsync") // more than a pipe holds
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "udevadm", "settle")
 	send := exec.CommandContext(soon(t), "zfs", "send", v.dataset())
 	stream, err := send.StdoutPipe()
 	step(t, err)

@@ -13,20 +13,20 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A call waits for a zvol's device and reports an error if it does not appear. The retry
 // uses the same zvol.
 func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
-	letGo := func() { machine.Sh(t, "udevadm", "control", "--start-exec-queue") }
+	letGo := func() { realhost.Sh(t, "udevadm", "control", "--start-exec-queue") }
 	hold := func() {
 		// A running worker could still link the new zvol, which may reuse a device number.
 		poll.Until(t, "a stop of udev without a running event", func() bool {
 			letGo()
-			machine.Sh(t, "udevadm", "settle")
-			machine.Sh(t, "udevadm", "control", "--stop-exec-queue")
+			realhost.Sh(t, "udevadm", "settle")
+			realhost.Sh(t, "udevadm", "control", "--stop-exec-queue")
 			return !exists("/run/udev/queue")
 		})
 	}
@@ -126,12 +126,12 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	}
 	step(t, os.Remove(hba))
 	step(t, os.Remove(targets))
-	machine.Sh(t, "modprobe", "-r", "iscsi_target_mod", "target_core_iblock")
+	realhost.Sh(t, "modprobe", "-r", "iscsi_target_mod", "target_core_iblock")
 	if exists(targets) {
 		t.Fatal("the fabric is still there, so this is no boot")
 	}
 	broken := list[2].dataset()
-	machine.Sh(t, "zfs", "set", "volmode=none", broken)
+	realhost.Sh(t, "zfs", "set", "volmode=none", broken)
 	poll.Until(t, "the device goes", func() bool { return !exists("/dev/zvol/" + broken) })
 	killAndRestart(t, host.Daemon)
 	must[*csi.ProbeResponse](t, "Probe")(newAPI().Probe(soon(t), &csi.ProbeRequest{}))
@@ -163,7 +163,7 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	fresh.down()
 	list[0].stage()
 	list[0].unstage()
-	machine.Sh(t, "zfs", "set", "volmode=dev", broken)
+	realhost.Sh(t, "zfs", "set", "volmode=dev", broken)
 	poll.Until(t, "the device is back", func() bool { return exists("/dev/zvol/" + broken) })
 	for _, v := range list {
 		poll.Until(t, "no call works on "+v.id, func() bool { return v.tryUnpublish() == nil })
@@ -175,23 +175,23 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 // changed, mounted or destroyed.
 func TestC55HostileIdsTouchNothing(t *testing.T) {
 	victim, unmarked := host.Pool.Name+"/victim", host.Pool.Parent()+"/unmarked"
-	machine.Sh(t, "zfs", "create", victim)
-	machine.Sh(t, "zfs", "create", unmarked)
+	realhost.Sh(t, "zfs", "create", victim)
+	realhost.Sh(t, "zfs", "create", unmarked)
 	t.Cleanup(func() {
-		machine.Sh(t, "zfs", "destroy", "-r", victim)
-		machine.Sh(t, "zfs", "destroy", "-r", unmarked)
+		realhost.Sh(t, "zfs", "destroy", "-r", victim)
+		realhost.Sh(t, "zfs", "destroy", "-r", unmarked)
 	})
 	for _, dataset := range []string{victim, unmarked} {
 		step(t, os.WriteFile(filepath.Join(host.Pool.Dir, dataset, "keep.txt"), []byte("kept"), 0o600))
 	}
-	machine.Sh(t, "zfs", "snapshot", unmarked+"@snap")
+	realhost.Sh(t, "zfs", "snapshot", unmarked+"@snap")
 	good := newNFS(t, newAPI(), "pvc-1")
 	good.publish()
 	state := func() string {
 		t.Helper()
 		table, err := os.ReadFile("/proc/self/mounts")
 		step(t, err)
-		return machine.Sh(t, "zfs", "list", "-H", "-o", "name,mounted,mountpoint", "-t", "all", "-r", host.Pool.Name) + string(table) +
+		return realhost.Sh(t, "zfs", "list", "-H", "-o", "name,mounted,mountpoint", "-t", "all", "-r", host.Pool.Name) + string(table) +
 			strings.Join(exportsOf(t, filepath.Join(host.Pool.Dir, good.dataset())), "\n")
 	}
 	before := state()
@@ -251,12 +251,12 @@ func TestC55HostileIdsTouchNothing(t *testing.T) {
 func TestLostDeviceIsRecreated(t *testing.T) {
 	v := newBlock(t, newAPI(), "lost")
 	device := "/dev/zvol/" + v.dataset()
-	machine.Sh(t, "udevadm", "settle", "--timeout=60")
+	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
 	if err := os.Remove(device); err != nil {
 		t.Fatal(err)
 	}
 	v.up()
-	if mode := strings.TrimSpace(machine.Sh(t, "zfs", "get", "-H", "-o", "value", "volmode", v.dataset())); mode != "dev" {
+	if mode := strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "volmode", v.dataset())); mode != "dev" {
 		t.Errorf("volmode is %s", mode)
 	}
 	v.down()

@@ -15,14 +15,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func nvmeAPI(t *testing.T, name string) plugin {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tarn.yaml")
-	step(t, os.WriteFile(file, []byte(harness.SettingsFor("nvme")), 0o600))
+	step(t, os.WriteFile(file, []byte(realdaemon.SettingsFor("nvme")), 0o600))
 	return inV1(daemonConn{ownDaemon(t, name, "--config", file)})
 }
 
@@ -39,8 +39,8 @@ func TestEmptyNVMeVolumesAreCheapAndHaveNoStripes(t *testing.T) {
 		v.nodeUnpublish()
 		if fsType == "ext4" {
 			v.wantZeroedInodeTables()
-			machine.Sh(t, "umount", v.staging())
-			machine.Sh(t, "e2fsck", "-fn", m.Source)
+			realhost.Sh(t, "umount", v.staging())
+			realhost.Sh(t, "e2fsck", "-fn", m.Source)
 		}
 		v.down()
 	}
@@ -56,13 +56,13 @@ func TestTheManualsFilterLetsLVMUseARawNVMeVolume(t *testing.T) {
 	v := newVol(t, nvmeAPI(t, "lvm"), creation("lvm", "nvme", 64*mib, asBlock()))
 	v.up()
 	guard := globOne(t, "/sys/block/nvme*/holders/dm-*")
-	machine.Sh(t, "udevadm", "settle")
-	machine.Sh(t, "vgcreate", "--config", with, "--setautoactivation", "n", "tenant", "/dev/"+filepath.Base(guard))
-	machine.Sh(t, "lvcreate", "--config", with, "--activate", "n", "--zero", "n", "--size", "8m", "--name", "data", "tenant")
-	if err := machine.Run("vgchange", "--config", without, "--nohints", "--activate", "y", "tenant"); err == nil || !strings.Contains(err.Error(), "duplicate") {
+	realhost.Sh(t, "udevadm", "settle")
+	realhost.Sh(t, "vgcreate", "--config", with, "--setautoactivation", "n", "tenant", "/dev/"+filepath.Base(guard))
+	realhost.Sh(t, "lvcreate", "--config", with, "--activate", "n", "--zero", "n", "--size", "8m", "--name", "data", "tenant")
+	if err := realhost.Run("vgchange", "--config", without, "--nohints", "--activate", "y", "tenant"); err == nil || !strings.Contains(err.Error(), "duplicate") {
 		t.Errorf("without the filter, the activation returns %v", err)
 	}
-	machine.Sh(t, "vgchange", "--config", with, "--activate", "y", "tenant")
+	realhost.Sh(t, "vgchange", "--config", with, "--activate", "y", "tenant")
 	globOne(t, guard+"/holders/dm-*")
 	v.down()
 }

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // poolWrites returns the bytes that the pool has written to its disks, including the intent log.
 func poolWrites(t *testing.T) int64 {
 	t.Helper()
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	// The rates of `zpool iostat` are rounded, but zpool_influxdb prints the counter.
-	out := machine.Sh(t, "/usr/lib/zfs-linux/zpool_influxdb", "--no-histograms", host.Pool.Name)
+	out := realhost.Sh(t, "/usr/lib/zfs-linux/zpool_influxdb", "--no-histograms", host.Pool.Name)
 	_, rest, _ := strings.Cut(out, "write_bytes=")
 	digits, _, _ := strings.Cut(rest, "u")
 	return must[int64](t, "the counter of written bytes")(strconv.ParseInt(digits, 10, 64))
@@ -32,7 +32,7 @@ func stageEmpty(t *testing.T, p plugin, protocol, fsType, compression string, mo
 	v.publish()
 	before := poolWrites(t)
 	v.stage()
-	machine.Sh(t, "sync", "--file-system", v.staging())
+	realhost.Sh(t, "sync", "--file-system", v.staging())
 	written := poolWrites(t) - before
 	if t.Logf("%s over %s: the pool has written %d KiB", fsType, protocol, written>>10); written > mostBytes {
 		t.Errorf("that is more than %d KiB", mostBytes>>10)
@@ -59,7 +59,7 @@ func (v *vol) wantZeroedInodeTables() {
 }
 
 func TestAnEmptyExt4VolumeCostsAlmostNothing(t *testing.T) {
-	v := stageEmpty(t, newAPI(), harness.DiskProtocol(), "ext4", "off", 16*mib)
+	v := stageEmpty(t, newAPI(), realdaemon.DiskProtocol(), "ext4", "off", 16*mib)
 	v.wantZeroedInodeTables()
 	v.down()
 }

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -56,7 +56,7 @@ func throughMapping(t *testing.T, v *vol) (load func(table string), restore func
 	}
 	unlink()
 	zvol := "/dev/zvol/" + v.dataset()
-	machine.Sh(t, "dmsetup", "create", v.word, "--table", fmt.Sprintf("0 %d linear %s 0", 64*mib/512, zvol))
+	realhost.Sh(t, "dmsetup", "create", v.word, "--table", fmt.Sprintf("0 %d linear %s 0", 64*mib/512, zvol))
 	device := "/dev/mapper/" + v.word
 	step(t, os.Mkdir(backstore, 0o755))
 	put(t, backstore+"/control", "udev_path="+device)
@@ -67,14 +67,14 @@ func throughMapping(t *testing.T, v *vol) (load func(table string), restore func
 	step(t, os.Symlink(aclLUN, aclLink))
 	load = func(table string) {
 		t.Helper()
-		machine.Sh(t, "dmsetup", "suspend", "--noflush", v.word)
-		machine.Sh(t, "dmsetup", "reload", v.word, "--table", strings.ReplaceAll(table, "ZVOL", zvol))
-		machine.Sh(t, "dmsetup", "resume", v.word)
+		realhost.Sh(t, "dmsetup", "suspend", "--noflush", v.word)
+		realhost.Sh(t, "dmsetup", "reload", v.word, "--table", strings.ReplaceAll(table, "ZVOL", zvol))
+		realhost.Sh(t, "dmsetup", "resume", v.word)
 	}
 	return load, func() {
 		t.Helper()
 		unlink()
-		machine.Sh(t, "dmsetup", "remove", "--retry", v.word)
+		realhost.Sh(t, "dmsetup", "remove", "--retry", v.word)
 		v.publish()
 	}
 }

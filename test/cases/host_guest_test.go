@@ -20,12 +20,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // host is the pool and the daemon that most tests share.
-var host harness.Shared
+var host realdaemon.Shared
 
 func TestMain(m *testing.M) {
 	// The default would be 1 in a single-processor guest.
@@ -50,7 +50,7 @@ func oldAPI() plugin { return inV0(daemonConn{host.Daemon}) }
 func newAPI() plugin { return inV1(daemonConn{host.Daemon}) }
 
 // daemonConn always uses the daemon's current connection, which changes on restart.
-type daemonConn struct{ *harness.Daemon }
+type daemonConn struct{ *realdaemon.Daemon }
 
 func (c daemonConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return c.Conn().Invoke(ctx, method, args, reply, opts...)
@@ -62,22 +62,22 @@ func (c daemonConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method st
 
 // ownDaemon starts a daemon for one test, with its own instance name, flags and parent
 // dataset on the shared pool.
-func ownDaemon(t *testing.T, name string, args ...string) *harness.Daemon {
+func ownDaemon(t *testing.T, name string, args ...string) *realdaemon.Daemon {
 	t.Helper()
 	parent := host.Pool.Name + "/" + name
-	machine.Sh(t, "zfs", "create", parent)
-	return startDaemon(t, name, "p="+parent, func() error { return machine.Run("zfs", "destroy", "-r", parent) }, args...)
+	realhost.Sh(t, "zfs", "create", parent)
+	return startDaemon(t, name, "p="+parent, func() error { return realhost.Run("zfs", "destroy", "-r", parent) }, args...)
 }
 
 // startDaemon starts a daemon that is stopped, and whose pool is taken down, at
 // the end of the test.
-func startDaemon(t *testing.T, name, pool string, down func() error, args ...string) *harness.Daemon {
+func startDaemon(t *testing.T, name, pool string, down func() error, args ...string) *realdaemon.Daemon {
 	t.Helper()
 	dir := filepath.Join(host.Daemon.Dir, name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := &harness.Daemon{Dir: dir, Pool: pool, Env: host.Daemon.Env,
+	d := &realdaemon.Daemon{Dir: dir, Pool: pool, Env: host.Daemon.Env,
 		Args: append([]string{"--reconcile-interval", "12h", "--instance", name}, args...)}
 	t.Cleanup(func() {
 		d.Kill()
@@ -348,7 +348,7 @@ const (
 	backstores = "/sys/kernel/config/target/core"
 )
 
-var nodeRecord = machine.ISCSIDatabase() + "/nodes"
+var nodeRecord = realhost.ISCSIDatabase() + "/nodes"
 
 // targetsLeft returns the targets and backstores in configfs.
 func targetsLeft(t *testing.T) []string {
@@ -380,7 +380,7 @@ func exportsOf(t *testing.T, path string) (list []string) {
 }
 
 // forgetRecords deletes the daemon's stage records.
-func forgetRecords(t *testing.T, d *harness.Daemon) {
+func forgetRecords(t *testing.T, d *realdaemon.Daemon) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(d.Dir, "state/node/*"))
 	if err != nil || len(files) == 0 {
@@ -394,7 +394,7 @@ func forgetRecords(t *testing.T, d *harness.Daemon) {
 }
 
 // killAndRestart kills a daemon and starts it again with a new connection.
-func killAndRestart(t *testing.T, d *harness.Daemon) {
+func killAndRestart(t *testing.T, d *realdaemon.Daemon) {
 	t.Helper()
 	d.Kill()
 	if err := d.Start(soon(t)); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // wantLoggedOut fails the test if a target still has a session or a node record.
@@ -64,7 +64,7 @@ func TestC25UnstageLogsOutOfWhatWasStaged(t *testing.T) {
 	raw := newBlock(t, newAPI(), "c25-raw")
 	raw.publish()
 	raw.stage()
-	machine.Sh(t, "udevadm", "settle") // Unstage leaves a disk that udev still probes to the next sweep.
+	realhost.Sh(t, "udevadm", "settle") // Unstage leaves a disk that udev still probes to the next sweep.
 	forgetRecords(t, host.Daemon)
 	raw.unstage()
 	wantLoggedOut(t, raw.info["iqn"])

@@ -15,8 +15,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -43,8 +43,8 @@ func TestCachedListingsFollowTheEvents(t *testing.T) {
 	step(t, err)
 	top := host.Pool.Name + "/events"
 	parent := top + "/csi"
-	machine.Sh(t, "zfs", "create", "-p", "-u", parent)
-	t.Cleanup(func() { machine.Sh(t, "zfs", "destroy", "-R", top) })
+	realhost.Sh(t, "zfs", "create", "-p", "-u", parent)
+	t.Cleanup(func() { realhost.Sh(t, "zfs", "destroy", "-R", top) })
 	counted := &countedListings{Client: client}
 	cache := listing.New(counted, parent)
 	read := func(from listing.ZFS) [2][]zfs.Dataset {
@@ -77,7 +77,7 @@ func TestCachedListingsFollowTheEvents(t *testing.T) {
 		{"destroy -d P/b@t", 1, 1},
 		{"destroy P/a", 1, 1}, // also destroys the deferred snapshot
 	} {
-		machine.Sh(t, "zfs", strings.Fields(strings.NewReplacer(" P", " "+parent, " T", " "+top).Replace(c.command))...)
+		realhost.Sh(t, "zfs", strings.Fields(strings.NewReplacer(" P", " "+parent, " T", " "+top).Replace(c.command))...)
 		queue, err := client.Events(soon(t))
 		step(t, err)
 		counted.children, counted.snapshots = 0, 0
@@ -99,8 +99,8 @@ func TestTombstoneChangesFollowTheEvents(t *testing.T) {
 	top := host.Pool.Name + "/swept"
 	parent := top + "/csi"
 	tombstone := parent + "/" + record.TombstoneDir + "/v"
-	machine.Sh(t, "zfs", "create", "-p", "-u", tombstone)
-	t.Cleanup(func() { machine.Sh(t, "zfs", "destroy", "-R", top) })
+	realhost.Sh(t, "zfs", "create", "-p", "-u", tombstone)
+	t.Cleanup(func() { realhost.Sh(t, "zfs", "destroy", "-R", top) })
 	cache := listing.New(client, parent)
 	for _, c := range []struct {
 		command string // P is the parent, T is the dataset above it, and V is the tombstone
@@ -115,7 +115,7 @@ func TestTombstoneChangesFollowTheEvents(t *testing.T) {
 		{"destroy P@hourly", false},
 		{"destroy V@hourly", true},
 	} {
-		machine.Sh(t, "zfs", strings.Fields(strings.NewReplacer(" P", " "+parent, " T", " "+top, " V", " "+tombstone).Replace(c.command))...)
+		realhost.Sh(t, "zfs", strings.Fields(strings.NewReplacer(" P", " "+parent, " T", " "+top, " V", " "+tombstone).Replace(c.command))...)
 		queue, err := client.Events(soon(t))
 		step(t, err)
 		if cache.Update(queue, 0); cache.TakeTombstoneChanges() != c.changed {
@@ -134,7 +134,7 @@ func TestIdleDaemonListsNothing(t *testing.T) {
 		poll.Until(t, "the daemon reconciles", func() bool { return metric(t, pages, "tarn_reconcile_rounds_total") >= goal })
 	}
 	awaitPasses(3) // the first passes fill the cache
-	watch := must[*harness.Children](t, "watch the daemon")(harness.WatchChildren(d.PID()))
+	watch := must[*realdaemon.Children](t, "watch the daemon")(realdaemon.WatchChildren(d.PID()))
 	defer watch.Close()
 	awaitPasses(2)
 	direct, _, err := watch.Take(soon(t))

@@ -17,8 +17,8 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/test/faults/storm"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // Under concurrent load on a real kernel, each name has at most one volume. Configfs,
@@ -62,7 +62,7 @@ func compareHost(t *testing.T, parent string, volumes []*storm.Volume) error {
 	t.Helper()
 	var want, have []string
 	uuids := map[string]string{}
-	for line := range strings.Lines(machine.Sh(t, "zfs", "get", "-H", "-r", "-d", "1", "-t", "filesystem,volume", "-s", "local", "-o", "name,value", "tarn:uuid", parent)) {
+	for line := range strings.Lines(realhost.Sh(t, "zfs", "get", "-H", "-r", "-d", "1", "-t", "filesystem,volume", "-s", "local", "-o", "name,value", "tarn:uuid", parent)) {
 		name, uuid, _ := strings.Cut(strings.TrimSpace(line), "\t")
 		uuids[name] = uuid
 		have = append(have, "dataset "+name)
@@ -112,7 +112,7 @@ type resourceUsage struct{ goroutines, files, sessions, configfs, mounts int }
 
 // measureUsage returns the daemon's resource usage. It terminates the daemon, because the
 // goroutine count comes from a SIGQUIT dump.
-func measureUsage(t *testing.T, d *harness.Daemon) resourceUsage {
+func measureUsage(t *testing.T, d *realdaemon.Daemon) resourceUsage {
 	t.Helper()
 	var h resourceUsage
 	dir := filepath.Join("/proc", strconv.Itoa(d.PID()))
@@ -133,7 +133,7 @@ func measureUsage(t *testing.T, d *harness.Daemon) resourceUsage {
 }
 
 // rssBytes returns the daemon's resident memory, which fluctuates with garbage collection.
-func rssBytes(t *testing.T, d *harness.Daemon) int64 {
+func rssBytes(t *testing.T, d *realdaemon.Daemon) int64 {
 	t.Helper()
 	status, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(d.PID()), "status"))
 	if err != nil {
@@ -149,7 +149,7 @@ func rssBytes(t *testing.T, d *harness.Daemon) int64 {
 }
 
 // goroutines ends the daemon and returns how many goroutines it had.
-func goroutines(t *testing.T, d *harness.Daemon) int {
+func goroutines(t *testing.T, d *realdaemon.Daemon) int {
 	t.Helper()
 	before := len(d.Log())
 	if err := syscall.Kill(d.PID(), syscall.SIGQUIT); err != nil {
@@ -227,7 +227,7 @@ func (m *memorySamples) last() int64 {
 }
 
 // soak runs one caller's volume lifecycles in sequence.
-func soak(t *testing.T, d *harness.Daemon, caller, cycles int, memory *memorySamples) {
+func soak(t *testing.T, d *realdaemon.Daemon, caller, cycles int, memory *memorySamples) {
 	p := inV1(daemonConn{d})
 	for i := caller; i < cycles; i += soakCallers {
 		v := newVol(t, p, creation(fmt.Sprintf("soak-%d", i), []string{"nfs", "iscsi"}[i%2], 64*mib, asFilesystem("")))

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // diskOf returns MAJOR:MINOR of the disk in the target's only session.
@@ -76,10 +76,10 @@ func TestC01BlockIsNotFormatted(t *testing.T) {
 		wantZeros(t, v.target())
 
 		neither := writer(&csi.VolumeCapability{})
-		before := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent())
+		before := realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent())
 		_, err := p.CreateVolume(soon(t), creation("c01-neither", "iscsi", 64*mib, neither))
 		wantCode(t, "CreateVolume", err, "", codes.InvalidArgument)
-		if after := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent()); after != before {
+		if after := realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent()); after != before {
 			t.Errorf("made: %s", after)
 		}
 		other := *v
@@ -139,11 +139,11 @@ func TestC32RepeatedPublishMountsOnce(t *testing.T) {
 			if err := os.WriteFile(v.target(), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			machine.Sh(t, "mount", "--bind", "/dev/null", v.target())
+			realhost.Sh(t, "mount", "--bind", "/dev/null", v.target())
 			if err := v.tryNodePublish(); err == nil {
 				t.Error("another device at the target path is taken for the volume")
 			}
-			machine.Sh(t, "umount", v.target())
+			realhost.Sh(t, "umount", v.target())
 			v.nodePublish()
 			v.nodeUnpublish()
 		}
@@ -173,10 +173,10 @@ func TestC49APlainStagingDirectoryIsNotPublished(t *testing.T) {
 		v.nodePublish()
 		write(t, v.data(), "kept")
 		// The node's disk keeps the records; mounts and sessions are gone.
-		machine.Sh(t, "umount", v.target())
-		machine.Sh(t, "umount", v.staging())
+		realhost.Sh(t, "umount", v.target())
+		realhost.Sh(t, "umount", v.staging())
 		if iqn := v.info["iqn"]; iqn != "" {
-			machine.Sh(t, "iscsiadm", "-m", "node", "-T", iqn, "--logout")
+			realhost.Sh(t, "iscsiadm", "-m", "node", "-T", iqn, "--logout")
 		}
 		refused("staged before the reboot")
 		if entries, err := os.ReadDir(v.staging()); err != nil || len(entries) > 0 {

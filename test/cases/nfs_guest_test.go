@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -72,9 +72,9 @@ func TestC19IPv6ClientsAreExportedWhole(t *testing.T) {
 
 func services(t *testing.T, verb string, names ...string) {
 	t.Helper()
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	step(t, err)
-	machine.Sh(t, filepath.Join(root, "hack/vm/services"), append([]string{verb}, names...)...)
+	realhost.Sh(t, filepath.Join(root, "hack/vm/services"), append([]string{verb}, names...)...)
 }
 
 // Exports survive an NFS server restart. A reconcile or the next publish restores a lost
@@ -114,7 +114,7 @@ func TestC20ExportsOutliveTheServersRestart(t *testing.T) {
 		for _, file := range files {
 			step(t, os.Remove(file))
 		}
-		machine.Sh(t, "exportfs", "-ua")
+		realhost.Sh(t, "exportfs", "-ua")
 	}
 	lose()
 	poll.Until(t, "the daemon exports again by itself", func() bool { return slices.Equal(exportsOf(t, share), before) })
@@ -201,7 +201,7 @@ func TestC35AMountFromADeadServerEnds(t *testing.T) {
 	goroutines := metric(t, pages, "go_goroutines")
 	dead.info["server"] = "127.0.0.3" // the same server, at an address that can be silenced
 	tools := mountTools(t)
-	speak := machine.Silence(t, "127.0.0.3")
+	speak := realhost.Silence(t, "127.0.0.3")
 	for range 3 {
 		var err error
 		var begin time.Time

@@ -12,14 +12,14 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // property returns a ZFS property, in numeric form if it has one.
 func property(t *testing.T, name, dataset string) string {
 	t.Helper()
-	return strings.TrimSpace(machine.Sh(t, "zfs", "get", "-Hp", "-o", "value", name, dataset))
+	return strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-Hp", "-o", "value", name, dataset))
 }
 
 func bytesOf(t *testing.T, name, dataset string) int64 {
@@ -37,7 +37,7 @@ func filePool(t *testing.T, name string, options ...string) (dir string) {
 	file := filepath.Join(dir, "disk")
 	step(t, os.WriteFile(file, nil, 0o600))
 	step(t, os.Truncate(file, 512*mib))
-	machine.Sh(t, "zpool", append(append([]string{"create"}, options...), "-o", "cachefile=none", "-O", "mountpoint="+filepath.Join(dir, "m"), name, file)...)
+	realhost.Sh(t, "zpool", append(append([]string{"create"}, options...), "-o", "cachefile=none", "-O", "mountpoint="+filepath.Join(dir, "m"), name, file)...)
 	return dir
 }
 
@@ -45,14 +45,14 @@ func filePool(t *testing.T, name string, options ...string) (dir string) {
 // dataset does not affect the others.
 func TestC14PoolsThatPrintDashes(t *testing.T) {
 	filePool(t, "c14", "-d")
-	if p := strings.TrimSpace(machine.Sh(t, "zpool", "get", "-H", "-o", "value", "fragmentation", "c14")); p != "-" {
+	if p := strings.TrimSpace(realhost.Sh(t, "zpool", "get", "-H", "-o", "value", "fragmentation", "c14")); p != "-" {
 		t.Fatalf("fragmentation prints %q, so this pool shows nothing", p)
 	}
-	machine.Sh(t, "zfs", "create", "c14/csi")
-	d := startDaemon(t, "c14", "p=c14/csi", func() error { return machine.Run("zpool", "destroy", "c14") })
-	machine.Sh(t, "zfs", "create", "c14/csi/odd")
-	machine.Sh(t, "zfs", "create", "-s", "-V", "1M", "c14/csi/oddzvol")
-	machine.Sh(t, "zfs", "set", "tarn:size=-", "tarn:uuid=", "tarn:name=x", "c14/csi/odd")
+	realhost.Sh(t, "zfs", "create", "c14/csi")
+	d := startDaemon(t, "c14", "p=c14/csi", func() error { return realhost.Run("zpool", "destroy", "c14") })
+	realhost.Sh(t, "zfs", "create", "c14/csi/odd")
+	realhost.Sh(t, "zfs", "create", "-s", "-V", "1M", "c14/csi/oddzvol")
+	realhost.Sh(t, "zfs", "set", "tarn:size=-", "tarn:uuid=", "tarn:name=x", "c14/csi/odd")
 	for _, p := range []plugin{inV0(daemonConn{d}), inV1(daemonConn{d})} {
 		v := newVol(t, p, creation("c14-"+p.version, "nfs", 16*mib, asFilesystem("")))
 		must[*csi.ProbeResponse](t, "Probe")(p.Probe(soon(t), &csi.ProbeRequest{}))
@@ -77,10 +77,10 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 	dir := filePool(t, "c17")
 	key := filepath.Join(t.TempDir(), "key")
 	step(t, os.WriteFile(key, []byte("sentinel-passphrase"), 0o600))
-	machine.Sh(t, "zfs", "create", "-o", "encryption=on", "-o", "keyformat=passphrase", "-o", "keylocation=file://"+key, "c17/enc")
-	machine.Sh(t, "zfs", "set", "keylocation=prompt", "c17/enc")
-	machine.Sh(t, "zfs", "create", "c17/csi")
-	d := startDaemon(t, "c17", "enc=c17/enc,csi=c17/csi", func() error { return machine.Run("zpool", "destroy", "c17") }, "--reconcile-interval", "2s")
+	realhost.Sh(t, "zfs", "create", "-o", "encryption=on", "-o", "keyformat=passphrase", "-o", "keylocation=file://"+key, "c17/enc")
+	realhost.Sh(t, "zfs", "set", "keylocation=prompt", "c17/enc")
+	realhost.Sh(t, "zfs", "create", "c17/csi")
+	d := startDaemon(t, "c17", "enc=c17/enc,csi=c17/csi", func() error { return realhost.Run("zpool", "destroy", "c17") }, "--reconcile-interval", "2s")
 	in := func(p plugin, pool, name, protocol string) *vol {
 		t.Helper()
 		r := creation(name, protocol, 16*mib, asFilesystem(""))
@@ -96,8 +96,8 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 	locked[0].unstage()
 	d.Kill() // published, as before a power loss
 	share := filepath.Join(dir, "m/enc/c17-nfs")
-	machine.ExportPool(t, "c17", "-u", "127.0.0.1:"+share)
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", dir, "c17")
+	realhost.ExportPool(t, "c17", "-u", "127.0.0.1:"+share)
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", dir, "c17")
 	if status := property(t, "keystatus", "c17/enc"); status != "unavailable" {
 		t.Fatalf("the key is %s", status)
 	}
@@ -136,7 +136,7 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 		v.down()
 	}
 
-	machine.Sh(t, "zfs", "load-key", "-L", "file://"+key, "c17/enc")
+	realhost.Sh(t, "zfs", "load-key", "-L", "file://"+key, "c17/enc")
 	poll.Until(t, "the pool is used without a restart", func() bool {
 		_, err := v1.ControllerPublishVolume(soon(t), locked[0].publishRequest())
 		return err == nil
@@ -159,23 +159,23 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 // not obstruct those mounts.
 func TestABootThatMountsAfterTheDaemon(t *testing.T) {
 	dir := filePool(t, "bare")
-	machine.Sh(t, "zfs", "create", "bare/a")
-	machine.Sh(t, "zfs", "create", "bare/a/csi")
-	d := startDaemon(t, "bare", "p=bare/a/csi", func() error { return machine.Run("zpool", "destroy", "bare") })
+	realhost.Sh(t, "zfs", "create", "bare/a")
+	realhost.Sh(t, "zfs", "create", "bare/a/csi")
+	d := startDaemon(t, "bare", "p=bare/a/csi", func() error { return realhost.Run("zpool", "destroy", "bare") })
 	v := newVol(t, inV1(daemonConn{d}), creation("bare-nfs", "nfs", 16*mib, asFilesystem("")))
 	v.up()
 	write(t, v.data(), "kept")
 	v.nodeUnpublish()
 	v.unstage()
 	d.Kill()
-	machine.ExportPool(t, "bare", "-u", "127.0.0.1:"+filepath.Join(dir, "m/a/csi/bare-nfs"))
-	machine.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", dir, "bare")
+	realhost.ExportPool(t, "bare", "-u", "127.0.0.1:"+filepath.Join(dir, "m/a/csi/bare-nfs"))
+	realhost.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", dir, "bare")
 	step(t, d.Start(soon(t)))
-	machine.Sh(t, "zfs", "mount", "-a")
+	realhost.Sh(t, "zfs", "mount", "-a")
 	for dataset, below := range map[string]string{"bare": "", "bare/a": "a", "bare/a/csi": "a/csi", "bare/a/csi/bare-nfs": "a/csi/bare-nfs"} {
 		// Resolve the path, because the mount table also lists mounts that are hidden by others.
 		at := filepath.Join(dir, "m", below)
-		if found := strings.TrimSpace(machine.Sh(t, "findmnt", "-n", "-o", "SOURCE", "--target", at)); found != dataset {
+		if found := strings.TrimSpace(realhost.Sh(t, "findmnt", "-n", "-o", "SOURCE", "--target", at)); found != dataset {
 			t.Errorf("%s leads to %s, not to %s", at, found, dataset)
 		}
 	}

@@ -20,14 +20,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // rebindHost is a daemon whose cluster has no PersistentVolumes, and only the claim of the latest request.
 type rebindHost struct {
-	*harness.Daemon
+	*realdaemon.Daemon
 	t            *testing.T
 	parent, root string
 	cluster, uid atomic.Int64
@@ -37,10 +37,10 @@ func startRebindHost(t *testing.T, name string, poolBytes int64) *rebindHost {
 	h, disk := &rebindHost{t: t, parent: name + "/csi"}, filepath.Join(host.Daemon.Dir, name+".disk")
 	h.root = disk + ".m"
 	step(t, errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, poolBytes)))
-	machine.Sh(t, "zpool", "create", "-o", "cachefile=none", "-O", "compression=off", "-O", "mountpoint="+h.root, name, disk)
-	machine.Sh(t, "zfs", "create", h.parent)
+	realhost.Sh(t, "zpool", "create", "-o", "cachefile=none", "-O", "compression=off", "-O", "mountpoint="+h.root, name, disk)
+	realhost.Sh(t, "zfs", "create", h.parent)
 	h.Daemon = startDaemon(t, name, "p="+h.parent, func() error {
-		machine.Unmounting(t, "zpool", "destroy", name)
+		realhost.Unmounting(t, "zpool", "destroy", name)
 		return os.Remove(disk)
 	}, "--kubeconfig", fakekube.Kubeconfig(t, h), "--kms", "a="+fakekms.Start(t).Endpoint())
 	return h
@@ -76,7 +76,7 @@ func (h *rebindHost) claim(protocol string) *vol {
 
 // describe returns the properties that a rebind must keep.
 func (h *rebindHost) describe(share, disk *vol) string {
-	return machine.Sh(h.t, "zfs", "get", "-Hpo", "value", "guid,refreservation,encryption", h.parent+"/"+share.word, h.parent+"/"+disk.word)
+	return realhost.Sh(h.t, "zfs", "get", "-Hpo", "value", "guid,refreservation,encryption", h.parent+"/"+share.word, h.parent+"/"+disk.word)
 }
 
 // fill extends a file until its pool has no space.
@@ -86,7 +86,7 @@ func (h *rebindHost) fill(f *os.File) {
 		for err == nil {
 			_, err = f.Write(make([]byte, mib))
 		}
-		machine.Sh(h.t, "zpool", "sync", filepath.Dir(h.parent))
+		realhost.Sh(h.t, "zpool", "sync", filepath.Dir(h.parent))
 		return bytesOf(h.t, "available", h.parent) == 0
 	})
 }
@@ -144,9 +144,9 @@ func TestRebindOnRealServers(t *testing.T) {
 	h.fill(filler)
 	step(t, h.Start(soon(t)))
 	poll.Within(rpcTimeout).Until(t, "the eviction", func() bool {
-		return !strings.Contains(machine.Sh(t, "zfs", "list", "-Hro", "name", h.parent), share.word+".")
+		return !strings.Contains(realhost.Sh(t, "zfs", "list", "-Hro", "name", h.parent), share.word+".")
 	})
-	machine.Sh(t, "zpool", "wait", "-t", "free", "rebind")
+	realhost.Sh(t, "zpool", "wait", "-t", "free", "rebind")
 	h.fill(filler)
 	_, err = share.p.CreateVolume(soon(t), h.request(volume.NFS))
 	wantCode(t, "the claim of an evicted volume", err, "destroyed early", codes.Unavailable)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -30,7 +30,7 @@ func (h *rebindHost) addVolumes(from, to int) {
 		} {
 			args = append(args, "-o", property)
 		}
-		creators.Go(func() error { return machine.Run("zfs", append(args, h.parent+"/"+name)...) })
+		creators.Go(func() error { return realhost.Run("zfs", append(args, h.parent+"/"+name)...) })
 	}
 	step(h.t, creators.Wait())
 }

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -79,12 +79,12 @@ func TestFullPoolEndsASavepointBeforeADeletedVolume(t *testing.T) {
 	disk := h.claim(volume.ISCSI)
 	disk.use(func() { write(t, disk.data(), strings.Repeat("x", 4*mib)) })
 	disk.remove()
-	machine.Sh(t, "zfs", "create", "-u", "-o", "refreservation=90M", h.parent+"/ballast")
-	machine.Sh(t, "zpool", "sync", "floor")
+	realhost.Sh(t, "zfs", "create", "-u", "-o", "refreservation=90M", h.parent+"/ballast")
+	realhost.Sh(t, "zpool", "sync", "floor")
 
 	// The quota leaves a share of the pool's size free.
 	leave := func(perMille int64) {
-		machine.Sh(t, "zfs", "set", "quota="+strconv.FormatInt(bytesOf(t, "used", h.parent)*1000/(1000-perMille), 10), h.parent)
+		realhost.Sh(t, "zfs", "set", "quota="+strconv.FormatInt(bytesOf(t, "used", h.parent)*1000/(1000-perMille), 10), h.parent)
 	}
 	leave(80)
 	thick := creation("thick", volume.NFS, bytesOf(t, "available", h.parent)-mib/2, asFilesystem(""))
@@ -96,7 +96,7 @@ func TestFullPoolEndsASavepointBeforeADeletedVolume(t *testing.T) {
 	}
 	leave(5)
 	poll.Within(rpcTimeout).Until(t, "the end of the snapshot", func() bool { return len(h.savepoints("shop/nfs")) == 0 })
-	machine.Sh(t, "zpool", "wait", "-t", "free", "floor")
+	realhost.Sh(t, "zpool", "wait", "-t", "free", "floor")
 	disk = h.claim(volume.ISCSI)
 	disk.use(func() { wantText(t, disk.data(), "xxxx") })
 }

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -47,7 +47,7 @@ func TestC11OneVolumeForOneNameAfterAKill(t *testing.T) {
 	if err != nil || made.GetVolume().GetVolumeId() != "p/c11" {
 		t.Fatalf("%v, %v", made, err)
 	}
-	if zvols := strings.Fields(machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Parent())); len(zvols) != 1 {
+	if zvols := strings.Fields(realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Parent())); len(zvols) != 1 {
 		t.Errorf("zvols: %q", zvols)
 	}
 	must[*csi.DeleteVolumeResponse](t, "c11")(p.DeleteVolume(soon(t), &csi.DeleteVolumeRequest{VolumeId: "p/c11"}))

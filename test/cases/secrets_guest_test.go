@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -70,17 +70,17 @@ func TestC22CredentialsAreEnforced(t *testing.T) {
 func wantRefusedWithoutPassword(t *testing.T, v *vol) {
 	t.Helper()
 	node := []string{"-m", "node", "-T", v.info["iqn"], "-p", v.info["portals"], "-I", "byhand"}
-	machine.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "new")
-	machine.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "update", "-n", "iface.transport_name", "-v", "tcp",
+	realhost.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "new")
+	realhost.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "update", "-n", "iface.transport_name", "-v", "tcp",
 		"-n", "iface.initiatorname", "-v", v.info["initiator"])
-	machine.Sh(t, "iscsiadm", append(slices.Clone(node), "-o", "new")...)
-	err := machine.Run("iscsiadm", append(slices.Clone(node), "--login")...)
+	realhost.Sh(t, "iscsiadm", append(slices.Clone(node), "-o", "new")...)
+	err := realhost.Run("iscsiadm", append(slices.Clone(node), "--login")...)
 	var status *exec.ExitError
 	if !errors.As(err, &status) || status.ExitCode() != 24 {
 		t.Errorf("a login without a password: %v, want status 24", err)
 	}
-	machine.Sh(t, "iscsiadm", append(slices.Clone(node), "-o", "delete")...)
-	machine.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "delete")
+	realhost.Sh(t, "iscsiadm", append(slices.Clone(node), "-o", "delete")...)
+	realhost.Sh(t, "iscsiadm", "-m", "iface", "-I", "byhand", "-o", "delete")
 }
 
 // No password is in a log, an error or a record, however a login ends.
@@ -148,14 +148,14 @@ func TestC58NoPasswordIsLogged(t *testing.T) {
 // secretSearch looks for secrets wherever a daemon could leak them.
 type secretSearch struct {
 	words
-	d *harness.Daemon
+	d *realdaemon.Daemon
 	// kept is the directory of the only file that may store them.
 	kept string
 	// ran lists the files in which tools record their arguments.
 	ran []string
 }
 
-func newHunt(t *testing.T, d *harness.Daemon, kept string) *secretSearch {
+func newHunt(t *testing.T, d *realdaemon.Daemon, kept string) *secretSearch {
 	t.Helper()
 	h := &secretSearch{d: d, kept: filepath.Join(d.Dir, "state", kept)}
 	for _, tool := range []string{"iscsiadm", "zfs", "blkid", "mount", "umount"} {
@@ -169,7 +169,7 @@ func newHunt(t *testing.T, d *harness.Daemon, kept string) *secretSearch {
 // of configfs and open-iscsi files and omits them.
 func (h *secretSearch) filesWithSecret(t *testing.T, inUse bool) []string {
 	t.Helper()
-	h.wantNoneIn(t, "a property", machine.Sh(t, "zfs", "get", "-H", "-r", "-o", "name,property,value", "all", host.Pool.Name))
+	h.wantNoneIn(t, "a property", realhost.Sh(t, "zfs", "get", "-H", "-r", "-o", "name,property,value", "all", host.Pool.Name))
 	files := h.files(t, h.d.Dir, "/etc", "/run", "/var/lib/iscsi", "/var/lib/nfs", "/var/log", targets)
 	if !inUse {
 		return files

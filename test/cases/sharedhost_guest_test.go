@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -21,9 +21,9 @@ func TestSecondDaemonOfAnInstanceIsRefused(t *testing.T) {
 	v := newNFS(t, newAPI(), "first")
 	v.publish()
 	parent := host.Pool.Name + "/second"
-	machine.Sh(t, "zfs", "create", "-o", "canmount=off", parent)
-	defer machine.Sh(t, "zfs", "destroy", "-r", parent)
-	second := &harness.Daemon{Dir: t.TempDir(), Pool: "p=" + parent, Args: []string{"--mode", "controller", "--protocols", "nfs"}}
+	realhost.Sh(t, "zfs", "create", "-o", "canmount=off", parent)
+	defer realhost.Sh(t, "zfs", "destroy", "-r", parent)
+	second := &realdaemon.Daemon{Dir: t.TempDir(), Pool: "p=" + parent, Args: []string{"--mode", "controller", "--protocols", "nfs"}}
 	err := second.Start(soon(t))
 	second.Kill()
 	if err == nil || !strings.Contains(second.Log(), "--instance") {
@@ -64,7 +64,7 @@ func TestOpenDeviceIsNotRecreated(t *testing.T) {
 	v := newBlock(t, newAPI(), "held")
 	link := "/dev/zvol/" + v.dataset()
 	poll.Until(t, "the device appears", func() bool { return exists(link) })
-	machine.Sh(t, "udevadm", "settle", "--timeout=60")
+	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
 	f, err := os.Open(link)
 	step(t, err)
 	step(t, os.Remove(link))
@@ -85,14 +85,14 @@ func TestOpenDeviceIsNotRecreated(t *testing.T) {
 func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	parent, key := host.Pool.Name+"/late", filepath.Join(t.TempDir(), "key")
 	write(t, key, strings.Repeat("k", 32))
-	machine.Sh(t, "zfs", "create", "-o", "encryption=on", "-o", "keyformat=raw", "-o", "keylocation=file://"+key, parent)
-	d := startDaemon(t, "late", "p="+parent, func() error { return machine.Run("zfs", "destroy", "-r", parent) }, "--protocols", "nfs")
+	realhost.Sh(t, "zfs", "create", "-o", "encryption=on", "-o", "keyformat=raw", "-o", "keylocation=file://"+key, parent)
+	d := startDaemon(t, "late", "p="+parent, func() error { return realhost.Run("zfs", "destroy", "-r", parent) }, "--protocols", "nfs")
 	v := newNFS(t, inV1(daemonConn{d}), "late")
 	v.up()
 	share := v.info["share"]
 	unmount := func(dir string) {
 		poll.Until(t, dir+" is unmounted", func() bool {
-			machine.FlushExports(t)
+			realhost.FlushExports(t)
 			return unix.Unmount(dir, 0) == nil
 		})
 	}
@@ -104,7 +104,7 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 			step(t, err)
 			return len(requests) > 0
 		})
-		machine.Sh(t, "zfs", verb, dataset)
+		realhost.Sh(t, "zfs", verb, dataset)
 		began := time.Now()
 		select {
 		case err := <-done:
@@ -120,7 +120,7 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	d.Kill()
 	unmount(share)
 	unmount(filepath.Dir(share))
-	machine.Sh(t, "zfs", "unload-key", parent)
+	realhost.Sh(t, "zfs", "unload-key", parent)
 	ready := make(chan error, 1)
 	go func() { ready <- d.Start(soon(t)) }()
 	poll.Until(t, "the daemon misses the key", func() bool { return strings.Contains(d.Log(), "zfs load-key") })

@@ -12,7 +12,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func (v *vol) tryExpand(bytes int64) (int64, error) {
@@ -44,7 +44,7 @@ func TestC37AnExpansionWithoutRoomChangesNothing(t *testing.T) {
 		pair(96 * mib)
 	}
 	// Simulate an interruption between setting the quota and the reservation.
-	machine.Sh(t, "zfs", "set", "refquota="+strconv.Itoa(128*mib), v.dataset())
+	realhost.Sh(t, "zfs", "set", "refquota="+strconv.Itoa(128*mib), v.dataset())
 	killAndRestart(t, host.Daemon)
 	if got, err := v.tryExpand(128 * mib); err != nil || got != 128*mib {
 		t.Errorf("%d, %v", got, err)
@@ -57,14 +57,14 @@ func TestC37AnExpansionWithoutRoomChangesNothing(t *testing.T) {
 func TestC46CapacityIsTheParents(t *testing.T) {
 	d := ownDaemon(t, "c46")
 	parent := host.Pool.Name + "/c46"
-	machine.Sh(t, "zfs", "set", "quota=256M", parent)
+	realhost.Sh(t, "zfs", "set", "quota=256M", parent)
 	fill := filepath.Join(host.Pool.Dir, parent, "used")
 	raw := make([]byte, 32*mib)
 	for k := range raw {
 		raw[k] = byte(k*k>>7 + k) // incompressible data
 	}
 	step(t, os.WriteFile(fill, raw, 0o600))
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	for _, p := range []plugin{inV0(daemonConn{d}), inV1(daemonConn{d})} {
 		for _, parameters := range []map[string]string{nil, {"pool": "p"}} {
 			got, err := p.GetCapacity(soon(t), &csi.GetCapacityRequest{Parameters: parameters})
@@ -77,10 +77,10 @@ func TestC46CapacityIsTheParents(t *testing.T) {
 		wantCode(t, "an unknown pool", err, "nowhere", codes.InvalidArgument)
 	}
 	// A missing parent must cause an error and a log line instead of zero capacity.
-	machine.Sh(t, "zfs", "rename", parent, parent+"-away")
+	realhost.Sh(t, "zfs", "rename", parent, parent+"-away")
 	before := len(d.Log())
 	_, err := inV1(daemonConn{d}).GetCapacity(soon(t), &csi.GetCapacityRequest{})
-	machine.Sh(t, "zfs", "rename", parent+"-away", parent)
+	realhost.Sh(t, "zfs", "rename", parent+"-away", parent)
 	wantCode(t, "a missing parent", err, "", codes.Unavailable, codes.FailedPrecondition, codes.NotFound, codes.Internal)
 	if log := d.Log()[before:]; !strings.Contains(log, "GetCapacity") || !strings.Contains(log, "reason=") {
 		t.Errorf("nothing of it is in the log: %s", log)
@@ -113,7 +113,7 @@ func TestC47SizesAreRoundedWithinTheLimit(t *testing.T) {
 		} {
 			_, err := p.CreateVolume(soon(t), request(name+"-refused", c.required, c.limit))
 			wantCode(t, "refused", err, "", c.want...)
-			if machine.Run("zfs", "list", host.Pool.Parent()+"/"+name+"-refused") == nil {
+			if realhost.Run("zfs", "list", host.Pool.Parent()+"/"+name+"-refused") == nil {
 				t.Errorf("required %d, limit %d: a zvol is made", c.required, c.limit)
 			}
 		}

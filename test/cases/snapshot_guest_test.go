@@ -9,14 +9,14 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // snapshotsOf returns the names of a dataset's snapshots.
 func snapshotsOf(t *testing.T, dataset string) (names []string) {
 	t.Helper()
-	for name := range strings.FieldsSeq(machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "snapshot", "-d", "1", dataset)) {
+	for name := range strings.FieldsSeq(realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "snapshot", "-d", "1", dataset)) {
 		_, name, _ = strings.Cut(name, "@")
 		names = append(names, name)
 	}
@@ -84,7 +84,7 @@ func TestC43SnapshotsOutliveTheirVolume(t *testing.T) {
 		&csi.CreateSnapshotRequest{Name: "c43-s1", SourceVolumeId: a.id})).GetSnapshot().GetSnapshotId()
 	wantCode(t, "delete while published", a.tryRemove(), "published", codes.FailedPrecondition)
 	a.down()
-	if machine.Run("zfs", "list", a.dataset()) == nil {
+	if realhost.Run("zfs", "list", a.dataset()) == nil {
 		t.Error("the deleted volume's name is not free")
 	}
 	restore := func(name string) *vol {
@@ -105,7 +105,7 @@ func TestC43SnapshotsOutliveTheirVolume(t *testing.T) {
 	wantText(t, last.data(), "of A")
 	last.down()
 	a.remove() // again
-	below := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "all", "-r", host.Pool.Parent())
+	below := realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "all", "-r", host.Pool.Parent())
 	if strings.Contains(below, "c43-") {
 		t.Errorf("left after the last dependent: %s", below)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // foreignTarget maps a backstore into a target that the driver does not manage, until remove
@@ -174,7 +174,7 @@ func TestC05IQNsAreLowerCase(t *testing.T) {
 	if upper.id == lower.id || upper.info["iqn"] == lower.info["iqn"] {
 		t.Errorf("%s and %s are one", upper.id, lower.id)
 	}
-	if zvols := strings.Fields(machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Name+"/c05")); len(zvols) != 2 {
+	if zvols := strings.Fields(realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Name+"/c05")); len(zvols) != 2 {
 		t.Errorf("zvols: %q", zvols)
 	}
 	upper.stage()
@@ -228,10 +228,10 @@ func TestC04LongNamesAreBounded(t *testing.T) {
 	if seen[1] == seen[2] {
 		t.Errorf("two names make one volume: %s", seen[1])
 	}
-	before := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent())
+	before := realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent())
 	_, err := newAPI().CreateVolume(soon(t), creation(strings.Repeat("n", 10_000), "iscsi", 64*mib, asBlock()))
 	wantCode(t, "a name that no property holds", err, "", codes.InvalidArgument)
-	if after := machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent()); after != before {
+	if after := realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-r", host.Pool.Parent()); after != before {
 		t.Errorf("made: %s", after)
 	}
 }
@@ -309,14 +309,14 @@ func TestC10ParallelChangesOfTargets(t *testing.T) {
 				t.Errorf("%s is %q, %v, want %q", path, b, err, want)
 			}
 		}
-		if props := machine.Sh(t, "zfs", "get", "-H", "-s", "local", "-o", "property", "all", v.dataset()); !strings.Contains(props, "tarn:node.node-1") {
+		if props := realhost.Sh(t, "zfs", "get", "-H", "-s", "local", "-o", "property", "all", v.dataset()); !strings.Contains(props, "tarn:node.node-1") {
 			t.Errorf("%s has no publication: %s", v.id, props)
 		}
 	}
 	if left := targetsLeft(t); len(left) != 2*newer {
 		t.Errorf("configfs has %q", left)
 	}
-	zvols := strings.Fields(machine.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Parent()))
+	zvols := strings.Fields(realhost.Sh(t, "zfs", "list", "-H", "-o", "name", "-t", "volume", "-r", host.Pool.Parent()))
 	if len(zvols) != newer {
 		t.Errorf("zvols: %q", zvols)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -23,9 +23,9 @@ func TestTrimReturnsSpace(t *testing.T) {
 		v := newVol(t, inV1(daemonConn{d}), creation("trim-"+fsType, "iscsi", 1200*mib, asFilesystem(fsType)))
 		zvol := host.Pool.Name + "/trim/" + v.word
 		// ext4 zeroes its inode tables in the background, which would hide the freed space. With zle, zeros take no space.
-		machine.Sh(t, "zfs", "set", "compression=zle", zvol)
+		realhost.Sh(t, "zfs", "set", "compression=zle", zvol)
 		stored := func() int64 {
-			machine.Sh(t, "zpool", "sync", host.Pool.Name)
+			realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 			return bytesOf(t, "logicalreferenced", zvol)
 		}
 		trims := func() float64 { return metric(t, pages, `tarn_node_trims_total{result="ok"}`) }
@@ -36,7 +36,7 @@ func TestTrimReturnsSpace(t *testing.T) {
 		write(t, v.data(), "kept")
 		full := stored()
 		step(t, os.Remove(large))
-		machine.Sh(t, "sync", "--file-system", v.target())
+		realhost.Sh(t, "sync", "--file-system", v.target())
 		poll.Until(t, "the space is back", func() bool { return stored() < full-deleted*3/4 })
 		poll.Until(t, "the trim is counted", func() bool { return trims() > before })
 

@@ -15,8 +15,8 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -29,7 +29,7 @@ func sysfsText(t *testing.T, names ...string) string {
 
 // scsiDisk returns the sysfs directory of a raw block volume's disk, below any multipath map.
 func (v *vol) scsiDisk() string {
-	dir := "/sys/dev/block/" + strings.TrimSpace(machine.Sh(v.t, "stat", "--format=%Hr:%Lr", v.target()))
+	dir := "/sys/dev/block/" + strings.TrimSpace(realhost.Sh(v.t, "stat", "--format=%Hr:%Lr", v.target()))
 	paths, err := filepath.Glob(dir + "/slaves/*")
 	if step(v.t, err); len(paths) > 0 {
 		return paths[0]
@@ -50,7 +50,7 @@ func (v *vol) writesOfOneMiB() (ranges []string) {
 	set("trace", "")
 	set("set_event", "scsi:scsi_dispatch_cmd_start")
 	defer set("set_event", "")
-	machine.Sh(v.t, "dd", "if=/dev/zero", "of="+v.target(), "bs=1M", "count=1", "oflag=direct", "conv=notrunc")
+	realhost.Sh(v.t, "dd", "if=/dev/zero", "of="+v.target(), "bs=1M", "count=1", "oflag=direct", "conv=notrunc")
 	writes := regexp.MustCompile(`host_no=` + address[0] + ` .* lun=` + address[3] + ` .*\(WRITE_\d+ (lba=\d+ txlen=\d+)`)
 	for _, m := range writes.FindAllStringSubmatch(sysfsText(v.t, tracing, "trace"), -1) {
 		if !slices.Contains(ranges, m[1]) {
@@ -75,7 +75,7 @@ func (v *vol) wantOneCommand(when string) {
 	}
 }
 
-func (v *vol) expandEverywhere(d *harness.Daemon, bytes int64) {
+func (v *vol) expandEverywhere(d *realdaemon.Daemon, bytes int64) {
 	api, size := inV1(daemonConn{d}), &csi.CapacityRange{RequiredBytes: bytes}
 	_, err := api.ControllerExpandVolume(soon(v.t), &csi.ControllerExpandVolumeRequest{VolumeId: v.id, CapacityRange: size})
 	step(v.t, err)
@@ -109,7 +109,7 @@ func TestVolumesAreTunedAfterAnUpgradeAndAtTheirStage(t *testing.T) {
 
 	disk.expandEverywhere(d, 128*mib)
 	disk.wantOneCommand("after an expansion")
-	machine.Sh(t, "ss", "--kill", "dport", "=", ":3260")
+	realhost.Sh(t, "ss", "--kill", "dport", "=", ":3260")
 	disk.wantOneCommand("after a reconnect")
 	scsi, err := filepath.EvalSymlinks(disk.scsiDisk() + "/device") // .../sessionN/targetH:C:T/H:C:T:L
 	step(t, err)

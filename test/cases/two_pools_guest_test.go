@@ -12,20 +12,20 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // A pool that fails or is imported late does not affect the other pool, even if the daemon
 // restarts. When it recovers, its volumes are served without a restart or an RPC.
 func TestOnePoolOfTwoFails(t *testing.T) {
-	frail := machine.NewBreakablePool(t, "frail", "-m", filepath.Join(host.Daemon.Dir, "frail-m"))
+	frail := realhost.NewBreakablePool(t, "frail", "-m", filepath.Join(host.Daemon.Dir, "frail-m"))
 	filePool(t, "sound")
-	machine.Sh(t, "zfs", "create", "frail/csi")
-	machine.Sh(t, "zfs", "create", "sound/csi")
+	realhost.Sh(t, "zfs", "create", "frail/csi")
+	realhost.Sh(t, "zfs", "create", "sound/csi")
 	d := startDaemon(t, "two", "frail=frail/csi,sound=sound/csi", func() error {
 		frail.Heal()
-		return machine.Run("zpool", "destroy", "sound")
+		return realhost.Run("zpool", "destroy", "sound")
 	})
 	p := inV1(daemonConn{d})
 	in := func(pool, protocol string) *vol {
@@ -86,17 +86,17 @@ func TestOnePoolOfTwoFails(t *testing.T) {
 	_ = writer.Wait() // the result does not matter
 	poll.Until(t, "the pool that is back is used", func() bool { return published[1].tryUnpublish() == nil })
 	d.Kill()
-	machine.ExportPool(t, "frail", "-u", "127.0.0.1:"+share)
+	realhost.ExportPool(t, "frail", "-u", "127.0.0.1:"+share)
 	step(t, d.Start(soon(t)))
 	works("not imported", "away")
 	refused("not imported")
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", "/dev/mapper", "frail")
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", "/dev/mapper", "frail")
 	poll.Until(t, "its volume is served without a call", func() bool { return published[0].tryStage() == nil })
 	poll.Until(t, "its other volume is published again", func() bool {
 		_, err := p.ControllerPublishVolume(soon(t), published[1].publishRequest())
 		return err == nil
 	})
-	if twice := strings.Count(machine.Sh(t, "cat", "/proc/self/mounts"), "frail/csi "); twice != 1 {
+	if twice := strings.Count(realhost.Sh(t, "cat", "/proc/self/mounts"), "frail/csi "); twice != 1 {
 		t.Errorf("the parent is mounted %d times", twice)
 	}
 	for _, v := range published {

@@ -10,7 +10,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // An unpublish that was interrupted after the unmount can be retried, and keeps the volume's
@@ -54,7 +54,7 @@ func TestC08UnpublishIsRepeatedAfterTheUnmount(t *testing.T) {
 	// By hand.
 	v.p = oldAPI()
 	v.nodePublish()
-	machine.Sh(t, "umount", v.target())
+	realhost.Sh(t, "umount", v.target())
 	v.nodeUnpublish()
 	v.nodeUnpublish()
 	wantText(t, filepath.Join(v.staging(), "keep.txt"), "kept")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // pages returns the parsed documentation.

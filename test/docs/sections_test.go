@@ -2,10 +2,9 @@ package docs
 
 import (
 	"regexp"
-	"slices"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // The Kubernetes tests would detect a renamed heading only after their cluster has started.
@@ -17,8 +16,7 @@ func TestSectionsOfTheKubernetesTestsExist(t *testing.T) {
 	calls := regexp.MustCompile(`\.sectionOf\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
 	for _, m := range calls {
 		page, anchor := paths[m[1]], markdown.Parse("# " + m[2]).Headings[0]
-		d := markdown.Parse(read(t, page))
-		if !slices.ContainsFunc(d.Blocks, func(b markdown.Block) bool { return d.Headings[b.Section-1] == anchor }) {
+		if len(markdown.Parse(read(t, page)).Section(anchor)) == 0 {
 			t.Errorf("%s#%s is missing, or has no blocks", page, anchor)
 		}
 	}

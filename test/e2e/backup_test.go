@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // syncoidDir is where hack/guest-tests mounts the result of hack/vm/syncoid.
@@ -38,16 +38,16 @@ type backupPage struct {
 }
 
 func newBackupPage(t *testing.T) *backupPage {
-	root := must[string](t, "the repository")(harness.Root())
+	root := must[string](t, "the repository")(realdaemon.Root())
 	text := must[[]byte](t, "the manual")(os.ReadFile(filepath.Join(root, "docs/zfs-backups.md")))
 	b := &backupPage{t: t, doc: markdown.Parse(string(text)), volumes: map[string]*testVolume{}, data: map[string]string{}}
 	_, long := startPlugins(t)
 	long.Set(fakekms.Behavior{Annotations: map[string][]byte{"example.com": make([]byte, 10<<10)}})
 	image := filepath.Join(t.TempDir(), "backup.img")
-	machine.Sh(t, "truncate", "-s", "512M", image)
-	machine.Sh(t, "zpool", "create", "-o", "cachefile=none", "-m", "none", "backup", image)
+	realhost.Sh(t, "truncate", "-s", "512M", image)
+	realhost.Sh(t, "zpool", "create", "-o", "cachefile=none", "-m", "none", "backup", image)
 	t.Cleanup(func() {
-		machine.Sh(t, "zpool", "destroy", "backup")
+		realhost.Sh(t, "zpool", "destroy", "backup")
 		b.loseAll()
 	})
 	b.run(b.commands("prepare", 0))
@@ -57,9 +57,8 @@ func newBackupPage(t *testing.T) *backupPage {
 // commands returns the n-th block of commands below a heading.
 func (b *backupPage) commands(heading string, n int) string {
 	b.t.Helper()
-	section := slices.Index(b.doc.Headings, heading) + 1
-	blocks := slices.DeleteFunc(slices.Clone(b.doc.Blocks), func(block markdown.Block) bool { return block.Section != section || block.Language != "console" })
-	if section == 0 || n >= len(blocks) {
+	blocks := slices.DeleteFunc(b.doc.Section(heading), func(block markdown.Block) bool { return block.Language != "console" })
+	if n >= len(blocks) {
 		b.t.Fatalf("the page has no block %d below the heading %s", n, heading)
 	}
 	return blocks[n].Text
@@ -158,7 +157,7 @@ func (b *backupPage) whileLost(restore func()) {
 	if err := host.Daemon.Stop(ctx); err != nil {
 		b.t.Fatal(err)
 	}
-	machine.Unmounting(b.t, "zfs", "destroy", "-R", host.Pool.Parent())
+	realhost.Unmounting(b.t, "zfs", "destroy", "-R", host.Pool.Parent())
 	restore()
 	if err := host.Daemon.Start(ctx); err != nil {
 		b.t.Fatal(err)
@@ -166,15 +165,15 @@ func (b *backupPage) whileLost(restore func()) {
 }
 
 func (b *backupPage) loseVolumes() {
-	b.whileLost(func() { machine.Sh(b.t, "zfs", "create", host.Pool.Parent()) })
+	b.whileLost(func() { realhost.Sh(b.t, "zfs", "create", host.Pool.Parent()) })
 }
 
 func (b *backupPage) loseAll() {
 	b.whileLost(func() {
-		if restored := host.Pool.Name + "/restored"; machine.Run("zfs", "list", restored) == nil {
-			machine.Unmounting(b.t, "zfs", "destroy", "-R", restored)
+		if restored := host.Pool.Name + "/restored"; realhost.Run("zfs", "list", restored) == nil {
+			realhost.Unmounting(b.t, "zfs", "destroy", "-R", restored)
 		}
-		machine.Sh(b.t, "zfs", "create", host.Pool.Parent())
+		realhost.Sh(b.t, "zfs", "create", host.Pool.Parent())
 	})
 }
 
@@ -299,7 +298,7 @@ func TestBackupOfClonesThatShareAKey(t *testing.T) {
 		b.adopt(name)
 	}
 	tarn(t, "keys", "verify")
-	if left := machine.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", host.Pool.Name); regexp.MustCompile(`restored/[^.]|@\.move`).MatchString(left) {
+	if left := realhost.Sh(t, "zfs", "list", "-Hro", "name", "-t", "all", host.Pool.Name); regexp.MustCompile(`restored/[^.]|@\.move`).MatchString(left) {
 		t.Errorf("the adoption left datasets behind:\n%s", left)
 	}
 }
@@ -312,11 +311,11 @@ func TestPromotedCloneOutlivesItsVolume(t *testing.T) {
 	if err := writeVolume(l.id, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "zfs", "snapshot", l.datasetName()+"@mine")
-	machine.Sh(t, "zfs", "clone", "-o", "canmount=noauto", l.datasetName()+"@mine", mine)
-	machine.Sh(t, "zfs", "promote", mine)
+	realhost.Sh(t, "zfs", "snapshot", l.datasetName()+"@mine")
+	realhost.Sh(t, "zfs", "clone", "-o", "canmount=noauto", l.datasetName()+"@mine", mine)
+	realhost.Sh(t, "zfs", "promote", mine)
 	l.remove()
-	if out, err := machine.Output("zfs", "load-key", "-a"); err == nil {
+	if out, err := realhost.Output("zfs", "load-key", "-a"); err == nil {
 		t.Errorf("zfs load-key -a has loaded a wrapped key: %s", out)
 	}
 	tarn(t, "adopt", mine, "--protocol", "nfs")
@@ -325,6 +324,6 @@ func TestPromotedCloneOutlivesItsVolume(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 	l.unpublish()
-	machine.Sh(t, "zfs", "destroy", l.datasetName()+"@mine")
+	realhost.Sh(t, "zfs", "destroy", l.datasetName()+"@mine")
 	l.remove()
 }

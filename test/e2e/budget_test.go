@@ -10,16 +10,16 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // watchDaemon records the daemon's child processes until the test ends.
-func watchDaemon(t *testing.T) *harness.Children {
+func watchDaemon(t *testing.T) *realdaemon.Children {
 	t.Helper()
 	// Until this module is loaded, the periodic health check runs modprobe.
-	machine.Sh(t, "modprobe", "nfsv4")
-	watch := must[*harness.Children](t, "watch the daemon")(harness.WatchChildren(host.Daemon.PID()))
+	realhost.Sh(t, "modprobe", "nfsv4")
+	watch := must[*realdaemon.Children](t, "watch the daemon")(realdaemon.WatchChildren(host.Daemon.PID()))
 	t.Cleanup(func() { watch.Close() })
 	return watch
 }

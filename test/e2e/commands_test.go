@@ -12,8 +12,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // tarn runs a tarn command while the daemon is running.
@@ -59,7 +59,7 @@ func TestCommandsOfTheStorageHost(t *testing.T) {
 	}
 	objectsOf(t, both)
 	// Remove the export without the driver's knowledge.
-	machine.Sh(t, "exportfs", "-u", harness.Address+":"+nfs.info["share"])
+	realhost.Sh(t, "exportfs", "-u", realdaemon.Address+":"+nfs.info["share"])
 	list = inventory(t)
 	if e := list[nfs.id]; e.Export != report.ExportMissing || len(e.Conditions) != 1 || e.Conditions[0].Reason != report.NotExported {
 		t.Errorf("a volume whose export was taken away is %+v", e)
@@ -149,11 +149,11 @@ func orphansByHand(t *testing.T, both []*testVolume) {
 		e := list[l.id]
 		uuids[e.Dataset] = e.UUID
 		for _, property := range []string{"tarn:name", "tarn:uuid"} {
-			machine.Sh(t, "zfs", "inherit", property, e.Dataset)
+			realhost.Sh(t, "zfs", "inherit", property, e.Dataset)
 		}
 		want[e.Dataset] = "dataset foreign"
 	}
-	machine.Sh(t, "zfs", "snapshot", host.Pool.Parent()+"/host-nfs@backup")
+	realhost.Sh(t, "zfs", "snapshot", host.Pool.Parent()+"/host-nfs@backup")
 	before := orphans(t)
 	strays := 0
 	for name, is := range before {
@@ -191,7 +191,7 @@ func orphansByHand(t *testing.T, both []*testVolume) {
 				t.Errorf("left: %q, %v", left, err)
 			}
 		}
-		machine.Unmounting(t, "zfs", "destroy", "-r", dataset)
+		realhost.Unmounting(t, "zfs", "destroy", "-r", dataset)
 	}
 }
 
@@ -199,23 +199,23 @@ func orphansByHand(t *testing.T, both []*testVolume) {
 func adoptByHand(t *testing.T) {
 	t.Helper()
 	fs, zvol := host.Pool.Name+"/old", host.Pool.Name+"/old-zvol"
-	machine.Sh(t, "zfs", "create", "-o", "refquota=64M", fs)
-	dir := strings.TrimSpace(machine.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", fs))
+	realhost.Sh(t, "zfs", "create", "-o", "refquota=64M", fs)
+	dir := strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", fs))
 	keep(t, dir)
 	if out, err := host.Daemon.Command(deadline(t), "adopt", fs, "--protocol", "nfs"); err == nil || !strings.Contains(err.Error(), "mounted at "+dir) {
 		t.Errorf("a mounted filesystem was adopted: %v %s", err, out)
 	}
-	machine.Sh(t, "zfs", "unmount", fs)
-	machine.Sh(t, "zfs", "create", "-s", "-V", "64M", zvol)
-	device := machine.Device(t, zvol)
-	machine.Sh(t, "mkfs.ext4", "-q", device)
+	realhost.Sh(t, "zfs", "unmount", fs)
+	realhost.Sh(t, "zfs", "create", "-s", "-V", "64M", zvol)
+	device := realhost.Device(t, zvol)
+	realhost.Sh(t, "mkfs.ext4", "-q", device)
 	dir = t.TempDir()
-	machine.Sh(t, "mount", device, dir)
+	realhost.Sh(t, "mount", device, dir)
 	keep(t, dir)
 	if out, err := host.Daemon.Command(deadline(t), "adopt", zvol, "--protocol", "iscsi"); err == nil || !strings.Contains(err.Error(), "a mount at "+dir) {
 		t.Errorf("a mounted zvol was adopted: %v %s", err, out)
 	}
-	machine.Sh(t, "umount", dir)
+	realhost.Sh(t, "umount", dir)
 	for i, dataset := range []string{fs, zvol} {
 		k := kinds[i]
 		name := "host-adopted-" + k.word()

@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func TestDemoRunsNextToADaemon(t *testing.T) {
 	// The host is also a node, and mounts a volume at another address than the demo does.
 	const address = "192.0.2.77"
-	machine.Sh(t, "ip", "address", "add", address+"/32", "dev", "lo")
-	defer machine.Sh(t, "ip", "address", "delete", address+"/32", "dev", "lo")
+	realhost.Sh(t, "ip", "address", "add", address+"/32", "dev", "lo")
+	defer realhost.Sh(t, "ip", "address", "delete", address+"/32", "dev", "lo")
 	l := create(t, kinds[0], "beside-demo")
 	l.node = "node-1@" + address
 	l.publish()
@@ -24,9 +24,9 @@ func TestDemoRunsNextToADaemon(t *testing.T) {
 	defer l.unpublish()
 	dir := t.TempDir()
 	poll.Within(poll.DefaultLimit).Every(50*time.Millisecond).Until(t, "the mount", func() bool {
-		return machine.Run("mount", "-t", "nfs", "-o", "vers=4.2", address+":"+l.info["share"], dir) == nil
+		return realhost.Run("mount", "-t", "nfs", "-o", "vers=4.2", address+":"+l.info["share"], dir) == nil
 	})
-	defer machine.Sh(t, "umount", dir)
+	defer realhost.Sh(t, "umount", dir)
 
 	// The demo limits the time of each of its steps.
 	raw, err := exec.CommandContext(t.Context(), "../../bin/tarn", "demo").CombinedOutput()

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -61,7 +61,7 @@ func TestReadersSeeFsyncedFiles(t *testing.T) {
 			return l
 		},
 		"xfs": func(t *testing.T, writer *testVolume) *testVolume {
-			machine.Sh(t, "xfs_io", "-x", "-c", "shutdown", writer.target()) // as in a crash
+			realhost.Sh(t, "xfs_io", "-x", "-c", "shutdown", writer.target()) // as in a crash
 			writer.nodeUnpublish()
 			writer.unstage()
 			writer.unpublish()
@@ -90,7 +90,7 @@ func TestReadersSeeFsyncedFiles(t *testing.T) {
 			second.unstage()
 			first.down()
 			poll.Until(t, "the overlay's file is freed", func() bool {
-				return !strings.Contains(machine.Sh(t, "losetup", "--list"), "overlay-")
+				return !strings.Contains(realhost.Sh(t, "losetup", "--list"), "overlay-")
 			})
 		})
 	}
@@ -98,7 +98,7 @@ func TestReadersSeeFsyncedFiles(t *testing.T) {
 
 func TestAZeroedHeaderIsNotFormatted(t *testing.T) {
 	l := create(t, diskKind("ext4"), "zeroed")
-	forgetOnHost := func() { machine.Sh(t, "zfs", "inherit", "tarn:content", l.zvol()) } // as in a volume of an older version
+	forgetOnHost := func() { realhost.Sh(t, "zfs", "inherit", "tarn:content", l.zvol()) } // as in a volume of an older version
 	refused := func(when, words string) {
 		t.Helper()
 		_, err := nodeV0().NodeStageVolume(deadline(t), l.stageRequest())
@@ -107,7 +107,7 @@ func TestAZeroedHeaderIsNotFormatted(t *testing.T) {
 		}
 	}
 	overwrite := func(from string, args ...string) {
-		machine.Sh(t, "dd", append(args, "if="+from, "of="+machine.Device(t, l.zvol()), "conv=fsync")...)
+		realhost.Sh(t, "dd", append(args, "if="+from, "of="+realhost.Device(t, l.zvol()), "conv=fsync")...)
 	}
 	// A publication without a write leaves the disk blank.
 	l.publish()
@@ -146,7 +146,7 @@ func TestModeLetsAnyUserWrite(t *testing.T) {
 			l := createV1(t, k, "mode-"+k.word(), k.sizeBytes, nil, map[string]string{"mode": "2777", "uid": "7", "gid": "8"})
 			wantRoot := func(want string) {
 				t.Helper()
-				if got := strings.TrimSpace(machine.Sh(t, "stat", "-c", "%u:%g:%a", l.target())); got != want {
+				if got := strings.TrimSpace(realhost.Sh(t, "stat", "-c", "%u:%g:%a", l.target())); got != want {
 					t.Errorf("the root is %s, want %s", got, want)
 				}
 			}
@@ -163,7 +163,7 @@ func TestModeLetsAnyUserWrite(t *testing.T) {
 			if err := root.Close(); err != nil {
 				t.Fatal(err)
 			}
-			machine.Sh(t, "chmod", "00755", l.target())
+			realhost.Sh(t, "chmod", "00755", l.target())
 			l.stage()
 			wantRoot("7:8:755")
 			l.down()

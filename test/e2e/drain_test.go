@@ -20,18 +20,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // startMovable replaces the shared daemon, for one test, with a daemon that follows its own
 // directory.
-func startMovable(t *testing.T, args ...string) harness.Pool {
+func startMovable(t *testing.T, args ...string) realdaemon.Pool {
 	t.Helper()
-	pool := harness.Pool{Name: "movable", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "movable-"))}
-	d := &harness.Daemon{Dir: filepath.Join(pool.Dir, "daemon"), Pool: "p=" + pool.Parent(),
-		Args: append(args, "--instance", "movable", "--directory-address", harness.Address, "--directory-server", harness.Address)}
+	pool := realdaemon.Pool{Name: "movable", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "movable-"))}
+	d := &realdaemon.Daemon{Dir: filepath.Join(pool.Dir, "daemon"), Pool: "p=" + pool.Parent(),
+		Args: append(args, "--instance", "movable", "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)}
 	shared := host.Daemon
 	host.Daemon = d
 	t.Cleanup(func() {
@@ -39,7 +39,7 @@ func startMovable(t *testing.T, args ...string) harness.Pool {
 		d.Kill()
 		if t.Failed() {
 			t.Log(d.Log()) // destroying a pool that is still in use could hang
-		} else if err := errors.Join(pool.Down(context.Background()), harness.RemoveDir(pool.Dir)); err != nil {
+		} else if err := errors.Join(pool.Down(context.Background()), realdaemon.RemoveDir(pool.Dir)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -83,7 +83,7 @@ func TestDrainExportAndImportUnderOpenFiles(t *testing.T) {
 
 	sidecar := must[net.Conn](t, "connect")(net.Dial("unix", filepath.Join(host.Daemon.Dir, "csi.sock")))
 	defer sidecar.Close()
-	machine.Sh(t, "zpool", "export", pool.Name)
+	realhost.Sh(t, "zpool", "export", pool.Name)
 	err := sidecar.SetDeadline(time.Now().Add(time.Minute))
 	if _, read := io.ReadAll(sidecar); errors.Join(err, read) != nil {
 		t.Errorf("the standby host did not disconnect its sidecar: %v", errors.Join(err, read))
@@ -95,7 +95,7 @@ func TestDrainExportAndImportUnderOpenFiles(t *testing.T) {
 		t.Errorf("DeleteVolume on the standby host: %v", err)
 	}
 
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", pool.Dir, pool.Name)
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", pool.Dir, pool.Name)
 	for i, v := range volumes {
 		if err := writers[i].Wait(); err != nil {
 			t.Fatalf("write to %s: %v", v.id, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -57,7 +57,7 @@ func suiteKinds(t *testing.T) []kind {
 func (l *testVolume) datasetName() string { return host.Pool.Parent() + strings.TrimPrefix(l.id, "p") }
 
 func (l *testVolume) zfsProperty(name string) string {
-	return strings.TrimSpace(machine.Sh(l.t, "zfs", "get", "-Ho", "value", name, l.datasetName()))
+	return strings.TrimSpace(realhost.Sh(l.t, "zfs", "get", "-Ho", "value", name, l.datasetName()))
 }
 
 // reimport exports and imports the pool, which unloads all keys. As after a reboot, the
@@ -73,11 +73,11 @@ func reimport(t *testing.T, volumes ...*testVolume) {
 		l.unpublish()
 	}
 	for dataset, value := range publications {
-		machine.Sh(t, "zfs", "set", property+"="+value, dataset)
+		realhost.Sh(t, "zfs", "set", property+"="+value, dataset)
 	}
-	machine.Unmounting(t, "zpool", "export", host.Pool.Name)
+	realhost.Unmounting(t, "zpool", "export", host.Pool.Name)
 	poll.Within(rpcTimeout).Until(t, "the daemon misses the pool", func() bool { return !isDaemonReady(t) })
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", host.Pool.Dir, host.Pool.Name)
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", host.Pool.Dir, host.Pool.Name)
 	poll.Within(rpcTimeout).Until(t, "the daemon finds the pool", func() bool { return isDaemonReady(t) })
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // recordProcesses returns a file that receives the arguments and the environment of each zfs
@@ -52,11 +52,11 @@ func wantNoTrace(t *testing.T, processes string, secrets [][]byte) {
 			}
 		}
 	}
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	search("processes", "keyformat=raw", readSparse(t, processes))
 	search("log", "keyformat=raw", []byte(host.Daemon.Log()))
-	search("properties", "ciphertext", []byte(machine.Sh(t, "zfs", "get", "-rH", "all", host.Pool.Name)))
-	search("history", "load-key", []byte(machine.Sh(t, "zpool", "history", "-i", host.Pool.Name)))
+	search("properties", "ciphertext", []byte(realhost.Sh(t, "zfs", "get", "-rH", "all", host.Pool.Name)))
+	search("history", "load-key", []byte(realhost.Sh(t, "zpool", "history", "-i", host.Pool.Name)))
 	if !testing.Short() { // the other tests have written too much for a short run
 		search("pool image", "pool_guid", readSparse(t, filepath.Join(host.Pool.Dir, host.Pool.Name+".img")))
 	}

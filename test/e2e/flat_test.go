@@ -13,7 +13,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // Calls must cost the same with fewVolumes and manyVolumes. The long test uses moreVolumes.
@@ -82,7 +82,7 @@ func emptyOne(_ *testing.T, i int) error {
 // costs returns each call's commands and their numbers of output lines.
 func costs(t *testing.T) [][]string {
 	t.Helper()
-	watch, err := harness.WatchChildren(host.Daemon.PID())
+	watch, err := realdaemon.WatchChildren(host.Daemon.PID())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func costs(t *testing.T) [][]string {
 
 // during runs call and returns the daemon's children, other descendants and log output in
 // that time. A repeated `zfs destroy` counts once, because udev keeps a zvol busy at random.
-func during(t *testing.T, watch *harness.Children, call func()) (direct, others []string, log string) {
+func during(t *testing.T, watch *realdaemon.Children, call func()) (direct, others []string, log string) {
 	t.Helper()
 	if _, _, err := watch.Take(t.Context()); err != nil {
 		t.Fatal(err)

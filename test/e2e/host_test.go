@@ -14,11 +14,11 @@ import (
 	"time"
 
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // host is the shared daemon and pool.
-var host harness.Shared
+var host realdaemon.Shared
 
 func TestMain(m *testing.M) { os.Exit(host.Run("e2e", m.Run)) }
 
@@ -32,7 +32,7 @@ type kind struct {
 	sizeBytes  int64
 }
 
-var diskProtocol = harness.DiskProtocol()
+var diskProtocol = realdaemon.DiskProtocol()
 
 // The suite also requests half of each size, and xfs needs at least 300 MiB.
 var kinds = []kind{

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // The commands of `tarn keys` work with and without the daemon, and a backup restores a key.
@@ -37,7 +37,7 @@ func TestKeysCommands(t *testing.T) {
 		}
 		l.remove()
 	}()
-	machine.Sh(t, "zfs", "unmount", "-u", l.datasetName())
+	realhost.Sh(t, "zfs", "unmount", "-u", l.datasetName())
 	keys("rekeyed", "rekey", l.id)
 	var backups []struct {
 		Dataset    string
@@ -46,10 +46,10 @@ func TestKeysCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(keys(l.id, "export")), &backups); err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "zfs", "set", "tarn:key="+stale, l.datasetName())
+	realhost.Sh(t, "zfs", "set", "tarn:key="+stale, l.datasetName())
 	keys("failed: ZFS rejects", "verify")
 	for name, value := range backups[0].Properties {
-		machine.Sh(t, "zfs", "set", name+"="+value, backups[0].Dataset)
+		realhost.Sh(t, "zfs", "set", name+"="+value, backups[0].Dataset)
 	}
 	keys("verified", "verify", l.id)
 }

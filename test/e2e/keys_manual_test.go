@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // The procedures of the encryption page work on a volume that is in use.
@@ -26,10 +26,7 @@ func TestKeyProceduresOfTheManual(t *testing.T) {
 	follow := func(heading string) {
 		t.Helper()
 		ran := 0
-		for _, block := range page.Blocks {
-			if page.Headings[block.Section-1] != heading {
-				continue
-			}
+		for _, block := range page.Section(heading) {
 			for _, c := range must[[]markdown.Command](t, heading)(block.Commands()) {
 				wantOutput(t, names.Replace(strings.Join(c.Argv[1:], " ")))
 				ran++
@@ -52,7 +49,7 @@ func TestKeyProceduresOfTheManual(t *testing.T) {
 	follow("move-keys-to-another-kms")
 	a.Replace()
 
-	machine.Sh(t, "zfs", "inherit", "tarn:key", l.datasetName())
+	realhost.Sh(t, "zfs", "inherit", "tarn:key", l.datasetName())
 	wantFailure("0 current and 3 earlier", "keys", "export", "--output", names.Replace("/root/volume-keys.json"))
 	follow("restore-a-wrapped-key")
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -81,7 +81,7 @@ func checkMonitoring(t *testing.T, nfs, block *testVolume) {
 // with the pod.
 func TestPodsOwnVolume(t *testing.T) {
 	dir := t.TempDir()
-	other := &harness.Daemon{Dir: dir, Pool: "p=" + host.Pool.Parent(), Args: []string{
+	other := &realdaemon.Daemon{Dir: dir, Pool: "p=" + host.Pool.Parent(), Args: []string{
 		// Without iscsi, since it would sweep the other node's sessions.
 		"--mode", "node", "--protocols", "nfs", "--ephemeral-pool", "p", "--controller-endpoint", host.Daemon.Endpoint(), "--reconcile-interval", "12h",
 	}}

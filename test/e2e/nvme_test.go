@@ -13,7 +13,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // over returns the kind with another protocol, and without other parameters.
@@ -45,7 +45,7 @@ func wantConnectedBy(t *testing.T, protocol string) {
 // An iSCSI disk becomes an NVMe disk. That is read, written and expanded, and becomes an iSCSI disk again.
 func TestLifeOfAnNVMeVolume(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tarn.yaml")
-	if err := os.WriteFile(file, []byte(harness.SettingsFor("nvme")), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(realdaemon.SettingsFor("nvme")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	startPlugins(t, "--config", file)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -26,9 +26,9 @@ func TestNodeWaitsWhileAnOlderCopyIsImported(t *testing.T) {
 		v.up()
 		volumes = append(volumes, v)
 	}
-	machine.Sh(t, "zpool", "reguid", pool.Name)
+	realhost.Sh(t, "zpool", "reguid", pool.Name)
 	wantOutput(t, "pool drain p", "is drained")
-	machine.Sh(t, "zpool", "export", pool.Name)
+	realhost.Sh(t, "zpool", "export", pool.Name)
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	var writers []*exec.Cmd
@@ -41,19 +41,19 @@ func TestNodeWaitsWhileAnOlderCopyIsImported(t *testing.T) {
 		writers = append(writers, w)
 	}
 
-	machine.Sh(t, "cp", "--sparse=always", filepath.Join(pool.Dir, pool.Name+".img"), copyDir)
-	machine.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", copyDir, pool.Name, "copy")
-	machine.Sh(t, "zpool", "reguid", "copy")
-	machine.Sh(t, "zpool", "export", "copy")
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", copyDir, "copy", pool.Name)
+	realhost.Sh(t, "cp", "--sparse=always", filepath.Join(pool.Dir, pool.Name+".img"), copyDir)
+	realhost.Sh(t, "zpool", "import", "-N", "-o", "cachefile=none", "-d", copyDir, pool.Name, "copy")
+	realhost.Sh(t, "zpool", "reguid", "copy")
+	realhost.Sh(t, "zpool", "export", "copy")
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", copyDir, "copy", pool.Name)
 	poll.Until(t, "the node's refusal of both protocols", func() bool {
 		out, err := host.Daemon.Command(deadline(t), "directory")
 		return err == nil && strings.Count(out, "online") == 2 && strings.Contains(out, "an older copy would corrupt")
 	})
 	wantOutput(t, "pool drain p", "is drained")
-	machine.Sh(t, "zpool", "export", pool.Name)
+	realhost.Sh(t, "zpool", "export", pool.Name)
 
-	machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", pool.Dir, pool.Name)
+	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", pool.Dir, pool.Name)
 	for i, v := range volumes {
 		if err := writers[i].Wait(); err != nil {
 			t.Fatalf("write to %s: %v", v.id, err)

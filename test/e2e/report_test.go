@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // The report describes volumes that are in use, and holds none of their keys and passwords.
@@ -23,7 +23,7 @@ func TestReportHoldsNoSecret(t *testing.T) {
 	share.up()
 	disk.up()
 	const foreign = "password-of-another-tool"
-	machine.Sh(t, "zfs", "set", "org.example:password="+foreign, share.datasetName())
+	realhost.Sh(t, "zfs", "set", "org.example:password="+foreign, share.datasetName())
 	master := must[chap.Key](t, "read the master key")(chap.ReadKey(filepath.Join(host.Daemon.Dir, "state/master.key")))
 	secrets := []string{foreign, master.Hex(), chap.NodeKey(master, "node-1").Hex()}
 	for _, key := range plugin.Plaintexts() {
@@ -39,7 +39,7 @@ func TestReportHoldsNoSecret(t *testing.T) {
 		secrets = append(secrets, strings.TrimSpace(string(must[[]byte](t, file)(os.ReadFile(file)))))
 	}
 
-	files := must[map[string]string](t, "unpack")(harness.UnpackReport(strings.NewReader(tarn(t, "report", "-", "--host-root", "/proc/self/root"))))
+	files := must[map[string]string](t, "unpack")(realdaemon.UnpackReport(strings.NewReader(tarn(t, "report", "-", "--host-root", "/proc/self/root"))))
 	for name, content := range files {
 		for i, secret := range secrets {
 			if strings.Contains(content, secret) {

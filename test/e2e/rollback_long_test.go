@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -68,11 +68,11 @@ func TestRollbackIsFinishedAfterACrash(t *testing.T) {
 	l.expandTo(2 * k.sizeBytes)
 	size := strconv.FormatInt(2*k.sizeBytes, 10)
 	withoutDaemon(t, func() {
-		machine.Sh(t, "zfs", "set", "refreservation="+size, fmt.Sprintf(`tarn:rollback={"sizeBytes":%s,"reservedBytes":%s}`, size, size), l.datasetName())
-		machine.Sh(t, "zfs", "rollback", l.datasetName()+"@snapshot-s")
+		realhost.Sh(t, "zfs", "set", "refreservation="+size, fmt.Sprintf(`tarn:rollback={"sizeBytes":%s,"reservedBytes":%s}`, size, size), l.datasetName())
+		realhost.Sh(t, "zfs", "rollback", l.datasetName()+"@snapshot-s")
 	})
 	poll.Within(rpcTimeout).Until(t, "the end of the rollback", func() bool { return l.zfsProperty("tarn:rollback") == "-" })
-	if got := strings.Fields(machine.Sh(t, "zfs", "list", "-Hpo", "volsize,refreservation", l.datasetName())); got[0] != size || got[1] != size {
+	if got := strings.Fields(realhost.Sh(t, "zfs", "list", "-Hpo", "volsize,refreservation", l.datasetName())); got[0] != size || got[1] != size {
 		t.Errorf("the size and the reservation are %q, want %s", got, size)
 	}
 	l.wantPodSees("old", k.sizeBytes)
@@ -111,12 +111,12 @@ func TestRollbackWithoutSpace(t *testing.T) {
 		t.Fatal("the volume has no quota")
 	}
 	zpool := zfs.PoolOf(dataset)
-	machine.Sh(t, "zpool", "sync", zpool)
-	used := must[int64](t, "used")(strconv.ParseInt(strings.TrimSpace(machine.Sh(t, "zfs", "list", "-Hpo", "used", host.Pool.Parent())), 10, 64))
-	machine.Sh(t, "zfs", "set", fmt.Sprint("quota=", used+size/2), host.Pool.Parent())
-	t.Cleanup(func() { machine.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent()) })
+	realhost.Sh(t, "zpool", "sync", zpool)
+	used := must[int64](t, "used")(strconv.ParseInt(strings.TrimSpace(realhost.Sh(t, "zfs", "list", "-Hpo", "used", host.Pool.Parent())), 10, 64))
+	realhost.Sh(t, "zfs", "set", fmt.Sprint("quota=", used+size/2), host.Pool.Parent())
+	t.Cleanup(func() { realhost.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent()) })
 	wantRollbackRefused(t, "the volume is thick", l.id, "empty", "--yes")
-	machine.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent())
+	realhost.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent())
 
 	removeFull := l.volumeSnapshot("full")
 	wantRollbackRefused(t, "expand the claim", l.id, "full", "--yes")

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/test/docs/markdown"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // volumeSnapshot takes a snapshot as external-snapshotter does. The returned function deletes it, and
@@ -75,10 +75,7 @@ func followRollbackPage(t *testing.T) {
 	t.Helper()
 	page := markdown.Parse(string(must[[]byte](t, "read the page")(os.ReadFile("../../docs/operations.md"))))
 	var last string
-	for _, block := range page.Blocks {
-		if page.Headings[block.Section-1] != "roll-a-volume-back" {
-			continue
-		}
+	for _, block := range page.Section("roll-a-volume-back") {
 		for _, c := range must[[]markdown.Command](t, "parse the commands")(block.Commands()) {
 			_, line, isTarn := strings.Cut(strings.Join(c.Argv, " "), "-- /tarn ")
 			if !isTarn {
@@ -136,9 +133,9 @@ func TestRollbackPastForeignSnapshots(t *testing.T) {
 		if err := writeVolume(l.id, strconv.Itoa(i)); err != nil {
 			t.Fatal(err)
 		}
-		machine.Sh(t, "zfs", "snapshot", dataset+"@auto "+strconv.Itoa(i))
+		realhost.Sh(t, "zfs", "snapshot", dataset+"@auto "+strconv.Itoa(i))
 	}
-	machine.Sh(t, "zfs", "bookmark", dataset+"@auto 1", dataset+"#cursor")
+	realhost.Sh(t, "zfs", "bookmark", dataset+"@auto 1", dataset+"#cursor")
 	wantRollbackRefused(t, "--destroy-newer", l.id, "auto 0", "--yes")
 	wantRollbackRefused(t, "not a terminal", l.id, "auto 0", "--destroy-newer")
 	wantPrinted(t, `"rolledBack": true`, "rollback", l.id, "auto 0", "--destroy-newer", "--yes", "-o", "json")
@@ -149,6 +146,6 @@ func TestRollbackPastForeignSnapshots(t *testing.T) {
 	if got, err := readVolume(l.id); got != "0" {
 		t.Errorf("the volume holds %q: %v", got, err)
 	}
-	machine.Sh(t, "zfs", "destroy", dataset+"@auto 0")
+	realhost.Sh(t, "zfs", "destroy", dataset+"@auto 0")
 	wantPrinted(t, "no snapshots of "+l.id, "snapshots", l.id)
 }

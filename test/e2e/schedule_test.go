@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -29,17 +29,17 @@ func TestScheduledSnapshots(t *testing.T) {
 		}
 	}
 	snapshots := func(l *testVolume) string {
-		out := machine.Sh(t, "zfs", "list", "-H", "-t", "snapshot", "-s", "createtxg", "-o", "name,defer_destroy", l.datasetName())
+		out := realhost.Sh(t, "zfs", "list", "-H", "-t", "snapshot", "-s", "createtxg", "-o", "name,defer_destroy", l.datasetName())
 		return strings.Join(strings.Fields(strings.ReplaceAll(out, l.datasetName()+"@", "")), " ")
 	}
 	for _, year := range []string{"2001", "2002", "2003", "2004"} {
 		write(year)
-		machine.Sh(t, "zfs", "snapshot", dataset+"@"+of(year))
+		realhost.Sh(t, "zfs", "snapshot", dataset+"@"+of(year))
 	}
 	write("now")
-	machine.Sh(t, "zfs", "snapshot", dataset+"@foreign", idle.datasetName()+"@"+of("2001"))
-	machine.Sh(t, "zfs", "snapshot", idle.datasetName()+"@"+of("2002"))
-	machine.Sh(t, "ls", filepath.Join(share.zfsProperty("mountpoint"), ".zfs/snapshot", of("2002"))+"/.") // mounts it
+	realhost.Sh(t, "zfs", "snapshot", dataset+"@foreign", idle.datasetName()+"@"+of("2001"))
+	realhost.Sh(t, "zfs", "snapshot", idle.datasetName()+"@"+of("2002"))
+	realhost.Sh(t, "ls", filepath.Join(share.zfsProperty("mountpoint"), ".zfs/snapshot", of("2002"))+"/.") // mounts it
 
 	manifests := tarn(t, "clone", share.id, of("2001"), "--as", "shop/old", "--storage-class", "tarn-nfs")
 	handle := regexp.MustCompile(`(?s)volumeHandle: (\S+).*volumeName: clone-`).FindStringSubmatch(manifests)
@@ -64,7 +64,7 @@ func TestScheduledSnapshots(t *testing.T) {
 	wantText(clone.id, "2001")
 	clone.remove()
 	idle.remove()
-	if left := machine.Sh(t, "zfs", "list", "-H", "-r", "-t", "all", "-o", "name", filepath.Dir(dataset)); strings.Contains(left, "/scheduled") || strings.Contains(left, "tarn-auto") {
+	if left := realhost.Sh(t, "zfs", "list", "-H", "-r", "-t", "all", "-o", "name", filepath.Dir(dataset)); strings.Contains(left, "/scheduled") || strings.Contains(left, "tarn-auto") {
 		t.Errorf("these datasets remain:\n%s", left)
 	}
 }

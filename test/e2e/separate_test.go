@@ -11,26 +11,26 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 )
 
 // startSeparate starts a controller and a node as two processes, with a pool and
 // an instance name of their own.
-func startSeparate(t *testing.T) (controller, node *harness.Daemon) {
+func startSeparate(t *testing.T) (controller, node *realdaemon.Daemon) {
 	t.Helper()
-	pool := harness.Pool{Name: "separate", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "separate-"))}
+	pool := realdaemon.Pool{Name: "separate", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "separate-"))}
 	if err := pool.Up(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(pool.Down(context.Background()), harness.RemoveDir(pool.Dir)); err != nil {
+		if err := errors.Join(pool.Down(context.Background()), realdaemon.RemoveDir(pool.Dir)); err != nil {
 			t.Error(err)
 		}
 	})
 	masterKey, nodeKey := filepath.Join(pool.Dir, "master.key"), filepath.Join(pool.Dir, "node.key")
-	daemon := func(mode string, args ...string) *harness.Daemon {
-		return &harness.Daemon{Dir: filepath.Join(pool.Dir, mode), Pool: "p=" + pool.Parent(),
+	daemon := func(mode string, args ...string) *realdaemon.Daemon {
+		return &realdaemon.Daemon{Dir: filepath.Join(pool.Dir, mode), Pool: "p=" + pool.Parent(),
 			Args: append(args, "--mode", mode, "--instance", "separate")}
 	}
 	controller, node = daemon("controller", "--master-key-file", masterKey), daemon("node", "--node-key-file", nodeKey)
@@ -38,7 +38,7 @@ func startSeparate(t *testing.T) (controller, node *harness.Daemon) {
 	if err := os.WriteFile(nodeKey, []byte(chap.NodeKey(master, "node-1").Hex()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, d := range []*harness.Daemon{controller, node} {
+	for _, d := range []*realdaemon.Daemon{controller, node} {
 		t.Cleanup(d.Kill)
 		if err := errors.Join(d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
 			t.Fatalf("%v\n%s", err, d.Log())

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -241,7 +241,7 @@ func mapperUUID(t *testing.T, l *testVolume) string {
 
 func services(t *testing.T, verb, name string) {
 	t.Helper()
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // foreignBackstore is where `targetcli /backstores/block create` puts a disk.
@@ -24,7 +24,7 @@ type takeover struct {
 }
 
 func TestTakeoverFromAnotherDriver(t *testing.T) {
-	t.Cleanup(func() { machine.Sh(t, "rm", "-f", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock") }) // from sharenfs
+	t.Cleanup(func() { realhost.Sh(t, "rm", "-f", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock") }) // from sharenfs
 	for _, k := range kinds[:2] {
 		t.Run(k.name, func(t *testing.T) {
 			o := takeover{t, k, host.Pool.Name + "/k8s/pvc-1"}
@@ -47,7 +47,7 @@ func TestTakeoverFromAnotherDriver(t *testing.T) {
 			}
 			l.remove() // a late deletion must not reach the dataset
 			o.whileMounted(func(dir string) { o.wantFiles(dir, "data", "kept") })
-			machine.Sh(t, "zfs", "rollback", o.dataset+"@before-tarn")
+			realhost.Sh(t, "zfs", "rollback", o.dataset+"@before-tarn")
 			o.whileMounted(func(dir string) { o.wantFiles(dir, "kept") })
 		})
 	}
@@ -58,17 +58,17 @@ func (o takeover) isDisk() bool { return o.kind.protocol() != "nfs" }
 // provision creates and exports the volume as democratic-csi does.
 func (o takeover) provision() {
 	t := o.t
-	t.Cleanup(func() { machine.Unmounting(t, "zfs", "destroy", "-r", filepath.Dir(o.dataset)) })
+	t.Cleanup(func() { realhost.Unmounting(t, "zfs", "destroy", "-r", filepath.Dir(o.dataset)) })
 	if o.isDisk() {
-		machine.Sh(t, "zfs", "create", "-ps", "-V", "64M", o.dataset)
-		machine.Sh(t, "mkfs.ext4", "-q", machine.Device(t, o.dataset))
+		realhost.Sh(t, "zfs", "create", "-ps", "-V", "64M", o.dataset)
+		realhost.Sh(t, "mkfs.ext4", "-q", realhost.Device(t, o.dataset))
 	} else {
-		machine.Sh(t, "zfs", "create", "-p", "-o", "refquota=64M", "-o", "sharenfs=on", o.dataset)
+		realhost.Sh(t, "zfs", "create", "-p", "-o", "refquota=64M", "-o", "sharenfs=on", o.dataset)
 	}
 	o.whileMounted(func(dir string) { keep(t, dir) })
 	if o.isDisk() {
-		machine.Sh(t, "mkdir", "-p", foreignBackstore)
-		for _, setting := range [][2]string{{"control", "udev_path=" + machine.Device(t, o.dataset)}, {"enable", "1"}} {
+		realhost.Sh(t, "mkdir", "-p", foreignBackstore)
+		for _, setting := range [][2]string{{"control", "udev_path=" + realhost.Device(t, o.dataset)}, {"enable", "1"}} {
 			if err := os.WriteFile(filepath.Join(foreignBackstore, setting[0]), []byte(setting[1]), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -81,8 +81,8 @@ func (o takeover) follow(heading string) {
 	t := o.t
 	text := string(must[[]byte](t, "read the page")(os.ReadFile("../../docs/migrating.md")))
 	page := markdown.Parse(strings.NewReplacer("tank/", host.Pool.Name+"/", "--protocol nfs", "--protocol "+o.kind.protocol()).Replace(text))
-	for _, block := range page.Blocks {
-		if page.Headings[block.Section-1] != heading || block.Language != "console" || o.isDisk() && strings.Contains(block.Text, "sharenfs") {
+	for _, block := range page.Section(heading) {
+		if block.Language != "console" || o.isDisk() && strings.Contains(block.Text, "sharenfs") {
 			continue
 		}
 		for line := range strings.Lines(block.Text) {
@@ -90,12 +90,12 @@ func (o takeover) follow(heading string) {
 			case "kubectl":
 			case "targetcli":
 				if o.isDisk() && words[1] == "/backstores/block" {
-					machine.Sh(t, "rmdir", foreignBackstore, filepath.Dir(foreignBackstore))
+					realhost.Sh(t, "rmdir", foreignBackstore, filepath.Dir(foreignBackstore))
 				}
 			case "tarn":
 				tarn(t, words[1:]...)
 			default:
-				machine.Unmounting(t, words[0], words[1:]...)
+				realhost.Unmounting(t, words[0], words[1:]...)
 			}
 		}
 	}
@@ -103,12 +103,12 @@ func (o takeover) follow(heading string) {
 
 func (o takeover) whileMounted(use func(dir string)) {
 	if !o.isDisk() {
-		use(strings.TrimSpace(machine.Sh(o.t, "zfs", "get", "-Ho", "value", "mountpoint", o.dataset)))
+		use(strings.TrimSpace(realhost.Sh(o.t, "zfs", "get", "-Ho", "value", "mountpoint", o.dataset)))
 		return
 	}
 	dir := o.t.TempDir()
-	machine.Sh(o.t, "mount", machine.Device(o.t, o.dataset), dir)
-	defer machine.Sh(o.t, "umount", dir)
+	realhost.Sh(o.t, "mount", realhost.Device(o.t, o.dataset), dir)
+	defer realhost.Sh(o.t, "umount", dir)
 	use(dir)
 }
 

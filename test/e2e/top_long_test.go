@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -27,12 +27,12 @@ func TestTopFollowsEncryptedVolumesThroughTheTrash(t *testing.T) {
 	class := map[string]string{"keepDeleted": "1h", "relock": "onUnpublish"}
 	both := []*testVolume{createClaimed(t, kinds[0].withKey(), class), createClaimed(t, kinds[3].withKey(), class)}
 	top.use(transferBytes, both...)
-	machine.Sh(t, "zfs", "snapshot", both[0].datasetName()+"@top")
+	realhost.Sh(t, "zfs", "snapshot", both[0].datasetName()+"@top")
 	transfer(t, both[0].data())
 	transfer(t, both[1].data())
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	checkUsageOverHTTP(t, both)
-	machine.Sh(t, "zfs", "destroy", both[0].datasetName()+"@top")
+	realhost.Sh(t, "zfs", "destroy", both[0].datasetName()+"@top")
 	wantPrinted(t, "shop/block", "top", "--interval", "100ms")
 	for _, l := range both {
 		l.down()
@@ -54,7 +54,7 @@ func checkUsageOverHTTP(t *testing.T, both []*testVolume) {
 		return strings.Contains(metrics, "\ntarn_volume_metrics_current 1\n")
 	})
 	for _, l := range both {
-		space := strings.Fields(machine.Sh(t, "zfs", "list", "-Hpo", "used,usedbysnapshots", l.datasetName()))
+		space := strings.Fields(realhost.Sh(t, "zfs", "list", "-Hpo", "used,usedbysnapshots", l.datasetName()))
 		want := map[string]float64{"written_bytes_total": 2 * transferBytes}
 		for i, name := range []string{"used_bytes", "snapshot_bytes"} {
 			want[name] = must[float64](t, name)(strconv.ParseFloat(space[i], 64))
@@ -75,23 +75,23 @@ func checkUsageOverHTTP(t *testing.T, both []*testVolume) {
 
 // barePool has no daemon. Its volumes have only the properties that tarn top needs.
 type barePool struct {
-	harness.Pool
+	realdaemon.Pool
 	t *testing.T
 }
 
 func newBarePool(t *testing.T) barePool {
 	t.Helper()
-	p := barePool{harness.Pool{Name: "top", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "top-"))}, t}
+	p := barePool{realdaemon.Pool{Name: "top", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "top-"))}, t}
 	if err := p.Up(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(p.Down(context.Background()), harness.RemoveDir(p.Dir)); err != nil {
+		if err := errors.Join(p.Down(context.Background()), realdaemon.RemoveDir(p.Dir)); err != nil {
 			t.Error(err)
 		}
 	})
 	// zfs(8) would read the whole mount table for each mount.
-	machine.Sh(t, "zfs", "set", "mountpoint=legacy", p.Parent())
+	realhost.Sh(t, "zfs", "set", "mountpoint=legacy", p.Parent())
 	return p
 }
 
@@ -99,7 +99,7 @@ func (p barePool) dir(name string) string { return filepath.Join(p.Dir, "volumes
 
 func (p barePool) add(name string) error {
 	return errors.Join(os.MkdirAll(p.dir(name), 0o755),
-		machine.Run("zfs", "create", "-o", "tarn:name="+name, "-o", `tarn:owner={"claim":"`+name+`"}`, p.Parent()+"/"+name))
+		realhost.Run("zfs", "create", "-o", "tarn:name="+name, "-o", `tarn:owner={"claim":"`+name+`"}`, p.Parent()+"/"+name))
 }
 
 func (p barePool) mount(name string) error {
@@ -125,22 +125,22 @@ func (p barePool) touch(name string) {
 // ZFS reuses the IDs of destroyed datasets after an import.
 func TestTopFollowsReusedIDs(t *testing.T) {
 	p := newBarePool(t)
-	top := startTop(t, p.Pool, "--directory-address", harness.Address) // the pool may be absent
+	top := startTop(t, p.Pool, "--directory-address", realdaemon.Address) // the pool may be absent
 	nameByID, written := map[string]string{}, map[string]float64{}
 	for i := range 20 {
 		name := fmt.Sprint("v", i)
-		machine.Unmounting(t, "zpool", "export", p.Name)
-		machine.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", p.Dir, p.Name)
+		realhost.Unmounting(t, "zpool", "export", p.Name)
+		realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", p.Dir, p.Name)
 		p.check(p.add(name), p.mount(name))
 		p.touch(name) // the listing can still have the previous volume
 		top.awaitClaim(name)
-		id := machine.Sh(t, "zfs", "list", "-Ho", "objsetid", p.Parent()+"/"+name)
+		id := realhost.Sh(t, "zfs", "list", "-Ho", "objsetid", p.Parent()+"/"+name)
 		top.mu.Lock()
 		early := top.totals[name].WrittenBytes
 		top.mu.Unlock()
 		p.touch(name)
 		top.wantWritten(name, early+1000)
-		p.check(p.unmount(name), machine.Run("zfs", "destroy", p.Parent()+"/"+name))
+		p.check(p.unmount(name), realhost.Run("zfs", "destroy", p.Parent()+"/"+name))
 		if former, reused := nameByID[id]; reused {
 			top.wantWritten(former, written[former])
 			return
@@ -160,7 +160,7 @@ func TestTopStartsNoProcessForManyVolumes(t *testing.T) {
 	defer each(p.unmount)
 	p.touch("v1") // before the start, so it must not count
 	top := startTop(t, p.Pool)
-	watch := must[*harness.Children](t, "watch tarn top")(harness.WatchChildren(top.pid))
+	watch := must[*realdaemon.Children](t, "watch tarn top")(realdaemon.WatchChildren(top.pid))
 	defer watch.Close()
 	u := top.refresh()
 	t.Logf("a refresh takes %.2f s", u.Seconds)

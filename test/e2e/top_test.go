@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -39,10 +39,10 @@ type runningTop struct {
 }
 
 // startTop runs `tarn top` until the test ends, and then checks that it has started no process.
-func startTop(t *testing.T, pool harness.Pool, args ...string) *runningTop {
+func startTop(t *testing.T, pool realdaemon.Pool, args ...string) *runningTop {
 	t.Helper()
-	binary := filepath.Join(must[string](t, "find the program")(harness.Root()), "bin", "tarn")
-	args = append(args, "-o", "json", "--pool", "p="+pool.Parent(), "--address", harness.Address, "--run-dir", t.TempDir())
+	binary := filepath.Join(must[string](t, "find the program")(realdaemon.Root()), "bin", "tarn")
+	args = append(args, "-o", "json", "--pool", "p="+pool.Parent(), "--address", realdaemon.Address, "--run-dir", t.TempDir())
 	cmd := exec.Command(binary, append([]string{"top", "--count", "0", "--interval", "500ms"}, args...)...)
 	// These are the only programs that the command can find, and they leave a mark.
 	tools := t.TempDir()

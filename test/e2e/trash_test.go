@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -87,12 +87,12 @@ func TestTrashYieldsSpace(t *testing.T) {
 		l.remove()
 	}
 	zpool, _, _ := strings.Cut(host.Pool.Parent(), "/")
-	machine.Sh(t, "zpool", "sync", zpool)
-	free := must[int](t, "available")(strconv.Atoi(strings.TrimSpace(machine.Sh(t, "zfs", "list", "-Hpo", "available", zpool))))
-	machine.Sh(t, "zfs", "create", "-o", "mountpoint=none", "-o", fmt.Sprint("reservation=", free-size/4), zpool+"/filler")
-	defer machine.Sh(t, "zfs", "destroy", zpool+"/filler")
+	realhost.Sh(t, "zpool", "sync", zpool)
+	free := must[int](t, "available")(strconv.Atoi(strings.TrimSpace(realhost.Sh(t, "zfs", "list", "-Hpo", "available", zpool))))
+	realhost.Sh(t, "zfs", "create", "-o", "mountpoint=none", "-o", fmt.Sprint("reservation=", free-size/4), zpool+"/filler")
+	defer realhost.Sh(t, "zfs", "destroy", zpool+"/filler")
 	poll.Within(rpcTimeout).Every(time.Second).Until(t, "the eviction of the oldest volume", func() bool {
-		return !strings.Contains(machine.Sh(t, "zfs", "list", "-r", zpool), "/first.")
+		return !strings.Contains(realhost.Sh(t, "zfs", "list", "-r", zpool), "/first.")
 	})
 	wantTrash := func(n int) {
 		t.Helper()
@@ -109,9 +109,9 @@ func TestTrashYieldsSpace(t *testing.T) {
 // limitParent gives the parent dataset a quota for one test, and empties the trash afterwards.
 func limitParent(t *testing.T, quota string) {
 	t.Helper()
-	machine.Sh(t, "zfs", "set", "quota="+quota, host.Pool.Parent())
+	realhost.Sh(t, "zfs", "set", "quota="+quota, host.Pool.Parent())
 	t.Cleanup(func() {
-		machine.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent())
+		realhost.Sh(t, "zfs", "set", "quota=none", host.Pool.Parent())
 		if _, err := host.Daemon.Command(context.Background(), "trash", "empty", "--yes"); err != nil {
 			t.Error(err)
 		}
@@ -128,7 +128,7 @@ func filled(t *testing.T, name string, bytes int64, class map[string]string) *te
 	if err := os.WriteFile(l.zfsProperty("mountpoint")+"/data", data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "zpool", "sync", host.Pool.Name)
+	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	return l
 }
 
@@ -171,7 +171,7 @@ func TestTrashIsKeptWithoutAGain(t *testing.T) {
 	filled(t, "small", 1<<20, keptClass).remove()
 	limitParent(t, "100M")
 	damaged := createV1(t, kinds[0], "damaged", 8<<20, nil, keptClass)
-	machine.Sh(t, "zfs", "set", "tarn:request={", damaged.datasetName())
+	realhost.Sh(t, "zfs", "set", "tarn:request={", damaged.datasetName())
 	damaged.remove()
 	defer createV1(t, kinds[0], "reserved", 92<<20, nil, thickClass).remove()
 	// The start of the daemon checks the headroom.
@@ -207,7 +207,7 @@ func TestTrashYieldsAChainOfClones(t *testing.T) {
 func TestTrashYieldsToASnapshotButNotToAnOversizedCopy(t *testing.T) {
 	l := filled(t, "thick", 5<<20, nil)
 	defer l.remove()
-	machine.Sh(t, "zfs", "set", "refreservation=6M", l.datasetName())
+	realhost.Sh(t, "zfs", "set", "refreservation=6M", l.datasetName())
 	filled(t, "deleted", 5<<20, keptClass).remove()
 	filled(t, "newer", 1<<10, keptClass).remove()
 	limitParent(t, "14M")

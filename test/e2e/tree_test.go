@@ -15,7 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"
 )
@@ -32,7 +32,7 @@ func TestTree(t *testing.T) {
 			w := tree.World{
 				Conn: host.Daemon.Conn(), Parameters: k.parameters, Block: k.block, Unit: 16 << 20, Steps: steps, Timeout: rpcTimeout,
 				Write: writeVolume, Read: readVolume,
-				Left: func() ([]string, error) { return harness.State(host.Pool, host.Daemon.Dir) },
+				Left: func() ([]string, error) { return realdaemon.State(host.Pool, host.Daemon.Dir) },
 			}
 			rapid.Check(t, func(rt *rapid.T) { tree.Check(rt, w) })
 		})

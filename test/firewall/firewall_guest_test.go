@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 const (
@@ -73,23 +73,23 @@ func script(t *testing.T, lines ...string) string {
 func createNetwork(t *testing.T) {
 	t.Helper()
 	for _, name := range []string{pod, node, storage} {
-		machine.Sh(t, "ip", "netns", "add", name)
-		t.Cleanup(func() { machine.Sh(t, "ip", "netns", "delete", name) })
+		realhost.Sh(t, "ip", "netns", "add", name)
+		t.Cleanup(func() { realhost.Sh(t, "ip", "netns", "delete", name) })
 	}
-	machine.Sh(t, "ip", "-n", node, "-batch", script(t,
+	realhost.Sh(t, "ip", "-n", node, "-batch", script(t,
 		"link add pod0 type veth peer name eth0 netns "+pod, "link add eth0 type veth peer name eth0 netns "+storage,
 		"address add 198.51.100.1/24 dev pod0", "address add 2001:db8:1::1/64 dev pod0 nodad", "link set pod0 up",
 		"address add 192.0.2.21/24 dev eth0", "address add 2001:db8::21/64 dev eth0 nodad", "link set eth0 up"))
-	machine.Sh(t, "ip", "-n", pod, "-batch", script(t,
+	realhost.Sh(t, "ip", "-n", pod, "-batch", script(t,
 		"address add 198.51.100.2/24 dev eth0", "address add 2001:db8:1::2/64 dev eth0 nodad", "link set eth0 up",
 		"route add 0.0.0.0/0 via 198.51.100.1", "route add ::/0 via 2001:db8:1::1"))
-	machine.Sh(t, "ip", "-n", storage, "-batch", script(t,
+	realhost.Sh(t, "ip", "-n", storage, "-batch", script(t,
 		"address add 192.0.2.10/24 dev eth0", "address add 192.0.2.11/24 dev eth0", "address add 2001:db8::10/64 dev eth0 nodad",
 		"link set eth0 up", "link set lo up"))
 	for _, setting := range []string{"ipv4/ip_forward", "ipv6/conf/all/forwarding"} {
 		must(t, inside(node, func() error { return os.WriteFile("/proc/sys/net/"+setting, []byte("1"), 0o600) }))
 	}
-	machine.Sh(t, "ip", "netns", "exec", node, "nft", "-f", script(t, networkPlugin))
+	realhost.Sh(t, "ip", "netns", "exec", node, "nft", "-f", script(t, networkPlugin))
 	for _, port := range []string{":2049", ":3260", ":443", ":9802", ":9806"} {
 		must(t, inside(storage, func() error {
 			listener, err := net.Listen("tcp", port)
@@ -124,7 +124,7 @@ func TestRulesBlockPodsAndAllowTheNode(t *testing.T) {
 	reaches(pod, blocked...)
 
 	for range 2 {
-		machine.Sh(t, "ip", "netns", "exec", node, "nft", "-f", "../../deploy/firewall/tarn.nft")
+		realhost.Sh(t, "ip", "netns", "exec", node, "nft", "-f", "../../deploy/firewall/tarn.nft")
 	}
 	for _, to := range blocked {
 		var failure net.Error
@@ -136,7 +136,7 @@ func TestRulesBlockPodsAndAllowTheNode(t *testing.T) {
 	reaches(pod, "192.0.2.10:443", "[2001:db8::10]:443", "192.0.2.11:2049")
 	reaches(pod, "192.0.2.10:9802", "192.0.2.10:9806") // as Tarn's router does
 
-	rules := machine.Sh(t, "ip", "netns", "exec", node, "nft", "list", "table", "inet", "tarn")
+	rules := realhost.Sh(t, "ip", "netns", "exec", node, "nft", "list", "table", "inet", "tarn")
 	if strings.Count(rules, " drop") != 2 || strings.Contains(rules, "packets 0 ") {
 		t.Errorf("want two rules after a reload, each with dropped packets:\n%s", rules)
 	}

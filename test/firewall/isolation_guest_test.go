@@ -15,7 +15,7 @@ import (
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/tarn-csi/tarn/pkg/node/isolate"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 const (
@@ -29,13 +29,13 @@ var servers = isolate.Servers{Hosts: []string{"192.0.2.10", "2001:db8::10"}, Por
 
 func ip(t *testing.T, namespace string, lines ...string) {
 	t.Helper()
-	machine.Sh(t, "ip", "-n", namespace, "-batch", script(t, lines...))
+	realhost.Sh(t, "ip", "-n", namespace, "-batch", script(t, lines...))
 }
 
 func nft(t *testing.T, namespace string, lines ...string) (out string) {
 	t.Helper()
 	must(t, inside(namespace, func() (err error) {
-		out, err = machine.Output("nft", "-f", script(t, lines...))
+		out, err = realhost.Output("nft", "-f", script(t, lines...))
 		return err
 	}))
 	return out
@@ -200,7 +200,7 @@ func TestIsolationByInterface(t *testing.T) {
 		{"overlay", "address add 203.0.113.5/30 dev wire\nlink add gate type vxlan id 1 remote 203.0.113.6 dstport 4789", nil, []string{routed}, []string{masqueraded}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			machine.Sh(t, "ip", "netns", "add", other)
+			realhost.Sh(t, "ip", "netns", "add", other)
 			defer ip(t, node, "link delete gate", "link delete wire", "netns delete "+other)
 			ip(t, node, "link add wire up type veth peer name wire netns "+other, c.links, "address add 203.0.113.129/25 dev gate", "link set gate up")
 			uplink := "link set wire name eth0"

@@ -26,8 +26,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // handle is a volume ID in the kubelet's format for ephemeral volumes.
@@ -528,7 +528,7 @@ func TestPersistentVolumesAreNoPods(t *testing.T) {
 		p.flaky.left = -1
 		persistent()
 		p.must(p.unpublish(handle))
-		if list, err := p.below(); err != nil || len(list) != 1 || harness.IsContainer(list[0]) {
+		if list, err := p.below(); err != nil || len(list) != 1 || realdaemon.IsContainer(list[0]) {
 			t.Fatalf("%q, %v", list, err)
 		}
 		if left := p.left(); slices.ContainsFunc(left, func(s string) bool { return strings.Contains(s, "/ephemeral/") }) {

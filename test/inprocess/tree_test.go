@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"pgregory.net/rapid"
 
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"
 )
@@ -78,7 +78,7 @@ func (d *Driver) readFile(volumeID string) (string, error) {
 func (d *Driver) below() ([]string, error) {
 	var list []string
 	for _, name := range d.Storage.Pool.Names() {
-		if below, ok := strings.CutPrefix(name, storage.Parent+"/"); ok && !harness.IsContainer(below) {
+		if below, ok := strings.CutPrefix(name, storage.Parent+"/"); ok && !realdaemon.IsContainer(below) {
 			list = append(list, name)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/vm"
+	"github.com/tarn-csi/tarn/test/lab/vm"
 )
 
 // TestInstall builds the release files of the last commit, and follows the story on each system.

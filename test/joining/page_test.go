@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/command/join"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 var (
@@ -63,9 +63,9 @@ func (s *site) settle() {
 // commands returns those in the first block of a section, as they would be without Kubernetes.
 func (s *site) commands(page, anchor string) []markdown.Command {
 	d := markdown.Parse(strings.ReplaceAll(s.page(page), "kubectl -n tarn exec deployment/tarn-router -- /", ""))
-	i := slices.IndexFunc(d.Blocks, func(b markdown.Block) bool { return d.Headings[b.Section-1] == anchor })
-	s.equal(anchor+" has a block", i >= 0, true)
-	list, err := d.Blocks[i].Commands()
+	blocks := d.Section(anchor)
+	s.equal(anchor+" has a block", len(blocks) > 0, true)
+	list, err := blocks[0].Commands()
 	s.must(err)
 	return list
 }

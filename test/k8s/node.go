@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/test/vm"
+	"github.com/tarn-csi/tarn/test/lab/vm"
 )
 
 // The test's own images. hack/k8s/containerd.toml also refers to the first.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -62,7 +62,7 @@ const (
 func (m *Trio) StartNode(flags string) {
 	m.T.Helper()
 	if DiskProtocol == "nvme" {
-		flags += " --protocols " + harness.AllProtocols
+		flags += " --protocols " + realdaemon.AllProtocols
 	}
 	StartDaemon(m.Node, strings.Fields(flags)...)
 }

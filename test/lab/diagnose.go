@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/test/lab/vm"
 	"github.com/tarn-csi/tarn/test/poll"
-	"github.com/tarn-csi/tarn/test/vm"
 )
 
 // endOfJournal prints enough lines to cover a takeover and the return of the other host.

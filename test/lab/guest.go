@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/vm"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/vm"
 )
 
 // These limit a boot, a script and a CSI call.
@@ -48,7 +48,7 @@ type Guest struct {
 // NewGuest returns a stopped guest. flags are options of hack/vm/run. The end of the test cuts its power.
 func NewGuest(t *testing.T, name string, flags ...string) *Guest {
 	t.Helper()
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // AdaptNames replaces the names and addresses of the manual's examples with those of the guests.
@@ -31,7 +31,7 @@ func (c *Cluster) Lines(section string, n int) []string {
 		c.Node.Must(err)
 		page, section = markdown.Parse(string(text)), anchor
 	}
-	blocks := slices.DeleteFunc(slices.Clone(page.Blocks), func(b markdown.Block) bool { return page.Headings[b.Section-1] != section })
+	blocks := page.Section(section)
 	if n >= len(blocks) {
 		c.T.Fatalf("the section %s has only %d blocks", section, len(blocks))
 	}

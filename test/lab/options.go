@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // NumberFrom returns the positive number in an environment variable.
@@ -23,6 +23,6 @@ func NumberFrom(t *testing.T, variable, byDefault string) int {
 
 // DiskProtocol is the protocol of the writers' disks in TestMigrate and in the failover tests. diskSettings enables it on a host.
 var (
-	DiskProtocol = harness.DiskProtocol()
-	diskSettings = harness.SettingsFor(DiskProtocol)
+	DiskProtocol = realdaemon.DiskProtocol()
+	diskSettings = realdaemon.SettingsFor(DiskProtocol)
 )

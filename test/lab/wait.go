@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tarn-csi/tarn/test/lab/vm"
 	"github.com/tarn-csi/tarn/test/poll"
-	"github.com/tarn-csi/tarn/test/vm"
 )
 
 // Patience limits a wait for the cluster.

@@ -22,7 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -37,7 +37,7 @@ const (
 type fleet struct {
 	*site
 	hosts  []*simulated
-	daemon *harness.Daemon
+	daemon *realdaemon.Daemon
 	router client
 }
 
@@ -73,7 +73,7 @@ func startFleet(t *testing.T) *fleet {
 	}
 	dir := t.TempDir()
 	must(t, os.WriteFile(dir+"/router.yaml", []byte(settings), 0o600))
-	f.daemon = &harness.Daemon{Dir: dir, Args: []string{"--config", dir + "/router.yaml", "--log-level", "info"}}
+	f.daemon = &realdaemon.Daemon{Dir: dir, Args: []string{"--config", dir + "/router.yaml", "--log-level", "info"}}
 	t.Cleanup(f.daemon.Kill)
 	must(t, f.daemon.Start(t.Context()))
 	f.router = client{ControllerClient: csi.NewControllerClient(f.daemon.Conn()), t: t}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // plant creates a file, and removes it at the end of the test.
@@ -25,7 +25,7 @@ func plant(t *testing.T, path, content string) {
 
 func TestGuestAttachSurvivesDatabaseFaults(t *testing.T) {
 	disk := export(t, size, portal4).allow(guestInitiator, nil)
-	database := machine.ISCSIDatabase()
+	database := realhost.ISCSIDatabase()
 	record := "/nodes/" + disk.iqn + "/127.0.0.1,3260"
 	attach := func(t *testing.T) string {
 		t.Helper()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestGuestSessionOutlastsRefusals(t *testing.T) {
@@ -35,7 +35,7 @@ func TestGuestSessionFollowsUnderMultipath(t *testing.T) {
 	if !strings.HasPrefix(v.device.Path, "/dev/dm-") {
 		t.Fatalf("multipathd did not claim %s", v.device.Path)
 	}
-	machine.Sh(t, "multipathd", "reload", "map", strings.TrimPrefix(v.device.Path, "/dev/")) // lowers the timeout again
+	realhost.Sh(t, "multipathd", "reload", "map", strings.TrimPrefix(v.device.Path, "/dev/")) // lowers the timeout again
 	v.announce()
 	v.down()
 	v.stayDown(200 * time.Second)

@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach/iscsi/redirect"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -47,23 +47,23 @@ func newMovingVolume(t *testing.T) *movingVolume {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	machine.Sh(t, "mkfs.ext4", "-q", v.device.Path)
-	machine.Sh(t, "mount", v.device.Path, dir)
+	realhost.Sh(t, "mkfs.ext4", "-q", v.device.Path)
+	realhost.Sh(t, "mount", v.device.Path, dir)
 	var writer sync.WaitGroup
 	var want string
 	writer.Go(func() { want = v.writeRecords(t.Context(), dir+"/log") })
 	t.Cleanup(func() {
 		if t.Failed() {
 			// The logout releases a writer that waits for the target.
-			t.Log(machine.Sh(t, "dmesg", "--level", "err,warn"), v.follower.logout(context.Background(), v.session()))
+			t.Log(realhost.Sh(t, "dmesg", "--level", "err,warn"), v.follower.logout(context.Background(), v.session()))
 		}
 		writer.Wait()
-		machine.Sh(t, "umount", dir)
-		machine.Sh(t, "mount", v.device.Path, dir)
+		realhost.Sh(t, "umount", dir)
+		realhost.Sh(t, "mount", v.device.Path, dir)
 		if got, err := os.ReadFile(dir + "/log"); err != nil || string(got) != want {
 			t.Errorf("the disk has %d of %d acknowledged bytes: %v", len(got), len(want), err)
 		}
-		machine.Sh(t, "umount", dir)
+		realhost.Sh(t, "umount", dir)
 		if err := v.follower.Detach(context.Background(), target); err != nil {
 			t.Error(err)
 		}

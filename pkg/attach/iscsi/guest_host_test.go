@@ -11,15 +11,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // The test takes the place of iscsid.socket, whose service fails without the file.
 func TestGuestLoginNamesTheMissingInitiatorName(t *testing.T) {
 	const file = "/" + nameFile
 	services := os.Getenv("TARN_TREE") + "/hack/vm/services"
-	machine.Sh(t, services, "stop", "iscsi")
-	t.Cleanup(func() { machine.Sh(t, services, "start", "iscsi") })
+	realhost.Sh(t, services, "stop", "iscsi")
+	t.Cleanup(func() { realhost.Sh(t, services, "start", "iscsi") })
 	socket, err := net.Listen("unix", iscsidSocket)
 	if err := errors.Join(err, os.Rename(file, file+".away")); err != nil {
 		t.Fatal(err)

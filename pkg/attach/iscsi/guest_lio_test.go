@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // These tests need a real zvol behind the kernel's own target, and the real
@@ -32,7 +32,7 @@ const (
 	hba      = configfs + "/core/iblock_0"
 )
 
-var pool = machine.Pool{Name: "tarnattach", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
+var pool = realhost.Pool{Name: "tarnattach", Bytes: 8 << 30, Options: []string{"-O", "volmode=dev"}}
 
 var makePool = sync.OnceValue(func() error {
 	afterAll = pool.Down
@@ -69,9 +69,9 @@ func exportAs(t *testing.T, uuid string, sizeBytes int64, portals ...string) lio
 		t.Fatal(err)
 	}
 	l := lio{t: t, zvol: pool.Name + "/" + uuid, iqn: "iqn.2026-01.io.github.tarn-csi:test:" + uuid, serial: uuid}
-	machine.Sh(t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-V", fmt.Sprint(sizeBytes), l.zvol)
+	realhost.Sh(t, "zfs", "create", "-s", "-o", "volblocksize=16k", "-V", fmt.Sprint(sizeBytes), l.zvol)
 	pool.DestroyAtEnd(t, l.zvol)
-	l.path = machine.Device(t, l.zvol)
+	l.path = realhost.Device(t, l.zvol)
 	t.Cleanup(func() { l.down() })
 	l.build(portals...)
 	l.write(l.tpgt()+"/enable", "1")
@@ -220,10 +220,10 @@ func (l lio) nothingLeft(what string) {
 	if out, err := exec.Command("iscsiadm", "-m", "node", "-T", l.iqn).CombinedOutput(); err == nil {
 		l.t.Errorf("%s: a record is left: %s", what, out)
 	}
-	if _, err := os.Stat(machine.ISCSIDatabase() + "/nodes/" + l.iqn); err == nil {
+	if _, err := os.Stat(realhost.ISCSIDatabase() + "/nodes/" + l.iqn); err == nil {
 		l.t.Errorf("%s: the record's directory is left", what)
 	}
-	if left, _ := filepath.Glob(machine.ISCSIDatabase() + "/.tarn-*"); len(left) > 0 {
+	if left, _ := filepath.Glob(realhost.ISCSIDatabase() + "/.tarn-*"); len(left) > 0 {
 		l.t.Errorf("%s: unfinished records are left: %v", what, left)
 	}
 }

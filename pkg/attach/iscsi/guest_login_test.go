@@ -17,7 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // open-iscsi's own defaults wait two minutes for each of these.
@@ -55,10 +55,10 @@ func TestGuestLoginIsBounded(t *testing.T) {
 // blackhole drops packets to a local port.
 func blackhole(t *testing.T, port int) {
 	t.Helper()
-	machine.Sh(t, "nft", "add", "table", "inet", "tarnblackhole")
-	machine.Sh(t, "nft", "add", "chain", "inet", "tarnblackhole", "in", "{ type filter hook input priority 0 ; }")
-	machine.Sh(t, "nft", "add", "rule", "inet", "tarnblackhole", "in", "tcp", "dport", fmt.Sprint(port), "drop")
-	t.Cleanup(func() { machine.Sh(t, "nft", "delete", "table", "inet", "tarnblackhole") })
+	realhost.Sh(t, "nft", "add", "table", "inet", "tarnblackhole")
+	realhost.Sh(t, "nft", "add", "chain", "inet", "tarnblackhole", "in", "{ type filter hook input priority 0 ; }")
+	realhost.Sh(t, "nft", "add", "rule", "inet", "tarnblackhole", "in", "tcp", "dport", fmt.Sprint(port), "drop")
+	t.Cleanup(func() { realhost.Sh(t, "nft", "delete", "table", "inet", "tarnblackhole") })
 }
 
 func TestGuestSecondPortalServes(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -33,8 +33,8 @@ func withMultipathd(t *testing.T, text string) {
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "modprobe", "-a", "dm_multipath", "dm_round_robin")
-	machine.Sh(t, "multipathd")
+	realhost.Sh(t, "modprobe", "-a", "dm_multipath", "dm_round_robin")
+	realhost.Sh(t, "multipathd")
 	t.Cleanup(func() {
 		_ = exec.Command("multipathd", "shutdown").Run() // it may end before it answers
 		testpoll.Until(t, "the end of multipathd", func() bool { return exec.Command("pgrep", "-x", "multipathd").Run() != nil })
@@ -50,7 +50,7 @@ func TestGuestMultipath(t *testing.T) {
 	a := guestAttacher(io.Discard)
 	target := l.target(portal4)
 	t.Cleanup(func() {
-		if out := machine.Sh(t, "dmsetup", "ls", "--target", "multipath"); !strings.Contains(out, "No devices") {
+		if out := realhost.Sh(t, "dmsetup", "ls", "--target", "multipath"); !strings.Contains(out, "No devices") {
 			t.Errorf("a map is left: %s", out)
 		}
 	})
@@ -64,7 +64,7 @@ func TestGuestMultipath(t *testing.T) {
 	l.nothingLeft("the first round")
 	d := l.attachFor(a, target, nil)
 	if !strings.HasPrefix(filepath.Base(d.Path), "dm-") {
-		t.Fatalf("attached %s: %s", d.Path, machine.Sh(t, "multipath", "-ll"))
+		t.Fatalf("attached %s: %s", d.Path, realhost.Sh(t, "multipath", "-ll"))
 	}
 	wantNoWriteSame(t, d.Path)
 	found, ok := a.TargetOfDevice(int(d.Major), int(d.Minor))
@@ -89,11 +89,11 @@ func TestGuestMultipath(t *testing.T) {
 	if err := a.Detach(ctx, target); fault.Kind(err) != fault.Precondition {
 		t.Errorf("detached under a mounted map: %v", err)
 	}
-	machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), l.zvol)
+	realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), l.zvol)
 	if err := a.Rescan(ctx, target); err != nil {
 		t.Error(err)
 	}
-	if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.Path)); got != fmt.Sprint(2*size) {
+	if got := strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", d.Path)); got != fmt.Sprint(2*size) {
 		t.Errorf("the map has %s bytes", got)
 	}
 	if grew, err := f.Grow(ctx, d.Path, dir, mount.Geometry{}); err != nil || !grew {

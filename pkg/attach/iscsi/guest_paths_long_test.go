@@ -13,7 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -47,12 +47,12 @@ func TestGuestPathsOutlastEachLink(t *testing.T) {
 			d.awaitMissing(link)
 		}
 		d.attach()
-		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+		realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
 		d.check(d.node.Rescan(t.Context(), d.published))
-		if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
+		if got := strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
 			t.Errorf("the map has %s bytes", got)
 		}
-		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 3*size), d.zvol) // the returning path is larger than the map
+		realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 3*size), d.zvol) // the returning path is larger than the map
 		cutOnly(t)
 		d.awaitMissing()
 		d.wantLargeRequests()
@@ -74,10 +74,10 @@ func TestGuestPathsGrowRightAfterAnOutage(t *testing.T) {
 	d := newPathDisk(t)
 	d.attach()
 	d.underIO(func() {
-		machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+		realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
 		cutOnly(t, linkA, linkB)
 		testpoll.Until(t, "two failed paths", func() bool {
-			return strings.Count(machine.Sh(t, "multipathd", "show", "paths", "raw", "format", "%t %T"), "failed faulty") == 2
+			return strings.Count(realhost.Sh(t, "multipathd", "show", "paths", "raw", "format", "%t %T"), "failed faulty") == 2
 		})
 		cutOnly(t)
 		testpoll.Within(3*time.Minute).Every(100*time.Millisecond).Retry(t, "the expansion", func() error { return d.node.Rescan(t.Context(), d.published) })
@@ -156,17 +156,17 @@ func TestGuestPathsStayReadOnlyAndLeaveOtherDisks(t *testing.T) {
 		}
 		d.published.Portals = []string{linkA}
 		if d.attach(); !byTarget {
-			machine.Sh(t, "blockdev", "--setro", d.device)
+			realhost.Sh(t, "blockdev", "--setro", d.device)
 		}
 		d.published.Portals = []string{linkA, linkB}
 		d.awaitMissing()
-		if got := machine.Sh(t, "blockdev", "--getro", d.device); strings.TrimSpace(got) != "1" {
+		if got := realhost.Sh(t, "blockdev", "--getro", d.device); strings.TrimSpace(got) != "1" {
 			t.Errorf("the map is writable (protected by the target: %v)", byTarget)
 		}
 		if claimed, err := os.ReadFile("/etc/multipath/wwids"); !strings.Contains(string(claimed), "/"+wwidOf(d.published)) {
 			t.Errorf("multipathd keeps its WWIDs elsewhere: %v", err)
 		}
-		machine.Sh(t, "udevadm", "settle")
+		realhost.Sh(t, "udevadm", "settle")
 		if got := a.mappedSessions(d.published); len(got) != 2 {
 			t.Errorf("the shortcut finds %+v", got)
 		}
@@ -207,9 +207,9 @@ func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
 		}
 		cutOnly(t)
 	}
-	machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
+	realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), d.zvol)
 	afterCut("an expansion", func() { d.check(d.node.Rescan(t.Context(), d.published)) })
-	if got := strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
+	if got := strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", d.device)); got != fmt.Sprint(2*size) {
 		t.Errorf("the map has %s bytes", got)
 	}
 	afterCut("a repeated attach", d.attach)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -34,7 +34,7 @@ func cutOnly(t *testing.T, portals ...string) {
 		rules += fmt.Sprintf("; add table ip links; add chain ip links in { type filter hook input priority 0; }"+
 			"; add rule ip links in ip daddr %s drop; add rule ip links in ip saddr %[1]s drop", host)
 	}
-	machine.Sh(t, "nft", rules)
+	realhost.Sh(t, "nft", rules)
 }
 
 // pathDisk is a disk with a path on each of two links.
@@ -57,7 +57,7 @@ func newPathDisk(t *testing.T) *pathDisk {
 	d.published.Multipath = true
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(&log, machine.Sh(t, "dmesg", "--level", "err,warn"), machine.Sh(t, "dmsetup", "status"))
+			t.Log(&log, realhost.Sh(t, "dmesg", "--level", "err,warn"), realhost.Sh(t, "dmsetup", "status"))
 		}
 		d.detach()
 		cutOnly(t)
@@ -92,7 +92,7 @@ func (d *pathDisk) detach() {
 	d.t.Logf("detached in %s", time.Since(begin))
 	d.nothingLeft("detach")
 	claimed, _ := os.ReadFile("/etc/multipath/wwids")
-	left := machine.Sh(d.t, "dmsetup", "ls") + machine.Sh(d.t, "find", "/etc/multipath/")
+	left := realhost.Sh(d.t, "dmsetup", "ls") + realhost.Sh(d.t, "find", "/etc/multipath/")
 	if strings.Contains(left, d.serial[:25]) || bytes.Contains(claimed, []byte("/"+wwidOf(d.published))) {
 		d.t.Errorf("left behind: %s%s", left, claimed)
 	}
@@ -105,7 +105,7 @@ func (d *pathDisk) awaitMissing(want ...string) {
 		got, err := d.node.MissingPaths(d.t.Context(), d.published)
 		if !slices.Equal(got, want) {
 			err = fmt.Errorf("missing %v, want %v: %v", got, want, err)
-		} else if status := machine.Sh(d.t, "dmsetup", "status", wwidOf(d.published)); len(want) == 0 && strings.Contains(status, " F ") {
+		} else if status := realhost.Sh(d.t, "dmsetup", "status", wwidOf(d.published)); len(want) == 0 && strings.Contains(status, " F ") {
 			err = errors.New(status)
 		}
 		return errors.Join(err, d.node.RestorePaths(d.t.Context(), d.published))
@@ -175,7 +175,7 @@ func (d *pathDisk) awaitIO(after string) time.Duration {
 func (d *pathDisk) wantLargeRequests() {
 	d.t.Helper()
 	dir := strings.Replace(d.device, "/dev/", "/sys/block/", 1)
-	if got := machine.Sh(d.t, "sh", "-c", "cd "+dir+" && cat queue/max_sectors_kb slaves/*/queue/max_sectors_kb"); !slices.Equal(strings.Fields(got), []string{"1024", "1024", "1024"}) {
+	if got := realhost.Sh(d.t, "sh", "-c", "cd "+dir+" && cat queue/max_sectors_kb slaves/*/queue/max_sectors_kb"); !slices.Equal(strings.Fields(got), []string{"1024", "1024", "1024"}) {
 		d.t.Errorf("the limits of the map and its paths are %q", got)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -99,12 +99,12 @@ func TestGuestAttachFindDetach(t *testing.T) {
 	if err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the node's own initiator name changed: %s, %v", after, err)
 	}
-	if out := machine.Sh(t, "iscsiadm", "-m", "session", "-P", "1"); !strings.Contains(out, interfaceName(guestInitiator)) {
+	if out := realhost.Sh(t, "iscsiadm", "-m", "session", "-P", "1"); !strings.Contains(out, interfaceName(guestInitiator)) {
 		t.Errorf("the session does not use our interface: %s", out)
 	}
 
-	shown := func() string { return strings.TrimSpace(machine.Sh(t, "blockdev", "--getsize64", d.Path)) }
-	machine.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), l.zvol)
+	shown := func() string { return strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", d.Path)) }
+	realhost.Sh(t, "zfs", "set", fmt.Sprintf("volsize=%d", 2*size), l.zvol)
 	if got := shown(); got != fmt.Sprint(size) {
 		t.Errorf("before the rescan: %s bytes", got)
 	}
@@ -127,18 +127,18 @@ func TestGuestLogicalVolumes(t *testing.T) {
 	// The zvol is on the same machine, so LVM also sees the volume group there.
 	lvm := func(tool string, args ...string) {
 		t.Helper()
-		machine.Sh(t, tool, append([]string{"--devices", d.Path}, args...)...)
+		realhost.Sh(t, tool, append([]string{"--devices", d.Path}, args...)...)
 	}
 	lvm("vgcreate", "tarn-vm", d.Path)
 	lvm("lvcreate", "-an", "-Zn", "-n", "root", "-L", "16M", "tarn-vm")
 	lvm("vgchange", "-ay", "tarn-vm")
 	mountpoint := t.TempDir()
-	machine.Sh(t, "mkfs.ext4", "-q", "/dev/tarn-vm/root")
-	machine.Sh(t, "mount", "/dev/tarn-vm/root", mountpoint)
+	realhost.Sh(t, "mkfs.ext4", "-q", "/dev/tarn-vm/root")
+	realhost.Sh(t, "mount", "/dev/tarn-vm/root", mountpoint)
 	if err := a.Detach(guestContext(t), target); fault.Kind(err) != fault.Precondition || !strings.Contains(err.Error(), "tarn--vm-root") {
 		t.Errorf("with a logical volume that is mounted: %v", err)
 	}
-	machine.Sh(t, "umount", mountpoint)
+	realhost.Sh(t, "umount", mountpoint)
 	if err := a.Detach(guestContext(t), target); err != nil {
 		t.Error(err)
 	}
@@ -172,7 +172,7 @@ func TestGuestCHAP(t *testing.T) {
 			t.Errorf("%s: a password leaks: %v, %s", name, err, log.String())
 		}
 		if err == nil {
-			record := machine.ISCSIDatabase() + "/nodes/" + l.iqn + "/127.0.0.1,3260"
+			record := realhost.ISCSIDatabase() + "/nodes/" + l.iqn + "/127.0.0.1,3260"
 			fi, err := os.Stat(record)
 			if err != nil || fi.Mode().Perm() != 0o600 {
 				t.Errorf("%s: the record: %v, %v", name, fi, err)
@@ -256,8 +256,8 @@ func TestGuestDetachRefusesADiskInUse(t *testing.T) {
 				}
 				undo = func() { _ = m.Unmount(ctx, file) }
 			case "held":
-				machine.Sh(t, "dmsetup", "create", "tarnattach-held", "--table", fmt.Sprintf("0 %d linear %s 0", size/512, d.Path))
-				undo = func() { machine.Sh(t, "dmsetup", "remove", "--retry", "tarnattach-held") }
+				realhost.Sh(t, "dmsetup", "create", "tarnattach-held", "--table", fmt.Sprintf("0 %d linear %s 0", size/512, d.Path))
+				undo = func() { realhost.Sh(t, "dmsetup", "remove", "--retry", "tarnattach-held") }
 			}
 			defer undo()
 			if err := a.Detach(ctx, l.target(portal4)); fault.Kind(err) != fault.Precondition {
@@ -289,7 +289,7 @@ func TestGuestDetachFlushes(t *testing.T) {
 		t.Fatal(err)
 	}
 	cache, _ := filepath.Glob("/sys/block/" + filepath.Base(d.Path) + "/device/scsi_disk/*/cache_type")
-	t.Logf("cache_type: %s", machine.Sh(t, "cat", cache...))
+	t.Logf("cache_type: %s", realhost.Sh(t, "cat", cache...))
 	if err := a.Detach(ctx, l.target(portal4)); err != nil {
 		t.Error(err)
 	}
@@ -313,7 +313,7 @@ func TestGuestC25DetachWithoutRecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(machine.ISCSIDatabase() + "/nodes/" + l.iqn); err != nil {
+	if err := os.RemoveAll(realhost.ISCSIDatabase() + "/nodes/" + l.iqn); err != nil {
 		t.Fatal(err)
 	}
 	found, ok := guestAttacher(io.Discard).TargetOfDevice(int(d.Major), int(d.Minor))
@@ -374,7 +374,7 @@ func TestGuestManyAtOnce(t *testing.T) {
 	for i := range volumes {
 		volumes[i] = export(t, size, portal4).allow(guestInitiator, nil)
 	}
-	_ = os.Remove(machine.ISCSIDatabase() + "/ifaces/" + interfaceName(guestInitiator))
+	_ = os.Remove(realhost.ISCSIDatabase() + "/ifaces/" + interfaceName(guestInitiator))
 	errs := make(chan error, n)
 	for _, l := range volumes {
 		go func() {

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // zvolWrites returns the number of requests that have written to the zvol (Documentation/block/stat.rst).
 func (l lio) zvolWrites() int {
-	device := strings.TrimSpace(machine.Sh(l.t, "realpath", "/dev/zvol/"+l.zvol))
-	stat := machine.Sh(l.t, "cat", filepath.Join("/sys/block", filepath.Base(device), "stat"))
+	device := strings.TrimSpace(realhost.Sh(l.t, "realpath", "/dev/zvol/"+l.zvol))
+	stat := realhost.Sh(l.t, "cat", filepath.Join("/sys/block", filepath.Base(device), "stat"))
 	writes, err := strconv.Atoi(strings.Fields(stat)[4])
 	if err != nil {
 		l.t.Fatal(err)
@@ -27,7 +27,7 @@ func (l lio) zvolWrites() int {
 func wantNoWriteSame(t *testing.T, device string) {
 	t.Helper()
 	a, name := guestAttacher(io.Discard), filepath.Base(device)
-	for _, name := range append(strings.Fields(machine.Sh(t, "ls", "/sys/block/"+name+"/slaves")), name) {
+	for _, name := range append(strings.Fields(realhost.Sh(t, "ls", "/sys/block/"+name+"/slaves")), name) {
 		if a.usesWriteSame(name) {
 			t.Errorf("%s uses WRITE SAME", name)
 		}
@@ -42,11 +42,11 @@ func TestGuestZeroingWritesWholeBlocks(t *testing.T) {
 	if err := a.Rescan(guestContext(t), target); err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "dd", "if=/dev/urandom", "of="+d.Path, "bs=1M", "count=1", "oflag=direct")
+	realhost.Sh(t, "dd", "if=/dev/urandom", "of="+d.Path, "bs=1M", "count=1", "oflag=direct")
 	before := l.zvolWrites()
-	machine.Sh(t, "blkdiscard", "--force", "--zeroout", "--length", "1M", d.Path)
+	realhost.Sh(t, "blkdiscard", "--force", "--zeroout", "--length", "1M", d.Path)
 	if writes := l.zvolWrites() - before; writes == 0 || writes > blocksPerMiB {
 		t.Errorf("zeroing 1 MiB has taken %d writes, want 1 to %d", writes, blocksPerMiB)
 	}
-	machine.Sh(t, "cmp", "--bytes", "1M", d.Path, "/dev/zero")
+	realhost.Sh(t, "cmp", "--bytes", "1M", d.Path, "/dev/zero")
 }

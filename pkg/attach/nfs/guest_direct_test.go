@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // describe mounts the share, and returns its line of the mount table without the IDs.
@@ -62,13 +62,13 @@ func TestGuestMountsMatchThoseOfTheHostsPrograms(t *testing.T) {
 
 // A dead server blocks only the child that makes the system call.
 func TestGuestDeadServerWithoutShellTools(t *testing.T) {
-	machine.HideShellTools(t)
+	realhost.HideShellTools(t)
 	c := newClient(t)
 	dir, err := c.mount(within(t, time.Minute), "127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer machine.Silence(t, "127.0.0.1")()
+	defer realhost.Silence(t, "127.0.0.1")()
 	begin := time.Now()
 	if _, err := c.m.Mount(within(t, 3*time.Second), "127.0.0.1:"+share, t.TempDir(), "nfs", Options(nil), nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("mount: %v", err)

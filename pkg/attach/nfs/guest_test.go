@@ -20,7 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -28,7 +28,7 @@ import (
 
 const exportsFile = "/etc/exports.d/tarn-nfs-test.exports"
 
-var pool = machine.Pool{Name: "tarnnfs", Bytes: 2 << 30}
+var pool = realhost.Pool{Name: "tarnnfs", Bytes: 2 << 30}
 
 // share is an exported ZFS filesystem.
 const share = "/tarnnfs/v"
@@ -38,13 +38,13 @@ func TestMain(m *testing.M) { os.Exit(pool.Run(m, makeShare, dropShare)) }
 func makeShare() error {
 	line := share + " 127.0.0.0/8(rw,sync,no_subtree_check,no_root_squash) ::1(rw,sync,no_subtree_check,no_root_squash)\n"
 	return errors.Join(
-		machine.Run("zfs", "create", "-o", "mountpoint="+share, pool.Name+"/v"),
+		realhost.Run("zfs", "create", "-o", "mountpoint="+share, pool.Name+"/v"),
 		os.MkdirAll(filepath.Dir(exportsFile), 0o755), os.WriteFile(exportsFile, []byte(line), 0o600),
-		machine.Run("exportfs", "-r"))
+		realhost.Run("exportfs", "-r"))
 }
 
 func dropShare() error {
-	return errors.Join(os.RemoveAll(exportsFile), machine.Run("exportfs", "-r"))
+	return errors.Join(os.RemoveAll(exportsFile), realhost.Run("exportfs", "-r"))
 }
 
 type client struct {
@@ -154,7 +154,7 @@ func TestGuestRefusals(t *testing.T) {
 // NFSv3, which queries the port first.
 func TestGuestC35MountFromADeadServer(t *testing.T) {
 	c := newClient(t)
-	speak := machine.Silence(t, "127.0.0.1")
+	speak := realhost.Silence(t, "127.0.0.1")
 	begin := time.Now()
 	_, err := c.mount(within(t, 3*time.Second), "127.0.0.1", "vers=3")
 	took := time.Since(begin).Round(time.Millisecond)
@@ -188,7 +188,7 @@ func TestGuestUnmountFromADeadServer(t *testing.T) {
 					writer = dirtyPages(t, dir+"/dirty")
 					defer func() { _ = writer.Wait() }()
 				}
-				speak := machine.Silence(t, "127.0.0.1")
+				speak := realhost.Silence(t, "127.0.0.1")
 				defer speak()
 				if dirty { // like a pod that is killed with unwritten data
 					_ = writer.Process.Kill()

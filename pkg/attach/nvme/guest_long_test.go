@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -61,8 +61,8 @@ func TestGuestIOWaitsForTheOutageAndTheDiskSurvivesIt(t *testing.T) {
 func TestGuestASeveredDiskIsReplacedOnlyAfterItsUnmount(t *testing.T) {
 	s, dir := serve(t, portalA), t.TempDir()
 	d := s.attach(nil)
-	machine.Sh(t, "mkfs.ext4", "-q", d.Path)
-	machine.Sh(t, "mount", "-r", d.Path, dir)
+	realhost.Sh(t, "mkfs.ext4", "-q", d.Path)
+	realhost.Sh(t, "mount", "-r", d.Path, dir)
 	old := value(os.Open("/dev/" + s.all().disk()))
 	defer old.Close()
 	wantFault(t, s.a.Detach(t.Context(), s.target), fault.Precondition, "mounted at")
@@ -70,7 +70,7 @@ func TestGuestASeveredDiskIsReplacedOnlyAfterItsUnmount(t *testing.T) {
 	must(t, s.a.RestorePaths(t.Context(), s.target))
 	wantFault(t, s.a.Reachable(t.Context(), s.target), fault.Precondition, "no connection")
 	s.wantRefusal(nil, fault.Unavailable, "mounted at")
-	machine.Sh(t, "umount", dir)
+	realhost.Sh(t, "umount", dir)
 	must(t, s.startWrite(s.attach(nil).Path)())
 }
 
@@ -94,7 +94,7 @@ func TestGuestChurnConfusesNoDisks(t *testing.T) {
 func TestGuestATenantsLogicalVolumeEndsWithItsDisk(t *testing.T) {
 	s := serve(t, portalA)
 	s.attach(nil)
-	machine.Sh(t, "dmsetup", "create", "tenant-data", "--uuid", "LVM-tenant", "--table", "0 2048 linear /dev/"+s.all().disk()+" 0")
+	realhost.Sh(t, "dmsetup", "create", "tenant-data", "--uuid", "LVM-tenant", "--table", "0 2048 linear /dev/"+s.all().disk()+" 0")
 	must(t, s.a.Detach(t.Context(), s.target))
 	if _, err := s.a.mapper.Get("tenant-data"); err == nil {
 		t.Error("the logical volume remains")
@@ -135,7 +135,7 @@ func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
 
 			guard := s.a.blockDir(filepath.Base(s.attach(nil).Path))
 			must(t, os.Truncate(s.file, 2*volumeBytes))
-			machine.Sh(t, "losetup", "--set-capacity", s.loop)
+			realhost.Sh(t, "losetup", "--set-capacity", s.loop)
 			afterCut("an expansion", func() error { return s.a.Rescan(t.Context(), s.target) })
 			if size := value(number(guard, "size")) * 512; size != 2*volumeBytes {
 				t.Errorf("the device has %d bytes", size)

@@ -18,7 +18,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -41,15 +41,15 @@ func serve(t *testing.T, portals ...string) *served {
 	if os.Getenv("TARN_GUEST") != "1" {
 		t.Fatal("these tests change the machine: run them in a guest (hack/guest-tests)")
 	}
-	machine.Sh(t, "modprobe", "-a", "nvmet_tcp", "loop")
+	realhost.Sh(t, "modprobe", "-a", "nvmet_tcp", "loop")
 	s := &served{file: t.TempDir() + "/disk"}
 	s.t, s.a = t, New(run.New(logrus.New()), testConfig())
 	s.target = s.a.cfg.Names.Target(fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()))
 	s.target.Portals = portals
 	s.subsystem, s.host = configfs+"subsystems/"+s.target.NQN, configfs+"hosts/"+s.target.Initiator
 	must(t, errors.Join(os.WriteFile(s.file, nil, 0o600), os.Truncate(s.file, volumeBytes)))
-	s.loop = strings.TrimSpace(machine.Sh(t, "losetup", "--find", "--show", s.file))
-	t.Cleanup(func() { machine.Sh(t, "losetup", "--detach", s.loop) })
+	s.loop = strings.TrimSpace(realhost.Sh(t, "losetup", "--find", "--show", s.file))
+	t.Cleanup(func() { realhost.Sh(t, "losetup", "--detach", s.loop) })
 	if _, err := os.Stat(ports[portalA]); err != nil {
 		s.listen()
 	}
@@ -107,8 +107,8 @@ func (s *served) close(portal string) {
 // cut drops a portal's packets in both directions.
 func (s *served) cut(portal string) (mend func()) {
 	family := map[string]string{portalA: "ip", portalB: "ip6"}[portal]
-	machine.Sh(s.t, "nft", "add table "+family+" tarncut { chain in { type filter hook input priority 0; tcp dport 14420 drop; tcp sport 14420 drop; }; }")
-	mend = sync.OnceFunc(func() { machine.Sh(s.t, "nft", "delete table "+family+" tarncut") })
+	realhost.Sh(s.t, "nft", "add table "+family+" tarncut { chain in { type filter hook input priority 0; tcp dport 14420 drop; tcp sport 14420 drop; }; }")
+	mend = sync.OnceFunc(func() { realhost.Sh(s.t, "nft", "delete table "+family+" tarncut") })
 	s.t.Cleanup(mend)
 	return mend
 }

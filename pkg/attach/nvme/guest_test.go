@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -34,7 +34,7 @@ func TestGuestTheGuardPassesAllButZeroing(t *testing.T) {
 		f := value(os.OpenFile(s.file, os.O_WRONLY, 0))
 		defer f.Close()
 		value(f.WriteAt([]byte("old"), 20<<20))
-		machine.Sh(t, "blkdiscard", append(args, "--force", "--length=33M")...)
+		realhost.Sh(t, "blkdiscard", append(args, "--force", "--length=33M")...)
 		return s.stored(20 << 20)[0] == 0
 	}
 	if !erases(d.Path) || !erases("--zeroout", d.Path) {
@@ -42,8 +42,8 @@ func TestGuestTheGuardPassesAllButZeroing(t *testing.T) {
 	}
 
 	must(t, os.Truncate(s.file, 2*volumeBytes))
-	machine.Sh(t, "losetup", "--set-capacity", s.loop)
-	machine.Sh(t, "blockdev", "--setro", d.Path)
+	realhost.Sh(t, "losetup", "--set-capacity", s.loop)
+	realhost.Sh(t, "blockdev", "--setro", d.Path)
 	must(t, s.a.Rescan(t.Context(), s.target))
 	if size := value(number(guard, "size")) * 512; size != 2*volumeBytes || s.startWrite(d.Path)() == nil {
 		t.Errorf("after a rescan, the device has %d bytes or has lost its read-only flag", size)
@@ -53,7 +53,7 @@ func TestGuestTheGuardPassesAllButZeroing(t *testing.T) {
 	t.Logf("zeroing works without the guard: %v", erases("--zeroout", "/dev/"+s.all().disk()))
 	s.target.ReadOnly = true
 	d = s.attach(nil)
-	machine.Sh(t, "blockdev", "--setrw", d.Path)
+	realhost.Sh(t, "blockdev", "--setrw", d.Path)
 	if s.startWrite(d.Path)() == nil {
 		t.Error("a read-only target accepts writes")
 	}
@@ -71,7 +71,7 @@ func TestGuestIOOutlastsARefusedReconnectAndAMove(t *testing.T) {
 	move(portalA)
 	d := s.attach(nil)
 	refusals := func() int {
-		return strings.Count(machine.Sh(t, "dmesg"), "Connect Invalid Data Parameter, subsysnqn \""+s.target.NQN)
+		return strings.Count(realhost.Sh(t, "dmesg"), "Connect Invalid Data Parameter, subsysnqn \""+s.target.NQN)
 	}
 	s.close(portalA)
 	s.awaitLoss()
@@ -131,7 +131,7 @@ func TestGuestKeysAreUsedOrRefused(t *testing.T) {
 	s.target.Portals = []string{portalB}
 	s.awaitRestored("path B, spare B")
 	must(t, s.startWrite(d.Path)())
-	if strings.Contains(machine.Sh(t, "dmesg"), "DHHC-1") {
+	if strings.Contains(realhost.Sh(t, "dmesg"), "DHHC-1") {
 		t.Error("the kernel has logged a key")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // The guest has Debian's nfs.conf. Without the pause, the second write hangs.
@@ -26,14 +26,14 @@ func TestGuestMountedClientGetsItsGroupsAfterTheFix(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine.Sh(t, "exportfs", "-r")
-	machine.Sh(t, "mount", "-t", "nfs", "-o", "vers=4.2", "127.0.0.1:"+dir, mounted)
+	realhost.Sh(t, "exportfs", "-r")
+	realhost.Sh(t, "mount", "-t", "nfs", "-o", "vers=4.2", "127.0.0.1:"+dir, mounted)
 	t.Cleanup(func() {
-		err := errors.Join(machine.Run("umount", mounted), os.Remove(mounted), os.Remove(exports), os.Remove(groupsFile), machine.Run(services, "restart", "nfs"))
+		err := errors.Join(realhost.Run("umount", mounted), os.Remove(mounted), os.Remove(exports), os.Remove(groupsFile), realhost.Run(services, "restart", "nfs"))
 		if err != nil {
 			t.Error(err)
 		}
-		machine.FlushExports(t)
+		realhost.FlushExports(t)
 	})
 	write := func(uid uint32) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -46,7 +46,7 @@ func TestGuestMountedClientGetsItsGroupsAfterTheFix(t *testing.T) {
 		t.Fatal("the additional group has access before the fix")
 	}
 	s := &setup{Options: Options{FixGroups: new(true)}, nfs: nfsd.Server(nfsd.HostPaths), execute: func(_ context.Context, c run.Cmd) ([]byte, error) {
-		return nil, machine.Run(services, c.Args[0], "nfs") // the guest has no systemd
+		return nil, realhost.Run(services, c.Args[0], "nfs") // the guest has no systemd
 	}}
 	steps, err := s.nfsServerSteps(t.Context(), config.Default())
 	for _, step := range steps {

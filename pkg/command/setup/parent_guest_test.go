@@ -13,18 +13,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
-var pool = machine.Pool{Name: "tarn-setup", Bytes: 256 << 20, Mountpoint: "mnt", Options: []string{"-O", "volmode=none"}}
+var pool = realhost.Pool{Name: "tarn-setup", Bytes: 256 << 20, Mountpoint: "mnt", Options: []string{"-O", "volmode=none"}}
 
-func TestMain(m *testing.M) { os.Exit(pool.Run(m, machine.Nothing, machine.Nothing)) }
+func TestMain(m *testing.M) { os.Exit(pool.Run(m, realhost.Nothing, realhost.Nothing)) }
 
 // zfsDo runs one zfs command for each line. In a line, "P" stands for the pool.
 func zfsDo(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
-		machine.Sh(t, "zfs", strings.Fields(strings.ReplaceAll(line, "P/", pool.Name+"/"))...)
+		realhost.Sh(t, "zfs", strings.Fields(strings.ReplaceAll(line, "P/", pool.Name+"/"))...)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 		"create P/restored", "create -o tarn:name=a P/restored/a", "create -o mountpoint=none P/restored/.tombstones",
 		"create -u -o encryption=on -o keyformat=raw -o keylocation=file://"+touch(t, "key")+" P/locked", "unload-key P/locked")
 	for _, driver := range []string{"ours", "other"} {
-		machine.Sh(t, "zfs", "create", "-u", "-o", "tarn:driver=standby of "+driver, pool.Name+"/copy-"+driver)
+		realhost.Sh(t, "zfs", "create", "-u", "-o", "tarn:driver=standby of "+driver, pool.Name+"/copy-"+driver)
 	}
 	for _, name := range []string{"files/.hidden", "unmounted/a", "marked/a", "directory/a"} {
 		touch(t, name)
@@ -59,7 +59,7 @@ func TestGuestOnlyAnEmptyOrMarkedDatasetBecomesAParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	zfsDo(t, "unmount P/unmounted")
-	machine.Sh(t, "zpool", "sync", pool.Name)
+	realhost.Sh(t, "zpool", "sync", pool.Name)
 
 	log := quiet.Logger()
 	runner := run.New(log)
@@ -103,7 +103,7 @@ func TestGuestRemovalAdviceKeepsForeignData(t *testing.T) {
 	files := []string{touch(t, "shared/letter"), touch(t, "shared/photos/cat")}
 
 	manual := strings.ReplaceAll(read(t, "../../../docs/install.md"), "tank/csi", "PARENT")
-	commands := regexp.MustCompile(`zfs .*(PARENT|VOLUME).*`).FindAllString(machine.Sh(t, "../../../deploy/package/postremove", "remove"), -1)
+	commands := regexp.MustCompile(`zfs .*(PARENT|VOLUME).*`).FindAllString(realhost.Sh(t, "../../../deploy/package/postremove", "remove"), -1)
 	name := strings.Replace(parent, "P", pool.Name, 1)
 	var volumes []string
 	for range 2 { // the origin of the clone needs a second round
@@ -112,17 +112,17 @@ func TestGuestRemovalAdviceKeepsForeignData(t *testing.T) {
 				t.Errorf("the manual lacks %q", command)
 			}
 			if !strings.Contains(command, "VOLUME") {
-				volumes = strings.Fields(machine.Sh(t, "zfs", strings.Fields(strings.ReplaceAll(command, "PARENT", name))[1:]...))
+				volumes = strings.Fields(realhost.Sh(t, "zfs", strings.Fields(strings.ReplaceAll(command, "PARENT", name))[1:]...))
 				continue
 			}
 			for _, v := range volumes {
-				if err := machine.Run("zfs", strings.Fields(strings.ReplaceAll(command, "VOLUME", v))[1:]...); err != nil {
+				if err := realhost.Run("zfs", strings.Fields(strings.ReplaceAll(command, "VOLUME", v))[1:]...); err != nil {
 					t.Log(err) // the volume has a clone, or no snapshot
 				}
 			}
 		}
 	}
-	left := strings.Fields(strings.ReplaceAll(machine.Sh(t, "zfs", "list", "-H", "-r", "-t", "all", "-o", "name", name), name, "."))
+	left := strings.Fields(strings.ReplaceAll(realhost.Sh(t, "zfs", "list", "-H", "-r", "-t", "all", "-o", "name", name), name, "."))
 	if slices.Sort(left); strings.Join(left, " ") != ". ./.tombstones ./photos ./photos@mine .@mine" {
 		t.Errorf("these datasets are left: %q", left)
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -123,7 +123,7 @@ func zvolName(path string) string { return strings.TrimPrefix(path, zvol.Dir) }
 // destroy destroys the zvol at a device path, which udev may still have open.
 func destroy(t *testing.T, path string) {
 	t.Helper()
-	testpoll.Until(t, "the end of "+path, func() bool { return machine.Run("zfs", "destroy", zvolName(path)) == nil })
+	testpoll.Until(t, "the end of "+path, func() bool { return realhost.Run("zfs", "destroy", zvolName(path)) == nil })
 }
 
 func command(argv ...string) (string, error) {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -44,7 +44,7 @@ func (w *world) canWrite(f *os.File) bool {
 func (w *world) openOverNFS3(server, proto string, v export.Volume) *os.File {
 	w.Helper()
 	dir := w.TempDir()
-	machine.Sh(w, "mount", "-t", "nfs", "-o", "vers=3,nolock,retry=0,proto="+proto, server+":"+v.Source, dir)
+	realhost.Sh(w, "mount", "-t", "nfs", "-o", "vers=3,nolock,retry=0,proto="+proto, server+":"+v.Source, dir)
 	w.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH) })
 	f, err := os.OpenFile(filepath.Join(dir, proto), os.O_RDWR|os.O_CREATE|unix.O_DIRECT, 0o644)
 	w.must(err)
@@ -162,7 +162,7 @@ func TestGuestUnpublishedVolumeIsNotBusy(t *testing.T) {
 	dataset, v := w.dataset("v")
 	w.works(w.Ensure(t.Context(), v))
 	w.mountable("127.0.0.1", v)
-	machine.FlushExports(t)
+	realhost.FlushExports(t)
 	w.mountable("127.0.0.1", v)
 	w.works(w.Remove(t.Context(), v.UUID))
 	poll.Until(t, "the unmount", func() bool { return unix.Unmount(v.Source, 0) == nil })

@@ -15,18 +15,18 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
-var pool = machine.Pool{Name: "tarn-nfs-test", Bytes: 256 << 20, Mountpoint: "a b"}
+var pool = realhost.Pool{Name: "tarn-nfs-test", Bytes: 256 << 20, Mountpoint: "a b"}
 
-func TestMain(m *testing.M) { os.Exit(pool.Run(m, clean, machine.Nothing)) }
+func TestMain(m *testing.M) { os.Exit(pool.Run(m, clean, realhost.Nothing)) }
 
 // clean removes the leftovers of a killed test run.
 func clean() error {
-	_ = machine.Run("umount", "-a", "-l", "-t", "nfs4")
-	return errors.Join(machine.Run("exportfs", "-ua"), machine.Run("exportfs", "-r"))
+	_ = realhost.Run("umount", "-a", "-l", "-t", "nfs4")
+	return errors.Join(realhost.Run("exportfs", "-ua"), realhost.Run("exportfs", "-r"))
 }
 
 // guestHost is the guest's NFS server.
@@ -40,25 +40,25 @@ func newGuestHost() guestHost {
 
 func (guestHost) Paths() nfsd.Paths           { return nfsd.HostPaths }
 func (guestHost) Exports() string             { return "/etc/exports" }
-func (guestHost) ByHand(args ...string) error { return machine.Run("exportfs", args...) }
+func (guestHost) ByHand(args ...string) error { return realhost.Run("exportfs", args...) }
 
 func (guestHost) StartServer() error {
-	return errors.Join(machine.Run("exportfs", "-r"), machine.Run("rpc.nfsd", "8"))
+	return errors.Join(realhost.Run("exportfs", "-r"), realhost.Run("rpc.nfsd", "8"))
 }
 
 func (guestHost) StopServer() error {
-	return errors.Join(machine.Run("rpc.nfsd", "0"), machine.Run("exportfs", "-ua"))
+	return errors.Join(realhost.Run("rpc.nfsd", "0"), realhost.Run("exportfs", "-ua"))
 }
 
 func (guestHost) StartMountd() error {
 	if exec.Command("pgrep", "-x", "rpc.mountd").Run() == nil {
 		return nil
 	}
-	return machine.Run("rpc.mountd")
+	return realhost.Run("rpc.mountd")
 }
 
 func (guestHost) StopMountd() error {
-	err := machine.Run("pkill", "-x", "rpc.mountd")
+	err := realhost.Run("pkill", "-x", "rpc.mountd")
 	return errors.Join(err, poll.Wait(context.Background(), "the end of rpc.mountd", poll.Done(func() (bool, error) {
 		return exec.Command("pgrep", "-x", "rpc.mountd").Run() != nil, nil
 	})))
@@ -75,7 +75,7 @@ func guestWorld(t *testing.T) *world {
 			w.must(os.Remove(f))
 		}
 		if table, err := os.ReadFile(w.host.Paths().Etab); err != nil || len(table) > 0 {
-			w.must(machine.Run("exportfs", "-r"))
+			w.must(realhost.Run("exportfs", "-r"))
 		}
 	})
 	return w

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -24,7 +24,7 @@ import (
 func (w *world) dataset(name string) (dataset string, v export.Volume) {
 	w.Helper()
 	dataset, dir := pool.Name+"/"+name, filepath.Join(pool.Dir(), name)
-	w.must(machine.Run("zfs", "create", "-u", dataset), os.MkdirAll(dir, 0o755), unix.Mount(dataset, dir, "zfs", unix.MS_NOSUID|unix.MS_NODEV, "zfsutil"))
+	w.must(realhost.Run("zfs", "create", "-u", dataset), os.MkdirAll(dir, 0o755), unix.Mount(dataset, dir, "zfs", unix.MS_NOSUID|unix.MS_NODEV, "zfsutil"))
 	w.Cleanup(func() {
 		w.works(w.Remove(context.Background(), uuidA))
 		// Earlier tests may have pushed the flush time ahead. The kernel removes no cache entries
@@ -32,12 +32,12 @@ func (w *world) dataset(name string) (dataset string, v export.Volume) {
 		err := poll.Within(5*time.Minute).Wait(context.Background(), "the unmount", func() error {
 			err := unix.Unmount(dir, 0)
 			if errors.Is(err, unix.EBUSY) {
-				machine.FlushExports(w)
+				realhost.FlushExports(w)
 				return err
 			}
 			return poll.Stop(err)
 		})
-		if err := errors.Join(err, machine.Run("zfs", "destroy", "-r", dataset)); err != nil {
+		if err := errors.Join(err, realhost.Run("zfs", "destroy", "-r", dataset)); err != nil {
 			w.Error(err)
 		}
 		_ = os.RemoveAll(dir)
@@ -52,7 +52,7 @@ func (w *world) dataset(name string) (dataset string, v export.Volume) {
 func (w *world) nfsMount(server string, v export.Volume) (string, error) {
 	w.Helper()
 	dir := w.TempDir()
-	err := machine.Run("mount", "-t", "nfs4", "-o", "vers=4.2,proto="+map[bool]string{true: "tcp6", false: "tcp"}[server[0] == '[']+",retry=0,actimeo=0", server+":"+v.Source, dir)
+	err := realhost.Run("mount", "-t", "nfs4", "-o", "vers=4.2,proto="+map[bool]string{true: "tcp6", false: "tcp"}[server[0] == '[']+",retry=0,actimeo=0", server+":"+v.Source, dir)
 	if err == nil {
 		w.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH) })
 	}
@@ -130,15 +130,15 @@ func TestGuestReadOnly(t *testing.T) {
 func TestGuestExportSurvivesZFSCommands(t *testing.T) {
 	w := guestWorld(t)
 	_, v := w.dataset("v")
-	w.must(machine.Run("exportfs", "-o", "rw,no_subtree_check", "192.0.2.9:"+pool.Dir()))
+	w.must(realhost.Run("exportfs", "-o", "rw,no_subtree_check", "192.0.2.9:"+pool.Dir()))
 	w.granted(pool.Dir(), "192.0.2.9")
 	w.works(w.Ensure(t.Context(), v))
 	dir, err := w.nfsMount("127.0.0.1", v)
 	w.works(err)
-	w.must(machine.Run("zfs", "create", pool.Name+"/other"))
+	w.must(realhost.Run("zfs", "create", pool.Name+"/other"))
 	w.granted(pool.Dir()) // The dropped export proves that exportfs -ra ran.
 	w.granted(v.Source, "127.0.0.1", "::1")
-	w.must(os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644), machine.Run("zfs", "destroy", pool.Name+"/other"))
+	w.must(os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644), realhost.Run("zfs", "destroy", pool.Name+"/other"))
 	w.must(os.WriteFile(filepath.Join(dir, "b"), []byte("x"), 0o644))
 }
 
@@ -191,7 +191,7 @@ func TestGuestServerRestart(t *testing.T) {
 	w.works(err)
 	w.must(os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644))
 	w.must(w.host.StopServer())
-	w.must(machine.Run("rpc.nfsd", "8")) // without exportfs -r: the table is empty
+	w.must(realhost.Run("rpc.nfsd", "8")) // without exportfs -r: the table is empty
 	w.granted(v.Source)
 	w.works(w.Ensure(t.Context(), v))
 	w.must(os.WriteFile(filepath.Join(dir, "b"), []byte("x"), 0o644))

@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -68,9 +68,9 @@ func (g guest) exported(name string) (dataset, dir, mountpoint string) {
 	dataset, dir = poolName+"/"+name, filepath.Join(g.poolDir, name)
 	g.must(g.zfs.Create(g.Context(), zfs.Spec{Name: dataset}), g.zfs.Mount(g.Context(), dataset, dir, true))
 	g.must(os.WriteFile(filepath.Join(dir, "file"), []byte("data"), 0o644))
-	g.must(machine.Run("exportfs", "-o", exportOptions, "127.0.0.1:"+dir))
+	g.must(realhost.Run("exportfs", "-o", exportOptions, "127.0.0.1:"+dir))
 	mountpoint = g.TempDir()
-	g.must(machine.Run("mount", "-t", "nfs4", "-o", "vers=4.2,retry=0", "127.0.0.1:"+dir, mountpoint))
+	g.must(realhost.Run("mount", "-t", "nfs4", "-o", "vers=4.2,retry=0", "127.0.0.1:"+dir, mountpoint))
 	g.Cleanup(func() { _ = unix.Unmount(mountpoint, unix.MNT_FORCE|unix.MNT_DETACH) })
 	return dataset, dir, mountpoint
 }
@@ -199,7 +199,7 @@ func TestGuestQuickExportsAreWaitedFor(t *testing.T) {
 	for range 8 {
 		g.must(os.WriteFile("/proc/net/rpc/nfsd.fh/flush", []byte("1\n"), 0o644), os.WriteFile("/proc/net/rpc/nfsd.export/flush", []byte("1\n"), 0o644))
 	}
-	g.must(machine.Run("mount", "-t", "nfs4", "-o", "vers=4.2,retry=0", "127.0.0.1:"+dir, mountpoint), unix.Unmount(mountpoint, 0))
+	g.must(realhost.Run("mount", "-t", "nfs4", "-o", "vers=4.2,retry=0", "127.0.0.1:"+dir, mountpoint), unix.Unmount(mountpoint, 0))
 	g.unexportNow(dir)
 	flushed, err := LastFlush(g.proc)
 	g.must(err)

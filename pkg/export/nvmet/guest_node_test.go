@@ -15,7 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/nosignal"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -57,7 +57,7 @@ func (h *host) connect(v export.Volume, name, options string) *node {
 		}
 		return n.disk != "" && n.transfer(unix.Pread, 0, make([]byte, 4096)) == nil
 	})
-	machine.Sh(h.t, "udevadm", "settle")
+	realhost.Sh(h.t, "udevadm", "settle")
 	return n
 }
 

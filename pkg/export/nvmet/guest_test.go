@@ -21,25 +21,25 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nvmet"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 var (
-	guestPool = &machine.Pool{Name: "tarnnvmet", Bytes: 1 << 30, Options: []string{"-O", "volmode=dev"}}
+	guestPool = &realhost.Pool{Name: "tarnnvmet", Bytes: 1 << 30, Options: []string{"-O", "volmode=dev"}}
 	// zvols are shared by the tests, because creating one is slow. A test that changes a zvol's properties uses its own number.
 	zvols = map[int]string{}
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(guestPool.Run(m, func() error { return machine.Run("modprobe", "nvme_tcp") }, func() error { return machine.Run("udevadm", "settle") }))
+	os.Exit(guestPool.Run(m, func() error { return realhost.Run("modprobe", "nvme_tcp") }, func() error { return realhost.Run("udevadm", "settle") }))
 }
 
 func guestHost(t *testing.T) *host {
 	return newHost(t, nvmet.HostKernel(naming(t, "a")), func(n int) string {
 		if name := fmt.Sprint(guestPool.Name, "/v", n); zvols[n] == "" {
-			machine.Sh(t, "zfs", "create", "-s", "-b", "16k", "-V", fmt.Sprint(volumeBytes), name)
-			zvols[n] = machine.Device(t, name)
+			realhost.Sh(t, "zfs", "create", "-s", "-b", "16k", "-V", fmt.Sprint(volumeBytes), name)
+			zvols[n] = realhost.Device(t, name)
 		}
 		return zvols[n]
 	})
@@ -59,7 +59,7 @@ func TestGuestLargeWrites(t *testing.T) {
 	n.wantLimit()
 	must(t, n.transfer(unix.Pwrite, 0, bytes.Repeat([]byte{'x'}, 16<<20)))
 	n.want(15<<20, 'x')
-	machine.Sh(t, "blkdiscard", "-f", "/dev/"+n.disk)
+	realhost.Sh(t, "blkdiscard", "-f", "/dev/"+n.disk)
 	n.want(15<<20, 0)
 }
 
@@ -74,7 +74,7 @@ func TestGuestReadOnly(t *testing.T) {
 		t.Error("the reader could write")
 	}
 	for _, flag := range []string{"-f", "-fz"} {
-		t.Log(machine.Run("blkdiscard", flag, "-l", "16384", "/dev/"+n.disk))
+		t.Log(realhost.Run("blkdiscard", flag, "-l", "16384", "/dev/"+n.disk))
 	}
 	n.want(0, 'a')
 	t.Log("fsync:", n.transfer(func(fd int, _ []byte, _ int64) (int, error) { return 0, unix.Fsync(fd) }, 0, nil))
@@ -96,27 +96,27 @@ func TestGuestRefusedZvols(t *testing.T) {
 	err = h.Ensure(t.Context(), v)
 	claim.Close()
 	wantError(t, err, fault.Precondition, "in use")
-	machine.Sh(t, "zfs", "set", "readonly=on", dataset(v))
-	machine.Device(t, dataset(v))
+	realhost.Sh(t, "zfs", "set", "readonly=on", dataset(v))
+	realhost.Device(t, dataset(v))
 	wantError(t, h.Ensure(t.Context(), v), fault.Precondition, "use iSCSI")
 }
 
 func TestGuestFullPoolFailsWrites(t *testing.T) {
 	h := guestHost(t)
 	v, parent := h.volume(0, writerA), guestPool.Name+"/small"
-	machine.Sh(t, "zfs", "create", "-o", "quota=1M", "-o", "compression=off", "-o", "sync=always", parent)
-	machine.Sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(volumeBytes), parent+"/v")
-	v.Source = machine.Device(t, parent+"/v")
+	realhost.Sh(t, "zfs", "create", "-o", "quota=1M", "-o", "compression=off", "-o", "sync=always", parent)
+	realhost.Sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(volumeBytes), parent+"/v")
+	v.Source = realhost.Device(t, parent+"/v")
 	n := h.connect(h.ensure(v), "a", "")
 	must(t, n.write(0, 'a'))
 	for offset := int64(1 << 20); n.transfer(unix.Pwrite, offset, make([]byte, 1<<20)) == nil; offset += 1 << 20 {
 		if offset > 8<<20 {
 			t.Fatal("writes beyond the quota succeed")
 		}
-		machine.Sh(t, "zpool", "sync", guestPool.Name)
+		realhost.Sh(t, "zpool", "sync", guestPool.Name)
 	}
 	n.want(0, 'a')
-	machine.Sh(t, "zfs", "set", "quota=none", parent)
+	realhost.Sh(t, "zfs", "set", "quota=none", parent)
 	must(t, n.write(9<<20, 'b'))
 }
 
@@ -143,7 +143,7 @@ func TestGuestExpandAndDestroy(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		n := h.connect(v, name, "")
 		v.SizeBytes += 1<<20 + 16<<10 // no longer a multiple of the largest chunk
-		machine.Sh(t, "zfs", "set", fmt.Sprint("volsize=", v.SizeBytes), dataset(v))
+		realhost.Sh(t, "zfs", "set", fmt.Sprint("volsize=", v.SizeBytes), dataset(v))
 		must(t, h.Resize(t.Context(), v))
 		poll.Until(t, "the new size", func() bool { return attribute("/sys/block/"+n.disk+"/size") == fmt.Sprint(v.SizeBytes/512) })
 		n.want(v.SizeBytes-4096, 0)
@@ -155,8 +155,8 @@ func TestGuestExpandAndDestroy(t *testing.T) {
 		n.disconnect()
 	}
 	must(t, h.Remove(t.Context(), v.UUID))
-	machine.Sh(t, "udevadm", "settle")
-	machine.Sh(t, "zfs", "destroy", dataset(v))
+	realhost.Sh(t, "udevadm", "settle")
+	realhost.Sh(t, "zfs", "destroy", dataset(v))
 }
 
 // orderedFS fails a test if a port has a subsystem without an enabled namespace.
@@ -185,7 +185,7 @@ func wantClosed(t *testing.T, at netip.AddrPort) {
 
 // lastFailure returns the kernel's last message about a failed reconnect, with its time.
 func lastFailure(t *testing.T) (last string) {
-	for line := range strings.SplitSeq(machine.Sh(t, "dmesg"), "\n") {
+	for line := range strings.SplitSeq(realhost.Sh(t, "dmesg"), "\n") {
 		if strings.Contains(line, "Failed reconnect attempt") {
 			last = line
 		}
@@ -207,7 +207,7 @@ func TestGuestNodeWaitsAtTheGate(t *testing.T) {
 	if isClosed, err := nvmet.HostKernel(h.Naming).Firewall.IsClosed(portal); !isClosed {
 		t.Errorf("the next process would find the portal open: %v", err)
 	}
-	machine.Sh(t, "nft", "flush", "ruleset")
+	realhost.Sh(t, "nft", "flush", "ruleset")
 	wantClosed(t, portal)
 
 	before := lastFailure(t)
@@ -220,7 +220,7 @@ func TestGuestNodeWaitsAtTheGate(t *testing.T) {
 	poll.Until(t, "the end of the write", func() bool { return len(written) > 0 })
 	must(t, <-written)
 	n.want(0, 'b')
-	if rules := machine.Sh(t, "nft", "list", "ruleset"); strings.Contains(rules, "tarn-nvmet") {
+	if rules := realhost.Sh(t, "nft", "list", "ruleset"); strings.Contains(rules, "tarn-nvmet") {
 		t.Errorf("left behind: %s", rules)
 	}
 }
@@ -228,17 +228,17 @@ func TestGuestNodeWaitsAtTheGate(t *testing.T) {
 func TestGuestHostDoesNotScanTheDevices(t *testing.T) {
 	h := guestHost(t)
 	v := h.volume(2, writerA, readerB)
-	machine.Sh(t, "pvcreate", "--config", `devices/global_filter=["a|.*|"]`, v.Source)
-	machine.Device(t, dataset(v))
+	realhost.Sh(t, "pvcreate", "--config", `devices/global_filter=["a|.*|"]`, v.Source)
+	realhost.Device(t, dataset(v))
 	h.ensure(v)
-	machine.Sh(t, "udevadm", "trigger", "--settle", "--sysname-match=dm-*")
-	if found := machine.Sh(t, "pvs", "--config", `devices/global_filter=["r|^/dev/zd|","r|^/dev/zvol/|"]`); strings.Contains(found, "/dev/") {
+	realhost.Sh(t, "udevadm", "trigger", "--settle", "--sysname-match=dm-*")
+	if found := realhost.Sh(t, "pvs", "--config", `devices/global_filter=["r|^/dev/zd|","r|^/dev/zvol/|"]`); strings.Contains(found, "/dev/") {
 		t.Errorf("LVM found %s", found)
 	}
 	for _, name := range []string{"a", "b"} {
 		device, err := os.Readlink(h.read(h.subsystem(v, name) + "/namespaces/1/device_path"))
 		must(t, err)
-		if info := machine.Sh(t, "udevadm", "info", device); strings.Contains(info, "ID_FS_TYPE") {
+		if info := realhost.Sh(t, "udevadm", "info", device); strings.Contains(info, "ID_FS_TYPE") {
 			t.Errorf("udev has read the device: %s", info)
 		}
 	}

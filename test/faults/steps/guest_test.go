@@ -23,15 +23,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/faults/storm"
-	"github.com/tarn-csi/tarn/test/harness"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // real is a World with real ZFS, NFS and iSCSI, and a daemon process that is really killed.
 type real struct {
-	pool   harness.Pool
-	daemon *harness.Daemon
+	pool   realdaemon.Pool
+	daemon *realdaemon.Daemon
 	dir    string // directory of the failpoint plan
 	plans  int
 	what   string
@@ -40,7 +40,7 @@ type real struct {
 
 func newReal(t *testing.T, u Use) *real {
 	t.Helper()
-	root, err := harness.Root()
+	root, err := realdaemon.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,11 +48,11 @@ func newReal(t *testing.T, u Use) *real {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &real{pool: harness.Pool{Name: "steps", Dir: dir}, dir: filepath.Join(dir, "plan.d")}
+	w := &real{pool: realdaemon.Pool{Name: "steps", Dir: dir}, dir: filepath.Join(dir, "plan.d")}
 	if err := errors.Join(os.Mkdir(w.dir, 0o700), w.pool.Up(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	w.daemon = &harness.Daemon{
+	w.daemon = &realdaemon.Daemon{
 		Dir: dir, Pool: pool + "=" + w.pool.Parent(), Binary: filepath.Join(root, "bin", "tarn-faults"),
 		Env: []string{"TARN_FAULTS=" + w.dir}, Args: []string{"--reconcile-interval", "12h"},
 	}
@@ -75,7 +75,7 @@ func newReal(t *testing.T, u Use) *real {
 			t.Logf("the end of the daemon's log:\n%s", log[max(0, len(log)-8000):])
 		}
 		w.daemon.Kill()
-		if err := errors.Join(w.pool.Down(context.Background()), harness.RemoveDir(dir)); err != nil {
+		if err := errors.Join(w.pool.Down(context.Background()), realdaemon.RemoveDir(dir)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -83,7 +83,7 @@ func newReal(t *testing.T, u Use) *real {
 }
 
 func (w *real) Conn() *grpc.ClientConn { return w.daemon.Conn() }
-func (w *real) NodeID() string         { return "node-1@" + harness.Address }
+func (w *real) NodeID() string         { return "node-1@" + realdaemon.Address }
 func (w *real) Dir() string            { return filepath.Join(w.daemon.Dir, "pods") }
 
 func (w *real) Plan(what string, at int) error {
@@ -150,18 +150,18 @@ func (w *real) Keys(ctx context.Context, action, target string) error {
 var volatile = regexp.MustCompile(`\bsd[a-z]+\b|\bsession[0-9]+|"guid":"[0-9]+"`)
 
 func (w *real) State() ([]string, error) {
-	list, err := harness.State(w.pool, w.daemon.Dir)
+	list, err := realdaemon.State(w.pool, w.daemon.Dir)
 	if err != nil {
 		return nil, err
 	}
-	out, err := machine.Output("zfs", "get", "-H", "-o", "name,property,value", "-s", "local,received", "-t", "filesystem,volume,snapshot", "-r", "all", w.pool.Parent())
+	out, err := realhost.Output("zfs", "get", "-H", "-o", "name,property,value", "-s", "local,received", "-t", "filesystem,volume,snapshot", "-r", "all", w.pool.Parent())
 	if err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(out) {
 		name, _, _ := strings.Cut(line, "\t")
 		below := strings.TrimPrefix(strings.TrimPrefix(name, w.pool.Parent()), "/")
-		if below != "" && !harness.IsContainer(below) {
+		if below != "" && !realdaemon.IsContainer(below) {
 			list = append(list, strings.ReplaceAll(strings.TrimSpace(line), "\t", " "))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -59,7 +59,7 @@ func TestPowerLossAtEachStep(t *testing.T) {
 					p.t = t
 					p.recoverFrom(image)
 				}) {
-					t.Log(machine.Sh(t, "dmesg", "--level=alert,crit,err,warn"))
+					t.Log(realhost.Sh(t, "dmesg", "--level=alert,crit,err,warn"))
 					return // later images would inherit the failure
 				}
 			}
@@ -118,7 +118,7 @@ func (p *powerTour) copyDisk(c call, when string) {
 	image := crashImage{c, when, fmt.Sprint(p.disk(), len(p.images))}
 	poll.Until(p.t, "a copy of the idle disk", func() bool {
 		p.copied = p.modified()
-		machine.Sh(p.t, "cp", p.disk(), image.file)
+		realhost.Sh(p.t, "cp", p.disk(), image.file)
 		return p.modified().Equal(p.copied)
 	})
 	p.images = append(p.images, image)
@@ -128,9 +128,9 @@ func (p *powerTour) recoverFrom(image crashImage) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), 10*time.Minute)
 	defer cancel()
 	p.daemon.Kill()
-	machine.Unmounting(p.t, "zpool", "destroy", p.pool.Name)
+	realhost.Unmounting(p.t, "zpool", "destroy", p.pool.Name)
 	p.must(os.Rename(image.file, p.disk()))
-	machine.Sh(p.t, "zpool", "import", "-f", "-N", "-o", "cachefile=none", "-d", p.disk(), p.pool.Name)
+	realhost.Sh(p.t, "zpool", "import", "-f", "-N", "-o", "cachefile=none", "-d", p.disk(), p.pool.Name)
 	p.must(p.daemon.Start(ctx))
 	p.must(p.Keys(ctx, "verify", allVolumes))
 	p.must(p.run(image.call))
@@ -144,7 +144,7 @@ func (p *powerTour) recoverFrom(image crashImage) {
 func (p *powerTour) wantPayload(dataset string) {
 	var path string
 	if p.use.Block {
-		path = machine.Device(p.t, dataset)
+		path = realhost.Device(p.t, dataset)
 	} else {
 		path = p.t.TempDir()
 		p.must(unix.Mount(dataset, path, "zfs", 0, "zfsutil"))

@@ -19,7 +19,7 @@ import (
 )
 
 // programs are built or run by nearly every long test, which does not import them.
-var programs = []string{"cmd", "hack/csi-call", "hack/nfs-read", "hack/release", "test/lab/burst", "test/lab/writer", "test/vm"}
+var programs = []string{"cmd", "hack/csi-call", "hack/nfs-read", "hack/release", "test/lab/burst", "test/lab/writer", "test/lab/vm"}
 
 var unrelated = []string{".ci", ".github", ".golangci.yml", ".shellcheckrc", "hack/compare"}
 
@@ -89,7 +89,7 @@ func (s selection) addPackage(dir string) {
 }
 
 // listsOfPaths are the helpers that name files without making their importers depend on them.
-var listsOfPaths = []string{"test/lab/inputs", "test/docs/markdown"}
+var listsOfPaths = []string{"test/lab/inputs", "test/lab/markdown"}
 
 // addNamedPages adds the pages that a file names. A name that fits no page is probably completed at run time, as
 // in "docs/" + topic + ".md", so it adds all pages.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 

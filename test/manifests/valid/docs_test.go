@@ -11,7 +11,7 @@ import (
 	snapshots "github.com/kubernetes-csi/external-snapshotter/client/v8/apis/volumesnapshot/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/lab"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // This file tests disks with two paths while their pool changes hosts.
@@ -89,7 +89,7 @@ func (l *links) enableMultipath(g *lab.Guest, old string, hosts ...*lab.Guest) {
 		address := l.AddressOf(host)
 		settings = strings.Replace(settings, old, "multipath: true, addresses: ["+address+", "+onSecondLink(address)+"]", 1)
 	}
-	g.Write(lab.ConfigFile, harness.SettingsFor("nvme"), settings)
+	g.Write(lab.ConfigFile, realdaemon.SettingsFor("nvme"), settings)
 }
 
 // useDisks starts a writer on ext4 for each protocol.

@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/lab"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // maxPause limits a request during the loss of one link.
 const maxPause = 20 * time.Second
 
-const linkedNode = " --protocols " + harness.AllProtocols + " --http-address 9805 --reconcile-interval 20s"
+const linkedNode = " --protocols " + realdaemon.AllProtocols + " --http-address 9805 --reconcile-interval 20s"
 
 // networks holds the prefix of each link's addresses. The links share one network card.
 var networks = []string{"192.0.2.", "198.51.100."}
@@ -53,7 +53,7 @@ func addSecondLink(g *lab.Guest, firstAddress string) {
 func serveOnBothLinks(g *lab.Guest) {
 	addSecondLink(g, lab.StorageAddress)
 	pool := "multipath: true, addresses: [192.0.2.1, 198.51.100.1, 192.0.2.3, 198.51.100.3]"
-	g.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, harness.SettingsFor("nvme"), "pools:",
+	g.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, realdaemon.SettingsFor("nvme"), "pools:",
 		"- {name: tank, parent: tank/csi, "+pool+"}", "- {name: left, parent: left/csi, nvmePort: 4421, "+pool+"}")
 	lab.StartDaemon(g)
 }
@@ -215,7 +215,7 @@ func (l *links) moveToOtherLinks() {
 	l.Identity = l.MountsAndDisks()
 	l.Standby.Boot()
 	lab.PrepareHost(l.Standby)
-	l.Standby.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, harness.SettingsFor("nvme"), "hostName: b",
+	l.Standby.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, realdaemon.SettingsFor("nvme"), "hostName: b",
 		"hosts: [{name: b, address: 192.0.2.3, pools: [{name: tank, multipath: true, addresses: [192.0.2.3, 198.51.100.3]}]}]")
 	lab.StartDaemon(l.Standby, "--reconcile-interval", "20s")
 	l.Soon(l.Standby, "bin/tarn directory | grep node-1")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/lab"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // TestRebootWithNVMe restarts a storage host under the writers of TARN_VOLUMES disks.
@@ -16,7 +16,7 @@ import (
 func TestRebootWithNVMe(t *testing.T) {
 	c, volumes := lab.ClusterOf(lab.NewTrio(t)), lab.NumberFrom(t, "TARN_VOLUMES", "50")
 	serve := func() {
-		c.Storage.Write(lab.ConfigFile, "mode: controller", harness.SettingsFor("nvme"), "pools: [{name: tank, parent: tank/csi, addresses: ["+lab.StorageAddress+"]}]")
+		c.Storage.Write(lab.ConfigFile, "mode: controller", realdaemon.SettingsFor("nvme"), "pools: [{name: tank, parent: tank/csi, addresses: ["+lab.StorageAddress+"]}]")
 		lab.StartDaemon(c.Storage)
 		lab.WaitReady(c.T, c.Storage, "")
 	}

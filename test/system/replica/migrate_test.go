@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/harness"
 	"github.com/tarn-csi/tarn/test/lab"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
 // releasedTarn is version 0.2.0, which `make migrate` builds.
@@ -37,7 +37,7 @@ func (c *migrations) setUp() {
 	c.Configure(c.First)
 	program, flags := releasedTarn, lab.FollowingNode
 	if lab.DiskProtocol == "nvme" { // the released version lacks it
-		program, flags = "bin/tarn", flags+" --protocols "+harness.AllProtocols
+		program, flags = "bin/tarn", flags+" --protocols "+realdaemon.AllProtocols
 	}
 	lab.StartProgram(c.First, program)
 	lab.StartDaemon(c.Second)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
 	"github.com/tarn-csi/tarn/test/lab"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 const repairPage = "docs/standby-repair.md"

@@ -22,15 +22,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 func openTable(t *testing.T) *Table {
 	log, _ := logtest.NewNullLogger()
 	t.Cleanup(func() {
-		machine.Sh(t, "nft", "flush ruleset")
-		machine.Sh(t, "ip", "route", "flush", "root", network4.String())
+		realhost.Sh(t, "nft", "flush ruleset")
+		realhost.Sh(t, "ip", "route", "flush", "root", network4.String())
 	})
 	return Open(Config{Driver: "test", IPv4: network4, IPv6: network6, Node: volume.NodeID{Name: "node"}, RunDir: t.TempDir(), Log: log})
 }
@@ -118,10 +118,10 @@ func mountShare(t *testing.T, table *Table, options []string) mount.Info {
 
 func TestGuestBrokenForwardingFallsBackAndNamesTheSetting(t *testing.T) {
 	serve(t)
-	machine.Sh(t, "ip", "link", "add", "tarnvpn", "up", "type", "dummy")
-	t.Cleanup(func() { machine.Sh(t, "ip", "link", "delete", "tarnvpn") })
-	machine.Sh(t, "ip", "address", "add", "100.64.0.1/32", "dev", "tarnvpn")
-	machine.Sh(t, "ip", "route", "add", "default", "dev", "tarnvpn", "table", "52")
+	realhost.Sh(t, "ip", "link", "add", "tarnvpn", "up", "type", "dummy")
+	t.Cleanup(func() { realhost.Sh(t, "ip", "link", "delete", "tarnvpn") })
+	realhost.Sh(t, "ip", "address", "add", "100.64.0.1/32", "dev", "tarnvpn")
+	realhost.Sh(t, "ip", "route", "add", "default", "dev", "tarnvpn", "table", "52")
 	table := openTable(t)
 	must(t, table.Follow("tank", at("203.0.113.1")))
 	want := func(source, problem string) {
@@ -133,16 +133,16 @@ func TestGuestBrokenForwardingFallsBackAndNamesTheSetting(t *testing.T) {
 		}
 	}
 
-	machine.Sh(t, "ip", "rule", "add", "pref", "5270", "lookup", "52")
-	t.Cleanup(func() { machine.Sh(t, "ip", "rule", "delete", "pref", "5270") })
+	realhost.Sh(t, "ip", "rule", "add", "pref", "5270", "lookup", "52")
+	t.Cleanup(func() { realhost.Sh(t, "ip", "rule", "delete", "pref", "5270") })
 	want("203.0.113.1:", "overrides the route")
 	advice := strings.Split(fmt.Sprint(table.Problem("tank")), "`")
-	machine.Sh(t, "ip", strings.Fields(advice[len(advice)-2])[1:]...)
-	t.Cleanup(func() { machine.Sh(t, "ip", "rule", "delete", "pref", "5000") })
+	realhost.Sh(t, "ip", strings.Fields(advice[len(advice)-2])[1:]...)
+	t.Cleanup(func() { realhost.Sh(t, "ip", "rule", "delete", "pref", "5000") })
 	want("198.18.", "<nil>")
 
 	// The daemon also finds a problem that appears after the mount.
-	machine.Sh(t, "nft", "add table ip cni; add chain ip cni out { type filter hook output priority raw; }; add rule ip cni out ip saddr 203.0.113.0/24 notrack")
+	realhost.Sh(t, "nft", "add table ip cni; add chain ip cni out { type filter hook output priority raw; }; add rule ip cni out ip saddr 203.0.113.0/24 notrack")
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -157,7 +157,7 @@ func TestGuestSilentServerIsNoForwardingProblem(t *testing.T) {
 	serve(t)
 	table := openTable(t)
 	must(t, table.Follow("tank", at("203.0.113.1")))
-	defer machine.Silence(t, "203.0.113.1")()
+	defer realhost.Silence(t, "203.0.113.1")()
 	if got, err := sourceOf(table); err != nil || !strings.HasPrefix(got, "198.18.") || table.Problem("tank") != nil {
 		t.Errorf("got %s, %v and the problem %v", got, err, table.Problem("tank"))
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -36,18 +36,18 @@ func must(t *testing.T, err error) {
 
 // serve exports a directory at four addresses of this machine, which has no default route.
 func serve(t *testing.T) {
-	machine.Sh(t, "ip", "link", "add", "tarnfwd", "up", "type", "dummy")
-	t.Cleanup(func() { machine.Sh(t, "ip", "link", "delete", "tarnfwd") })
+	realhost.Sh(t, "ip", "link", "add", "tarnfwd", "up", "type", "dummy")
+	t.Cleanup(func() { realhost.Sh(t, "ip", "link", "delete", "tarnfwd") })
 	for _, a := range []string{"203.0.113.1", "203.0.113.2", "2001:db8::1", "2001:db8::2"} {
-		machine.Sh(t, "ip", "address", "add", a, "dev", "tarnfwd")
+		realhost.Sh(t, "ip", "address", "add", a, "dev", "tarnfwd")
 	}
 	const exports, options = "/etc/exports.d/tarn-forward-test.exports", "(rw,no_subtree_check,no_root_squash)"
 	must(t, os.MkdirAll(share, 0o755))
 	must(t, os.WriteFile(exports, []byte(share+" 203.0.113.0/24"+options+" 2001:db8::/64"+options+"\n"), 0o600))
-	machine.Sh(t, "exportfs", "-r")
+	realhost.Sh(t, "exportfs", "-r")
 	t.Cleanup(func() {
 		must(t, os.Remove(exports))
-		machine.Sh(t, "exportfs", "-r")
+		realhost.Sh(t, "exportfs", "-r")
 		must(t, os.RemoveAll(share))
 	})
 }
@@ -71,7 +71,7 @@ func TestGuestForward(t *testing.T) {
 	log, logged := logtest.NewNullLogger()
 	cfg := Config{Driver: "test", IPv4: network4, IPv6: network6, Node: volume.NodeID{Name: "node"}, RunDir: t.TempDir(), Log: log}
 	table, mounter := Open(cfg), mount.New(run.New(log))
-	t.Cleanup(func() { machine.Sh(t, "nft", "flush ruleset") })
+	t.Cleanup(func() { realhost.Sh(t, "nft", "flush ruleset") })
 	dirs := map[string]string{}
 	for _, pool := range [][2]string{{"direct", ""}, {"stays", "203.0.113.1"}, {"four", "203.0.113.1"}, {"six", "2001:db8::1"}} {
 		dir, options := t.TempDir(), nfs.Options(nil)
@@ -88,10 +88,10 @@ func TestGuestForward(t *testing.T) {
 		t.Cleanup(func() { must(t, mounter.Unmount(context.Background(), dir)) })
 		dirs[pool[0]] = dir
 	}
-	if clients := machine.Sh(t, "cat", "/proc/fs/nfsfs/servers"); strings.Count(clients, " 198.18.") != 2 {
+	if clients := realhost.Sh(t, "cat", "/proc/fs/nfsfs/servers"); strings.Count(clients, " 198.18.") != 2 {
 		t.Fatalf("the pools do not have their own NFS clients:\n%s", clients)
 	}
-	machine.Sh(t, "nft", "-f", os.Getenv("TARN_TREE")+"/deploy/firewall/tarn.nft")
+	realhost.Sh(t, "nft", "-f", os.Getenv("TARN_TREE")+"/deploy/firewall/tarn.nft")
 
 	for pool, hosts := range map[string][2]string{"four": {"203.0.113.1", "203.0.113.2"}, "six": {"2001:db8::1", "2001:db8::2"}} {
 		must(t, table.Follow(pool, nil))
@@ -103,15 +103,15 @@ func TestGuestForward(t *testing.T) {
 		if len(held) > 0 {
 			t.Fatalf("pool %s has no host, but a write ended with %v", pool, <-held)
 		}
-		speak := machine.Silence(t, hosts[0])
+		speak := realhost.Silence(t, hosts[0])
 		must(t, table.Follow(pool, at(hosts[1])))
 		finish(t, "the held write", held)
 		speak()
 	}
 
 	// Administrators save the ruleset as text and load it again.
-	listed := machine.Sh(t, "nft", "list table inet "+table.name)
-	machine.Sh(t, "nft", "--check", listed)
+	listed := realhost.Sh(t, "nft", "list table inet "+table.name)
+	realhost.Sh(t, "nft", "--check", listed)
 
 	// The first flush happens while the daemon is down, and the second while it runs.
 	ctx, cancel := context.WithCancel(t.Context())
@@ -119,15 +119,15 @@ func TestGuestForward(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	for i := range 2 {
-		machine.Sh(t, "nft", "flush ruleset")
+		realhost.Sh(t, "nft", "flush ruleset")
 		four, six := write(dirs["four"]), write(dirs["six"])
-		machine.Sh(t, "ip", "route", "flush", "root", network4.String())
+		realhost.Sh(t, "ip", "route", "flush", "root", network4.String())
 		if i == 0 {
 			running.Go(func() { Open(cfg).Run(ctx) })
 		}
 		finish(t, "an IPv4 write after a flush", four)
 		finish(t, "an IPv6 write after a flush", six)
-		if got := machine.Sh(t, "nft", "list table inet "+table.name); got != listed {
+		if got := realhost.Sh(t, "nft", "list table inet "+table.name); got != listed {
 			t.Errorf("got the rules\n%s\nwant\n%s", got, listed)
 		}
 	}

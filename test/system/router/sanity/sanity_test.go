@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
-	"github.com/tarn-csi/tarn/test/harness"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 	sanityv1 "github.com/tarn-csi/tarn/test/sanity/v1"
 )
@@ -20,7 +20,7 @@ const timeout = 2 * time.Minute
 
 func TestSuites(t *testing.T) {
 	cluster := &fakekube.Cluster{}
-	router := &harness.Daemon{Dir: t.TempDir(), Args: []string{"--config", "/run/router.yaml", "--log-level", "warn", "--kubeconfig", fakekube.Kubeconfig(t, cluster)}}
+	router := &realdaemon.Daemon{Dir: t.TempDir(), Args: []string{"--config", "/run/router.yaml", "--log-level", "warn", "--kubeconfig", fakekube.Kubeconfig(t, cluster)}}
 	t.Cleanup(router.Kill)
 	if err := router.Start(t.Context()); err != nil {
 		t.Fatalf("%v\n%s", err, router.Log())
@@ -42,7 +42,7 @@ func TestSuites(t *testing.T) {
 	}
 }
 
-func runV0(t *testing.T, k sanityv1.Kind, router *harness.Daemon) {
+func runV0(t *testing.T, k sanityv1.Kind, router *realdaemon.Daemon) {
 	isNFS, other := k.Parameters["protocol"] == "nfs", maps.Clone(k.Parameters)
 	other["zfs.compression"] = "off"
 	report, err := sanityv0.Execute(t.Context(), sanityv0.Options{

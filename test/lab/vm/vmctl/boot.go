@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/vm/internal/link"
+	"github.com/tarn-csi/tarn/test/lab/vm/internal/link"
 )
 
 // bootLimits decide when a boot counts as stuck.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/vm/internal/link"
+	"github.com/tarn-csi/tarn/test/lab/vm/internal/link"
 )
 
 const offTime = 240 * time.Second // timeout of a clean shutdown, also with systemd

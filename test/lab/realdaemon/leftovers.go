@@ -1,4 +1,4 @@
-package harness
+package realdaemon
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/test/machine"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // State lists the resources that volumes occupy on this host: datasets below the pool's
@@ -35,7 +35,7 @@ func State(p Pool, dir string) ([]string, error) {
 		"NVMe host":     "/sys/kernel/config/nvmet/hosts/*",
 		"NVMe port":     "/sys/kernel/config/nvmet/ports/*",
 		"NVMe path":     "/sys/class/nvme/*",
-		"node record":   machine.ISCSIDatabase() + "/nodes/*",
+		"node record":   realhost.ISCSIDatabase() + "/nodes/*",
 		"stage record":  filepath.Join(dir, "state/node/*.json"),
 		"kept CHAP":     filepath.Join(dir, "state/chap/*"),
 		"device-mapper": "/dev/mapper/[^c]*",

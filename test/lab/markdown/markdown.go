@@ -126,3 +126,8 @@ func (d Doc) anchor(title string) string {
 
 // HasAnchor reports whether the page has a heading for an anchor.
 func (d Doc) HasAnchor(anchor string) bool { return slices.Contains(d.Headings, anchor) }
+
+// Section returns the blocks between the heading with an anchor and the next heading.
+func (d Doc) Section(anchor string) []Block {
+	return slices.DeleteFunc(slices.Clone(d.Blocks), func(b Block) bool { return b.Section == 0 || d.Headings[b.Section-1] != anchor })
+}

@@ -17,7 +17,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/tarn-csi/tarn/test/vm/internal/link"
+	"github.com/tarn-csi/tarn/test/lab/vm/internal/link"
 )
 
 func main() {

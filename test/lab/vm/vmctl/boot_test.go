@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/test/vm/internal/link"
+	"github.com/tarn-csi/tarn/test/lab/vm/internal/link"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tarn-csi/tarn/test/docs/markdown"
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 func TestParse(t *testing.T) {

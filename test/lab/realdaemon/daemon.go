@@ -1,6 +1,6 @@
-// Package harness runs the real daemon on a real pool for tests.
+// Package realdaemon runs the real daemon on a real pool for tests.
 // It needs root, and a host with ZFS and the servers.
-package harness
+package realdaemon
 
 import (
 	"bytes"

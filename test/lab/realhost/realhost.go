@@ -1,7 +1,7 @@
-// Package machine helps tests on a real kernel to run tools, create pools and wait for
+// Package realhost helps tests on a real kernel to run tools, create pools and wait for
 // asynchronous changes. The tests run as root in a virtual machine. A missing prerequisite
 // fails a test instead of skipping it.
-package machine
+package realhost
 
 import (
 	"bytes"

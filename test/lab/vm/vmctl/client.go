@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"github.com/tarn-csi/tarn/test/vm/internal/link"
+	"github.com/tarn-csi/tarn/test/lab/vm/internal/link"
 )
 
 // errLost means that a stream ended without an exit status.
