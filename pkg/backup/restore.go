@@ -228,7 +228,7 @@ func (s *Service) extract(ctx context.Context, t *targetState, b catalog.Backup,
 	if err := os.Mkdir(req.To, 0o700); err != nil {
 		return fmt.Errorf("%w: --to must name a new directory", err)
 	}
-	return s.restore.Into(ctx, req.To, func(ctx context.Context) error { return t.Repository.Extract(ctx, b.Data, req.Paths, req.To) })
+	return s.restore.Extract(ctx, t.Repository, b, req.Paths, req.To)
 }
 
 // warnOfTakenClaims finds claims that were recreated, and got an empty volume, before the restore.

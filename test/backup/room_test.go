@@ -77,7 +77,7 @@ func TestRoomForRestores(t *testing.T) {
 	h := newCrowdedHost(t, "main")
 	known := h.create("known", "nfs", 32*mib, "zfs.compression=off")
 	filler := bytes.Repeat([]byte("data"), 6*mib)
-	check(t, writeAt(known.file(), 0, filler))
+	check(t, writeAt(known.file(), 0, filler), writeAt(known.file()+"-small", 0, []byte("orders")))
 	// These volumes are small only because of a former compression, so their backups understate their sizes.
 	files, disk := h.create("files", "nfs", 32*mib, "zfs.compression=lz4"), h.create("disk", "block", 32*mib, "zfs.compression=zstd", "encryption=on")
 	for _, c := range []*claim{files, disk} {
@@ -108,10 +108,12 @@ func TestRoomForRestores(t *testing.T) {
 	h.besidePod("single files", func() {
 		dir := filepath.Join(h.pool.Dir, h.pool.Name, "restored")
 		h.sh("zfs", "set", "compression=off", h.pool.Name)
-		h.refuses("backup restore shop/known --path file --to "+dir, "it was stopped after")
+		h.refuses("backup restore shop/known --path file --to "+dir, "it needs 24.*outside the ZFS pool")
 		if _, err := os.Stat(dir); !os.IsNotExist(err) {
 			t.Errorf("the directory remains: %v", err)
 		}
+		h.backup("restore shop/known --path file-small --to "+dir, 1)
+		h.wantText(h.sh("cat", dir+"/file-small"), "orders")
 	})
 	h.besidePod("a thin disk", func() { thin.wantBackup(h.content(thin.path())) })
 	h.sh("zfs", "destroy", ballast)

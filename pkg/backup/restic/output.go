@@ -35,6 +35,7 @@ func lines(read func(string)) io.Writer {
 type status struct {
 	SnapshotID     string `json:"snapshot_id"`
 	TotalFiles     int64  `json:"total_files"`
+	TotalBytes     int64  `json:"total_bytes"`
 	FilesDone      int64  `json:"files_done"`
 	FilesRestored  int64  `json:"files_restored"`
 	BytesDone      int64  `json:"bytes_done"`

@@ -125,6 +125,9 @@ func TestLongPaths(t *testing.T) {
 	lacks(t, f.RestoreFiles(ctx, id, bind(target), nil), "4090 (file name too long)")
 	wantRest(target)
 	target = t.TempDir()
+	if bytes, err := f.ExtractBytes(ctx, id, []string{"."}, target); bytes == 0 || err != nil {
+		t.Errorf("the files beside the long paths have %d bytes: %v", bytes, err)
+	}
 	if _, isIncomplete := errors.AsType[*IncompleteError](f.Extract(ctx, id, []string{"."}, target)); !isIncomplete {
 		t.Error("Extract has not reported the long paths")
 	}

@@ -48,23 +48,9 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 // The paths are literal and relative to the volume's root. Each must exist in the snapshot, and not
 // yet below dir. After an IncompleteError, all other files are restored. Extract takes no lock.
 func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir string) error {
-	dir, err := filepath.Abs(dir)
-	if err := errors.Join(err, checkIDs(id)); err != nil {
+	args, err := extractArgs(id, paths, dir)
+	if err != nil {
 		return err
-	}
-	args := []string{"restore", id + ":/" + filesName, "--json", "--sparse", "--overwrite=never", "--target=" + dir}
-	for _, path := range paths {
-		if !filepath.IsLocal("./" + path) {
-			return fmt.Errorf("%q is outside the volume: give a path from the volume's root", path)
-		}
-		if path = filepath.Join("/", path); path == "/" {
-			args = append(args, "--include=/*")
-			continue
-		}
-		if _, err := os.Lstat(dir + path); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%q exists or is inaccessible: choose an empty directory", dir+path)
-		}
-		args = append(args, "--include="+globEscaper.Replace(path))
 	}
 	if out, err := r.attempt(ctx, command{args: args, isRead: true}); ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		return &IncompleteError{out.files.missing}
@@ -77,4 +63,40 @@ func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir
 		}
 	}
 	return nil
+}
+
+// ExtractBytes returns the total length of the files that Extract would write, including their holes. It downloads
+// only the directories, and writes nothing.
+func (r *Repository) ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error) {
+	args, err := extractArgs(id, paths, dir)
+	if err != nil {
+		return 0, err
+	}
+	out, err := r.attempt(ctx, command{args: append(args, "--dry-run"), isRead: true})
+	if ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
+		err = nil // Extract names these files
+	}
+	return out.summary.TotalBytes, err
+}
+
+func extractArgs(id string, paths []string, dir string) ([]string, error) {
+	dir, err := filepath.Abs(dir)
+	if err := errors.Join(err, checkIDs(id)); err != nil {
+		return nil, err
+	}
+	args := []string{"restore", id + ":/" + filesName, "--json", "--sparse", "--overwrite=never", "--target=" + dir}
+	for _, path := range paths {
+		if !filepath.IsLocal("./" + path) {
+			return nil, fmt.Errorf("%q is outside the volume: give a path from the volume's root", path)
+		}
+		if path = filepath.Join("/", path); path == "/" {
+			args = append(args, "--include=/*")
+			continue
+		}
+		if _, err := os.Lstat(dir + path); !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%q exists or is inaccessible: choose an empty directory", dir+path)
+		}
+		args = append(args, "--include="+globEscaper.Replace(path))
+	}
+	return args, nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/target"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -63,17 +65,19 @@ func (h *Host) jobOf(ctx context.Context, p *pool.Pool, req provision.FillReques
 	}, err
 }
 
-// Into calls write, which copies files into the new directory dir, and removes dir after an error other than
-// restic.IncompleteError. If dir is in a pool, Into stops write before that pool is full. h is nil in a command
-// without the daemon.
-func (h *Host) Into(ctx context.Context, dir string, write func(context.Context) error) (err error) {
+// Extract copies files of a backup into the new directory dir, and removes dir after an error other than
+// restic.IncompleteError. If dir is in a pool, the files must fit there. h is nil in a command without the daemon.
+func (h *Host) Extract(ctx context.Context, from target.Repository, b catalog.Backup, paths []string, dir string) (err error) {
 	var lease *room.Lease
 	if h != nil {
-		ctx, lease, err = h.Provisioner.Room().BeginIn(ctx, dir)
+		ctx, lease, err = h.Provisioner.Room().BeginIn(ctx, dir, func() (int64, error) { return from.ExtractBytes(ctx, b.Data, paths, dir) })
+	}
+	if fault.Kind(err) == fault.Exhausted {
+		err = fmt.Errorf("%w, or choose a directory outside the ZFS pool", err)
 	}
 	defer lease.End()
 	if err == nil {
-		err = lease.Explain(write(ctx))
+		err = lease.Explain(from.Extract(ctx, b.Data, paths, dir))
 	}
 	if err != nil && !errors.As(err, new(*restic.IncompleteError)) {
 		return errors.Join(err, os.RemoveAll(dir))

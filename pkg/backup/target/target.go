@@ -27,6 +27,7 @@ type Repository interface {
 	Dump(ctx context.Context, id, name string, to io.Writer) error
 	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
 	Extract(ctx context.Context, id string, paths []string, dir string) error
+	ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error)
 	Forget(ctx context.Context, ids []string) error
 	Unlock(ctx context.Context) error
 	Prune(ctx context.Context) error

@@ -25,8 +25,9 @@ func (g *Guard) BeginBelow(ctx context.Context, dataset string, bytes int64) (co
 	return g.Begin(ctx, job)
 }
 
-// BeginIn is like BeginBelow for a job of unknown size that writes into a directory.
-func (g *Guard) BeginIn(ctx context.Context, dir string) (context.Context, *Lease, error) {
+// BeginIn is like BeginBelow for a job that writes into a directory. It calls size only if that directory shares
+// its space with a pool. size must err on the high side, because no quota stops a writer that outruns the polls.
+func (g *Guard) BeginIn(ctx context.Context, dir string, size func() (int64, error)) (context.Context, *Lease, error) {
 	var file unix.Stat_t
 	if err := unix.Stat(dir, &file); err != nil {
 		return nil, nil, fmt.Errorf("cannot read %s: %w", dir, err)
@@ -34,8 +35,12 @@ func (g *Guard) BeginIn(ctx context.Context, dir string) (context.Context, *Leas
 	m, isZFS, err := mount.Find(func(m mount.Info) bool {
 		return m.FSType == "zfs" && file.Dev == unix.Mkdev(uint32(m.Major), uint32(m.Minor))
 	})
-	if err != nil || !isZFS {
+	if err != nil || !isZFS || len(g.sharing(m.Source)) == 0 {
 		return ctx, nil, err
 	}
-	return g.BeginBelow(ctx, m.Source, 0)
+	bytes, err := size()
+	if err != nil {
+		return ctx, nil, err
+	}
+	return g.BeginBelow(ctx, m.Source, bytes)
 }

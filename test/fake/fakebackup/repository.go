@@ -240,6 +240,12 @@ func (r *Repository) Extract(ctx context.Context, id string, _ []string, dir str
 	return orIncomplete(r.command(ctx, "restore", func() error { return r.writeFile(id, dir) }), r.Unwritable)
 }
 
+// ExtractBytes implements target.Repository.
+func (r *Repository) ExtractBytes(_ context.Context, id string, _ []string, _ string) (int64, error) {
+	content, err := r.Read(id)
+	return int64(len(content)), err
+}
+
 func (r *Repository) writeFile(id, dir string) error {
 	content, err := r.Read(id)
 	return errors.Join(err, os.WriteFile(filepath.Join(dir, "data"), content, 0o644))
