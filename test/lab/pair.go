@@ -7,8 +7,11 @@ import (
 	"time"
 )
 
-// StorageAddress belongs to the first host, and NodeAddress to the node.
-const StorageAddress, NodeAddress = "192.0.2.1", "192.0.2.2"
+// These are the addresses of the first host and the node.
+const (
+	StorageAddress = "192.0.2.1"
+	NodeAddress    = "192.0.2.2"
+)
 
 // Outage is how long the node's disks wait for the storage host.
 const Outage = 10 * time.Minute
