@@ -58,7 +58,7 @@ var pieces = []piece{
 	whole("nvme-failover", unmeasured, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
-	whole("multipath-migration", unmeasured, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
+	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
 	whole("multipath-failover", unmeasured, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
 
 	cluster("k8s", 33).in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
