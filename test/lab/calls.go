@@ -20,7 +20,7 @@ func (g *Guest) Call(method, request string) string {
 	return g.CallAt("", method, request)
 }
 
-// CallAt is like call, with an explicit endpoint.
+// CallAt is like Call, with an explicit endpoint.
 func (g *Guest) CallAt(endpoint, method, request string) string {
 	g.T.Helper()
 	answer, err := g.TryCall(endpoint, CallTimeout, method, request)

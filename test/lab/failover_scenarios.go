@@ -47,7 +47,8 @@ func (c *FailoverCluster) Logged(since float64, pattern string) float64 {
 	return c.Number(c.Storage.Sh(fmt.Sprintf("journalctl -q -o short-unix --since @%.0f | awk '/%s/ && !seen++ { print $1 }'", since, pattern)))
 }
 
-// PowerLoss cuts the power of the active host, and returns the same times as byHand.
+// PowerLoss cuts the power of the active host, and returns the seconds from the end of the import until the
+// writers continue.
 func (c *FailoverCluster) PowerLoss() (disks, nfs float64) {
 	c.HoldingLock(func() {
 		began := c.Number(c.Standby.Sh(PrintTime))

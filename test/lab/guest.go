@@ -135,7 +135,7 @@ func (g *Guest) Try(script string) (string, error) {
 	return g.Machine().Output(ctx, "bash", "-euo", "pipefail", "-c", script)
 }
 
-// Sh is like try but fails the test on error.
+// Sh is like Try but fails the test on error.
 func (g *Guest) Sh(script string) string {
 	g.T.Helper()
 	out, err := g.Try(script)

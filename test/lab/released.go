@@ -16,7 +16,7 @@ const JoinReleasedRouter = `{ echo data:; for file in /mnt/setup/{certs/host/*,m
 // sharedPage precedes the sections with the setups that copy their keys and certificates.
 const sharedPage = "shared-certificates.md#"
 
-// SharedPageLines is like lines, but reads sharedPage.
+// SharedPageLines is like Lines, but reads sharedPage.
 func (c *Cluster) SharedPageLines(section string, n int) []string {
 	c.T.Helper()
 	return c.Lines(sharedPage+section, n)

@@ -83,7 +83,7 @@ type UsedVolume struct {
 	Capability, Path string
 }
 
-// Provide is like use, but takes the protocol of a disk and starts no writer.
+// Provide is like Use, but takes the protocol of a disk and starts no writer.
 func (m *Trio) Provide(on *Guest, pool, name, kind, protocol string) UsedVolume {
 	m.T.Helper()
 	v := UsedVolume{Volume: &Volume{On: on, Name: name, ID: pool + "/" + name}, Capability: Capability, Path: "/mnt/" + name + "/target/log"}

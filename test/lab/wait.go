@@ -19,7 +19,7 @@ func (c *Cluster) Eventually(g *Guest, script string) string {
 	return c.repeat(poll.Within(Patience).Every(5*time.Second), g, script)
 }
 
-// Soon is like eventually, for an event that takes seconds.
+// Soon is like Eventually, for an event that takes seconds.
 func (c *Cluster) Soon(g *Guest, script string) string {
 	c.T.Helper()
 	return c.repeat(poll.Within(CallTimeout).Every(2*time.Second), g, script)

@@ -146,7 +146,7 @@ func (c *routedPair) joinRouter() {
 	c.Settle(c.First)
 }
 
-// sanity runs the program in ./sanity, which takes longer than commandTimeout.
+// sanity runs the program in ./sanity, which takes longer than lab.CommandTimeout.
 func (c *routedHosts) sanity() {
 	suites := c.Node.Machine().Command(c.T.Context(), "bin/sanity.test", "-test.v", "-test.timeout=2h")
 	suites.Stdout, suites.Stderr = os.Stdout, os.Stderr

@@ -1,6 +1,6 @@
 //go:build vm
 
-// Package sanity runs both CSI suites through a router. TestRouter of the parent package starts it on the node.
+// Package sanity runs both CSI suites through a router. TestRouterWithTwoHosts of the parent package starts it on the node.
 package sanity
 
 import (
