@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
@@ -69,7 +68,7 @@ The column REMOVABLE shows what --remove does with each orphan:
 
 // confirm asks the user to confirm the removal. It fails if stdin is not a terminal.
 func confirm(ctx context.Context, count int) error {
-	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
+	if !isTerminal(os.Stdin) {
 		return errors.New("nothing removed: stdin is not a terminal: use --yes to skip confirmation")
 	}
 	fmt.Fprintf(os.Stderr, "Remove %d of these? Type yes: ", count)

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -20,8 +18,8 @@ func (l progressLine) show(p admin.Progress) {
 
 // replace overwrites the line. It cuts the text, because a wrapped line cannot be overwritten.
 func (l progressLine) replace(text string) {
-	if size, err := unix.IoctlGetWinsize(int(l.terminal.Fd()), unix.TIOCGWINSZ); err == nil {
-		width := cmp.Or(int(size.Col), 80) - 1
+	if size := terminalOf(l.terminal); size != nil {
+		width := cmp.Or(size.Columns, 80) - 1
 		_, _ = fmt.Fprintf(l.terminal, "\r%-*.*s\r", width, width, volume.EscapeLine(text)) // a failed write must not stop the command
 	}
 }

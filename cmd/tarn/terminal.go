@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/remote"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -20,7 +21,16 @@ func (e escapingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func isTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
+func isTerminal(f *os.File) bool { return terminalOf(f) != nil }
+
+// terminalOf returns nil unless f is a terminal, or `kubectl tarn` connects f to a terminal.
+func terminalOf(f *os.File) *remote.Terminal {
+	if c := remoteConsole; c != nil {
+		return map[*os.File]*remote.Terminal{os.Stdin: c.In, os.Stdout: c.Out, os.Stderr: c.Err}[f]
+	}
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return nil
+	}
+	return &remote.Terminal{Columns: int(size.Col), Rows: int(size.Row)}
 }

@@ -2,14 +2,13 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -83,12 +82,12 @@ const (
 )
 
 func (s topScreen) draw(u report.Usage) error {
-	size, err := unix.IoctlGetWinsize(int(s.terminal.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return fmt.Errorf("cannot read the size of the terminal: %w", err)
+	size := terminalOf(s.terminal)
+	if size == nil {
+		return errors.New("cannot read the size of the terminal")
 	}
 	// The last column and the last row stay empty, so that the terminal neither wraps nor scrolls.
-	width, height := cmp.Or(int(size.Col), 80)-1, cmp.Or(int(size.Row), 24)-1
+	width, height := cmp.Or(size.Columns, 80)-1, cmp.Or(size.Rows, 24)-1
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s, average of %.1f s. Press Ctrl-C to stop.\n", u.Time.Format(time.TimeOnly), u.Seconds)
 	if u.Err != nil {
@@ -104,6 +103,6 @@ func (s topScreen) draw(u report.Usage) error {
 			frame += fmt.Sprintf("%.*s%s\n", width, volume.EscapeLine(strings.TrimSuffix(line, "\n")), eraseLine)
 		}
 	}
-	_, err = io.WriteString(s.terminal, frame+eraseScreen)
+	_, err := io.WriteString(s.terminal, frame+eraseScreen)
 	return err
 }
