@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,8 +29,9 @@ func backupCommand() *cobra.Command {
 		Use:   "backup",
 		Short: "Back up volumes with restic, and restore them",
 		Long: `Manage the backups of the volumes whose class has the parameter backup. Run these
-commands on the storage host. VOLUME is NAMESPACE/CLAIM, the name of a
-PersistentVolume, an ID or a UUID. The exit status is 1 if any volume fails.`,
+commands on the storage host, or in a router for all its hosts. VOLUME is
+NAMESPACE/CLAIM, the name of a PersistentVolume, an ID or a UUID. The exit status is 1
+if any volume fails.`,
 		Example: `  tarn backup init
   tarn backup restore shop/data --as data-restored`,
 	}
@@ -42,12 +45,15 @@ type backupSession struct {
 	out     *printer
 	scope   backup.Scope
 	service client.Backups
+	// fleet is nil if the command uses service.
+	fleet *dispatch.Fleet
 }
 
 // bindBackup adds the common flags, and makes the command call run.
 func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command {
 	s, flags := &backupSession{command: c, out: bindOutput(c)}, config.Bind(c.Flags())
 	c.Flags().StringVar(&s.scope.Target, "target", "", "name of the backup target, if there are several")
+	bindHost(c)
 	if c.Args == nil {
 		c.Args = cobra.ArbitraryArgs
 		c.Flags().StringVarP(&s.scope.Namespace, "namespace", "n", "", "select the claims of this namespace")
@@ -69,6 +75,11 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command
 			return err
 		}
 		s.scope.Names, s.scope.Installation = args, input.Word(s.scope.Installation)
+		if s.service.Config.Mode == config.Router || slices.ContainsFunc([]string{"host", "detach", "cancel"}, c.Flags().Changed) {
+			if s.fleet, err = openFleet(c, s.service.Config); err != nil {
+				return err
+			}
+		}
 		return run(s)
 	}
 	return c
@@ -76,14 +87,31 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command
 
 func (s *backupSession) hasSelection() bool { return len(s.scope.Names) > 0 || s.scope.Namespace != "" }
 
-func callBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request) (backup.Result, error) {
+// backupCall pairs the call to this host's service with the one to a fleet.
+type backupCall[Request any] struct {
+	onHost  api.BackupCall[Request]
+	onFleet func(dispatch.Backups, context.Context, Request, backup.Progress) (backup.Result, error)
+}
+
+var (
+	initCall   = backupCall[backup.Scope]{api.InitBackups, dispatch.Backups.Init}
+	runCall    = backupCall[backup.Scope]{api.RunBackups, dispatch.Backups.BackUp}
+	listCall   = backupCall[backup.Scope]{api.ListBackups, dispatch.Backups.List}
+	verifyCall = backupCall[backup.VerifyRequest]{api.VerifyBackups, dispatch.Backups.Verify}
+	forgetCall = backupCall[backup.ForgetRequest]{api.ForgetBackups, dispatch.Backups.Forget}
+)
+
+func callBackups[Request any](s *backupSession, call backupCall[Request], request Request) (backup.Result, error) {
 	line := progressLine{os.Stderr}
 	defer line.replace("")
-	return client.CallBackups(s.command.Context(), &s.service, call, request, line.show)
+	if s.fleet != nil {
+		return call.onFleet(dispatch.Backups{Fleet: s.fleet}, s.command.Context(), request, line.show)
+	}
+	return client.CallBackups(s.command.Context(), &s.service, call.onHost, request, line.show)
 }
 
 // runBackups makes a call, prints its result, and returns an error for its failures.
-func runBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request, text func(io.Writer, backup.Result) error) error {
+func runBackups[Request any](s *backupSession, call backupCall[Request], request Request, text func(io.Writer, backup.Result) error) error {
 	r, err := callBackups(s, call, request)
 	if err != nil {
 		return err
@@ -161,7 +189,7 @@ func backupRunCommand() *cobra.Command {
 		Long: `Back up the selected volumes, or all that have a target, and apply their retention.
 The daemon also does this on its own.`,
 		Example: `  tarn backup run --namespace shop`,
-	}, func(s *backupSession) error { return runBackups(s, api.RunBackups, s.scope, printBackups) })
+	}, func(s *backupSession) error { return runBackups(s, runCall, s.scope, printBackups) })
 }
 
 func backupListCommand() *cobra.Command {
@@ -171,7 +199,7 @@ func backupListCommand() *cobra.Command {
 		Long: `List the backups, oldest first. The list includes deleted volumes and other hosts.
 If the target names its installation, it omits the backups of others.`,
 		Example: `  tarn backup list shop/data`,
-	}, func(s *backupSession) error { return runBackups(s, api.ListBackups, s.scope, printBackups) })
+	}, func(s *backupSession) error { return runBackups(s, listCall, s.scope, printBackups) })
 }
 
 func backupVerifyCommand() *cobra.Command {
@@ -184,7 +212,7 @@ A damaged backup no longer counts, so the daemon reads its volume again.`,
 	}
 	subset := c.Flags().String("subset", "", "read only a part of the data, such as 10% or 5G")
 	return bindBackup(c, func(s *backupSession) error {
-		return runBackups(s, api.VerifyBackups, backup.VerifyRequest{Scope: s.scope, Subset: *subset}, printBackups)
+		return runBackups(s, verifyCall, backup.VerifyRequest{Scope: s.scope, Subset: *subset}, printBackups)
 	})
 }
 
@@ -211,7 +239,7 @@ installation stay, unless you pass --installation or their UUID.`,
 		if req.Before, _, err = catalog.ParseTime(*before, time.Now()); err != nil {
 			return err
 		}
-		plan, err := callBackups(s, api.ForgetBackups, req)
+		plan, err := callBackups(s, forgetCall, req)
 		if err != nil {
 			return err
 		}
@@ -219,7 +247,7 @@ installation stay, unless you pass --installation or their UUID.`,
 			return s.print(plan, printBackups)
 		}
 		if !*yes {
-			printWarnings(c, plan.Warnings...)
+			printWarnings(c, slices.Concat(plan.Warnings, plan.Failures)...)
 			if err := errors.Join(printBackups(c.ErrOrStderr(), plan), confirm(c.Context(), len(plan.Backups))); err != nil {
 				return err
 			}
@@ -228,7 +256,7 @@ installation stay, unless you pass --installation or their UUID.`,
 			req.Confirmed = append(req.Confirmed, b.ID)
 		}
 		req.Apply = true
-		return runBackups(s, api.ForgetBackups, req, func(w io.Writer, r backup.Result) error {
+		return runBackups(s, forgetCall, req, func(w io.Writer, r backup.Result) error {
 			_, err := fmt.Fprintln(w, "removed backups:", len(r.Backups))
 			return err
 		})

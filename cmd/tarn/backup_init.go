@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
 
 func backupInitCommand() *cobra.Command {
@@ -18,7 +17,7 @@ func backupInitCommand() *cobra.Command {
 		Example: `  tarn backup init`,
 		Args:    cobra.NoArgs,
 	}, func(s *backupSession) error {
-		return runBackups(s, api.InitBackups, s.scope, func(w io.Writer, _ backup.Result) error {
+		return runBackups(s, initCall, s.scope, func(w io.Writer, _ backup.Result) error {
 			_, err := fmt.Fprintln(w, "The repository is ready. Keep its address, credentials and password outside this host and cluster.\n"+
 				"Nobody can restore without the password, and it also opens the backups of encrypted volumes.")
 			return err

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
+	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 )
 
 func backupRestoreCommand() *cobra.Command {
@@ -19,7 +23,10 @@ func backupRestoreCommand() *cobra.Command {
 		Short: "Make new volumes from backups and print their manifests",
 		Long: `Make a new volume from the backup of each selected claim, and print its
 PersistentVolume and claim. A restore never overwrites a volume. Repeat the command
-after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
+after an interruption. "tarn volumes --pv-yaml" prints the volumes again.
+
+A restore ends with its command. With --detach, it continues in the daemon instead: the
+same command shows its progress again, and --cancel ends it.`,
 		Example: `  tarn backup restore shop/data --at 2d --as data-restored --storage-class tarn-nfs
   tarn backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-ext4
   tarn backup restore shop/data --path reports/may.pdf --to /var/tmp/restored`,
@@ -37,6 +44,9 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 	f.BoolVar(&req.Incomplete, "incomplete", false, "accept a backup that lacks files")
 	f.StringArrayVar(&req.Paths, "path", nil, "a file or directory of an NFS volume; repeatable")
 	f.StringVar(&req.To, "to", "", "a new directory of the storage host for --path")
+	detach := f.Bool("detach", false, "let the restore continue if this command ends")
+	cancel := f.Bool("cancel", false, "end the detached restore that has the same arguments")
+	c.MarkFlagsMutuallyExclusive("cancel", "dry-run")
 	return bindBackup(c, func(s *backupSession) error {
 		switch {
 		case *all == s.hasSelection():
@@ -54,7 +64,14 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 			return err
 		}
 		req.Scope = s.scope
-		return runBackups(s, api.RestoreBackups, req, func(w io.Writer, r backup.Result) error {
+		if *cancel {
+			return cancelRestore(s)
+		}
+		var key string
+		if *detach {
+			key = restoreKey(c)
+		}
+		return runBackups(s, restoreCall(key), req, func(w io.Writer, r backup.Result) error {
 			if req.DryRun || req.To != "" {
 				return printBackups(w, r)
 			}
@@ -65,4 +82,24 @@ after an interruption. "tarn volumes --pv-yaml" prints the volumes again.`,
 			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.service.Config.DriverName, classes, volumes...))
 		})
 	})
+}
+
+// restoreKey identifies a detached restore by what the user has typed. The request would not do, because an age such
+// as 2d gives another time in each run.
+func restoreKey(c *cobra.Command) string {
+	return commandLine(c, slices.Sorted(slices.Values(c.Flags().Args())), "detach", "cancel", "host", "storage-class", "output", "json")
+}
+
+func restoreCall(key string) backupCall[backup.RestoreRequest] {
+	return backupCall[backup.RestoreRequest]{api.RestoreBackups, func(b dispatch.Backups, ctx context.Context, r backup.RestoreRequest, progress backup.Progress) (backup.Result, error) {
+		return b.Restore(ctx, hostapi.RestoreRequest{RestoreRequest: r, Key: key}, progress)
+	}}
+}
+
+func cancelRestore(s *backupSession) error {
+	if err := (dispatch.Backups{Fleet: s.fleet}).CancelRestore(s.command.Context(), restoreKey(s.command)); err != nil {
+		return err
+	}
+	s.command.PrintErrln("canceled the restore; volumes that were already complete remain")
+	return nil
 }

@@ -19,9 +19,8 @@ const checkTimeout = time.Minute
 
 func checkCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:        "check",
-		Short:      "Check that this host is ready for Tarn and suggest fixes",
-		SuggestFor: []string{"status"},
+		Use:   "check",
+		Short: "Check that this host is ready for Tarn and suggest fixes",
 		Long: `Check the tools, kernel modules, services, pools and exports that this host needs
 for its mode and protocols. Each result is OK, or WARN or FAIL with a suggested fix.
 A running daemon adds its problems, such as a full pool or an expiring certificate.

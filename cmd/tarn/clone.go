@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
@@ -30,12 +31,8 @@ SNAPSHOT is a name from "tarn snapshots VOLUME".`,
 		if err != nil {
 			return err
 		}
-		socket, err := api.Socket(cfg)
-		if err != nil {
-			return err
-		}
 		req.Volume, req.Snapshot = args[0], args[1]
-		cloned, err := api.CloneScheduled.Call(c.Context(), socket, req, nil)
+		cloned, err := clone(c, cfg, req)
 		if err != nil {
 			return err
 		}
@@ -47,4 +44,19 @@ SNAPSHOT is a name from "tarn snapshots VOLUME".`,
 		return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, cloned.Volume)
 	}
 	return c
+}
+
+func clone(c *cobra.Command, cfg config.Config, req provision.CloneRequest) (none provision.Cloned, _ error) {
+	if cfg.Mode == config.Router {
+		fleet, err := openFleet(c, cfg)
+		if err != nil {
+			return none, err
+		}
+		return fleet.Clone(c.Context(), req)
+	}
+	socket, err := api.Socket(cfg)
+	if err != nil {
+		return none, err
+	}
+	return api.CloneScheduled.Call(c.Context(), socket, req, nil)
 }

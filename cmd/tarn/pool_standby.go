@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -19,7 +21,7 @@ func poolStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "status",
 		Short:   "Show the role of each pool and the age of its standby",
-		Long:    "Show whether this host has the active copy of each pool, how old the standby is,\nand which diverged datasets this host has kept.",
+		Long:    "Show whether this host has the active copy of each pool, how old the standby is,\nand which diverged datasets this host has kept. A router shows all its hosts.",
 		Example: "  tarn pool status",
 		Args:    cobra.NoArgs,
 	}
@@ -29,6 +31,14 @@ func poolStatusCommand() *cobra.Command {
 		cfg, err := loadConfig(c, flags)
 		if err != nil {
 			return err
+		}
+		if cfg.Mode == config.Router {
+			fleet, err := openFleet(c, cfg)
+			if err != nil {
+				return err
+			}
+			list, err := fleet.Replicas(c.Context(), true)
+			return errors.Join(printList(out, list, err, "no pool has a second host", printCopies), err)
 		}
 		list, err := client.Replicas(c.Context(), cfg, true)
 		if err != nil {
@@ -40,18 +50,34 @@ func poolStatusCommand() *cobra.Command {
 }
 
 func printReplicas(w io.Writer, list []report.Replica) error {
+	copies := make([]dispatch.Replica, len(list))
+	for i, r := range list {
+		copies[i].Replica = r
+	}
+	return printCopies(w, copies)
+}
+
+// printCopies writes the table of `tarn pool status`. Only that of a router has the column HOST.
+func printCopies(w io.Writer, list []dispatch.Replica) error {
 	rows := [][]string{{"POOL", "ROLE", "GENERATION", "OTHER HOST", "STANDBY", "HELD"}}
+	if len(list) > 0 && list[0].On != "" {
+		rows[0] = append(rows[0], "HOST")
+	}
 	var notes string
 	for _, r := range list {
 		age := "-"
 		if r.Host != "" {
 			age = r.Age(time.Now())
 		}
-		rows = append(rows, []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()})
-		notes += bulletList("Problems of pool "+r.Pool, status.ReplicaWarnings(r, time.Now())) +
-			bulletList("Vanished volumes of pool "+r.Pool, r.Vanished) +
+		row, pool := []string{r.Pool, r.Role, fmt.Sprint(r.Generation), orDash(r.Host), age, volume.Size(r.HeldBytes).Rounded()}, r.Pool
+		if r.On != "" {
+			row, pool = append(row, r.On), pool+" on "+r.On
+		}
+		rows = append(rows, row)
+		notes += bulletList("Problems of pool "+pool, status.ReplicaWarnings(r.Replica, time.Now())) +
+			bulletList("Vanished volumes of pool "+pool, r.Vanished) +
 			bulletList("Deleted or lost on an older sender, and kept for seven days", r.Unexplained) +
-			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+r.Pool, r.Diverged)
+			bulletList("Diverged data, which `tarn adopt` accepts while this host serves pool "+pool, r.Diverged)
 	}
 	if err := printRows(w, rows); err != nil {
 		return err

@@ -31,7 +31,7 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 	flags, out := config.Bind(c.Flags()), bindOutput(c)
 	req := provision.ProtectRequest{Parameters: map[string]string{}}
 	c.Flags().StringVarP(&req.Namespace, "namespace", "n", "", "select the claims of this namespace")
-	c.Flags().BoolVar(&req.All, "all", false, "select all volumes of this host")
+	c.Flags().BoolVar(&req.All, "all", false, "select all volumes of this host or router")
 	c.Flags().String(class.ParamSnapshots, "", "schedule of the snapshots, such as hourly=24,daily=7, or none")
 	c.Flags().String(class.ParamBackup, "", "name of the backup target, or none")
 	c.Flags().String(class.ParamBackups, "", "schedule of the backups, such as daily=7,monthly=6")
@@ -50,12 +50,8 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 		if err != nil {
 			return err
 		}
-		socket, err := api.Socket(cfg)
-		if err != nil {
-			return err
-		}
 		var list []report.Protection
-		_, err = api.Protect.Call(c.Context(), socket, req, func(p report.Protection) {
+		err = protect(c, cfg, req, func(p report.Protection) {
 			if list = append(list, p); p.Warning != "" {
 				printWarnings(c, nameOfVolume(p.Owner, p.Volume)+": "+p.Warning)
 			}
@@ -66,6 +62,21 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 		return errors.Join(printAs(out, list, printProtections), err)
 	}
 	return c
+}
+
+func protect(c *cobra.Command, cfg config.Config, req provision.ProtectRequest, done func(report.Protection)) error {
+	if cfg.Mode == config.Router {
+		fleet, err := openFleet(c, cfg)
+		if err != nil {
+			return err
+		}
+		return fleet.Protect(c.Context(), req, done)
+	}
+	socket, err := api.Socket(cfg)
+	if err == nil {
+		_, err = api.Protect.Call(c.Context(), socket, req, done)
+	}
+	return err
 }
 
 // printProtections writes the table of `tarn protect`.

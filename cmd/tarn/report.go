@@ -14,12 +14,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/bugreport"
 	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/pkg/command/bugreport"
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -42,6 +41,7 @@ func reportCommand() *cobra.Command {
 		Long: `Write the versions, checks, configuration, volumes, exports, sessions and recent
 logs of this host to one archive. It holds names and addresses, but no key or
 password. A part that fails or hangs is left out, and is named in the output.
+In a router, the archive also has the report of each storage host.
 
 FILE is a new file, by default tarn-report-TIME.tar.gz. With "-", the archive goes
 to standard output. In a container, any other FILE is a path on the host.`,
@@ -77,6 +77,9 @@ to standard output. In a container, any other FILE is a path on the host.`,
 		if err != nil {
 			return err
 		}
+		if cfg.Mode == config.Router {
+			files = append(files, reportsOfHosts(c.Context(), cfg)...)
+		}
 		if err := saveReport(path, func(w io.Writer) error { return bugreport.Write(w, name, files, now) }); err != nil {
 			return err
 		}
@@ -89,7 +92,8 @@ to standard output. In a container, any other FILE is a path on the host.`,
 func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, error) {
 	settings, err := yaml.Marshal(cfg)
 	parts := []bugreport.Part{bugreport.Text("tarn.txt", "tarn "+versionText()+"\n", nil), bugreport.Text("config.yaml", string(settings), err)}
-	parts = append(parts, daemonParts(client.QueryDaemon(ctx, cfg))...)
+	state, err := client.QueryDaemon(ctx, cfg)
+	parts = append(parts, state.Parts(err)...)
 	runChecks, err := prepareChecks(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -111,17 +115,12 @@ func collectReport(ctx context.Context, cfg config.Config) ([]bugreport.File, er
 	return bugreport.Collect(limited, append(parts, bugreport.Host(cfg, run.New(quiet.Logger()))...)), ctx.Err()
 }
 
-func daemonParts(state api.DaemonState, err error) []bugreport.Part {
+func reportsOfHosts(ctx context.Context, cfg config.Config) []bugreport.File {
+	fleet, err := client.OpenFleet(ctx, cfg, "tarn report")
 	if err != nil {
-		return []bugreport.Part{bugreport.Text("daemon/tarn.log", "", err)}
+		return []bugreport.File{{Name: "hosts.txt", Error: err.Error()}}
 	}
-	return []bugreport.Part{
-		bugreport.Text("daemon/tarn.log", state.Log, nil),
-		bugreport.Text("daemon/version.txt", state.Version+"\n", nil),
-		bugreport.Text("daemon/config.yaml", state.Config, nil),
-		bugreport.Text("daemon/goroutines.txt", state.Goroutines, nil),
-		bugreport.JSON("daemon/children.json", func(context.Context) ([]run.Child, error) { return state.Children, nil }),
-	}
+	return fleet.Report(ctx)
 }
 
 // saveReport calls write with a new file or with standard output. It removes an incomplete file.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -51,6 +52,9 @@ The command works with or without a running daemon.`,
 		}
 		d.driver, d.classes = cfg.DriverName, classes
 		target := rollback.Target{VolumeID: strings.TrimSpace(args[0]), Snapshot: strings.TrimSpace(args[1])}
+		if cfg.Mode == config.Router {
+			return d.runInRouter(cfg, target)
+		}
 		return client.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply client.ApplyRollback) error {
 			return d.run(c.Context(), p, apply)
 		})
@@ -74,6 +78,19 @@ type rollbackOutcome struct {
 	RolledBack bool `json:"rolledBack"`
 	// RestoreClaim is the YAML of the objects that restore the snapshot into a new volume.
 	RestoreClaim string `json:"restoreClaim,omitempty"`
+}
+
+func (d rollbackDialog) runInRouter(cfg config.Config, target rollback.Target) error {
+	c := d.out.command
+	fleet, err := openFleet(c, cfg)
+	if err != nil {
+		return err
+	}
+	proposal, err := fleet.PlanRollback(c.Context(), target)
+	if err != nil {
+		return err
+	}
+	return d.run(c.Context(), proposal, fleet.ApplyRollback)
 }
 
 func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply client.ApplyRollback) error {

@@ -14,8 +14,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -32,7 +30,7 @@ includes the snapshots of other tools and of deleted volumes. USED is the space 
 deleting only this snapshot would free, and DATA is all the data in the snapshot.
 
 The command changes nothing and needs no daemon. If a pool cannot be read, it lists the
-other pools and exits with status 1.`,
+other pools and exits with status 1. In a router, it lists all storage hosts.`,
 		Example: `  tarn snapshots --sort used
   tarn snapshots shop/data -o wide`,
 		Args: cobra.MaximumNArgs(1),
@@ -50,15 +48,15 @@ other pools and exits with status 1.`,
 		if err != nil {
 			return err
 		}
-		volumes, err := client.OpenPassive(cfg, quiet.Logger())
+		pools, err := openPoolReader(c, cfg)
 		if err != nil {
 			return err
 		}
-		all, unread := volumes.Snapshots().Inventory(c.Context())
+		all, unread := pools.snapshots(c.Context())
 		list, message := all, "no snapshots"
 		if len(args) > 0 {
 			name := strings.TrimSpace(args[0])
-			id, err := volumes.Pools().FindVolume(c.Context(), name)
+			id, err := pools.findVolume(c.Context(), name)
 			if list = snapshotsOf(all, name, id); len(list) == 0 && err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -31,6 +32,19 @@ The commands work with or without a running daemon.`,
 	return c
 }
 
+// withTrash is like client.WithTrash, but also works in a router.
+func withTrash(c *cobra.Command, cfg config.Config, fn func(client.Trash, trash.Contents) error) error {
+	if cfg.Mode == config.Router {
+		fleet, err := openFleet(c, cfg)
+		if err != nil {
+			return err
+		}
+		bin := dispatch.Trash{Fleet: fleet}
+		return fn(bin, bin.List(c.Context()))
+	}
+	return client.WithTrash(c.Context(), cfg, quiet.Logger(), fn)
+}
+
 func trashListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
@@ -47,7 +61,7 @@ or clones need its space. The exit status is 1 if a pool cannot be read.`,
 		if err != nil {
 			return err
 		}
-		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(_ client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(_ client.Trash, list trash.Contents) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -72,7 +86,7 @@ output, "tarn volumes --pv-yaml" prints it again.`,
 		if err != nil {
 			return err
 		}
-		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(bin client.Trash, list trash.Contents) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
@@ -123,7 +137,7 @@ freed only after its snapshots and clones are deleted.`,
 		if err != nil {
 			return err
 		}
-		return client.WithTrash(c.Context(), cfg, quiet.Logger(), func(bin client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(bin client.Trash, list trash.Contents) error {
 			if len(args) == 0 {
 				return errors.Join(emptyTrash(c, bin, list.Entries, *yes), list.Err())
 			}

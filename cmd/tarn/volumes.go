@@ -79,14 +79,11 @@ are reported on stderr and set the exit status to 1.`,
 // printPersistentVolumes prints PersistentVolume manifests to stdout. Warnings and skipped
 // volumes go to stderr.
 func printPersistentVolumes(c *cobra.Command, cfg config.Config, classes kube.Classes) error {
-	if cfg.Mode == config.Router {
-		return errors.New("--pv-yaml is not available in router mode: run this command on each storage host")
-	}
-	volumes, err := client.OpenPassive(cfg, quiet.Logger())
+	pools, err := openPoolReader(c, cfg)
 	if err != nil {
 		return err
 	}
-	list, skipped, err := volumes.Finder.ListRecoverable(c.Context())
+	list, skipped, err := pools.recoverable(c.Context())
 	objects, warnings := kube.PersistentVolumes(cfg.DriverName, list, classes)
 	for _, l := range skipped {
 		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), volume.EscapeLine(l.Why))

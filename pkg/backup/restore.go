@@ -33,6 +33,16 @@ type RestoreRequest struct {
 	// If To is set, Restore copies Paths into that new directory of the host, and makes no volume.
 	To    string   `json:"to,omitempty"`
 	Paths []string `json:"paths,omitempty"`
+	// Only has the UUIDs of the volumes that a router has assigned to this host. If it is empty, all are restored.
+	Only []string `json:"only,omitempty"`
+}
+
+// CheckClaims refuses a request that would give several claims one name or one directory.
+func (req RestoreRequest) CheckClaims(count int) error {
+	if count > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
+		return fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", count)
+	}
+	return nil
 }
 
 // Restore makes a volume for each selected claim. One failure does not stop the others.
@@ -58,10 +68,10 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 		r.warn(c.Damage())
 	}
 	claims := catalog.ByClaim(c.Select(req.Selection))
-	if len(claims) > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
-		return r, fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", len(claims))
+	if err := req.CheckClaims(len(claims)); err != nil {
+		return r, err
 	}
-	chosen := r.choose(c, claims, req)
+	chosen := r.chooseAssigned(c, claims, req)
 	req.KeepsWritten = len(req.Names) == 0
 	req.Resumes = req.KeepsWritten && req.At.IsZero()
 	req.Earlier = s.volumesByClaim(ctx, c, &r)

@@ -48,7 +48,7 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	var commands admin.Server
 	summary := d.cfg.Summary()
 	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
-	d.handleState(&commands)
+	api.GetState.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (api.DaemonState, error) { return d.state() })
 	d.handleProblems(&commands)
 	api.HandleSharedCalls(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
@@ -66,16 +66,14 @@ func (d *daemon) serveHolder(ctx context.Context) {
 // logTailBytes is how much of its log a daemon keeps for `tarn report`.
 const logTailBytes = 1 << 20
 
-// handleState answers api.GetState.
-func (d *daemon) handleState(commands *admin.Server) {
-	api.GetState.Handle(commands, func(context.Context, admin.None, func(admin.None)) (api.DaemonState, error) {
-		settings, err := yaml.Marshal(d.cfg)
-		// Level 1 omits the arguments of functions, which could be parts of a key.
-		var stacks strings.Builder
-		err = errors.Join(err, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
-		return api.DaemonState{
-			Version: strings.TrimSpace(version.Version + " " + version.Commit), Config: string(settings), Log: d.logTail.String(),
-			Children: d.runner.Live(), Goroutines: stacks.String(),
-		}, err
-	})
+// state returns the daemon's part of a bug report.
+func (d *daemon) state() (api.DaemonState, error) {
+	settings, err := yaml.Marshal(d.cfg)
+	// Level 1 omits the arguments of functions, which could be parts of a key.
+	var stacks strings.Builder
+	err = errors.Join(err, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
+	return api.DaemonState{
+		Version: strings.TrimSpace(version.Version + " " + version.Commit), Config: string(settings), Log: d.logTail.String(),
+		Children: d.runner.Live(), Goroutines: stacks.String(),
+	}, err
 }

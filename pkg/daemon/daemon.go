@@ -27,6 +27,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
@@ -82,6 +83,8 @@ type daemon struct {
 	// source is nil without pools, and binder outside Kubernetes.
 	source *source.Host
 	binder *rebind.Binder
+	// hostAPI is unset without pools.
+	hostAPI hostapi.Host
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -303,10 +306,12 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	}
 	d.startRebind(background, replicas)
 	d.completeSources()
-	d.serveRouters(forRouters)
+	d.startHostAPI(background, replicas)
+	d.serveRouters(ctx, forRouters)
 	d.startEvents(background)
 	if volumes != nil {
 		var commands admin.Server
+		d.hostAPI.Handle(&commands)
 		api.HandleKeys(&commands, volumes)
 		api.HandleBackups(&commands, d.backups)
 		api.HandleFind(&commands, volumes)

@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"net"
 
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/router"
@@ -22,14 +24,19 @@ func (d *daemon) listenForRouters() (net.Listener, error) {
 	return listener, nil
 }
 
-// serveRouters serves the controller on the result of listenForRouters.
-func (d *daemon) serveRouters(listener net.Listener) {
+// serveRouters serves the controller on the result of listenForRouters. The calls of commands end with ctx,
+// because they can last for hours, and must not delay a shutdown.
+func (d *daemon) serveRouters(ctx context.Context, listener net.Listener) {
 	if listener == nil {
 		return
 	}
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes, Source: d.source}, nil)
-	d.handleView(server)
+	var commands admin.Server
+	forRouters := d.hostAPI
+	forRouters.Summarize, forRouters.MayReadSecrets = d.handleView(server).Summarize, d.isHolderCalling
+	forRouters.Handle(&commands)
+	server.HandleCommands(ctx, &commands)
 	if d.member.settings != nil {
 		d.memberHost().Handle(server)
 	}

@@ -38,7 +38,7 @@ func (d *daemon) unboundVolumes() map[string][]string {
 }
 
 // handleView lets routers read the state of this storage host.
-func (d *daemon) handleView(on *link.Server) {
+func (d *daemon) handleView(on *link.Server) *view.Source {
 	state := d.mon.sources
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations, state.DirectoryServer = nil, nil, nil, nil, nil // they do not describe the storage
 	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
@@ -47,4 +47,5 @@ func (d *daemon) handleView(on *link.Server) {
 		r, err := d.backups.Review(ctx, backup.Scope{Target: target}, nil)
 		return r.Warnings, err
 	})
+	return source
 }

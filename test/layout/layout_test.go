@@ -25,7 +25,9 @@ var layers = [][]string{
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
 	{"pkg/command/client", "pkg/command/keybundle", "pkg/daemon"},
 	{"pkg/daemon/api", "pkg/daemon/assemble"},
-	{"pkg/command/bugreport", "pkg/check", "pkg/command/hastatus"},
+	{"pkg/dispatch"},
+	{"pkg/dispatch/hostapi"},
+	{"pkg/bugreport", "pkg/check", "pkg/command/hastatus"},
 
 	// The membership of machines.
 	{"pkg/command/join", "pkg/machines/authority"},
@@ -52,7 +54,7 @@ var layers = [][]string{
 	{"pkg/status"},
 
 	// Services, which hold the policy.
-	{"pkg/rebind/source"},
+	{"pkg/backup/detached", "pkg/rebind/source"},
 	{"pkg/backup"},
 	{"pkg/backup/capture", "pkg/backup/restore"},
 	{"pkg/backup/queue", "pkg/backup/scratch", "pkg/backup/target"},

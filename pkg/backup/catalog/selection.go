@@ -19,12 +19,18 @@ type Selection struct {
 	Namespace string   `json:"namespace,omitempty"`
 	// Installation is a result of Catalog.InstallationOf, or AllInstallations. If it is empty, the reader's is meant.
 	Installation string `json:"installation,omitempty"`
+	// ExceptPools omits the volumes of these pools. A router names the pools of a host that are not its own.
+	ExceptPools []string `json:"exceptPools,omitempty"`
+	// IsConfined keeps a UUID or Installation from selecting the backups of another installation.
+	IsConfined bool `json:"-"`
 }
 
 // Parts returns one selection for each name.
 func (s Selection) Parts() (parts []Selection) {
 	for name := range slices.Chunk(s.Names, 1) {
-		parts = append(parts, Selection{name, s.Namespace, s.Installation})
+		part := s
+		part.Names = name
+		parts = append(parts, part)
 	}
 	if parts == nil {
 		return []Selection{s}
@@ -34,6 +40,9 @@ func (s Selection) Parts() (parts []Selection) {
 
 // Matches reports whether a volume is selected. Within a namespace, the name of a claim is enough.
 func (s Selection) Matches(id, uuid string, o volume.Owner) bool {
+	if pool, _, _ := strings.Cut(id, "/"); slices.Contains(s.ExceptPools, pool) {
+		return false
+	}
 	isNamed := func(name string) bool {
 		return record.RefersTo(name, id, uuid, "", o) || s.Namespace != "" && name == o.Claim
 	}

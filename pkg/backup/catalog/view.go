@@ -122,6 +122,9 @@ const AllInstallations = "all"
 
 // IsNamed reports whether a selection names the installation or the UUID of a volume.
 func (v View) IsNamed(sel Selection, s Series) bool {
+	if sel.IsConfined {
+		return false
+	}
 	return slices.Contains(sel.Names, s[0].UUID) || sel.Installation == AllInstallations || sel.Installation != "" && v.belongsTo(s, sel.Installation)
 }
 

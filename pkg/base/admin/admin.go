@@ -1,7 +1,7 @@
 // Package admin lets an operator's command call the running controller, so that the work
 // is done under the daemon's own locks. A call is an HTTP POST on a unix socket. The request
 // is a JSON value, and the response is a sequence of JSON values: any number of progress
-// reports, and then the result or an error.
+// reports, and then the result or an error. Package link carries the same calls from a router to a host.
 package admin
 
 import (

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -17,19 +18,46 @@ import (
 // ErrNotRunning means that no daemon listens on the socket. The call has had no effect.
 var ErrNotRunning = errors.New("the daemon is not running")
 
+// ErrNotOffered means that the daemon lacks the method. The call has had no effect.
+var ErrNotOffered = errors.New("the running daemon does not offer")
+
+// Transport sends the JSON of a request to a daemon, and returns the response.
+type Transport func(ctx context.Context, method string, request []byte) (io.ReadCloser, error)
+
+// Socket returns the transport to the daemon that listens on a unix socket.
+func Socket(path string) Transport {
+	return func(ctx context.Context, method string, request []byte) (io.ReadCloser, error) {
+		response, err := post(ctx, path, method, request)
+		if err != nil {
+			return nil, err
+		}
+		if response.StatusCode != http.StatusOK {
+			defer response.Body.Close() //nolint:errcheck // the body is not read
+			return nil, fault.New(fault.Precondition, "%w %s (%s): restart the daemon with this version and configuration", ErrNotOffered, method, response.Status)
+		}
+		return response.Body, nil
+	}
+}
+
 // Call runs the method in the daemon that listens on the socket. It calls report, unless that is
 // nil, with each progress report. If the handler fails, Call returns an error with the same text
 // and the same fault kind.
-func (m Method[Request, Report, Result]) Call(ctx context.Context, socket string, request Request, report func(Report)) (result Result, err error) {
-	response, err := post(ctx, socket, string(m), request)
+func (m Method[Request, Report, Result]) Call(ctx context.Context, socket string, request Request, report func(Report)) (Result, error) {
+	return m.CallOver(ctx, Socket(socket), request, report)
+}
+
+// CallOver is like Call for any transport.
+func (m Method[Request, Report, Result]) CallOver(ctx context.Context, send Transport, request Request, report func(Report)) (result Result, err error) {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return result, err
 	}
-	defer response.Body.Close() //nolint:errcheck // the body is only read
-	if response.StatusCode != http.StatusOK {
-		return result, fault.New(fault.Precondition, "the running daemon does not offer %s (%s): restart the daemon with this version and configuration", m, response.Status)
+	response, err := send(ctx, string(m), body)
+	if err != nil {
+		return result, err
 	}
-	for decoder := json.NewDecoder(response.Body); ; {
+	defer response.Close() //nolint:errcheck // the response is only read
+	for decoder := json.NewDecoder(response); ; {
 		var v message[Report, Result]
 		switch err := decoder.Decode(&v); {
 		case err != nil:
@@ -44,11 +72,7 @@ func (m Method[Request, Report, Result]) Call(ctx context.Context, socket string
 	}
 }
 
-func post(ctx context.Context, socket, method string, request any) (*http.Response, error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return nil, err
-	}
+func post(ctx context.Context, socket, method string, body []byte) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/"+method, bytes.NewReader(body))
 	if err != nil {
 		return nil, err

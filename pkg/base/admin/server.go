@@ -15,31 +15,46 @@ import (
 const (
 	// maxRequest is the size limit of a request, in bytes.
 	maxRequest = 1 << 20
-	// ioTimeout limits the wait for a command that has stopped reading or writing.
-	ioTimeout = 30 * time.Second
+	// IOTimeout limits the wait for a command that has stopped reading or writing.
+	IOTimeout = 30 * time.Second
 )
 
-// Server holds the handlers of a daemon. The zero value is ready to use.
-type Server struct{ mux http.ServeMux }
+// Handler answers the JSON of a request, and passes each value of the response to write.
+type Handler func(ctx context.Context, request io.Reader, write func(any) error)
 
-// HTTP returns an HTTP server for the handlers. Running calls are canceled when ctx ends.
+// Server holds the handlers of a daemon. The zero value is ready to use.
+type Server struct{ handlers map[string]Handler }
+
+// Handlers returns the handlers by the names of their methods, for a transport other than HTTP.
+func (s *Server) Handlers() map[string]Handler { return s.handlers }
+
+// HTTP returns an HTTP server for the handlers, which must all be registered. Running calls are canceled when ctx ends.
 func (s *Server) HTTP(ctx context.Context) *http.Server {
-	return &http.Server{Handler: &s.mux, ReadHeaderTimeout: ioTimeout, BaseContext: func(net.Listener) context.Context { return ctx }}
+	mux := http.NewServeMux()
+	for name, handler := range s.handlers {
+		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) {
+			handler(r.Context(), http.MaxBytesReader(w, r.Body, maxRequest), func(v any) error { return write(w, v) })
+		})
+	}
+	return &http.Server{Handler: mux, ReadHeaderTimeout: IOTimeout, BaseContext: func(net.Listener) context.Context { return ctx }}
 }
 
 // Handle registers the handler of the method. The handler's context ends when the command
 // disconnects. The handler may report progress from several goroutines. Reports that arrive
 // after the handler has returned are dropped.
 func (m Method[Request, Report, Result]) Handle(s *Server, handler func(context.Context, Request, func(Report)) (Result, error)) {
-	s.mux.HandleFunc("POST /"+string(m), func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithCancel(r.Context())
+	if s.handlers == nil {
+		s.handlers = map[string]Handler{}
+	}
+	s.handlers[string(m)] = func(ctx context.Context, from io.Reader, write func(any) error) {
+		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var mu sync.Mutex
 		var ended bool
 		send := func(v message[Report, Result]) {
 			mu.Lock()
 			defer mu.Unlock()
-			if !ended && (write(w, v) != nil || v.Last) {
+			if !ended && (write(v) != nil || v.Last) {
 				ended = true
 				cancel()
 			}
@@ -47,7 +62,7 @@ func (m Method[Request, Report, Result]) Handle(s *Server, handler func(context.
 		var request Request
 		var result Result
 		// net/http detects a disconnect only after the whole body has been read.
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
+		body, err := io.ReadAll(from)
 		if err == nil {
 			err = json.Unmarshal(body, &request)
 		}
@@ -61,13 +76,13 @@ func (m Method[Request, Report, Result]) Handle(s *Server, handler func(context.
 			return
 		}
 		send(message[Report, Result]{Last: true, Result: result})
-	})
+	}
 }
 
 // write sends one value without buffering it.
 func write(w http.ResponseWriter, v any) error {
 	control := http.NewResponseController(w)
-	if err := control.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
+	if err := control.SetWriteDeadline(time.Now().Add(IOTimeout)); err != nil {
 		return err
 	}
 	if err := json.NewEncoder(w).Encode(v); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -77,6 +78,7 @@ func (ob *Observer) poolInventory(ctx context.Context, p *pool.Pool, before map[
 				return nil, err
 			}
 			e := ob.Entry(p, r, found, after)
+			e.Created, e.Schedule = time.Unix(found.Datasets[r.Dataset.Name].Bytes("creation"), 0), r.Policy.Snapshots.String()
 			e.Locked = r.IsEncrypted() && v.KeyMissing(r.Dataset.Name)
 			e.Conditions = append(e.Conditions, conditions...)
 			all = append(all, e)

@@ -106,3 +106,9 @@ func skippedDatasets(p *pool.Pool, found record.Descendants) (skipped []Skipped)
 	}
 	return skipped
 }
+
+// ListRecoverableIn is like ListRecoverable for one pool. The results are not sorted.
+func (f *Finder) ListRecoverableIn(ctx context.Context, p *pool.Pool) ([]record.Recoverable, []Skipped, error) {
+	found, err := f.poolRecoverable(ctx, p)
+	return found.volumes, found.skipped, err
+}

@@ -23,6 +23,10 @@ type ProtectRequest struct {
 	All       bool     `json:"all,omitempty"`
 	// Parameters is empty if Protect must only report the policies.
 	Parameters map[string]string `json:"parameters,omitempty"`
+	// ExceptPools keeps Namespace and All from selecting the volumes of these pools.
+	ExceptPools []string `json:"exceptPools,omitempty"`
+	// OnlyCheck stops after the validation, so that a router can check all hosts before it changes any.
+	OnlyCheck bool `json:"onlyCheck,omitempty"`
 }
 
 // Protect changes the policy of existing volumes, and passes each result to done. It changes nothing
@@ -37,6 +41,9 @@ func (pr *Provisioner) Protect(ctx context.Context, req ProtectRequest, done fun
 		if policies[i], _, err = pr.changePolicy(r, change); err != nil {
 			return fmt.Errorf("cannot protect volume %s: %w", r.ID, err)
 		}
+	}
+	if req.OnlyCheck {
+		return nil
 	}
 	var failures error
 	for i, r := range volumes {
@@ -80,7 +87,7 @@ func (pr *Provisioner) selectVolumes(ctx context.Context, req ProtectRequest) (l
 		list = append(list, r)
 	}
 	for _, p := range pr.pools.All() {
-		if !req.All && req.Namespace == "" || p.ImportState().IsAbsent() {
+		if !req.All && req.Namespace == "" || p.ImportState().IsAbsent() || slices.Contains(req.ExceptPools, p.Name) {
 			continue
 		}
 		all, err := op.Get(ctx, pr.pools.Read("list", p.Name), p.ListVolumes)

@@ -63,3 +63,8 @@ func (e SnapshotEntry) Label() string {
 	}
 	return e.Name
 }
+
+// IsRestorable reports whether users can get data back from the snapshot. The other kinds are Tarn's own bookkeeping.
+func (e SnapshotEntry) IsRestorable() bool {
+	return e.Kind == KindTarn || e.Kind == KindScheduled || e.Kind == KindRebind || e.Kind == KindForeign
+}

@@ -2,6 +2,7 @@ package report
 
 import (
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -46,6 +47,9 @@ type Entry struct {
 	Backup     Backup             `json:"backup,omitzero"`
 	// MissingFiles names the files that the volume's restore has left out.
 	MissingFiles string `json:"missingFiles,omitempty"`
+	// Created is the time of the dataset, and Schedule the parameter snapshots. Only an inventory has them.
+	Created  time.Time `json:"-"`
+	Schedule string    `json:"-"`
 }
 
 // Nodes returns the node names without their addresses.

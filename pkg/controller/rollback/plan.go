@@ -159,7 +159,7 @@ func findTarget(id volume.ID, entries []report.SnapshotEntry, name string) (int,
 			names = append(names, o.Name, o.Namespace+"/"+o.Name)
 		}
 		isNamed := slices.Contains(names, name) || e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
-		if isNamed && slices.Contains([]string{report.KindTarn, report.KindScheduled, report.KindRebind, report.KindForeign}, e.Kind) {
+		if isNamed && e.IsRestorable() {
 			at, matches = i, append(matches, "@"+e.Name)
 		}
 	}

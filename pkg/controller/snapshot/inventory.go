@@ -25,13 +25,18 @@ func (s *Store) Inventory(ctx context.Context) ([]report.SnapshotEntry, error) {
 	all := []report.SnapshotEntry{}
 	var errs []error
 	for _, p := range s.pools.All() {
-		list, err := op.Get(ctx, s.pools.Read("list snapshots", p.Name), func(ctx context.Context) ([]report.SnapshotEntry, error) {
-			return s.poolInventory(ctx, p)
-		})
+		list, err := s.PoolInventory(ctx, p)
 		all, errs = append(all, list...), append(errs, err)
 	}
 	slices.SortStableFunc(all, func(a, b report.SnapshotEntry) int { return cmp.Compare(a.Volume, b.Volume) })
 	return all, errors.Join(errs...)
+}
+
+// PoolInventory is like Inventory for one pool. The snapshots of each volume are oldest first.
+func (s *Store) PoolInventory(ctx context.Context, p *pool.Pool) ([]report.SnapshotEntry, error) {
+	return op.Get(ctx, s.pools.Read("list snapshots", p.Name), func(ctx context.Context) ([]report.SnapshotEntry, error) {
+		return s.poolInventory(ctx, p)
+	})
 }
 
 func (s *Store) poolInventory(ctx context.Context, p *pool.Pool) ([]report.SnapshotEntry, error) {

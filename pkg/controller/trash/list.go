@@ -19,6 +19,8 @@ type Contents struct {
 	Entries []report.TrashEntry `json:"entries"`
 	// Unreadable holds the error of each pool that is missing from Entries.
 	Unreadable []string `json:"unreadable"`
+	// NeedsUUID makes Find accept only IDs and UUIDs, because a missing host may have another volume of a claim.
+	NeedsUUID bool `json:"-"`
 }
 
 // Err returns an error if the list is incomplete.
@@ -42,6 +44,8 @@ func (l Contents) Find(name string) (report.TrashEntry, error) {
 	switch {
 	case len(uuids) > 1:
 		return report.TrashEntry{}, fault.New(fault.Invalid, "%q matches several deleted volumes: use one of the UUIDs %s", name, strings.Join(uuids, ", "))
+	case len(uuids) == 1 && l.NeedsUUID && name != found.UUID && name != found.ID:
+		return report.TrashEntry{}, fmt.Errorf("%q may also be in a pool that cannot be read: pass %s if you mean that volume\n%w", name, uuids[0], l.Err())
 	case len(uuids) == 1:
 		return found, nil
 	case l.Err() != nil:
@@ -54,16 +58,25 @@ func (l Contents) Find(name string) (report.TrashEntry, error) {
 func (b *Bin) List(ctx context.Context) Contents {
 	all := Contents{Entries: []report.TrashEntry{}}
 	for _, p := range b.pools.All() {
-		list, err := op.Get(ctx, b.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return b.poolTrash(ctx, p) })
+		list, err := b.ListPool(ctx, p)
 		if err != nil {
 			all.Unreadable = append(all.Unreadable, err.Error())
-			continue
 		}
-		for _, e := range list {
-			all.Entries = append(all.Entries, e.TrashEntry)
-		}
+		all.Entries = append(all.Entries, list...)
 	}
 	return all
+}
+
+// ListPool is like List for one pool.
+func (b *Bin) ListPool(ctx context.Context, p *pool.Pool) (entries []report.TrashEntry, _ error) {
+	list, err := op.Get(ctx, b.pools.Read("list trash", p.Name), func(ctx context.Context) ([]trashed, error) { return b.poolTrash(ctx, p) })
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range list {
+		entries = append(entries, e.TrashEntry)
+	}
+	return entries, nil
 }
 
 // poolTrash reads a pool's trash from ZFS. It does not use the index, because the index is

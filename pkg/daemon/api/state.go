@@ -1,8 +1,11 @@
 package api
 
 import (
+	"context"
+
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/bugreport"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
@@ -21,6 +24,20 @@ type DaemonState struct {
 	Log        string      `json:"log"`
 	Children   []run.Child `json:"children"`
 	Goroutines string      `json:"goroutines"`
+}
+
+// Parts returns the files for a state, or for the error with which reading it has failed.
+func (state DaemonState) Parts(err error) []bugreport.Part {
+	if err != nil {
+		return []bugreport.Part{bugreport.Text("daemon/tarn.log", "", err)}
+	}
+	return []bugreport.Part{
+		bugreport.Text("daemon/tarn.log", state.Log, nil),
+		bugreport.Text("daemon/version.txt", state.Version+"\n", nil),
+		bugreport.Text("daemon/config.yaml", state.Config, nil),
+		bugreport.Text("daemon/goroutines.txt", state.Goroutines, nil),
+		bugreport.JSON("daemon/children.json", func(context.Context) ([]run.Child, error) { return state.Children, nil }),
+	}
 }
 
 // GetProblems returns the problems of a running daemon, on SummarySocket. A router omits those of its hosts.

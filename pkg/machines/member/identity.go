@@ -198,3 +198,9 @@ func (s *state) check(leaf []byte) error {
 	}
 	return err
 }
+
+// HoldsCA reports whether the roster lists a machine as a holder of the CA.
+func (id *Identity) HoldsCA(s certs.Subject) bool {
+	m := id.Roster().Machine(s.Role, s.Name)
+	return m != nil && m.Subject == s && m.HoldsCA
+}

@@ -117,7 +117,10 @@ func (h *Host) Invoke(ctx context.Context, method string, request, reply any, op
 	return err
 }
 
-// NewStream completes grpc.ClientConnInterface. A host has no streaming methods.
-func (h *Host) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, errors.ErrUnsupported
+// NewStream begins the call of an operator's command. It has no limiter, because it occupies no worker of a sidecar.
+func (h *Host) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if h.Err != nil {
+		return nil, h.Err
+	}
+	return h.channel.conn.NewStream(ctx, desc, method, options...)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/link"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
+	"github.com/tarn-csi/tarn/pkg/status"
 )
 
 // Source answers the routers on a storage host.
@@ -54,6 +55,9 @@ func (s *Source) stateOf(pools []string) monitoring.Sources {
 	state.Totals = func(ctx context.Context) report.Usage { return usageOf(pools, s.State.Totals(ctx)) }
 	return state
 }
+
+// Summarize returns the summary of the host with only the given pools.
+func (s *Source) Summarize(pools []string) status.Summary { return s.stateOf(pools).Summarize() }
 
 func isIn(pools []string, volumeID string) bool {
 	pool, _, _ := strings.Cut(volumeID, "/")

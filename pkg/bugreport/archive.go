@@ -31,7 +31,7 @@ type File struct {
 	Bytes int    `json:"bytes"`
 	// Error explains why the content is missing or incomplete.
 	Error   string `json:"error,omitempty"`
-	content []byte
+	Content []byte `json:"-"`
 }
 
 // Text returns a part with fixed content.
@@ -56,7 +56,7 @@ func Collect(ctx context.Context, parts []Part) []File {
 		results[i] = make(chan File, 1)
 		go func() {
 			content, err := p.Read(ctx)
-			f := File{Name: p.Name, Bytes: len(content), content: content}
+			f := File{Name: p.Name, Bytes: len(content), Content: content}
 			if err != nil {
 				f.Error = err.Error()
 			}
@@ -86,12 +86,12 @@ func Write(w io.Writer, dir string, files []File, now time.Time) error {
 	}
 	compressed := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressed)
-	for _, f := range append([]File{{Name: indexName, content: append(index, '\n')}}, files...) {
-		header := &tar.Header{Name: path.Join(dir, f.Name), Mode: 0o644, Size: int64(len(f.content)), ModTime: now.Truncate(time.Second)}
+	for _, f := range append([]File{{Name: indexName, Content: append(index, '\n')}}, files...) {
+		header := &tar.Header{Name: path.Join(dir, f.Name), Mode: 0o644, Size: int64(len(f.Content)), ModTime: now.Truncate(time.Second)}
 		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}
-		if _, err := archive.Write(f.content); err != nil {
+		if _, err := archive.Write(f.Content); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func TestAPartThatFailsOrHangsDoesNotStopTheOthers(t *testing.T) {
 			parts = append(parts, Text("good", "all", nil))
 		}
 		got := Collect(ctx, parts)
-		if !strings.Contains(got[0].Error, "in time") || got[1].Error != "broken" || string(got[1].content) != "some" {
+		if !strings.Contains(got[0].Error, "in time") || got[1].Error != "broken" || string(got[1].Content) != "some" {
 			t.Errorf("%+v", got[:2])
 		}
 		for _, f := range got[2:] {

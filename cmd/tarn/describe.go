@@ -1,0 +1,147 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func describeCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "describe VOLUME",
+		Short: "Show the state of a volume, and what you would get back if you lost it",
+		Long: `Show the export and the conditions of a volume, and the age of its last snapshot,
+backup and standby copy. The daemon must be running.
+
+VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM. With its
+ID, a router also shows what remains of a volume whose host is down, and exits with 1.`,
+		Example:     `  tarn describe shop/data`,
+		Args:        cobra.ExactArgs(1),
+		Annotations: map[string]string{olderCommand: "tarn volumes"},
+	}
+	flags, out := config.Bind(c.Flags()), bindOutput(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		fleet, err := openFleet(c, cfg)
+		if err != nil {
+			return err
+		}
+		d, err := fleet.Describe(c.Context(), strings.TrimSpace(args[0]))
+		if d.ID == "" {
+			return err
+		}
+		return errors.Join(printAs(out, d, func(w io.Writer, d dispatch.Description) error { return printDescription(w, d, time.Now()) }), err)
+	}
+	return c
+}
+
+var exportMeanings = map[string]string{
+	report.ExportNone:    "no node has attached the volume",
+	report.ExportOpen:    "all its nodes have access",
+	report.ExportPartly:  "some of its nodes have no access",
+	report.ExportMissing: "its nodes have no access",
+	report.ExportStray:   "it is still exported, but attached to no node",
+	report.ExportUnknown: "the server is down, or the volume's record is damaged",
+}
+
+func printDescription(w io.Writer, d dispatch.Description, now time.Time) error {
+	rows := [][]string{{"Volume:", d.ID}}
+	if v := d.Volume; v != nil {
+		rows = append(rows, [][]string{
+			{"Owner:", v.Owner.String()},
+			{"Host:", d.Host},
+			{"Protocol:", v.Protocol},
+			{"Size:", volume.Size(v.SizeBytes).Rounded() + ", with " + volume.Size(v.DataBytes).Rounded() + " of data"},
+			{"Nodes:", strings.Join(v.PublishedTo, " ")},
+			{"Export:", v.Export + ": " + exportMeanings[v.Export]},
+		}...)
+		if v.KMS != "" {
+			rows = append(rows, []string{"KMS:", v.KMS})
+		}
+		for _, c := range v.Conditions {
+			rows = append(rows, []string{"Problem:", c.Reason + ": " + c.Message})
+		}
+		if v.MissingFiles != "" {
+			rows = append(rows, []string{"Problem:", "it was restored without " + v.MissingFiles})
+		}
+	}
+	rows = append(rows, [][]string{
+		nil,
+		{"If you lost it now, you could get back:"},
+		{"  Snapshot:", describeLastSnapshot(d, now)},
+		{"  Backup:", describeLastBackup(d, now)},
+		{"  Standby:", describeStandbyCopy(d, now)},
+	}...)
+	if d.BackupsError != "" {
+		rows = append(rows, []string{"  Warning:", "cannot list all backups: " + d.BackupsError})
+	}
+	return printRows(w, rows)
+}
+
+func describeLastSnapshot(d dispatch.Description, now time.Time) string {
+	switch v := d.Volume; {
+	case v == nil:
+		return "unknown"
+	case v.LastSnapshot != nil:
+		return fmt.Sprintf("%s old (%s, the last of %d), unless the pool is lost too", formatSnapshotAge(now.Sub(v.LastSnapshot.Created)), v.LastSnapshot.Label(), v.RestorableSnapshots)
+	case v.Schedule != "":
+		return "none yet; the schedule is " + v.Schedule
+	}
+	return "none; `tarn protect --snapshots` sets a schedule"
+}
+
+func describeLastBackup(d dispatch.Description, now time.Time) string {
+	var policy report.Backup
+	if d.Volume != nil {
+		policy = d.Volume.Backup
+	}
+	switch b := d.LastBackup(); {
+	case b != nil:
+		text := fmt.Sprintf("%s old (%s in target %s)", formatSnapshotAge(now.Sub(b.Time)), printTime(b.Time), b.Target)
+		if b.ID != d.Backups[len(d.Backups)-1].ID {
+			text += "; a newer one is damaged or incomplete"
+		}
+		if d.Volume != nil && policy.Target == "" {
+			text += "; the volume gets no new backups"
+		}
+		return text
+	case len(d.Backups) > 0:
+		return "only damaged or incomplete ones; see `tarn backup list`"
+	case d.BackupsError != "" && !policy.Last.IsZero():
+		return "unknown; the last one was made " + formatSnapshotAge(now.Sub(policy.Last)) + " ago"
+	case d.BackupsError != "":
+		return "none found"
+	case policy.Target != "":
+		return "none yet in target " + policy.Target
+	}
+	return "none; `tarn protect --backup` sets a target"
+}
+
+func describeStandbyCopy(d dispatch.Description, now time.Time) string {
+	switch v := d.Volume; {
+	case v == nil:
+		var copies []string
+		for _, r := range d.Standbys {
+			copies = append(copies, fmt.Sprintf("the pool's copy on %s: %s", r.On, r.Age(now)))
+		}
+		return cmp.Or(strings.Join(copies, "; "), "none found")
+	case !v.StandbyTime.IsZero():
+		return fmt.Sprintf("%s old (on %s)", formatSnapshotAge(now.Sub(v.StandbyTime)), v.StandbyHost)
+	case v.StandbyHost != "":
+		return "none yet; no complete round to " + v.StandbyHost + " has included the volume"
+	}
+	return "none"
+}

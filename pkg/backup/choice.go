@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+)
+
+// This file lets a router divide a restore among its hosts. Each host names the backups that it would use, and then
+// restores those that the router assigns to it.
+
+// Choice is the backup from which a host would restore a claim.
+type Choice struct {
+	Claim string `json:"claim"`
+	// Rivals has the UUIDs of the claim's volumes among which the host has chosen.
+	Rivals []string `json:"rivals"`
+	// Names has the names in the request that select one of those volumes.
+	Names []string `json:"names,omitempty"`
+	// Backup is nil if the host cannot choose, and Refusal is then the reason.
+	Backup  *catalog.Backup `json:"backup,omitempty"`
+	Refusal string          `json:"refusal,omitempty"`
+}
+
+// Choose returns the choices that Restore would make. A name without backups is no error, because another host may
+// have them.
+func (s *Service) Choose(ctx context.Context, req RestoreRequest, progress Progress) (list []Choice, _ error) {
+	t, err := s.findOne(req.Target)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.view(ctx, t, progress)
+	if err != nil {
+		return nil, err
+	}
+	for _, rivals := range catalog.ByClaim(v.Select(req.Selection)) {
+		var r Result
+		c := Choice{Claim: rivals[0].Newest().Label()}
+		if chosen := r.choose(v, [][]catalog.Series{rivals}, req); len(chosen) > 0 {
+			c.Backup = &chosen[0]
+		}
+		c.Refusal = strings.Join(r.Failures, "; ")
+		for _, series := range rivals {
+			b := series.Newest()
+			c.Rivals = append(c.Rivals, b.UUID)
+			for _, part := range req.Parts() {
+				if part.Matches(b.Volume, b.UUID, b.Owner) {
+					c.Names = append(c.Names, part.Names...)
+				}
+			}
+		}
+		list = append(list, c)
+	}
+	if len(list) == 0 {
+		return nil, v.CheckComplete()
+	}
+	return list, nil
+}
+
+// chooseAssigned is like choose, but keeps to req.Only.
+func (r *Result) chooseAssigned(v catalog.View, claims [][]catalog.Series, req RestoreRequest) []catalog.Backup {
+	if len(req.Only) == 0 {
+		return r.choose(v, claims, req)
+	}
+	claims = slices.DeleteFunc(claims, func(rivals []catalog.Series) bool {
+		return !slices.ContainsFunc(rivals, func(s catalog.Series) bool { return slices.Contains(req.Only, s[0].UUID) })
+	})
+	chosen := slices.DeleteFunc(r.choose(v, claims, req), func(b catalog.Backup) bool { return !slices.Contains(req.Only, b.UUID) })
+	if lacking := len(req.Only) - len(chosen); lacking > 0 {
+		r.fail(fmt.Errorf("the backups of %d claims have changed since the command began: repeat it", lacking))
+	}
+	return chosen
+}

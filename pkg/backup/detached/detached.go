@@ -1,0 +1,178 @@
+// Package detached runs restores that outlast their commands. A command finds its restore again by a key that derives
+// from its arguments. The state is only in memory, so a restart of the daemon ends all restores.
+package detached
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+)
+
+const (
+	// maxRunning limits the restores that run at once. Each has a process of restic.
+	maxRunning = 16
+	// resultLife is how long a result waits for its command. After that, the command begins a new restore.
+	resultLife = 24 * time.Hour
+	// maxKept limits all restores, including those with such a result.
+	maxKept = 256
+)
+
+var errCanceled = fault.New(fault.Aborted, "the restore was canceled: volumes that were already complete remain, and `tarn volumes` lists them")
+
+// Work is a restore.
+type Work func(context.Context, backup.Progress) (backup.Result, error)
+
+// State describes a restore that runs, or whose result no command has read.
+type State struct {
+	Key      string         `json:"command"`
+	Began    time.Time      `json:"began"`
+	Ended    time.Time      `json:"ended,omitzero"`
+	Progress admin.Progress `json:"progress"`
+}
+
+// Restores holds the detached restores of a daemon. It is safe for concurrent use.
+type Restores struct {
+	ctx     context.Context
+	running sync.WaitGroup
+
+	mu    sync.Mutex
+	byKey map[string]*restore
+}
+
+type restore struct {
+	// Restores.mu protects State, and changed, which is closed and replaced with each progress report.
+	State
+	changed chan struct{}
+	cancel  context.CancelCauseFunc
+	// result and err are valid once ended is closed.
+	ended  chan struct{}
+	result backup.Result
+	err    error
+}
+
+// New returns an empty set. All its restores end with ctx.
+func New(ctx context.Context) *Restores { return &Restores{ctx: ctx, byKey: map[string]*restore{}} }
+
+// Wait returns once the context of New and all restores have ended.
+func (rs *Restores) Wait() {
+	<-rs.ctx.Done()
+	rs.List() // waits for a start that has passed its check of the context
+	rs.running.Wait()
+}
+
+// Follow reports the progress of the restore with a key, and returns its result. It begins work unless such a restore
+// exists. work can be nil, and the error is then fault.NotFound instead. The restore continues if ctx ends.
+func (rs *Restores) Follow(ctx context.Context, key string, work Work, progress backup.Progress) (backup.Result, error) {
+	r, isNew, err := rs.findOrStart(key, work)
+	if err != nil {
+		return backup.Result{}, err
+	}
+	for ctx.Err() == nil {
+		rs.mu.Lock()
+		state, changed := r.State, r.changed
+		rs.mu.Unlock()
+		progress(state.Progress)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-r.ended:
+			rs.forget(r)
+			result := r.result
+			if !isNew {
+				result.Warnings = append(slices.Clone(result.Warnings), "this is the result of the restore that began at "+state.Began.Format(time.RFC3339))
+			}
+			return result, r.err
+		}
+	}
+	return backup.Result{}, ctx.Err()
+}
+
+func (rs *Restores) findOrStart(key string, work Work) (_ *restore, isNew bool, _ error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	running := slices.DeleteFunc(rs.states(), func(s State) bool { return !s.Ended.IsZero() })
+	switch r := rs.byKey[key]; {
+	case r != nil:
+		return r, false, nil
+	case work == nil:
+		return nil, false, fault.New(fault.NotFound, "the restore has just ended: repeat the command")
+	case rs.ctx.Err() != nil:
+		return nil, false, fault.New(fault.Unavailable, "the daemon is stopping: repeat the command")
+	case len(running) >= maxRunning || len(rs.byKey) >= maxKept:
+		return nil, false, fault.New(fault.Exhausted, "this host already has %d restores: finish or cancel one from `tarn status`", len(rs.byKey))
+	}
+	ctx, cancel := context.WithCancelCause(rs.ctx)
+	r := &restore{
+		State:   State{Key: key, Began: time.Now(), Progress: admin.Progress{Total: 1, Text: "starting"}},
+		changed: make(chan struct{}), cancel: cancel, ended: make(chan struct{}),
+	}
+	rs.byKey[key] = r
+	rs.running.Go(func() { rs.run(ctx, r, work) })
+	return r, true, nil
+}
+
+func (rs *Restores) run(ctx context.Context, r *restore, work Work) {
+	defer r.cancel(nil)
+	r.result, r.err = work(ctx, func(p admin.Progress) {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		close(r.changed)
+		r.Progress, r.changed = p, make(chan struct{})
+	})
+	if errors.Is(context.Cause(ctx), errCanceled) {
+		r.err = errCanceled
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.Ended = time.Now()
+	close(r.ended)
+}
+
+func (rs *Restores) forget(r *restore) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.byKey[r.Key] == r {
+		delete(rs.byKey, r.Key)
+	}
+}
+
+// Cancel ends the restore with a key, and waits until its unfinished volume is removed. It reports whether the
+// restore was still running.
+func (rs *Restores) Cancel(ctx context.Context, key string) (wasRunning bool, _ error) {
+	r, _, err := rs.findOrStart(key, nil)
+	if err != nil {
+		return false, fault.IgnoreNotFound(err)
+	}
+	r.cancel(errCanceled)
+	select {
+	case <-r.ended:
+		rs.forget(r)
+		return errors.Is(r.err, errCanceled), nil
+	case <-ctx.Done():
+		return true, ctx.Err()
+	}
+}
+
+// List returns the restores, oldest first.
+func (rs *Restores) List() []State {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.states()
+}
+
+// states drops the expired results, and returns the rest. The caller holds rs.mu.
+func (rs *Restores) states() (list []State) {
+	maps.DeleteFunc(rs.byKey, func(_ string, r *restore) bool { return !r.Ended.IsZero() && time.Since(r.Ended) > resultLife })
+	for _, r := range rs.byKey {
+		list = append(list, r.State)
+	}
+	slices.SortFunc(list, func(a, b State) int { return a.Began.Compare(b.Began) })
+	return list
+}

@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
+	"github.com/tarn-csi/tarn/pkg/backup/detached"
+	"github.com/tarn-csi/tarn/pkg/bugreport"
+	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
+	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/status"
+)
+
+// reportTimeout limits a host's part of a router's bug report.
+const reportTimeout = time.Minute
+
+// startHostAPI builds the calls for the admin socket, whose callers are root on this host. replicas can be nil.
+func (d *daemon) startHostAPI(background context.Context, replicas *replica.Service) {
+	if d.volumes == nil {
+		return
+	}
+	restores := detached.New(background)
+	d.work.Go(func() error { restores.Wait(); return nil })
+	d.hostAPI = hostapi.Host{
+		Volumes: d.volumes, Backups: d.backups, Restores: restores, Report: d.report,
+		Summarize:      func([]string) status.Summary { return d.mon.sources.Summarize() },
+		MayReadSecrets: func(context.Context) bool { return true },
+	}
+	if replicas != nil {
+		d.hostAPI.Replicas = replicas
+	}
+}
+
+// isHolderCalling reports whether a call on the link comes from a holder of the CA, which can read this host's keys.
+func (d *daemon) isHolderCalling(ctx context.Context) bool {
+	return d.member.settings != nil && d.member.settings.Identity.HoldsCA(grpctls.Caller(ctx))
+}
+
+func (d *daemon) report(ctx context.Context) []bugreport.File {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	state, err := d.state()
+	return bugreport.Collect(ctx, append(state.Parts(err), bugreport.Host(d.cfg, d.runner)...))
+}

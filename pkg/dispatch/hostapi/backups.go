@@ -1,0 +1,71 @@
+package hostapi
+
+import (
+	"context"
+
+	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+)
+
+// maxKeyBytes limits the key of a detached restore, which the daemon keeps in memory.
+const maxKeyBytes = 64 << 10
+
+// ErrHostPath refuses a restore into a directory of the host.
+var ErrHostPath = fault.New(fault.Invalid, "--to names a directory of the storage host, which only a plain restore on that host may write: use `kubectl tarn files get`")
+
+func (h Host) handleBackups(on *admin.Server) {
+	b, scope := h.Backups, func(s *backup.Scope) *backup.Scope { return s }
+	handleScoped(h, on, InitBackups, scope, b.Init)
+	handleScoped(h, on, RunBackups, scope, b.BackUp)
+	handleScoped(h, on, ListBackups, scope, b.List)
+	handleScoped(h, on, VerifyBackups, func(r *backup.VerifyRequest) *backup.Scope { return &r.Scope }, b.Verify)
+	handleScoped(h, on, ForgetBackups, func(r *backup.ForgetRequest) *backup.Scope { return &r.Scope }, h.forget)
+	handleScoped(h, on, ChooseBackups, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
+	handleScoped(h, on, RestoreBackups, func(r *RestoreRequest) *backup.Scope { return &r.Scope }, h.restore)
+	FollowRestore.Handle(on, func(ctx context.Context, key string, progress backup.Progress) (backup.Result, error) {
+		return h.Restores.Follow(ctx, key, nil, progress)
+	})
+	handle(on, CancelRestore, h.Restores.Cancel)
+}
+
+// handleScoped registers a call that reads a backup target. A repository can hold the backups of other installations,
+// so a caller without its password gets only those that a rebind would give it.
+func handleScoped[Request, Report, Result any](h Host, on *admin.Server, m admin.Method[Request, Report, Result], scopeOf func(*Request) *backup.Scope,
+	answer func(context.Context, Request, func(Report)) (Result, error),
+) {
+	m.Handle(on, func(ctx context.Context, r Request, report func(Report)) (none Result, _ error) {
+		scope := scopeOf(&r)
+		if scope.IsConfined = !h.MayReadSecrets(ctx); scope.IsConfined && scope.Installation != "" {
+			return none, notHolderError("select another installation")
+		}
+		return answer(ctx, r, report)
+	})
+}
+
+func notHolderError(action string) error {
+	return fault.New(fault.Precondition, "only a router that holds the CA may %s: run the command on the storage host", action)
+}
+
+// forget protects the backups from a stolen router, which can already delete every volume.
+func (h Host) forget(ctx context.Context, r backup.ForgetRequest, progress backup.Progress) (backup.Result, error) {
+	if r.IsConfined {
+		return backup.Result{}, notHolderError("remove backups")
+	}
+	return h.Backups.Forget(ctx, r, progress)
+}
+
+func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Progress) (backup.Result, error) {
+	work := func(ctx context.Context, progress backup.Progress) (backup.Result, error) {
+		return h.Backups.Restore(ctx, r.RestoreRequest, progress)
+	}
+	switch {
+	case r.To != "" || len(r.Paths) > 0:
+		return backup.Result{}, ErrHostPath
+	case r.Key == "" || r.DryRun:
+		return work(ctx, progress)
+	case len(r.Key) > maxKeyBytes:
+		return backup.Result{}, fault.New(fault.Invalid, "the command has more than %d bytes: select the claims with --namespace", maxKeyBytes)
+	}
+	return h.Restores.Follow(ctx, r.Key, work, progress)
+}
