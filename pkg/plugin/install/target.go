@@ -1,0 +1,83 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/term"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
+	"github.com/tarn-csi/tarn/pkg/remote"
+)
+
+// Target is a pod in which the user may run commands.
+type Target struct {
+	Pod kubectl.Pod
+	// IsOld is true for Tarn 0.4.0 and earlier, which lack `tarn remote`.
+	IsOld  bool
+	client *kubectl.Client
+}
+
+// Connect returns the first of several equivalent pods that answers. pods must not be empty.
+func Connect(ctx context.Context, c *kubectl.Client, pods ...kubectl.Pod) (*Target, error) {
+	var failures []error
+	for _, p := range pods {
+		if !IsRunning(p) {
+			failures = append(failures, fmt.Errorf("pod %s is not running: see `kubectl -n %s describe pod %[1]s`", p.Name, p.Namespace))
+			continue
+		}
+		t := &Target{Pod: p, client: c}
+		_, err := c.Output(ctx, nil, t.exec(false, false, "remote")...)
+		if t.IsOld = kubectl.LacksRemote(err); err == nil || t.IsOld {
+			return t, nil
+		}
+		if kubectl.IsForbidden(err) {
+			return nil, fmt.Errorf("you have no right to exec in the pods of namespace %s: request get on pods, and get and create on pods/exec\n%w", p.Namespace, err)
+		}
+		failures = append(failures, fmt.Errorf("cannot reach pod %s: %w", p.Name, err))
+	}
+	return nil, errors.Join(failures...)
+}
+
+// exec sets both switches explicitly, because a kuberc can change their defaults.
+func (t *Target) exec(stdin, tty bool, args ...string) []string {
+	return slices.Concat([]string{
+		"exec", t.Pod.Name, "--namespace=" + t.Pod.Namespace, "--container=" + container,
+		fmt.Sprint("--stdin=", stdin), fmt.Sprint("--tty=", tty), "--", "/tarn",
+	}, args)
+}
+
+// Run runs a tarn command, and returns its exit status. An error means that the result is unknown.
+func (t *Target) Run(ctx context.Context, args []string, s remote.Streams) (status int, err error) {
+	console := remote.Console{In: TerminalOf(s.In), Out: TerminalOf(s.Out), Err: TerminalOf(s.Err), Term: os.Getenv("TERM"), Zone: remote.EncodeZone(time.Now())}
+	if t.IsOld {
+		err := t.client.Run(ctx, s.In, s.Out, s.Err, t.exec(s.In != nil, console.In != nil && console.Out != nil, args...)...)
+		if status, err = kubectl.CommandStatus(err); err != nil {
+			err = fmt.Errorf("%w\nwith this version of Tarn, the command may still run in pod %s", err, t.Pod.Name)
+		}
+		return status, err
+	}
+	err = t.client.Stream(func(r io.Reader, w io.Writer) (err error) {
+		status, err = remote.Call(ctx, r, w, remote.Request{Args: args, Console: console}, s)
+		return err
+	}, t.exec(true, false, "remote")...)
+	return status, err
+}
+
+// TerminalOf returns nil unless a reader or a writer is a terminal.
+func TerminalOf(stream any) *remote.Terminal {
+	f, ok := stream.(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return nil
+	}
+	columns, rows, err := term.GetSize(int(f.Fd()))
+	if err != nil { // the input of a Windows console has no size
+		return &remote.Terminal{}
+	}
+	return &remote.Terminal{Columns: columns, Rows: rows}
+}

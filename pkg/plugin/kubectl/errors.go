@@ -1,0 +1,89 @@
+package kubectl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// Error is a failure of kubectl.
+type Error struct {
+	Status  int
+	Message string
+}
+
+func (e *Error) Error() string {
+	return cmp.Or(e.Message, fmt.Sprint("kubectl has exited with status ", e.Status))
+}
+
+const (
+	commandFailed = "command terminated with exit code"
+	noRemote      = `tarn: unknown command "remote"`
+)
+
+func mentions(err error, text string) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && strings.Contains(e.Message, text)
+}
+
+// IsForbidden reports whether the user lacks the right for a call.
+func IsForbidden(err error) bool {
+	return mentions(err, "(Forbidden)") || mentions(err, " is forbidden")
+}
+
+// LacksRemote reports whether an exec has failed because the pod's Tarn has no `tarn remote`.
+func LacksRemote(err error) bool { return mentions(err, noRemote) }
+
+// CommandStatus separates the exit status of a command in a pod from a failure of `kubectl exec` itself.
+func CommandStatus(err error) (int, error) {
+	if e, ok := errors.AsType[*Error](err); ok && mentions(err, commandFailed) {
+		return e.Status, nil
+	}
+	return 0, err
+}
+
+var errorPrefixes = []string{"Error from server", "error: ", commandFailed, noRemote}
+
+// errorFilter keeps the lines that start with one of errorPrefixes. It forwards all other text at once,
+// because a prompt has no end of line.
+type errorFilter struct {
+	rest       io.Writer
+	kept, line string
+	forwarding bool
+}
+
+func (f *errorFilter) Write(p []byte) (int, error) {
+	for part := range strings.Lines(string(p)) {
+		f.line += part
+		mayMatch := func(prefix string) bool {
+			return strings.HasPrefix(f.line, prefix) || strings.HasPrefix(prefix, f.line)
+		}
+		if f.forwarding = f.forwarding || !slices.ContainsFunc(errorPrefixes, mayMatch); f.forwarding {
+			if _, err := io.WriteString(f.rest, f.line); err != nil {
+				return 0, err
+			}
+			f.line = ""
+		}
+		if strings.HasSuffix(part, "\n") {
+			f.kept, f.line, f.forwarding = f.kept+f.line, "", false
+		}
+	}
+	return len(p), nil
+}
+
+// explain adds the kept lines to the result of a process.
+func (f *errorFilter) explain(err error) error {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return &Error{exit.ExitCode(), strings.TrimSpace(f.kept + f.line)}
+	}
+	// A browser that a credential plugin has opened can keep stderr open after kubectl has succeeded.
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return fmt.Errorf("cannot run kubectl: %w", err)
+	}
+	_, err = io.WriteString(f.rest, f.kept+f.line)
+	return err
+}
