@@ -353,6 +353,11 @@ bench-xds: ## [1 min] Benchmark the directory with 5,000 resources and 500 subsc
 
 ##@ Tools
 
+.PHONY: plugin bin/kubectl-tarn
+plugin: bin/kubectl-tarn ## [1 min] Build the kubectl plugin bin/kubectl-tarn
+bin/kubectl-tarn:
+	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/kubectl-tarn
+
 .PHONY: vm-shell
 vm-shell: ## [10 s] Open a shell in a VM with ZFS, NFS and iSCSI
 	hack/vm/shell

@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/describe"
+	"github.com/tarn-csi/tarn/pkg/plugin/install"
+	"github.com/tarn-csi/tarn/pkg/remote"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// description lacks the Kubernetes part if there is no claim, and the storage part if there is no volume.
+type description struct {
+	Kubernetes *describe.Report `json:"kubernetes,omitempty"`
+	Storage    json.RawMessage  `json:"storage,omitempty"`
+}
+
+// describe prints the Kubernetes part even if Tarn's pods are unreachable, because that may be the problem.
+func (c *call) describe(ctx context.Context) error {
+	format := c.flag("output")
+	if c.isOn("json") {
+		format = "json"
+	}
+	if format != "" && format != "json" && format != "yaml" {
+		return fmt.Errorf("--output is %q; it must be one of json, yaml", format)
+	}
+	var d description
+	r, result := c.volumes[0], c.findInstallations(ctx)
+	if r.claim != nil {
+		if d.Kubernetes = describe.Gather(ctx, c.kube, *r.claim, r.pv, c.installations); result == nil && d.Kubernetes.Driver != "" {
+			_, result = install.Choose(c.installations, d.Kubernetes.Driver)
+		}
+		if format == "" {
+			if _, err := fmt.Fprintln(os.Stdout, d.Kubernetes); err != nil {
+				return err
+			}
+		}
+	} else if r.name.Claim != "" {
+		c.note("cannot find claim " + r.text + " in Kubernetes")
+	}
+	var storage bytes.Buffer
+	s := remote.Streams{Out: os.Stdout}
+	if format != "" {
+		s.Out, c.passed, c.added = &storage, "", []string{"--json"}
+	}
+	if result == nil && (r.claim == nil || r.claim.Status.Phase == "Bound") {
+		if result = c.connect(ctx); result == nil {
+			result = c.runTarn(ctx, s)
+		}
+	}
+	if format == "" {
+		return result
+	}
+	d.Storage = storage.Bytes()
+	return cmp.Or(result, d.print(format))
+}
+
+func (d description) print(format string) error {
+	text, err := json.MarshalIndent(d, "", "  ")
+	if err != nil {
+		return err
+	}
+	text = []byte(volume.Escape(string(text)) + "\n")
+	if format == "yaml" {
+		var tree any
+		if err := yaml.Unmarshal(text, &tree); err != nil {
+			return err
+		}
+		if text, err = yaml.Marshal(tree); err != nil {
+			return err
+		}
+	}
+	_, err = io.WriteString(os.Stdout, volume.Escape(string(text)))
+	return err
+}

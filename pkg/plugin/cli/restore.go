@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/apply"
+	"github.com/tarn-csi/tarn/pkg/remote"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+func (c *call) restore(ctx context.Context) error {
+	if c.flag("path")+c.flag("to") != "" {
+		return c.restoreFiles(ctx)
+	}
+	if c.isOn("apply") && (c.flag("output") != "" || c.isOn("json")) {
+		return errors.New("cannot combine --apply with --output or --json: pass only one of them")
+	}
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	if !c.target.IsOld {
+		c.added = append(c.added, "--detach")
+	} else if c.isOn("cancel") {
+		return c.oldVersionError("--cancel")
+	}
+	if c.isOn("cancel") {
+		return c.pass(ctx)
+	}
+	if !c.isOn("apply") {
+		return c.explainDetached(ctx, c.pass(ctx))
+	}
+	plan, isComplete, err := c.planRestore(ctx)
+	switch {
+	case err != nil:
+		return err
+	case c.isOn("dry-run"):
+		return c.pass(ctx)
+	case isComplete && plan.IsInPlace() && c.flag("as") != "":
+		// Tarn would make another copy if a pod has written to the first.
+		_, err := fmt.Fprintln(os.Stdout, "unchanged: each claim was already restored from this backup")
+		return err
+	}
+	return c.explainDetached(ctx, c.runAndApply(ctx, plan))
+}
+
+func (c *call) explainDetached(ctx context.Context, err error) error {
+	if !c.target.IsOld && !c.isOn("dry-run") && (errors.Is(err, remote.ErrLost) || err != nil && ctx.Err() != nil) {
+		c.note("a restore that has started continues on the storage host: repeat the command to follow and finish it, or add --cancel to end it")
+	}
+	return err
+}
+
+// planRestore takes the claims from a dry run. isComplete is false if that run has failed for some volumes.
+func (c *call) planRestore(ctx context.Context) (plan *apply.Plan, isComplete bool, err error) {
+	var out, messages bytes.Buffer
+	var found struct {
+		Backups []struct {
+			Volume, Data string
+			Owner        volume.Owner
+		}
+	}
+	result := c.runTarn(ctx, remote.Streams{Out: &out, Err: &messages}, "--dry-run", "--json")
+	if err := json.Unmarshal(out.Bytes(), &found); err != nil || len(found.Backups) == 0 || !hasFinished(result) {
+		c.cmd.PrintErr(messages.String())
+		return nil, false, cmp.Or(result, errors.Join(errors.New("cannot plan the restore: the dry run lists no backup"), err))
+	}
+	plan = &apply.Plan{Client: c.kube, Driver: c.installation.Driver}
+	for _, b := range found.Backups {
+		pool := cmp.Or(c.flag("to-pool"), path.Dir(b.Volume))
+		origin := append([]string{"backup", b.Data}, formatFlags(c.cmd.Flags(), "to-pool to-kms plaintext")...)
+		w := apply.Wish{Source: b.Owner, Claim: apply.Rename(b.Owner, c.flag("as")), Origin: strings.Join(origin, " ")}
+		if c.flag("as") == "" {
+			w.Handle = pool + "/" + path.Base(b.Volume)
+		}
+		err = errors.Join(err, plan.Add(ctx, w))
+	}
+	return plan, result == nil, err
+}

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/install"
+	"github.com/tarn-csi/tarn/pkg/plugin/viewer"
+	"github.com/tarn-csi/tarn/pkg/remote"
+)
+
+func (c *call) serveUI(ctx context.Context) error {
+	port, err := strconv.ParseUint(cmp.Or(c.flag("port"), "0"), 10, 16)
+	if err != nil {
+		return fmt.Errorf("--port is %q; it must be a number up to 65535", c.flag("port"))
+	}
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	// The side that ends first provides the cause.
+	serving, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	local, pod := net.Pipe()
+	closed := make(chan error, 1)
+	go func() {
+		stop(c.runTarn(serving, remote.Streams{In: pod, Out: pod}))
+		closed <- pod.Close()
+	}()
+	viewErr := viewer.Serve(serving, local, int(port), func(url string) {
+		if _, err := fmt.Fprintln(os.Stdout, url); err != nil {
+			stop(err)
+		}
+		c.note("serving the page until you press Ctrl-C")
+		if !c.isOn("no-browser") && install.TerminalOf(os.Stdout) != nil {
+			go c.openBrowser(url)
+		}
+	})
+	stop(viewErr)
+	if err := errors.Join(local.Close(), <-closed); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if cause := context.Cause(serving); !errors.Is(cause, context.Canceled) {
+		return cause
+	}
+	return cmp.Or(viewErr, errors.New("the pod has stopped serving the page: repeat the command"))
+}
+
+// openBrowser can last as long as the browser does, so nothing waits for it.
+func (c *call) openBrowser(url string) {
+	argv := []string{"xdg-open", url}
+	switch runtime.GOOS {
+	case "darwin":
+		argv = []string{"open", url}
+	case "windows":
+		argv = []string{"rundll32", "url.dll,FileProtocolHandler", url}
+	}
+	if err := exec.Command(argv[0], argv[1:]...).Run(); err != nil { //nolint:forbidigo // pkg/base/run needs Linux
+		c.note(fmt.Sprintf("cannot start a browser: %v: open the URL yourself", err))
+	}
+}
