@@ -27,21 +27,23 @@ type library struct {
 	licenses      []string // SPDX identifiers
 }
 
-// findLibraries sets r.libraries. It fails if the license of a library is unknown.
-func (r *release) findLibraries() error {
+// findLibraries returns the libraries of a program. It fails if the license of a library is unknown.
+func (r *release) findLibraries(name string, systems ...string) (libraries []library, err error) {
 	byPath := map[string]*library{}
-	for _, arch := range r.arches {
-		list, err := goFor("linux", arch, "list", "-buildvcs=false", "-tags=disable_pgv", "-deps", "-json=Dir,Module", "./cmd/tarn")
-		if err != nil {
-			return err
-		}
-		if err := readPackages(list, byPath); err != nil {
-			return err
+	for _, system := range systems {
+		for _, arch := range r.arches {
+			list, err := goFor(system, arch, "list", "-buildvcs=false", "-tags=disable_pgv", "-deps", "-json=Dir,Module", "./cmd/"+name)
+			if err != nil {
+				return nil, err
+			}
+			if err := readPackages(list, byPath); err != nil {
+				return nil, err
+			}
 		}
 	}
 	version, err := output("hack/go", "env", "GOVERSION")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Some distributions remove LICENSE from GOROOT. The Go project's other modules have the same text.
 	byPath["stdlib"] = &library{path: "stdlib", version: strings.TrimPrefix(version, "go")}
@@ -50,11 +52,11 @@ func (r *release) findLibraries() error {
 	}
 	for _, path := range slices.Sorted(maps.Keys(byPath)) {
 		if err := byPath[path].identifyLicenses(); err != nil {
-			return err
+			return nil, err
 		}
-		r.libraries = append(r.libraries, *byPath[path])
+		libraries = append(libraries, *byPath[path])
 	}
-	return nil
+	return libraries, nil
 }
 
 // readPackages adds the modules in the output of `go list`. A package can have a license of its
@@ -121,9 +123,11 @@ func (l *library) identifyLicenses() error {
 }
 
 // notices returns the licenses and notices of all libraries as one text.
-func (r *release) notices() []byte {
+func (r *release) notices() []byte { return noticesOf(r.libraries) }
+
+func noticesOf(libraries []library) []byte {
 	text := []byte("Tarn includes the following Go modules. \"stdlib\" is the standard library of Go.\n")
-	for _, l := range r.libraries {
+	for _, l := range libraries {
 		for _, name := range l.legal.names() {
 			text = fmt.Appendf(text, "\n%s\n%s %s: %s\n\n%s\n", strings.Repeat("=", 80), l.path, l.version, name, bytes.TrimRight(l.legal[name], "\r\n"))
 		}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"flag"
@@ -46,18 +47,22 @@ func newRelease(arches ...string) *release {
 	return &release{image: defaultImage, source: homepage, arches: arches, out: files{}}
 }
 
+// defaultParts omits the plugin, whose cross-compilations only a published release needs.
+const defaultParts = "deb,rpm,chart,image,sbom"
+
 var parts = map[string]func(*release) error{
-	"deb":   (*release).addDebs,
-	"rpm":   (*release).addRPMs,
-	"chart": (*release).addChart,
-	"image": (*release).addImage,
-	"sbom":  (*release).addSBOM,
+	"deb":    (*release).addDebs,
+	"rpm":    (*release).addRPMs,
+	"chart":  (*release).addChart,
+	"image":  (*release).addImage,
+	"sbom":   (*release).addSBOM,
+	"plugin": (*release).addPlugin,
 }
 
 func main() {
 	version := flag.String("version", "", "version, such as 1.2.0 (default: from "+versionFile+")")
 	arches := flag.String("arch", "amd64,arm64", "architectures")
-	only := flag.String("only", "deb,rpm,chart,image,sbom", "parts to build in addition to the binaries")
+	only := flag.String("only", "", "parts to build in addition to the binaries (default: "+defaultParts+", and plugin with -publish)")
 	out := flag.String("out", "build/release", "output directory")
 	publish := flag.Bool("publish", false, "also publish the release to $REGISTRY and $RELEASE_API")
 	set := flag.Bool("set-version", false, "write the version into the checkout, and build nothing")
@@ -67,9 +72,9 @@ func main() {
 	case *set:
 		err = setVersion(*version)
 	case *publish:
-		err = r.publish(*version, strings.Split(*only, ","), *out)
+		err = r.publish(*version, strings.Split(cmp.Or(*only, defaultParts+",plugin"), ","), *out)
 	default:
-		err = r.build(*version, strings.Split(*only, ","), *out)
+		err = r.build(*version, strings.Split(cmp.Or(*only, defaultParts), ","), *out)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
@@ -94,7 +99,7 @@ func (r *release) build(version string, only []string, dir string) (err error) {
 			return err
 		}
 	}
-	if err := r.findLibraries(); err != nil {
+	if r.libraries, err = r.findLibraries("tarn", "linux"); err != nil {
 		return err
 	}
 	r.out["tarn-"+r.version+"-notices.txt"] = r.notices()
@@ -112,14 +117,18 @@ func (r *release) build(version string, only []string, dir string) (err error) {
 
 func (r *release) binaryName(arch string) string { return "tarn-" + r.version + "-linux-" + arch }
 
-// compile builds the static binary once and returns its path.
 func (r *release) compile(system, arch string) (string, error) {
-	path := filepath.Join(r.work, system+"-"+arch)
+	return r.compileProgram("tarn", system, arch)
+}
+
+// compileProgram builds a static binary once and returns its path.
+func (r *release) compileProgram(name, system, arch string) (string, error) {
+	path := filepath.Join(r.work, name+"-"+system+"-"+arch)
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
 	_, err := goFor(system, arch, "build", "-buildvcs=false", "-o", path,
-		"-tags", "disable_pgv", "-ldflags", fmt.Sprintf("-s -w -X %[1]s/pkg/base/version.Version=v%[2]s -X %[1]s/pkg/base/version.Commit=%[3]s", module, r.version, r.commit), "./cmd/tarn")
+		"-tags", "disable_pgv", "-ldflags", fmt.Sprintf("-s -w -X %[1]s/pkg/base/version.Version=v%[2]s -X %[1]s/pkg/base/version.Commit=%[3]s", module, r.version, r.commit), "./cmd/"+name)
 	return path, err
 }
 
@@ -159,7 +168,7 @@ func removeRelease(dir string) error {
 		return nil
 	}
 	for line := range strings.Lines(string(sums)) {
-		if _, name, _ := strings.Cut(strings.TrimSpace(line), "  "); strings.HasPrefix(name, "tarn") {
+		if _, name, _ := strings.Cut(strings.TrimSpace(line), "  "); strings.HasPrefix(name, "tarn") || strings.HasPrefix(name, pluginName) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 		}
 	}

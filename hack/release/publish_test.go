@@ -90,7 +90,7 @@ func TestPublish(t *testing.T) {
 	for name, value := range map[string]string{
 		"REGISTRY": host + "/Owner", "REGISTRY_USER": "user", "REGISTRY_PASSWORD": testSecret,
 		"RELEASE_API": api.URL + "/repos/Owner/fork", "RELEASE_TOKEN": testSecret,
-		"RELEASE_FLAGS": "-arch amd64", "SSL_CERT_FILE": ca, "VERSION": "", "MAKEFLAGS": "",
+		"RELEASE_FLAGS": "-arch amd64 -only " + defaultParts, "SSL_CERT_FILE": ca, "VERSION": "", "MAKEFLAGS": "",
 	} {
 		t.Setenv(name, value)
 	}
