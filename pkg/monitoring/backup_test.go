@@ -1,7 +1,6 @@
 package monitoring
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +18,21 @@ func TestEachVolumeShowsItsLastBackup(t *testing.T) {
 	rows := open(t, sources(list...), "/").all("volumes", "tr")
 	mustSay(t, words(rows[1]), "last backup 5m ago")
 	mustSay(t, words(rows[2]), "no backup yet, overdue")
-	if _, found := got[ofVolume+"c"]; found || strings.Contains(words(rows[3]), "backup") {
+	mustSay(t, words(rows[3]), "no backup")
+	if _, found := got[ofVolume+"c"]; found {
 		t.Error("a volume without a target shows a backup")
+	}
+}
+
+func TestAVolumeWithoutBackupIsNeitherGreenNorAProblem(t *testing.T) {
+	lacking, ephemeral := pageSeen("a"), pageSeen("b")
+	ephemeral.Ephemeral = true
+	want(t, scrapeWith(t, sources(lacking, ephemeral), 0, report.Usage{}), map[string]float64{"tarn_volumes_without_backup pool=tank": 1})
+	d := open(t, sources(lacking), "/")
+	mustSay(t, d.text("state"), "healthy")
+	for _, span := range d.all("volumes", "span") {
+		if class := attribute(span, "class"); class != "" {
+			t.Errorf("%q has the class %s", words(span), class)
+		}
 	}
 }

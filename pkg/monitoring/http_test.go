@@ -325,7 +325,7 @@ func TestThePolicy(t *testing.T) {
 func TestWords(t *testing.T) {
 	now := time.Now()
 	for d, want := range map[time.Duration]string{
-		0: "0s", 1500 * time.Millisecond: "1s", 59 * time.Second: "59s", 61 * time.Second: "1m", 25*time.Hour + 5*time.Minute: "25h5m",
+		0: "0s", 1500 * time.Millisecond: "1s", 59 * time.Second: "59s", 61 * time.Second: "1m", 25*time.Hour + 5*time.Minute: "25h5m", 100 * time.Hour: "4d",
 	} {
 		if got := age(now, now.Add(-d)); got != want {
 			t.Errorf("%s is %q", d, got)

@@ -47,6 +47,9 @@ func busy() Sources {
 		if i%3 == 0 {
 			v.Protocol, v.Sessions = volume.ISCSI, 1
 		}
+		if i%4 != 2 {
+			v.Backup = report.Backup{Target: "offsite", Last: time.Now().Add(-time.Duration(190+i) * time.Minute), IntervalSeconds: 86400}
+		}
 		if i%5 == 0 {
 			v.PublishedTo, v.Export, v.Sessions = nil, report.ExportNone, 0
 		}
@@ -122,7 +125,8 @@ func TestScreenshots(t *testing.T) {
 			_ = os.Remove(path)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
-			said, err := exec.CommandContext(ctx, browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--run-all-compositor-stages-before-draw",
+			said, err := exec.CommandContext(ctx, browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+				"--disable-dev-shm-usage", "--hide-scrollbars", "--run-all-compositor-stages-before-draw",
 				"--user-data-dir="+t.TempDir(), "--blink-settings=preferredColorScheme="+c.scheme, "--screenshot="+path,
 				fmt.Sprintf("--window-size=%d,%d", c.width, c.height), server.URL).CombinedOutput()
 			if err != nil {

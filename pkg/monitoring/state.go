@@ -87,7 +87,7 @@ func descs() []*prometheus.Desc {
 		problems, ready, healthy, csiDriverDiffers, childrenRunning, childOldest, operationsRunning, operationsOverdue, locksHeld, lockOldest,
 		directoryServed, directorySubscribers, haActive, haCurrentCopies,
 		poolUsable, poolListed, poolUsed, poolAvailable, tombstones, volumes, volumeBytes, snapshots, conditions, exportsWanted, exportsSeen, exportsUnwanted, sessions,
-		trashVolumes, trashBytes, trashEvictions, oldestBackup, volumeBackup,
+		trashVolumes, trashBytes, trashEvictions, oldestBackup, volumeBackup, withoutBackup,
 		volumeReads, volumeWrites, volumeReadBytes, volumeWrittenBytes, volumeUsedBytes, volumeSnapshotBytes, volumesOmitted, volumesCurrent,
 		kmsHealthy, kmsStatusAge, kmsKey, encryptedVolumes, lockedVolumes,
 		reconciles, reconcilesFailed, repairs, reconcileDuration, reconcileEnd, sweeps, sweepsFailed, sweepsRemoved, sweepEnd, staged, nodeSessions, orphans,

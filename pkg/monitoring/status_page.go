@@ -1,7 +1,6 @@
 package monitoring
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -13,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -29,8 +27,6 @@ import (
 )
 
 const (
-	// pageSize is the number of volumes per page.
-	pageSize = 100
 	// maxTroubles limits the volumes in the Conditions section.
 	maxTroubles = 50
 	// maxRunning limits the listed operations and child processes.
@@ -49,10 +45,18 @@ var pageHTML string
 //go:embed page.css
 var pageCSS string
 
-var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "count": count, "rate": formatRate, "overdue": status.IsBackupOverdue,
-	"css": func() template.CSS { return template.CSS(pageCSS) },
-}).Parse(pageHTML))
+var pageTemplate = template.Must(template.New("page").Funcs(TemplateFuncs()).Parse(pageHTML))
+
+// StyleSheet returns the CSS that the status page shares with the views of package ui.
+func StyleSheet() string { return pageCSS }
+
+// TemplateFuncs returns the functions that format the values of a page. Untrusted text must pass through "text".
+func TemplateFuncs() template.FuncMap {
+	return template.FuncMap{
+		"bytes": formatBytes, "ago": ago, "age": age, "text": sanitize, "count": count, "rate": formatRate, "overdue": status.IsBackupOverdue,
+		"css": func() template.CSS { return template.CSS(pageCSS) }, "lacksBackup": LacksBackup,
+	}
+}
 
 // contentSecurityPolicy allows only the inline style sheet. It blocks scripts, images,
 // external resources and framing.
@@ -93,12 +97,10 @@ type storageView struct {
 	Troubles     []report.Volume
 	MoreTroubles int
 	// Volumes is the current page of the volumes that match Query.
-	Volumes            []volumeRow
-	Query              string
-	All, Matching      int
-	From, To           int
-	Previous, Next     string
-	PageNumber, Number int
+	Volumes []volumeRow
+	Query   string
+	All     int
+	Paging
 	// Silent lists the hosts whose volumes are missing in a router.
 	Silent []string
 }
@@ -132,27 +134,39 @@ func (s *statusPage) measure(ctx context.Context) report.Usage {
 	return u
 }
 
-func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
-	usage, query := s.measure(r.Context()), r.URL.Query()
+// PageBody returns a function that renders the header and the main part of the status page for a URL's query.
+func PageBody(s Sources) func(context.Context, url.Values) (string, error) {
+	page := &statusPage{Sources: s}
+	return func(ctx context.Context, query url.Values) (string, error) { return page.render(ctx, "body", query) }
+}
+
+func (s *statusPage) render(ctx context.Context, part string, query url.Values) (string, error) {
+	usage := s.measure(ctx)
 	v := s.view()
 	if storage := v.Storage; storage != nil {
 		storage.Query = strings.TrimSpace(query.Get("q"))
 		if v.Fleet != nil {
-			s.searchFleet(r.Context(), *v.Fleet, storage, query.Get("page"))
+			s.searchFleet(ctx, *v.Fleet, storage, query.Get("page"))
 		} else {
 			matching := matchingVolumes(storage.Reconcile, storage.Query)
 			from, to := storage.selectPage(len(matching), query.Get("page"))
 			storage.Volumes, storage.Usage = newRows(matching[from:to], usage), usage
 		}
 	}
-	var out bytes.Buffer
-	if err := pageTemplate.Execute(&out, v); err != nil {
+	var out strings.Builder
+	err := pageTemplate.ExecuteTemplate(&out, part, v)
+	return out.String(), err
+}
+
+func (s *statusPage) serve(w http.ResponseWriter, r *http.Request) {
+	page, err := s.render(r.Context(), "page", r.URL.Query())
+	if err != nil {
 		s.Log.WithError(err).Error("cannot render the status page")
 		http.Error(w, "cannot render the status page: see the log", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(out.Bytes()) // fails only if the client has disconnected
+	_, _ = w.Write([]byte(page)) // fails only if the client has disconnected
 }
 
 // view returns the page without its list of volumes.
@@ -249,34 +263,14 @@ func newRows(list []report.Volume, u report.Usage) (rows []volumeRow) {
 	return rows
 }
 
-// selectPage returns the range of the matching volumes that a page shows. It clamps the page number to
-// the valid range.
+// selectPage returns the range of the matching volumes that a page shows.
 func (s *storageView) selectPage(matching int, number string) (from, to int) {
-	s.Matching = matching
-	s.Number = max(1, (matching+pageSize-1)/pageSize)
-	n, err := strconv.Atoi(number)
-	if err != nil {
-		n = 1
-	}
-	s.PageNumber = min(max(n, 1), s.Number)
-	from = (s.PageNumber - 1) * pageSize
-	to = min(from+pageSize, matching)
-	s.From, s.To = from+1, to
-	if s.PageNumber > 1 {
-		s.Previous = s.pageURL(s.PageNumber - 1)
-	}
-	if s.PageNumber < s.Number {
-		s.Next = s.pageURL(s.PageNumber + 1)
-	}
-	return from, to
-}
-
-func (s *storageView) pageURL(number int) string {
-	v := url.Values{"page": {strconv.Itoa(number)}}
+	query := url.Values{"page": {number}}
 	if s.Query != "" {
-		v.Set("q", s.Query)
+		query.Set("q", s.Query)
 	}
-	return "?" + v.Encode() + "#volumes"
+	s.Paging = NewPaging(matching, query)
+	return s.From - 1, s.To
 }
 
 func newRow(v report.Volume) volumeRow {
@@ -353,6 +347,9 @@ func age(now, t time.Time) string {
 	d := max(now.Sub(t), 0)
 	if d < time.Minute {
 		return d.Truncate(time.Second).String()
+	}
+	if day := 24 * time.Hour; d >= 2*day {
+		return fmt.Sprintf("%dd", d/day)
 	}
 	return strings.TrimSuffix(d.Truncate(time.Minute).String(), "0s")
 }
