@@ -50,6 +50,7 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
 	api.GetState.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (api.DaemonState, error) { return d.state() })
 	d.handleProblems(&commands)
+	d.mon.handlePage(&commands)
 	api.HandleSharedCalls(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)

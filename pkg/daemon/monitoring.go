@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/monitoring/trace"
 	"github.com/tarn-csi/tarn/pkg/node"
@@ -71,6 +74,14 @@ func (o *monitor) checkLoops() error {
 func (o *monitor) server() *http.Server {
 	o.metrics.Register(o.sources)
 	return monitoring.Server(o.sources)
+}
+
+// handlePage answers api.GetPage, even if HTTP is off.
+func (o *monitor) handlePage(commands *admin.Server) {
+	render := monitoring.PageBody(o.sources)
+	api.GetPage.Handle(commands, func(ctx context.Context, query url.Values, _ func(admin.None)) (string, error) {
+		return render(ctx, query)
+	})
 }
 
 // traceFlushTimeout is how long shutdown waits for the remaining spans to be exported.

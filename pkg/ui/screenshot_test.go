@@ -1,0 +1,115 @@
+//go:build screenshot
+
+package ui
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"image"
+	"image/png"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/viewer"
+	"github.com/tarn-csi/tarn/pkg/ui/tunnel"
+)
+
+const darkInfoBadge = "2a353a"
+
+// screen describes the browser's window. scheme is Blink's enum value, and background is the expected colour.
+type screen struct{ size, scheme, background string }
+
+// A browser loads each view through the viewer. The test checks the DOM, and that the policy admits the style sheet.
+// Review the appearance in build/screenshots.
+func TestScreenshots(t *testing.T) {
+	light, dark, narrow := screen{"1280,900", "1", "f5f7f8"}, screen{"1280,1100", "0", "12181b"}, screen{"500,900", "1", "f5f7f8"}
+	complete, partial := serve(t, newSite(t)), serve(t, withAbsentHosts(newSite(t)))
+	for _, c := range []struct {
+		name, url string
+		screen    screen
+		wanted    []string
+	}{
+		{"status", viewer.LaunchURL(complete), screen{"1280,1500", "1", light.background}, []string{markup, "1 to 100 of 2000"}},
+		{"volumes", complete + "volumes?q=shop", light, []string{"no backup", "1 to 100 of 1998"}},
+		{"hostile", partial + "volumes", dark, []string{markup, "does not answer", "page 1 of 20"}},
+		{"narrow", complete + "volumes?backup=none&page=5", narrow, []string{"401 to 500 of 500"}},
+		{"volume", complete + "volume?id=" + url.QueryEscape("tank/"+hostile), dark, []string{markup, "before-upgrade", "damaged"}},
+		{"trash", complete + "trash", light, []string{markup, "tank/cart"}},
+		{"machines", partial + "machines", light, []string{markup, "holds the CA"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dom, picture := browse(t, c.url, c.name, c.screen)
+			checkDocument(t, dom, c.wanted...)
+			if got := colourAt(picture, 1, 200); got != c.screen.background {
+				t.Errorf("the background is %s, want %s", got, c.screen.background)
+			}
+			if c.name == "hostile" && countPoints(picture, darkInfoBadge) < 1000 {
+				t.Error(`a long name has pushed "no backup" off the screen`)
+			}
+		})
+	}
+}
+
+// serve returns the URL of a site.
+func serve(t *testing.T, s Site) (address string) {
+	local, pod := net.Pipe()
+	urls, ended := make(chan string, 1), make(chan error, 2)
+	go func() { ended <- tunnel.Serve(t.Context(), pod, pod, s.Get) }()
+	go func() { ended <- viewer.Serve(t.Context(), local, 0, func(url string) { urls <- url }) }()
+	select {
+	case address = <-urls:
+	case err := <-ended:
+		t.Fatal(err)
+	}
+	return address
+}
+
+// browse saves a screenshot, and returns it with the DOM.
+func browse(t *testing.T, address, name string, s screen) ([]byte, image.Image) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	file := filepath.Join(t.TempDir(), "ui-"+name+".png")
+	browser := exec.CommandContext(ctx, "chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
+		"--disable-background-networking", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		"--run-all-compositor-stages-before-draw", "--user-data-dir="+t.TempDir(), "--blink-settings=preferredColorScheme="+s.scheme,
+		"--window-size="+s.size, "--screenshot="+file, "--dump-dom", address)
+	var log bytes.Buffer
+	browser.Stderr, browser.WaitDelay = &log, time.Minute
+	dom, err := browser.Output()
+	if err != nil {
+		t.Fatalf("%v: %s", err, &log)
+	}
+	raw, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const pictures = "../../build/screenshots/"
+	picture, err := png.Decode(bytes.NewReader(raw))
+	if err := errors.Join(err, os.MkdirAll(pictures, 0o755), os.WriteFile(pictures+filepath.Base(file), raw, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return dom, picture
+}
+
+func colourAt(picture image.Image, x, y int) string {
+	r, g, b, _ := picture.At(x, y).RGBA()
+	return fmt.Sprintf("%02x%02x%02x", r>>8, g>>8, b>>8)
+}
+
+func countPoints(picture image.Image, colour string) (n int) {
+	for y := range picture.Bounds().Dy() {
+		for x := range picture.Bounds().Dx() {
+			if colourAt(picture, x, y) == colour {
+				n++
+			}
+		}
+	}
+	return n
+}
