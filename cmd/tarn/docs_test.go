@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tarn-csi/tarn/pkg/plugin/cli"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
@@ -29,6 +31,9 @@ func TestDocumentedCommandLinesAreValid(t *testing.T) {
 				t.Errorf("%s: %v", d.Path, err)
 			}
 			for _, c := range commands {
+				if err := validatePluginLine(c.Argv, true); err != nil {
+					t.Errorf("%s:%d: %q: %v", d.Path, c.Line, c.Argv, err)
+				}
 				args, ours := tarnArgs(c.Argv)
 				if !ours {
 					continue
@@ -40,6 +45,9 @@ func TestDocumentedCommandLinesAreValid(t *testing.T) {
 			}
 		}
 		for _, s := range d.Spans {
+			if err := validatePluginLine(strings.Fields(s), false); err != nil {
+				t.Errorf("%s: `%s`: %v", d.Path, s, err)
+			}
 			if !strings.HasPrefix(s, "tarn ") {
 				continue
 			}
@@ -82,7 +90,26 @@ func tarnArgs(argv []string) ([]string, bool) {
 // validateCommandLine validates arguments without running the command. If whole is set, all
 // required arguments must be present.
 func validateCommandLine(args []string, whole bool) error {
-	root := rootCommand()
+	return validateBelow(rootCommand(), args, whole)
+}
+
+// validatePluginLine is like validateCommandLine for `kubectl tarn`. It accepts the lines of all other programs.
+func validatePluginLine(argv []string, whole bool) error {
+	if len(argv) < 3 || argv[0] != "kubectl" || argv[1] != "tarn" || argv[2] == "--help" || argv[2] == "COMMAND" {
+		return nil
+	}
+	return validateBelow(cli.Root(nil), argv[2:], whole)
+}
+
+func TestWrongPluginLinesAreRefused(t *testing.T) {
+	for _, line := range []string{"serve", "pool drain", "status --verbose", "clone data", "backup run"} {
+		if validatePluginLine(strings.Fields("kubectl tarn "+line), true) == nil {
+			t.Errorf("%q is accepted", line)
+		}
+	}
+}
+
+func validateBelow(root *cobra.Command, args []string, whole bool) error {
 	c, rest, err := root.Find(args)
 	if err != nil {
 		return err
