@@ -6,6 +6,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ const (
 
 // Host is a storage host.
 type Host struct {
-	// Name is the host's address if its name is unknown.
+	// Name comes from the list of hosts, or else from the host. Without either, it is the host's address.
 	Name string
 	// Served lists the pools of the fleet that the host serves.
 	Served []string
@@ -65,10 +66,7 @@ func Open(ctx context.Context, set *hosts.Set, nameOf func(server string) string
 		if slices.ContainsFunc(seen, machine.Is) {
 			continue // a second address of one machine
 		}
-		h := &Host{Name: machine.Name, transport: link.Commands(machine)}
-		if name := nameOf(machine.Server); name != "" && machine.Name == machine.Server {
-			h.Name = name
-		}
+		h := &Host{Name: cmp.Or(nameOf(machine.Server), machine.Name), transport: link.Commands(machine)}
 		for _, p := range pools {
 			if p.Host != nil && p.Host.Is(machine) {
 				h.Served = append(h.Served, p.Name)
