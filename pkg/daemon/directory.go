@@ -27,6 +27,9 @@ import (
 const (
 	// reportInterval is how often the directory reads the state of the pools.
 	reportInterval = 250 * time.Millisecond
+	// hostIDLife is how long a hostid is cached. An administrator can run zgenhostid at any time, but reading its two
+	// files would take half of each report's time.
+	hostIDLife = 5 * time.Second
 	// ackInterval is how often a drain checks whether the nodes have acknowledged it.
 	ackInterval = 20 * time.Millisecond
 	// reconnectTime is how long a node may need to subscribe to a directory that has just started.
@@ -51,6 +54,9 @@ type hostDirectory struct {
 	// mu serializes the calls of publish, so that older reports cannot overwrite newer ones.
 	mu      sync.Mutex
 	reports []directory.Report
+	// hostID was read at hostIDRead.
+	hostID     string
+	hostIDRead time.Time
 	// leaving counts the running calls of Objections by pool.
 	leaving map[string]int
 }
@@ -104,10 +110,12 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 		identity[p.Name] = d.config.Identity(p, d.volumes.Publisher().MasterKey()) // a key from a Secret is not known at startup
 		addKeyIDs(identity[p.Name], d.volumes.Keys().KMSStatus())
 	}
-	hostID := directory.HostID(os.DirFS("/")) // read each time: an administrator can run zgenhostid later
+	if d.hostID == "" || time.Since(d.hostIDRead) > hostIDLife {
+		d.hostID, d.hostIDRead = directory.HostID(os.DirFS("/")), time.Now()
+	}
 	d.reports = d.volumes.Mover().Reports(ctx)
 	for i, r := range d.reports {
-		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, hostID, identity[r.Pool]
+		d.reports[i].Host, d.reports[i].HostID, d.reports[i].Identity = d.host, d.hostID, identity[r.Pool]
 		d.reports[i].IsLeaving, d.reports[i].RouterPort = d.leaving[r.Pool] > 0, d.config.Routing.Port
 	}
 	return errors.Join(d.late.narrow(d.reports), d.server.Publish(d.reports))
