@@ -2,14 +2,18 @@ package daemon
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/backup/detached"
+	"github.com/tarn-csi/tarn/pkg/browse"
 	"github.com/tarn-csi/tarn/pkg/bugreport"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // reportTimeout limits a host's part of a router's bug report.
@@ -24,6 +28,7 @@ func (d *daemon) startHostAPI(background context.Context, replicas *replica.Serv
 	d.work.Go(func() error { restores.Wait(); return nil })
 	d.hostAPI = hostapi.Host{
 		Volumes: d.volumes, Backups: d.backups, Restores: restores, Report: d.report,
+		Files:          &hostapi.Files{OpenSnapshot: d.openSnapshot},
 		Summarize:      func([]string) status.Summary { return d.mon.sources.Summarize() },
 		MayReadSecrets: func(context.Context) bool { return true },
 	}
@@ -35,6 +40,14 @@ func (d *daemon) startHostAPI(background context.Context, replicas *replica.Serv
 // isHolderCalling reports whether a call on the link comes from a holder of the CA, which can read this host's keys.
 func (d *daemon) isHolderCalling(ctx context.Context) bool {
 	return d.member.settings != nil && d.member.settings.Identity.HoldsCA(grpctls.Caller(ctx))
+}
+
+func (d *daemon) openSnapshot(ctx context.Context, snapshot string) (*os.File, error) {
+	client, err := zfs.New(d.runner, d.cfg.OperationTimeout)
+	if err != nil {
+		return nil, err
+	}
+	return browse.OpenMounted(filepath.Join(d.cfg.RunDir, "browse"), func(dir string) error { return client.MountAt(ctx, snapshot, dir) })
 }
 
 func (d *daemon) report(ctx context.Context) []bugreport.File {

@@ -3,6 +3,7 @@
 package target
 
 import (
+	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Repository interface {
 	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
 	Extract(ctx context.Context, id string, paths []string, dir string) error
 	ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error)
+	ListFiles(ctx context.Context, id, top string, recursive bool, visit func(*tar.Header) error) error
+	ReadFiles(ctx context.Context, id, top string, visit func(*tar.Header, io.Reader) error) error
 	Forget(ctx context.Context, ids []string) error
 	Unlock(ctx context.Context) error
 	Prune(ctx context.Context) error

@@ -117,16 +117,9 @@ func (rv *Reverter) inspect(ctx context.Context, id volume.ID, name string) (s s
 		return s, err
 	}
 	of := s.volume.Dataset
-	history, err := rv.cfg.ZFS.History(ctx, of.Name)
+	history, entries, err := rv.history(ctx, s.pool, s.volume)
 	if err != nil {
-		return s, pool.WrapError(err, "list the snapshots of volume %s", id)
-	}
-	history = slices.DeleteFunc(history, func(d zfs.Dataset) bool {
-		return !strings.HasPrefix(d.Name, of.Name+"@") && !strings.HasPrefix(d.Name, of.Name+"#")
-	})
-	entries := make([]report.SnapshotEntry, len(history))
-	for i, d := range history {
-		entries[i] = snapshot.EntryOf(s.pool.Layout, of, d)
+		return s, err
 	}
 	at, err := findTarget(id, entries, name)
 	if err != nil {
@@ -147,6 +140,36 @@ func (rv *Reverter) inspect(ctx context.Context, id volume.ID, name string) (s s
 	}
 	s.plan.Refusals, err = rv.refusals(ctx, s)
 	return s, err
+}
+
+// history returns the snapshots and bookmarks of a volume, oldest first, and an entry for each.
+func (rv *Reverter) history(ctx context.Context, p *pool.Pool, v *record.Volume) ([]zfs.Dataset, []report.SnapshotEntry, error) {
+	of := v.Dataset
+	history, err := rv.cfg.ZFS.History(ctx, of.Name)
+	if err != nil {
+		return nil, nil, pool.WrapError(err, "list the snapshots of volume %s", v.ID)
+	}
+	history = slices.DeleteFunc(history, func(d zfs.Dataset) bool {
+		return !strings.HasPrefix(d.Name, of.Name+"@") && !strings.HasPrefix(d.Name, of.Name+"#")
+	})
+	entries := make([]report.SnapshotEntry, len(history))
+	for i, d := range history {
+		entries[i] = snapshot.EntryOf(p.Layout, of, d)
+	}
+	return history, entries, nil
+}
+
+// FindSnapshot returns the snapshot of a volume to which a value of Target.Snapshot refers.
+func (rv *Reverter) FindSnapshot(ctx context.Context, p *pool.Pool, v *record.Volume, name string) (none report.SnapshotEntry, _ error) {
+	_, entries, err := rv.history(ctx, p, v)
+	if err != nil {
+		return none, err
+	}
+	at, err := findTarget(v.ID, entries, name)
+	if err != nil {
+		return none, err
+	}
+	return entries[at], nil
 }
 
 // findTarget returns the index of the one snapshot to which a command's argument refers.

@@ -24,6 +24,8 @@ type Host struct {
 	Volumes  *controller.Service
 	Backups  *backup.Service
 	Restores *detached.Restores
+	// Files can be nil, and the host then offers no files.
+	Files *Files
 	// Replicas is nil without replication.
 	Replicas  Replicas
 	Summarize func(pools []string) status.Summary
@@ -40,6 +42,7 @@ func (h Host) Handle(on *admin.Server) {
 	handle(on, GetReport, h.report)
 	h.handleVolumes(on)
 	h.handleBackups(on)
+	h.handleFiles(on)
 }
 
 // handle registers a call that reports no progress.
