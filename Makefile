@@ -82,10 +82,11 @@ manifests: ## [5 min] Validate the overlays, Helm chart and systemd units (the f
 	cd test/k8s && CGO_ENABLED=0 ../../$(GO) test ./...
 
 .PHONY: alerts
-alerts: ## [1 min] Test the Prometheus rules
+alerts: ## [1 min] Test the Prometheus rules and the dashboard's queries
 	hack/promtool check rules deploy/monitoring/alerts.yaml
 	hack/promtool test rules test/alerts/*.yaml
 	CGO_ENABLED=0 $(GO) test -tags promtool -count 1 -run Alert ./test/problems
+	CGO_ENABLED=0 $(GO) test -tags promtool -count 1 -run DashboardQueries ./pkg/monitoring
 
 .PHONY: scripts
 scripts: ## [10 s] Check the shell scripts with ShellCheck
@@ -302,9 +303,15 @@ k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storag
 k8s-join: build build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
 	hack/k8s/run join
 
-build/k8s/release-0.3.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
-	$(MAKE) -C "$$source" release VERSION=0.3.0 RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
+.PHONY: k8s-plugin
+k8s-plugin: build plugin build/k8s/release-0.4.0 ## [30 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
+	hack/k8s/run plugin
+
+build/k8s/release-0.3.0: COMMIT := b3078b1
+build/k8s/release-0.4.0: COMMIT := 9b47b4c8
+build/k8s/release-0.3.0 build/k8s/release-0.4.0: build/k8s/release-%:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(COMMIT); \
+	$(MAKE) -C "$$source" release VERSION=$* RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
 
 .PHONY: k8s-backup
 k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret
@@ -371,9 +378,9 @@ k8s-programs: ## [30 min] Compile and cache Kubernetes and the sidecars
 	hack/k8s/binaries
 
 .PHONY: screenshot
-screenshot: ## [1 min] Render the status page with headless Chromium into build/screenshots
+screenshot: ## [2 min] Test and render the status pages with headless Chromium into build/screenshots
 	command -v chromium >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends chromium fonts-dejavu-core; }
-	CGO_ENABLED=0 $(GO) test -tags screenshot -count 1 -run '^TestScreenshots$$' ./pkg/monitoring
+	CGO_ENABLED=0 $(GO) test -tags screenshot -p 1 -count 1 -run '^TestScreenshots$$' ./pkg/monitoring ./pkg/ui
 
 .PHONY: clean
 clean: ## [1 s] Remove bin/ and build/, unless build/release holds a key

@@ -35,7 +35,7 @@ var pieces = []piece{
 
 	backups("backup", 10, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
-	backups("backup-content", unmeasured, "WritesDuringTheSnapshot LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
+	backups("backup-content", unmeasured, "Browse WritesDuringTheSnapshot LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
 	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
 		core("an interrupted or damaged backup never counts"),
@@ -67,6 +67,7 @@ var pieces = []piece{
 	cluster("k8s-router", 70),
 	cluster("k8s-join", 40),
 	cluster("k8s-backup", 6),
+	cluster("k8s-plugin", unmeasured).in("cmd/kubectl-tarn"),
 	cluster("k8s-nvme", unmeasured),
 
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),

@@ -23,10 +23,10 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, router, join, backup or rebind; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, router, join, backup, rebind or plugin; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
-	backupTools := flag.String("backup-tools", "", "backup and rebind: folder with restic and rclone: hack/backup-tools")
+	backupTools := flag.String("backup-tools", "", "backup, rebind and plugin: folder with restic and rclone: hack/backup-tools")
 	pause := flag.Bool("pause", false, "keep the cluster after a failed step, and ask whether to repeat the step")
 	var s suite
 	flag.StringVar((*string)(&s.results), "results", "", "e2e: folder with the results of all runs")
@@ -75,6 +75,9 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "rebind":
 		c.slowTime = true
 		return c.run(ctx, c.losesNamespace, c.losesEtcd, c.losesPool)
+	case "plugin":
+		c.slowTime = true
+		return c.run(ctx, c.operatesOneHost, c.operatesTwoHosts)
 	case "e2e":
 		if s.jobs < 1 {
 			return fmt.Errorf("the number of jobs is %d: set TARN_E2E_JOBS to 1 or more", s.jobs)
@@ -86,7 +89,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, router, join, backup, rebind, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, router, join, backup, rebind, plugin, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

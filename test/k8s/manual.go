@@ -139,6 +139,7 @@ func (c *cluster) asUser(ctx context.Context, script, input string) (string, err
 	}
 	cmd := exec.CommandContext(ctx, "bash", "-ex", "-o", "pipefail", c.path("commands.sh"))
 	cmd.Dir, cmd.Stdin, cmd.WaitDelay = c.userFile(""), strings.NewReader(input), time.Minute
-	cmd.Env = append(c.environment(), "HOME="+c.path("home"), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH"))
+	cmd.Env = append(c.environment(), "HOME="+c.path("home"), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH"),
+		"BACKUP_TOOLS="+c.backupTools)
 	return printed(cmd)
 }

@@ -21,7 +21,7 @@ const (
 )
 
 // tools lists the busybox commands that the test pods use.
-var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "sh", "sleep", "sync"}
+var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "rm", "sh", "sleep", "sync"}
 
 // imageLine matches the image of a container.
 var imageLine = regexp.MustCompile(`(?m)^ +image: (\S+)$`)

@@ -1,4 +1,4 @@
-# The functions that router.sh, join.sh and rebind.sh share.
+# The functions that the files with steps share.
 # shellcheck shell=bash
 shopt -s inherit_errexit
 
