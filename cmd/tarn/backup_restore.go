@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,7 +88,11 @@ same command shows its progress again, and --cancel ends it.`,
 // restoreKey identifies a detached restore by what the user has typed. The request would not do, because an age such
 // as 2d gives another time in each run.
 func restoreKey(c *cobra.Command) string {
-	return commandLine(c, slices.Sorted(slices.Values(c.Flags().Args())), "detach", "cancel", "host", "storage-class", "output", "json")
+	names, ignored := slices.Sorted(slices.Values(c.Flags().Args())), []string{"detach", "cancel", "dry-run", "host", "storage-class", "output", "json"}
+	if len(names) == 1 && strings.HasPrefix(names[0], c.Flag("namespace").Value.String()+"/") {
+		ignored = append(ignored, "namespace") // it repeats a part of the name
+	}
+	return commandLine(c, names, ignored...)
 }
 
 func restoreCall(key string) backupCall[backup.RestoreRequest] {

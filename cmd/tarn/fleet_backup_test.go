@@ -158,7 +158,7 @@ func TestADetachedRestoreOutlastsItsCommand(t *testing.T) {
 	resume, _ := s.interruptRestore(a, "backup restore shop/web --as copy --detach")
 	s.fails("status", "tarn backup restore shop/web --as=copy --detach +host-a +shop/web: ") // no router's daemon runs
 	resume()
-	a.wantText(s.prints("backup restore --detach --storage-class nfs --as=copy shop/web", "the restore that began at", "!already exists"), "one")
+	a.wantText(s.prints("backup restore --detach --storage-class nfs --as=copy shop/web -n shop", "the restore that began at", "!already exists"), "one")
 	if n, left := a.repository.Count("restore"), a.restores.List(); n != 1 || len(left) > 0 {
 		t.Errorf("%d downloads, and the restores %v remain", n, left)
 	}

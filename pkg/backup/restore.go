@@ -35,6 +35,8 @@ type RestoreRequest struct {
 	Paths []string `json:"paths,omitempty"`
 	// Only has the UUIDs of the volumes that a router has assigned to this host. If it is empty, all are restored.
 	Only []string `json:"only,omitempty"`
+	// HasBegun keeps a dry run from checking the space, of which the running restore has already taken a part.
+	HasBegun bool `json:"-"`
 }
 
 // CheckClaims refuses a request that would give several claims one name or one directory.
@@ -214,7 +216,7 @@ func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Back
 // tryOut is the dry run of one restore. It fails only for a lack of space. Other obstacles become warnings, so that
 // the dry run also lists the backups for which this host lacks the pool or the KMS.
 func (s *Service) tryOut(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
-	if s.restore == nil || req.To != "" {
+	if s.restore == nil || req.To != "" || req.HasBegun {
 		return nil
 	}
 	_, _, err := s.restore.Restore(ctx, t.Target, b, req.Options, nil)

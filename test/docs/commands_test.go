@@ -136,7 +136,7 @@ func (r *reader) kubectl(args []string) error {
 		args = args[2:]
 	}
 	if err := verbs("apply", "create", "delete", "get", "describe", "logs", "exec", "patch", "annotate", "label", "replace", "rollout",
-		"scale", "taint", "cordon", "uncordon", "drain", "wait", "kustomize", "diff", "version", "run")(r, args); err != nil {
+		"scale", "taint", "cordon", "uncordon", "drain", "wait", "kustomize", "diff", "version", "run", "krew", "tarn")(r, args); err != nil {
 		return err
 	}
 	for i, a := range args {

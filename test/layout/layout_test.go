@@ -21,7 +21,15 @@ const (
 // layers lists every package of the program, from top to bottom. A package may
 // import only packages of later rows.
 var layers = [][]string{
-	{"cmd/tarn"},
+	{"cmd/kubectl-tarn", "cmd/tarn"},
+
+	// The kubectl plugin, and its other end in a pod.
+	{"pkg/plugin/cli"},
+	{"pkg/plugin/describe"},
+	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/ui"},
+	{"pkg/plugin/kubectl", "pkg/plugin/unpack", "pkg/remote", "pkg/ui/tunnel"},
+
+	// Commands and the daemon.
 	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
 	{"pkg/command/client", "pkg/command/keybundle", "pkg/daemon"},
 	{"pkg/daemon/api", "pkg/daemon/assemble"},
@@ -56,7 +64,7 @@ var layers = [][]string{
 	// Services, which hold the policy.
 	{"pkg/backup/detached", "pkg/rebind/source"},
 	{"pkg/backup"},
-	{"pkg/backup/capture", "pkg/backup/restore"},
+	{"pkg/backup/capture", "pkg/backup/restore", "pkg/browse"},
 	{"pkg/backup/queue", "pkg/backup/scratch", "pkg/backup/target"},
 	{"pkg/backup/catalog"},
 	{"pkg/lineage"},

@@ -2,8 +2,10 @@ package hostapi
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/detached"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -63,6 +65,7 @@ func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Pro
 	case r.To != "" || len(r.Paths) > 0:
 		return backup.Result{}, ErrHostPath
 	case r.Key == "" || r.DryRun:
+		r.HasBegun = slices.ContainsFunc(h.Restores.List(), func(s detached.State) bool { return s.Key == r.Key })
 		return work(ctx, progress)
 	case len(r.Key) > maxKeyBytes:
 		return backup.Result{}, fault.New(fault.Invalid, "the command has more than %d bytes: select the claims with --namespace", maxKeyBytes)

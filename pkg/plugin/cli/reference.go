@@ -13,7 +13,7 @@ import (
 
 // generatedName matches UUIDs, and the names that Kubernetes and Tarn give to PersistentVolumes. Such a name
 // is never taken for a claim, so that a tenant cannot redirect a command by naming a claim after a volume.
-var generatedName = regexp.MustCompile(`^((pvc-|tarn-)?[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|clone-[0-9a-f]{24}|restored-[0-9a-f]{16})$`)
+var generatedName = regexp.MustCompile(`^((pvc-|tarn-)?[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(tarn-)?[0-9a-f]{32}|clone-[0-9a-f]{24}|restored-[0-9a-f]{16})$`)
 
 // reference is an argument that names a volume.
 type reference struct {

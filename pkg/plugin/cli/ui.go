@@ -39,7 +39,7 @@ func (c *call) serveUI(ctx context.Context) error {
 		}
 		c.note("serving the page until you press Ctrl-C")
 		if !c.isOn("no-browser") && install.TerminalOf(os.Stdout) != nil {
-			go c.openBrowser(url)
+			go c.openBrowser(viewer.LaunchURL(url))
 		}
 	})
 	stop(viewErr)

@@ -72,6 +72,7 @@ func boundNamespaces(ctx context.Context, c *kubectl.Client) (namespaces []strin
 }
 
 func group(pods []kubectl.Pod, isGuessed bool) (list []*Installation) {
+	pods = slices.DeleteFunc(pods, isStatic)
 	slices.SortStableFunc(pods, func(a, b kubectl.Pod) int { return health(b) - health(a) })
 	byDriver := map[string]*Installation{}
 	for _, p := range pods {
@@ -92,6 +93,13 @@ func group(pods []kubectl.Pod, isGuessed bool) (list []*Installation) {
 		}
 	}
 	return list
+}
+
+// isStatic reports whether a kubelet has created the pod. Any kubelet can do that in any namespace and with any labels,
+// but the admission plugin NodeRestriction then requires this annotation.
+func isStatic(p kubectl.Pod) bool {
+	_, isMirror := p.Annotations["kubernetes.io/config.mirror"]
+	return isMirror
 }
 
 func driverOf(p kubectl.Pod) string {
