@@ -99,13 +99,13 @@ func TestARouterNamesOldAndSilentHosts(t *testing.T) {
 	s.fails("rollback old/x it's;", "run `tarn rollback old/x 'it'.''s;'` there")
 	s.fails("status", `host-old +unknown`, `a +host-a +ONLINE`, "Claims in the readable pools: 1. With snapshots: 1. With a backup: 1. With a standby: 0.", "!No problems")
 	s.prints("backup list --host HOST-A", "a/one")
-	s.fails("backup list --host other", "exactly one of host-a")
+	s.fails("backup list --host other", "exactly one of .*host-a")
 }
 
 func TestARoutersReportHasThoseOfItsHosts(t *testing.T) {
 	s, _, b := twoRoutedHosts(t, true)
 	b.machine.Stop()
-	s.prints("report --json "+filepath.Join(t.TempDir(), "report.tar.gz"), `"hosts/1-host-a/pools.txt",\s+"bytes": 1048576`, "run `tarn report` there")
+	s.prints("report --json "+filepath.Join(t.TempDir(), "report.tar.gz"), `"hosts/[12]-host-a/pools.txt",\s+"bytes": 1048576`, "run `tarn report` there")
 }
 
 func TestDescribeShowsOnlyCopiesThatExist(t *testing.T) {

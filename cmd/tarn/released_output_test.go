@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/browse"
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/command/hastatus"
 	"github.com/tarn-csi/tarn/pkg/command/keyexport"
+	"github.com/tarn-csi/tarn/pkg/dispatch"
 	"github.com/tarn-csi/tarn/pkg/ha/verify"
 	"github.com/tarn-csi/tarn/test/released"
 )
@@ -38,6 +40,8 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 	overview := released.Sample(reflect.TypeOf(printOverview).In(1)).Interface()
 	now := time.Unix(2, 0)
 	backups := sampleOutput{sampleResult(backupOutputOf), of(printBackups).text}
+	description := of(printDescription, now)
+	description.value.(dispatch.Description).Backups[0].Restored = nil // only a restore sets it
 	return map[string]sampleOutput{
 		"tarn backup forget":     backups,
 		"tarn backup init":       {value: backupOutput{Backups: []backupRow{}, Warnings: []string{"*"}}},
@@ -46,7 +50,9 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn backup run":        backups,
 		"tarn backup verify":     backups,
 		"tarn check":             of(check.Print),
+		"tarn describe":          description,
 		"tarn directory":         {overview, fmt.Sprint(overview)},
+		"tarn files list":        {released.Sample(reflect.TypeFor[[]browse.Entry]()).Interface(), fileHeading},
 		"tarn ha status":         of(hastatus.Print),
 		"tarn ha verify":         of(verify.Verifier{}.Print),
 		"tarn keys export":       {value: sampleResult(keyexport.Read)},
@@ -64,6 +70,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn rollback":          {value: sampleResult(rollbackDialog.decide)},
 		"tarn snapshots":         of(printSnapshots, now, false),
 		"tarn snapshots -o wide": of(printSnapshots, now, true),
+		"tarn status":            of(statusScreen{}.print),
 		"tarn top":               of(printTop, pageColumns, 1),
 		"tarn trash list":        of(printTrash),
 		"tarn volumes":           of(printVolumes),

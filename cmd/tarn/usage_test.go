@@ -43,7 +43,6 @@ func TestUnknownCommandsSuggestTheRightOnes(t *testing.T) {
 		"restore":                "rollback, recover, backup restore, pool restore, keys restore, trash restore",
 		"migrate tank --to nas2": "pool migrate",
 		"migrat":                 "pool migrate",
-		"status":                 "check, pool status, ha status, keys status",
 		"import tank/data":       "adopt, keys import",
 		"setup":                  "init, ha setup",
 		"serv":                   "serve",
