@@ -168,7 +168,7 @@ func TestTheSecurityPageListsEachListenerOfTheSource(t *testing.T) {
 		"attach/iscsi/redirect/redirect.go": {"The iSCSI redirector"}, "command/demo/host.go": {""}, "command/join/token.go": {"during its join"},
 		"daemon/admin.go": {"`admin-*.sock`", "`config-*.sock`", "`holder-*.sock`"}, "daemon/daemon.go": {"`csi.sock`"}, "daemon/provider.go": {"`kms.sock`"},
 		"daemon/directory.go": {"| [Directory]"}, "daemon/http.go": {"| [Metrics"}, "daemon/keyservice.go": {"| [Key service]"},
-		"daemon/replication.go": {"| Replication | The"}, "daemon/routed.go": {"| [Calls of routers]"},
+		"daemon/replication.go": {"| Replication | The"}, "daemon/routed.go": {"| [Calls of routers]"}, "plugin/viewer/viewer.go": {"| [`kubectl tarn ui`]"},
 	}
 	call, source := regexp.MustCompile(`\w\.Listen(TCP|UDP|Unix|Packet)?\("|ListenAndServe|:= listen\((c\.|socket)|\tserveCommands\(`), os.DirFS("..")
 	succeed(t, fs.WalkDir(source, ".", func(name string, _ fs.DirEntry, err error) error {
@@ -237,7 +237,7 @@ func TestNoSocketOfTheSidecarsReturnsAKey(t *testing.T) {
 	slices.Sort(answered)
 	// Before you add a call, check that a sidecar may make it. Commands of version 0.4.0 get the refusals.
 	want := []string{
-		"cluster/plan-recovery", "cluster/recover", "config/summary", "daemon/problems", "daemon/state", "machines/has-socket", "machines/list",
+		"cluster/plan-recovery", "cluster/recover", "config/summary", "daemon/page", "daemon/problems", "daemon/state", "machines/has-socket", "machines/list",
 		"refused keys/collect", "refused keys/restore-ca", "refused machines/allow", "refused machines/invite", "refused machines/remove", "refused machines/replace-ca",
 	}
 	if !slices.Equal(answered, want) {

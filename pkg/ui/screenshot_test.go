@@ -31,12 +31,16 @@ type screen struct{ size, scheme, background string }
 func TestScreenshots(t *testing.T) {
 	light, dark, narrow := screen{"1280,900", "1", "f5f7f8"}, screen{"1280,1100", "0", "12181b"}, screen{"500,900", "1", "f5f7f8"}
 	complete, partial := serve(t, newSite(t)), serve(t, withAbsentHosts(newSite(t)))
+	launcher, err := viewer.WriteLauncher(t.TempDir(), complete)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		name, url string
 		screen    screen
 		wanted    []string
 	}{
-		{"status", viewer.LaunchURL(complete), screen{"1280,1500", "1", light.background}, []string{markup, "1 to 100 of 2000"}},
+		{"status", "file://" + launcher, screen{"1280,1500", "1", light.background}, []string{markup, "1 to 100 of 2000"}},
 		{"volumes", complete + "volumes?q=shop", light, []string{"no backup", "1 to 100 of 1998"}},
 		{"hostile", partial + "volumes", dark, []string{markup, "does not answer", "page 1 of 20"}},
 		{"narrow", complete + "volumes?backup=none&page=5", narrow, []string{"401 to 500 of 500"}},

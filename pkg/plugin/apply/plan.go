@@ -69,7 +69,7 @@ func (p *Plan) Add(ctx context.Context, w Wish) error {
 }
 
 func takenError(claim volume.Owner) error {
-	return fmt.Errorf("claim %s already exists, and --apply never replaces a claim: name another claim with --as", claim)
+	return fmt.Errorf("claim %s already exists, and --apply never replaces a claim: name another claim with --as, or select only the other claims", claim)
 }
 
 func (p *Plan) checkName(ctx context.Context, w Wish) (inPlace bool, err error) {

@@ -32,6 +32,8 @@ const (
 	inOldRouter
 	needsRemote
 	inTrash
+	// destroys marks the commands that remove data by the recorded name of a claim, which several hosts can have.
+	destroys
 )
 
 // command describes one command of the plugin.
@@ -87,18 +89,18 @@ var commands = []command{
 	{path: "backup list", operands: "[CLAIM...]", short: "List the backups", passed: repository + formats, scope: currentNamespace, traits: inspects},
 	{path: "backup restore", operands: "[CLAIM...]", short: "Make new volumes from backups",
 		passed: "all as at cancel dry-run incomplete plaintext storage-class to-kms to-pool" + repository + formats,
-		own:    "apply path to", scope: givenNamespace, run: (*call).restore},
+		own:    "apply detach path to", scope: givenNamespace, run: (*call).restore},
 	{path: "backup verify", operands: "[CLAIM...]", short: "Read a repository, and find damaged backups",
 		passed: "subset" + repository + formats, scope: optionalNamespace},
 	{path: "backup forget", operands: "[CLAIM...]", short: "Remove backups and free their space",
-		passed: "before damaged dry-run expired yes" + repository + formats, scope: givenNamespace},
+		passed: "before damaged dry-run expired yes" + repository + formats, scope: givenNamespace, traits: destroys},
 	{path: "files list", operands: "CLAIM [PATH]", short: "List the files of a snapshot or a backup",
 		passed: "name recursive" + fileSource + formats, traits: inspects | needsRemote},
 	{path: "files get", operands: "CLAIM PATH...", short: "Fetch files of a snapshot or a backup",
 		passed: fileSource, own: "to", traits: needsRemote, run: (*call).getFiles},
 	{path: "trash list", short: "List the deleted volumes of all namespaces", passed: formats, traits: inspects | inTrash},
 	{path: "trash restore", operands: "CLAIM", short: "Restore a deleted volume and print its PersistentVolume", passed: "storage-class", traits: inTrash},
-	{path: "trash empty", operands: "[CLAIM...]", short: "Destroy deleted volumes before they expire", passed: "yes", scope: onlyAll, traits: inTrash},
+	{path: "trash empty", operands: "[CLAIM...]", short: "Destroy deleted volumes before they expire", passed: "yes", scope: onlyAll, traits: inTrash | destroys},
 	{path: "pool status", short: "Show the role and the standby of each pool", passed: formats, traits: inspects},
 	{path: "directory", short: "Show which host serves each pool", passed: "watch" + formats, traits: inspects | inOldRouter},
 	{path: "recover", operands: "[CLAIM...]", short: "Give the volumes of a lost cluster to this one",

@@ -87,6 +87,9 @@ func (c *call) choosePod(ctx context.Context) (*install.Target, error) {
 			return t, err
 		}
 	}
+	if c.is(destroys) && len(in.Controllers) > 0 && len(in.Controllers)+len(in.Routers) > 1 {
+		return nil, errors.New("this installation cannot search all storage hosts at once: pass --controller with the node of the host, or run the command on a host outside the cluster")
+	}
 	return in.Locate(ctx, c.kube, install.Search{Volumes: c.args[:len(c.volumes)], InTrash: c.is(inTrash), MustExist: c.is(live | inTrash)}, c.note)
 }
 

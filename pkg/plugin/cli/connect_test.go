@@ -42,7 +42,10 @@ func TestPodIsFoundWithoutARouter(t *testing.T) {
 	w.expect("status", 0, "ran controller-b: status")
 	w.Replies["a: volumes"] = reply{Out: []byte(`[{"id": "fast/x"}]`)}
 	w.expect("rollback data s", 0, "ran controller-b: rollback")
-	w.expect("trash empty -A", 1, "--controller with one of a, b", "!: trash empty")
+	w.expect("trash list", 1, "--controller with one of a, b")
+	w.Replies["a: trash list"] = reply{Out: []byte(`[{"id": "fast/x", "owner": {"namespace": "shop", "claim": "gone"}}]`)}
+	w.expect("trash empty gone", 1, "pass --controller", "!: trash empty")
+	w.expect("backup forget tank/pv-data", 1, "pass --controller", "!: backup forget")
 	w.expect("status --controller a", 0, "ran controller-a: status")
 	delete(w.Objects, "pods/tarn/controller-a")
 	delete(w.Objects, "pods/tarn/controller-b")
@@ -56,6 +59,7 @@ func TestOldInstallationRunsWhatItHas(t *testing.T) {
 	w.Replies = map[string]reply{"b: volumes": {Out: []byte(`[{"id": "tank/pv-data"}]`)}, "check": {Status: 3}}
 	w.expect("check", 3, "ran router-a", "!unknown command", "!terminated")
 	w.expect("snapshots data", 0, "ran controller-b: snapshots")
+	w.addClaim("outside", "zfs")
 	w.expect("rollback outside s", 1, "on the storage host", "!: rollback")
 	w.expect("backup restore data --at 2030-01-31T14:00-05:00", 0, "controller-b: backup restore", "!--detach")
 	w.expect("backup restore data --at 2030-01-31T14:00", 1, "time zone", "!: backup")

@@ -15,6 +15,7 @@ var flagHelp = map[string]string{
 	"count":          "`NUMBER` of measurements, or 0 for no limit",
 	"damaged":        "only damaged backups",
 	"destroy-newer":  "also destroy the newer snapshots of schedules, rebinds and other tools",
+	"detach":         "has no effect, because each restore continues without its command",
 	"dry-run":        "show what would happen, and change nothing",
 	"expired":        "only backups that their retention no longer keeps",
 	"force":          "accept a name that is not listed",

@@ -45,7 +45,8 @@ func (c *call) restore(ctx context.Context) error {
 		return c.pass(ctx)
 	case isComplete && plan.IsInPlace() && c.flag("as") != "":
 		// Tarn would make another copy if a pod has written to the first.
-		_, err := fmt.Fprintln(os.Stdout, "unchanged: each claim was already restored from this backup")
+		_, err := fmt.Fprintln(os.Stdout, "unchanged: an earlier command has created each claim, and this one has not checked or restored its data.\n"+
+			"Run `kubectl tarn describe` to check a claim, or pass another --as for a new copy.")
 		return err
 	}
 	return c.explainDetached(ctx, c.runAndApply(ctx, plan))

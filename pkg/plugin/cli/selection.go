@@ -40,8 +40,11 @@ func (c *call) selectVolumes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if r.mayBeID && given != "" && r.name.Namespace != given {
-			return fmt.Errorf("%s is not in namespace %s: omit -n, which names the namespace of claims", r.text, given)
+		if given != "" && r.name.Namespace != given {
+			return fmt.Errorf("%s is not in namespace %s: omit -n, which names the namespace of claims, or write pvc/CLAIM", r.text, given)
+		}
+		if err := c.refuseLookalike(ctx, c.args[i]); err != nil {
+			return err
 		}
 		if c.is(live) {
 			if err := c.followBinding(ctx, &r); err != nil {
@@ -66,6 +69,19 @@ func (c *call) selectVolumes(ctx context.Context) error {
 	return nil
 }
 
+// refuseLookalike fails for a claim that has the name of a volume. A tenant could name a claim after another tenant's
+// PersistentVolume, and then request a rollback or a copy of it.
+func (c *call) refuseLookalike(ctx context.Context, text string) error {
+	if !generatedName.MatchString(text) {
+		return nil
+	}
+	claim, err := kubectl.Get[kubectl.Claim](ctx, c.kube, c.namespace, text)
+	if claim != nil || kubectl.IsForbidden(err) {
+		return errors.Join(fmt.Errorf("%s can also be a claim in namespace %s: write pvc/%[1]s for the claim, or pv/%[1]s for the volume", text, c.namespace), err)
+	}
+	return err
+}
+
 // followBinding prefers the bound volume, because the claim that a volume has recorded can be outdated.
 func (c *call) followBinding(ctx context.Context, r *reference) error {
 	switch err := r.lookUp(ctx, c.kube); {
@@ -79,6 +95,8 @@ func (c *call) followBinding(ctx context.Context, r *reference) error {
 		r.text = r.pv.Spec.CSI.VolumeHandle
 	case r.claim != nil && !c.is(inspects):
 		return fmt.Errorf("claim %s is not bound: see `kubectl tarn describe %[1]s`, or pass the ID of a volume", r.text)
+	case r.name.Claim != "" && !c.is(inspects):
+		return fmt.Errorf("claim %s does not exist: name a volume without a claim by its UUID from `kubectl tarn volumes -A -o wide`", r.text)
 	}
 	return nil
 }

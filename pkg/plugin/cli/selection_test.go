@@ -15,9 +15,10 @@ func TestCommandLinesAreTranslated(t *testing.T) {
 		"volumes --pv-yaml":                    "volumes --pv-yaml=true",
 		"rollback pvc/data s":                  "rollback tank/pv-data s",
 		"rollback pv/pv-data s":                "rollback tank/pv-data s",
-		"rollback tank/other s":                "rollback tank/other s",
+		"snapshots tank/other":                 "snapshots tank/other",
+		"backup restore data --detach":         "backup restore --detach shop/data",
 		"clone data s":                         "clone --as=shop/data-restored tank/pv-data s",
-		"protect -n shop data gone":            "protect tank/pv-data shop/gone",
+		"protect -n shop data":                 "protect tank/pv-data",
 		"protect -A --rebind=false":            "protect --rebind=false --all",
 		"protect -n blog --all":                "protect --all=true --namespace=blog --all=false",
 		"backup verify":                        "backup verify",
@@ -35,6 +36,8 @@ func TestCommandLinesAreTranslated(t *testing.T) {
 
 func TestUnclearCommandLinesRunNothing(t *testing.T) {
 	w := newWorld(t)
+	const lookalike = "pvc-11111111-2222-3333-4444-555555555555"
+	w.addClaim(lookalike, "zfs")
 	w.addClaim("foreign", "ceph")
 	w.add("persistentvolumeclaims/shop/thief", "spec: {volumeName: pv-data}")
 	for want, lines := range map[string][]string{
@@ -43,8 +46,9 @@ func TestUnclearCommandLinesRunNothing(t *testing.T) {
 		"cannot combine":      {"protect data -A", "protect -n shop -A", "backup restore data --apply --json", "backup restore data --path a --to b --dry-run", "check --node a --controller b"},
 		"is empty":            {"status --context=", "protect --namespace="},
 		"ambiguous":           {"recover --cluster lab", "--as ann clone data s"},
-		"does not exist":      {"status --context typo"},
-		"not in namespace":    {"rollback -n blog shop/data s"},
+		"does not exist":      {"status --context typo", "rollback gone s", "protect data shop/gone"},
+		"can also be a claim": {"rollback " + lookalike + " s", "files get " + lookalike + " /"},
+		"not in namespace":    {"rollback -n blog shop/data s", "trash empty -n blog " + lookalike, "rollback -n blog pv/pv-data s"},
 		"another driver":      {"rollback foreign s", "protect data foreign"},
 		"not bound":           {"rollback thief s"},
 		"--path and --to":     {"backup restore data --to /etc"},

@@ -24,6 +24,11 @@ func (c *call) serveUI(ctx context.Context) error {
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
+	dir, err := os.MkdirTemp("", "kubectl-tarn-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // its URL expires now
 	// The side that ends first provides the cause.
 	serving, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -39,7 +44,7 @@ func (c *call) serveUI(ctx context.Context) error {
 		}
 		c.note("serving the page until you press Ctrl-C")
 		if !c.isOn("no-browser") && install.TerminalOf(os.Stdout) != nil {
-			go c.openBrowser(viewer.LaunchURL(url))
+			go c.openBrowser(dir, url)
 		}
 	})
 	stop(viewErr)
@@ -53,15 +58,19 @@ func (c *call) serveUI(ctx context.Context) error {
 }
 
 // openBrowser can last as long as the browser does, so nothing waits for it.
-func (c *call) openBrowser(url string) {
-	argv := []string{"xdg-open", url}
+func (c *call) openBrowser(dir, url string) {
+	file, err := viewer.WriteLauncher(dir, url)
+	argv := []string{"xdg-open", file}
 	switch runtime.GOOS {
 	case "darwin":
-		argv = []string{"open", url}
+		argv = []string{"open", file}
 	case "windows":
-		argv = []string{"rundll32", "url.dll,FileProtocolHandler", url}
+		argv = []string{"rundll32", "url.dll,FileProtocolHandler", file}
 	}
-	if err := exec.Command(argv[0], argv[1:]...).Run(); err != nil { //nolint:forbidigo // pkg/base/run needs Linux
+	if err == nil {
+		err = exec.Command(argv[0], argv[1:]...).Run() //nolint:forbidigo // pkg/base/run needs Linux
+	}
+	if err != nil {
 		c.note(fmt.Sprintf("cannot start a browser: %v: open the URL yourself", err))
 	}
 }

@@ -107,7 +107,7 @@ func (f *folders) leave(count int) {
 	f.open = f.open[:count]
 }
 
-// setMetadata omits the setuid, setgid and sticky bits.
+// setMetadata omits the setuid, setgid and sticky bits, and those that the umask forbids.
 func setMetadata(parent *os.Root, name string, h *tar.Header, added fs.FileMode) error {
-	return cmp.Or(parent.Chtimes(name, h.ModTime, h.ModTime), parent.Chmod(name, fs.FileMode(h.Mode).Perm()|added))
+	return cmp.Or(parent.Chtimes(name, h.ModTime, h.ModTime), parent.Chmod(name, fs.FileMode(h.Mode).Perm()&^umask|added))
 }

@@ -86,13 +86,15 @@ func TestHostileEntries(t *testing.T) {
 }
 
 func TestMetadataAndHoles(t *testing.T) {
+	defer func(was fs.FileMode) { umask = was }(umask)
+	umask = 0o010
 	dir, hole := t.TempDir(), strings.Repeat("\x00", 2*bufferBytes)
 	content := hole + "x" + hole
 	summary, err := Tar(bytes.NewReader(archiveOf("d/", "d/a="+content)), dir, func(text string) { t.Error(text) })
 	if got, _ := os.ReadFile(dir + "/d/a"); err != nil || string(got) != content || summary != (Summary{1, int64(len(content))}) {
 		t.Fatal(summary, err)
 	}
-	for name, want := range map[string]fs.FileMode{"/d": fs.ModeDir | 0o750, "/d/a": 0o550} {
+	for name, want := range map[string]fs.FileMode{"/d": fs.ModeDir | 0o740, "/d/a": 0o540} {
 		if info, err := os.Stat(dir + name); err != nil || info.Mode() != want || !info.ModTime().Equal(modified) {
 			t.Error(name, info, err)
 		}

@@ -2,13 +2,11 @@ package viewer
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
 	"net/http"
 	"path"
 	"strings"
-	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/ui/tunnel"
 )
@@ -19,19 +17,9 @@ const contentSecurityPolicy = "default-src 'none'; style-src 'self'; form-action
 // gate passes on the requests whose path begins with the token. A cookie would be unsafe, because browsers send it to
 // all ports of 127.0.0.1, including those of other users.
 type gate struct {
-	pod        *tunnel.Client
-	token      string
-	isLaunched atomic.Bool
+	pod   *tunnel.Client
+	token string
 }
-
-// LaunchURL returns a URL that redirects to the URL from Serve, but only once. Use it to start a browser, because
-// other users can read the browser's arguments for as long as it runs.
-func LaunchURL(url string) string {
-	server, token := path.Split(strings.TrimSuffix(url, "/"))
-	return server + launchToken(token)
-}
-
-func launchToken(token string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(token))) }
 
 func isSameToken(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
@@ -54,7 +42,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the pages are read-only", http.StatusMethodNotAllowed)
 	case isSameToken(token, g.token) && hasSlash:
 		g.relay(w, r, "/"+rest)
-	case isSameToken(token, g.token), isSameToken(token, launchToken(g.token)) && !g.isLaunched.Swap(true):
+	case isSameToken(token, g.token):
 		http.Redirect(w, r, "/"+g.token+"/", http.StatusSeeOther)
 	default:
 		http.Error(w, "the URL is wrong or expired: open the URL that `kubectl tarn ui` has printed", http.StatusForbidden)

@@ -83,8 +83,6 @@ func TestOnlyThePrintedURLGrantsAccess(t *testing.T) {
 		{"token of another run", "GET", server + path.Base(start(t.Context(), t).url) + "/", "", "403 Forbidden"},
 		{"foreign host", "GET", url, "localhost.example", "403 Forbidden"},
 		{"write", "POST", url, "", "405 Method"},
-		{"first launch", "GET", LaunchURL(url), "", "200 OK"},
-		{"second launch", "GET", LaunchURL(url), "", "403 Forbidden"},
 		{"invalid answer", "GET", url + "invalid", "", "502 Bad"},
 	} {
 		if got := fetch(t.Context(), c.method, c.url, c.host); !strings.Contains(got, c.want) || !strings.Contains(got, "default-src 'none'") {
