@@ -304,7 +304,7 @@ k8s-join: build build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to
 	hack/k8s/run join
 
 .PHONY: k8s-plugin
-k8s-plugin: build plugin build/k8s/release-0.4.0 ## [30 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
+k8s-plugin: build plugin build/k8s/release-0.4.0 ## [25 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
 	hack/k8s/run plugin
 
 build/k8s/release-0.3.0: COMMIT := b3078b1

@@ -88,7 +88,7 @@ same command shows its progress again, and --cancel ends it.`,
 // restoreKey identifies a detached restore by what the user has typed. The request would not do, because an age such
 // as 2d gives another time in each run.
 func restoreKey(c *cobra.Command) string {
-	names, ignored := slices.Sorted(slices.Values(c.Flags().Args())), []string{"detach", "cancel", "dry-run", "host", "storage-class", "output", "json"}
+	names, ignored := slices.Sorted(slices.Values(c.Flags().Args())), []string{"detach", "cancel", "dry-run", "storage-class", "output", "json"}
 	if len(names) == 1 && strings.HasPrefix(names[0], c.Flag("namespace").Value.String()+"/") {
 		ignored = append(ignored, "namespace") // it repeats a part of the name
 	}

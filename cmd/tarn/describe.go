@@ -141,7 +141,7 @@ func describeStandbyCopy(d dispatch.Description, now time.Time) string {
 	case !v.StandbyTime.IsZero():
 		return fmt.Sprintf("%s old (on %s)", formatSnapshotAge(now.Sub(v.StandbyTime)), v.StandbyHost)
 	case v.StandbyHost != "":
-		return "none yet; no complete round to " + v.StandbyHost + " has included the volume"
+		return "not confirmed; the last complete round to " + v.StandbyHost + " may lack the volume: see `tarn pool status`"
 	}
 	return "none"
 }

@@ -182,3 +182,61 @@ func TestAPlainRestoreEndsWithItsCommand(t *testing.T) {
 	_, ended := s.interruptRestore(a, "backup restore shop/web --as copy")
 	poll.Until(t, "the download has ended", func() bool { return len(ended) > 0 })
 }
+
+func (h *routedHost) awaitRestore() {
+	poll.Until(h.T, "the restore has ended", func() bool {
+		list := h.restores.List()
+		return len(list) == 1 && !list[0].Ended.IsZero()
+	})
+}
+
+func TestAResumedRestoreKeepsItsBackups(t *testing.T) {
+	const line = "backup restore -n shop --as trial/ --detach"
+	s, a, b := hostsWithBackups(t, false, "data")
+	planned := s.prints(line + " --dry-run --json")
+	began, resume := b.repository.Stall("restore")
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		_, err := s.try(ctx, line)
+		ended <- err
+	}()
+	poll.Until(t, "the download has begun", began)
+	a.awaitRestore()
+	if interrupt(); <-ended == nil {
+		t.Fatal("the command was not interrupted")
+	}
+	resume()
+	a.WriteData("one", "nfs", "ruined")
+	s.prints("backup run shop/web")
+	if again := s.prints(line + " --dry-run --json"); again != planned {
+		t.Errorf("the dry run has changed from\n%s\nto\n%s", planned, again)
+	}
+	a.wantText(s.prints(line), "one")
+	a.wantText(s.prints(line), "ruined")
+}
+
+func TestAResultEndsWithItsVolume(t *testing.T) {
+	const line = "backup restore shop/web --as copy --detach"
+	s, a, _ := hostsWithBackups(t, false, "data")
+	resume, _ := s.interruptRestore(a, line)
+	resume()
+	a.awaitRestore()
+	id, err := a.Pools().FindVolume(t.Context(), "shop/copy")
+	rig.Must(t, errors.Join(err, a.Delete(t.Context(), id)))
+	s.fails(line, "its volume is gone")
+	a.wantText(s.prints(line), "one")
+}
+
+func TestForgetWaitsForARestoreOnAnyHost(t *testing.T) {
+	s, _, b := hostsWithBackups(t, false, "data")
+	s.interruptRestore(b, "backup restore shop/data --as copy --detach")
+	s.fails("backup forget shop/web --yes --host host-a", "a restore is reading target offsite on host host-b")
+}
+
+func TestARestoreWarnsOfAClaimOnAnotherHost(t *testing.T) {
+	s, a, b := hostsWithBackups(t, true, "data")
+	rig.Must(t, a.Delete(t.Context(), "a/one"))
+	b.create("empty", "web")
+	s.prints("backup restore shop/web", "claim shop/web also has the volume b/empty")
+}

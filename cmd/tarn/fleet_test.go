@@ -62,7 +62,7 @@ func TestARouterNeverGuessesTheVolumeOfAClaim(t *testing.T) {
 func TestARouterKeepsToItsPools(t *testing.T) {
 	s, a, _ := twoRoutedHosts(t, false)
 	a.create("one", "web")
-	other := s.addRouting("spare", "private", newRepository(), "")
+	other := s.addRouting("spare", "private", a.repository, "production")
 	id := other.create("secret", "secret", "backup", "offsite")
 	other.MustSnapshot("kept", id)
 	s.prints("protect --all --backup offsite --snapshots daily=3", "a/one", "!secret")
@@ -74,6 +74,8 @@ func TestARouterKeepsToItsPools(t *testing.T) {
 	for _, line := range []string{"rollback %s kept --yes", "protect %s", "describe %s", "backup run %s", "backup restore %s --as copy --to-pool spare", "backup forget %s --yes"} {
 		s.fails(fmt.Sprintf(line, id), "does not exist|no backup|no host backs up")
 	}
+	other.MustCreate(rig.With(rig.With(rig.Request("routed", volume.NFS), "pool", "spare"), "backup", "offsite"))
+	s.fails("backup run", `pool "spare"`, "!secret") // the fake cannot back up a second pool
 }
 
 func TestProtectChecksAllHostsFirst(t *testing.T) {

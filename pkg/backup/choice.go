@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 )
@@ -57,6 +59,20 @@ func (s *Service) Choose(ctx context.Context, req RestoreRequest, progress Progr
 		return nil, v.CheckComplete()
 	}
 	return list, nil
+}
+
+// Pin keeps the first choice of a restore. A later dry run then lists the same backups, even if newer ones exist.
+type Pin struct {
+	once   sync.Once
+	chosen []catalog.Backup
+	doubts Result
+}
+
+func (r *Result) choosePinned(v catalog.View, claims [][]catalog.Series, req RestoreRequest) []catalog.Backup {
+	pin := cmp.Or(req.Pin, &Pin{})
+	pin.once.Do(func() { pin.chosen = pin.doubts.chooseAssigned(v, claims, req) })
+	r.Failures, r.Warnings = append(r.Failures, pin.doubts.Failures...), append(r.Warnings, pin.doubts.Warnings...)
+	return pin.chosen
 }
 
 // chooseAssigned is like choose, but keeps to req.Only.

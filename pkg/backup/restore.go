@@ -35,8 +35,8 @@ type RestoreRequest struct {
 	Paths []string `json:"paths,omitempty"`
 	// Only has the UUIDs of the volumes that a router has assigned to this host. If it is empty, all are restored.
 	Only []string `json:"only,omitempty"`
-	// HasBegun keeps a dry run from checking the space, of which the running restore has already taken a part.
-	HasBegun bool `json:"-"`
+	// Pin is set for a detached restore and its dry runs. Those check no space, because the restore has taken some.
+	Pin *Pin `json:"-"`
 }
 
 // CheckClaims refuses a request that would give several claims one name or one directory.
@@ -73,7 +73,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if err := req.CheckClaims(len(claims)); err != nil {
 		return r, err
 	}
-	chosen := r.chooseAssigned(c, claims, req)
+	chosen := r.choosePinned(c, claims, req)
 	req.KeepsWritten = len(req.Names) == 0
 	req.Resumes = req.KeepsWritten && req.At.IsZero()
 	req.Earlier = s.volumesByClaim(ctx, c, &r)
@@ -216,7 +216,7 @@ func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Back
 // tryOut is the dry run of one restore. It fails only for a lack of space. Other obstacles become warnings, so that
 // the dry run also lists the backups for which this host lacks the pool or the KMS.
 func (s *Service) tryOut(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
-	if s.restore == nil || req.To != "" || req.HasBegun {
+	if s.restore == nil || req.To != "" || req.Pin != nil {
 		return nil
 	}
 	_, _, err := s.restore.Restore(ctx, t.Target, b, req.Options, nil)
@@ -258,7 +258,12 @@ func (s *Service) warnOfTakenClaims(ctx context.Context, r *Result) {
 	}
 	for _, v := range volumes {
 		if o := record.ReadOwner(v.Dataset); o.Claim != "" && restored[o.String()] != "" && restored[o.String()] != v.ID.String() {
-			r.warn(fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it from these manifests", o, v.ID))
+			r.warn(TakenWarning(o, v.ID.String()))
 		}
 	}
+}
+
+// TakenWarning returns the warning for a restored claim that has another volume.
+func TakenWarning(claim volume.Owner, otherID string) string {
+	return fmt.Sprintf("claim %s also has the volume %s: it gets the restored one only if you recreate it from these manifests", claim, otherID)
 }

@@ -46,7 +46,7 @@ func TestDryRunAndRestoreRefuseTheSameVolumes(t *testing.T) {
 	for _, req.DryRun = range []bool{true, false, true} {
 		wantEqual(t, "the accepted volumes", len(h.restore(req).fails("shop/c: it needs 2Mi").Backups), 2)
 	}
-	req.HasBegun = true
+	req.Pin = &Pin{}
 	wantEqual(t, "the volumes of a running restore", len(h.restore(req).ok().Backups), 3)
 	h.wantCalls("restore", 2)
 	h.wantTidy()

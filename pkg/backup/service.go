@@ -107,6 +107,16 @@ func (s *Service) Status() (list []report.BackupTarget) {
 	return list
 }
 
+// Reading returns the targets from which a restore is reading.
+func (s *Service) Reading() (names []string) {
+	for _, t := range s.targets {
+		if t.restores.Load() > 0 {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
 var errNoDaemon = fault.New(fault.Unavailable, "this command needs the daemon of a storage host: start `tarn serve`, and run the command there as root")
 
 // find returns the named target, or all targets for an empty name.

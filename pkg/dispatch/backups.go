@@ -42,9 +42,9 @@ func (b Backups) hostsWith(target string) (list []*Host, absent, _ error) {
 
 func distinct(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-// scopeOn hides the pools of a host that are not the router's.
-func (b Backups) scopeOn(h *Host, s backup.Scope) backup.Scope {
-	s.ExceptPools = b.Fleet.foreignPools(h)
+// ownPools hides the pools that are not the router's.
+func (b Backups) ownPools(s backup.Scope) backup.Scope {
+	s.ExceptPools = b.Fleet.foreign
 	return s
 }
 
@@ -125,7 +125,7 @@ func (b Backups) List(ctx context.Context, scope backup.Scope, progress backup.P
 func (b Backups) list(ctx context.Context, hosts []*Host, scope backup.Scope, progress backup.Progress) (m merged, byHost []backup.Result) {
 	progress = serialized(progress)
 	byHost = m.addEach(hosts, func(h *Host) (backup.Result, error) {
-		return call(ctx, h, hostapi.ListBackups, b.scopeOn(h, scope), progress)
+		return call(ctx, h, hostapi.ListBackups, b.ownPools(scope), progress)
 	})
 	return m, byHost
 }

@@ -39,7 +39,7 @@ func (b Backups) choose(ctx context.Context, req backup.RestoreRequest, progress
 	progress = serialized(progress)
 	choices, errs := each(hosts, func(h *Host) ([]backup.Choice, error) {
 		own := req
-		own.Scope = b.scopeOn(h, req.Scope)
+		own.Scope = b.ownPools(req.Scope)
 		return call(ctx, h, hostapi.ChooseBackups, own, progress)
 	})
 	// A host that answers can still have the claim's real backups, so its failure must not select older ones elsewhere.

@@ -86,7 +86,7 @@ func (f *Fleet) addBackups(ctx context.Context, d *Description) {
 	if d.Volume != nil {
 		name = d.Volume.UUID // a rebind changes the ID
 	}
-	r, err := Backups{f}.List(ctx, backup.Scope{Selection: catalog.Selection{Names: []string{name}}}, nil)
+	r, err := Backups{f}.List(ctx, backup.Scope{Selection: catalog.Selection{Names: []string{name}, IsConfined: d.Volume != nil}}, nil)
 	if err != nil && !errors.Is(err, ErrNoTarget) {
 		r.Failures = append(r.Failures, err.Error())
 	}

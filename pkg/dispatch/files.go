@@ -41,7 +41,7 @@ func (b Backups) ReadFiles(ctx context.Context, r backup.FilesRequest, receive f
 	// The host of the pool is preferred, because it removes the volume's backups, and so must detect the read.
 	a := claims[0]
 	h := a.readers[max(0, slices.IndexFunc(a.readers, func(v vote) bool { return slices.Contains(v.host.Served, poolOf(a.backup.Volume)) }))].host
-	r.Scope, r.BackupID = b.scopeOn(h, r.Scope), a.backup.ID()
+	r.Scope, r.BackupID = b.ownPools(r.Scope), a.backup.ID()
 	return readFiles(ctx, h, hostapi.ReadBackupFiles, r, receive)
 }
 

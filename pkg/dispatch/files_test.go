@@ -45,7 +45,7 @@ func TestFilesComeFromTheHostOfThePool(t *testing.T) {
 		report(browse.Piece{})
 		return admin.None{}, nil
 	})
-	fleet, pieces := &Fleet{Pools: []string{"a", "b"}, Hosts: []*Host{filesHost("a", &a, "x"), filesHost("b", &b, "x")}}, 0
+	fleet, pieces := &Fleet{foreign: []string{"foreign"}, Pools: []string{"a", "b"}, Hosts: []*Host{filesHost("a", &a, "x"), filesHost("b", &b, "x")}}, 0
 	err := Backups{fleet}.ReadFiles(t.Context(), backup.FilesRequest{}, func(browse.Piece) error {
 		pieces++
 		return io.ErrShortWrite

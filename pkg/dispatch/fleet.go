@@ -50,13 +50,17 @@ type Fleet struct {
 	Pools []string
 	// unserved has the reason why no host serves a pool.
 	unserved map[string]error
-	isLocal  bool
+	// foreign lists the pools of the hosts that the router's configuration lacks. Any host can see their backups.
+	foreign []string
+	// reading maps a backup target to a host that is restoring from it.
+	reading map[string]string
+	isLocal bool
 }
 
 // Open contacts the hosts of a router. nameOf returns the configured name for a host's address, or "". command is the
 // line that a user can run on a host that cannot be called.
 func Open(ctx context.Context, set *hosts.Set, nameOf func(server string) string, command string) *Fleet {
-	f := &Fleet{unserved: map[string]error{}}
+	f := &Fleet{unserved: map[string]error{}, reading: map[string]string{}}
 	pools := set.Pools()
 	for _, p := range pools {
 		f.Pools, f.unserved[p.Name] = append(f.Pools, p.Name), p.Err
@@ -77,6 +81,10 @@ func Open(ctx context.Context, set *hosts.Set, nameOf func(server string) string
 	_, errs := each(f.Hosts, func(h *Host) (admin.None, error) { return admin.None{}, h.readInfo(ctx) })
 	for i, h := range f.Hosts {
 		h.Err = explainAbsence(h, errs[i], command)
+		f.foreign = append(f.foreign, without(h.Pools, f.Pools)...)
+		for _, target := range h.Reading {
+			f.reading[target] = h.Name
+		}
 		for _, p := range pools {
 			if p.Err != nil && h.Err != nil && slices.Contains(p.Hosts, seen[i].Server) {
 				f.unserved[p.Name] = fault.New(fault.Unavailable, "pool %q is unavailable: %w", p.Name, h.Err)
@@ -138,14 +146,6 @@ func (f *Fleet) hostOf(id string) (*Host, error) {
 		return nil, err
 	}
 	return nil, fault.New(fault.NotFound, "no selected host serves pool %q", volume.Printable(pool))
-}
-
-// foreignPools returns the pools of a host that the router's configuration lacks.
-func (f *Fleet) foreignPools(h *Host) []string {
-	if f.isLocal {
-		return nil
-	}
-	return without(h.Pools, f.Pools)
 }
 
 // idlePools returns the pools that must not change on a host. They include its copies from before a promotion.

@@ -30,7 +30,7 @@ func (f *Fleet) Replicas(ctx context.Context, refresh bool) ([]Replica, error) {
 	list := []Replica{}
 	for i, h := range f.Hosts {
 		for _, r := range answers[i] {
-			if !slices.Contains(f.foreignPools(h), r.Pool) {
+			if !slices.Contains(f.foreign, r.Pool) {
 				list = append(list, Replica{r, h.Name})
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/detached"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 )
@@ -20,7 +21,11 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 		return backup.Result{}, hostapi.ErrHostPath
 	}
 	if b.Fleet.isLocal {
-		return hostapi.RestoreBackups.CallOver(ctx, b.Fleet.Hosts[0].transport, req, progress)
+		r, err := hostapi.RestoreBackups.CallOver(ctx, b.Fleet.Hosts[0].transport, req, progress)
+		if err == nil {
+			release(ctx, b.Fleet.Hosts, req, &r)
+		}
+		return r, err
 	}
 	var m merged
 	var restoring []*Host
@@ -39,16 +44,59 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 		parts.names.add(h)
 	}
 	progress = serialized(progress)
-	m.addEach(parts.names.hosts(b.Fleet), func(h *Host) (backup.Result, error) {
+	hosts := parts.names.hosts(b.Fleet)
+	results, errs := each(hosts, func(h *Host) (backup.Result, error) {
 		if len(parts.volumes[h]) == 0 {
 			return call(ctx, h, hostapi.FollowRestore, req.Key, progress)
 		}
 		own := req
-		own.Scope = b.scopeOn(h, req.Scope)
+		own.Scope = b.ownPools(req.Scope)
 		own.Names, own.Only = parts.names[h], parts.volumes[h]
 		return call(ctx, h, hostapi.RestoreBackups, own, progress)
 	})
+	for i, h := range hosts {
+		m.add(h, results[i], errs[i])
+	}
+	b.warnOfTakenClaims(ctx, &m.Result)
+	if errors.Join(errs...) == nil {
+		release(ctx, hosts, req, &m.Result)
+	}
 	return m.Result, ctx.Err()
+}
+
+// release lets the hosts forget a detached restore, once the command has the results of all of them.
+func release(ctx context.Context, hosts []*Host, req hostapi.RestoreRequest, r *backup.Result) {
+	if req.Key == "" || req.DryRun {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	_, errs := each(hosts, func(h *Host) (admin.None, error) { return call(ctx, h, hostapi.ReleaseRestore, req.Key, nil) })
+	if err := errors.Join(errs...); err != nil {
+		r.Warnings = append(r.Warnings, "the same command may show this result again: "+err.Error())
+	}
+}
+
+// warnOfTakenClaims finds the claims that were recreated on another host. Each host warns of its own volumes.
+func (b Backups) warnOfTakenClaims(ctx context.Context, r *backup.Result) {
+	if len(b.Fleet.Hosts) == 1 || len(r.Backups) == 0 || r.Backups[0].Restored == nil {
+		return
+	}
+	x := b.Fleet.readIndex(ctx, b.Fleet.Pools...)
+	if x.unread != nil {
+		r.Warnings = append(r.Warnings, "cannot check whether the claims have other volumes: "+x.unread.Error())
+	}
+	for _, row := range r.Backups {
+		if row.Restored == nil {
+			continue
+		}
+		h, err := b.Fleet.hostOf(row.Restored.ID)
+		for _, v := range x.volumes {
+			if v.Owner.HasClaimOf(row.Restored.Owner) && v.Owner.Claim != "" && (err != nil || !slices.Contains(h.Served, poolOf(v.ID))) {
+				r.Warnings = append(r.Warnings, backup.TakenWarning(v.Owner, v.ID))
+			}
+		}
+	}
 }
 
 // assignment has the names and the UUIDs that each host restores.

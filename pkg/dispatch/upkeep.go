@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 )
 
@@ -27,6 +28,11 @@ func (b Backups) Verify(ctx context.Context, req backup.VerifyRequest, progress 
 
 // Forget removes backups. As on one host, it refuses a name that several volumes have had.
 func (b Backups) Forget(ctx context.Context, req backup.ForgetRequest, progress backup.Progress) (backup.Result, error) {
+	for target, host := range b.Fleet.reading {
+		if req.Target == "" || input.Word(req.Target) == target {
+			return backup.Result{}, fault.New(fault.Busy, "a restore is reading target %s on host %s: retry when it has ended", target, host)
+		}
+	}
 	d, err := b.divide(ctx, req.Scope, progress)
 	if err != nil {
 		return backup.Result{}, err
@@ -105,7 +111,7 @@ func (d division) run(b Backups, scope backup.Scope, work func(*Host, backup.Sco
 	var m merged
 	for _, h := range d.shares.hosts(b.Fleet) {
 		scope.Names = d.shares[h]
-		r, err := work(h, b.scopeOn(h, scope))
+		r, err := work(h, b.ownPools(scope))
 		m.add(h, r, err)
 	}
 	m.fail(d.unread)

@@ -23,8 +23,9 @@ install-the-older-version() {
     ssh storage-2 install /dev/stdin /usr/local/bin/restic <"$BACKUP_TOOLS/restic"
     ssh storage-2 install -m 600 /dev/stdin /root/offsite.env <offsite.env
     ssh storage-2 bash -e <<'SCRIPT'
-ip address replace 10.99.0.15/24 dev eth1
-ip link set eth1 up
+set -- /sys/class/net/en*
+ip link set "${1##*/}" up
+ip address replace 10.99.0.15/24 dev "${1##*/}"
 apt install -y /root/tarn.deb </dev/null
 mv /root/offsite.env /etc/tarn
 echo 'backup: {targets: [{name: offsite, repository: "s3:http://10.99.0.1:9000/backups", secrets: /etc/tarn/offsite.env}]}' >>/etc/tarn/tarn.yaml
@@ -57,7 +58,6 @@ a-user-without-the-right-to-exec() {
   kubectl create clusterrole reader --verb get,list --resource pods,clusterrolebindings --dry-run=client -o yaml | apply
   kubectl create clusterrolebinding reader --clusterrole reader --user reader --dry-run=client -o yaml | apply
   eventually refuses 'pods/exec' volumes --as reader
-  not kubectl tarn volumes --as reader 2>&1
 }
 
 one-host-shows-its-claims() {

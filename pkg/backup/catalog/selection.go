@@ -21,8 +21,8 @@ type Selection struct {
 	Installation string `json:"installation,omitempty"`
 	// ExceptPools omits the volumes of these pools. A router names the pools of a host that are not its own.
 	ExceptPools []string `json:"exceptPools,omitempty"`
-	// IsConfined keeps a UUID or Installation from selecting the backups of another installation.
-	IsConfined bool `json:"-"`
+	// IsConfined omits all backups that may be another installation's, even if a UUID or Installation names them.
+	IsConfined bool `json:"confined,omitempty"`
 }
 
 // Parts returns one selection for each name.
@@ -64,6 +64,9 @@ func (s Selection) String() string {
 func (v View) Select(sel Selection) []Series {
 	return slices.DeleteFunc(v.All(), func(s Series) bool {
 		b := s.Newest()
+		if sel.IsConfined && v.Standing(s).IsUncertain() {
+			return true
+		}
 		return !sel.Matches(b.Volume, b.UUID, b.Owner) || !v.IsNamed(sel, s) && (sel.Installation != "" || v.Standing(s) == reassign.Foreign)
 	})
 }

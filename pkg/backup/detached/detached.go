@@ -27,9 +27,9 @@ const (
 var errCanceled = fault.New(fault.Aborted, "the restore was canceled: volumes that were already complete remain, and `tarn volumes` lists them")
 
 // Work is a restore.
-type Work func(context.Context, backup.Progress) (backup.Result, error)
+type Work func(context.Context, *backup.Pin, backup.Progress) (backup.Result, error)
 
-// State describes a restore that runs, or whose result no command has read.
+// State describes a restore that runs, or whose result no command has released.
 type State struct {
 	Key      string         `json:"command"`
 	Began    time.Time      `json:"began"`
@@ -51,6 +51,7 @@ type restore struct {
 	State
 	changed chan struct{}
 	cancel  context.CancelCauseFunc
+	pin     backup.Pin
 	// result and err are valid once ended is closed.
 	ended  chan struct{}
 	result backup.Result
@@ -69,6 +70,7 @@ func (rs *Restores) Wait() {
 
 // Follow reports the progress of the restore with a key, and returns its result. It begins work unless such a restore
 // exists. work can be nil, and the error is then fault.NotFound instead. The restore continues if ctx ends.
+// A result with volumes stays until Release, because the command may still be waiting for other hosts.
 func (rs *Restores) Follow(ctx context.Context, key string, work Work, progress backup.Progress) (backup.Result, error) {
 	r, isNew, err := rs.findOrStart(key, work)
 	if err != nil {
@@ -83,10 +85,12 @@ func (rs *Restores) Follow(ctx context.Context, key string, work Work, progress 
 		case <-changed:
 		case <-ctx.Done():
 		case <-r.ended:
-			rs.forget(r)
+			if r.err != nil || len(r.result.Backups) == 0 {
+				rs.forget(r) // the next command tries again
+			}
 			result := r.result
 			if !isNew {
-				result.Warnings = append(slices.Clone(result.Warnings), "this is the result of the restore that began at "+state.Began.Format(time.RFC3339))
+				result.Warnings = append(slices.Clone(result.Warnings), "this is the result of the restore that began at "+state.Began.Format(time.RFC3339)+", from the backups of that time")
 			}
 			return result, r.err
 		}
@@ -102,7 +106,7 @@ func (rs *Restores) findOrStart(key string, work Work) (_ *restore, isNew bool, 
 	case r != nil:
 		return r, false, nil
 	case work == nil:
-		return nil, false, fault.New(fault.NotFound, "the restore has just ended: repeat the command")
+		return nil, false, fault.New(fault.NotFound, "the earlier restore or its volume is gone: repeat the command to begin again")
 	case rs.ctx.Err() != nil:
 		return nil, false, fault.New(fault.Unavailable, "the daemon is stopping: repeat the command")
 	case len(running) >= maxRunning || len(rs.byKey) >= maxKept:
@@ -120,7 +124,7 @@ func (rs *Restores) findOrStart(key string, work Work) (_ *restore, isNew bool, 
 
 func (rs *Restores) run(ctx context.Context, r *restore, work Work) {
 	defer r.cancel(nil)
-	r.result, r.err = work(ctx, func(p admin.Progress) {
+	r.result, r.err = work(ctx, &r.pin, func(p admin.Progress) {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
 		close(r.changed)
@@ -140,6 +144,29 @@ func (rs *Restores) forget(r *restore) {
 	defer rs.mu.Unlock()
 	if rs.byKey[r.Key] == r {
 		delete(rs.byKey, r.Key)
+	}
+}
+
+// Find returns the pin of the restore with a key, or nil. It also returns the volumes of a restore that has ended.
+func (rs *Restores) Find(key string) (*backup.Pin, []backup.Row) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	switch r := rs.byKey[key]; {
+	case r == nil:
+		return nil, nil
+	case r.Ended.IsZero():
+		return &r.pin, nil
+	default:
+		return &r.pin, r.result.Backups
+	}
+}
+
+// Release drops the result of a restore that has ended.
+func (rs *Restores) Release(key string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.byKey[key]; r != nil && !r.Ended.IsZero() {
+		delete(rs.byKey, key)
 	}
 }
 

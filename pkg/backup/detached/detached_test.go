@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-func anHourOfWork(ctx context.Context, progress backup.Progress) (backup.Result, error) {
+func anHourOfWork(ctx context.Context, _ *backup.Pin, progress backup.Progress) (backup.Result, error) {
 	progress(admin.Progress{Text: "halfway"})
 	select {
 	case <-time.After(time.Hour):
@@ -37,15 +37,18 @@ func begin(t *testing.T, rs *Restores, key string) {
 	}
 }
 
-func TestAResultIsReadOnceOrExpires(t *testing.T) {
+func TestAResultIsReleasedOrExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rs := New(t.Context())
 		for _, key := range []string{"read", "read", "forgotten"} {
 			begin(t, rs, key)
 		}
 		time.Sleep(2 * time.Hour)
-		if _, r, err := glance(t, rs, "read", nil); err != nil || len(r.Backups) != 1 || len(rs.List()) != 1 {
+		if _, r, err := glance(t, rs, "read", nil); err != nil || len(r.Backups) != 1 || len(rs.List()) != 2 {
 			t.Fatal(r, err, rs.List())
+		}
+		if rs.Release("read"); len(rs.List()) != 1 {
+			t.Fatal(rs.List())
 		}
 		time.Sleep(resultLife)
 		if _, _, err := glance(t, rs, "forgotten", nil); !errors.Is(err, fault.NotFound) {

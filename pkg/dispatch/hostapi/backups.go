@@ -2,19 +2,11 @@ package hostapi
 
 import (
 	"context"
-	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/detached"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
-
-// maxKeyBytes limits the key of a detached restore, which the daemon keeps in memory.
-const maxKeyBytes = 64 << 10
-
-// ErrHostPath refuses a restore into a directory of the host.
-var ErrHostPath = fault.New(fault.Invalid, "--to names a directory of the storage host, which only a plain restore on that host may write: use `kubectl tarn files get`")
 
 func (h Host) handleBackups(on *admin.Server) {
 	b, scope := h.Backups, func(s *backup.Scope) *backup.Scope { return s }
@@ -24,11 +16,7 @@ func (h Host) handleBackups(on *admin.Server) {
 	handleScoped(h, on, VerifyBackups, func(r *backup.VerifyRequest) *backup.Scope { return &r.Scope }, b.Verify)
 	handleScoped(h, on, ForgetBackups, func(r *backup.ForgetRequest) *backup.Scope { return &r.Scope }, h.forget)
 	handleScoped(h, on, ChooseBackups, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
-	handleScoped(h, on, RestoreBackups, func(r *RestoreRequest) *backup.Scope { return &r.Scope }, h.restore)
-	FollowRestore.Handle(on, func(ctx context.Context, key string, progress backup.Progress) (backup.Result, error) {
-		return h.Restores.Follow(ctx, key, nil, progress)
-	})
-	handle(on, CancelRestore, h.Restores.Cancel)
+	h.handleRestores(on)
 }
 
 // handleScoped registers a call that reads a backup target. A repository can hold the backups of other installations,
@@ -38,7 +26,7 @@ func handleScoped[Request, Report, Result any](h Host, on *admin.Server, m admin
 ) {
 	m.Handle(on, func(ctx context.Context, r Request, report func(Report)) (none Result, _ error) {
 		scope := scopeOf(&r)
-		if scope.IsConfined = !h.MayReadSecrets(ctx); scope.IsConfined && scope.Installation != "" {
+		if scope.IsConfined = scope.IsConfined || !h.MayReadSecrets(ctx); scope.IsConfined && scope.Installation != "" {
 			return none, notHolderError("select another installation")
 		}
 		return answer(ctx, r, report)
@@ -55,20 +43,4 @@ func (h Host) forget(ctx context.Context, r backup.ForgetRequest, progress backu
 		return backup.Result{}, notHolderError("remove backups")
 	}
 	return h.Backups.Forget(ctx, r, progress)
-}
-
-func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Progress) (backup.Result, error) {
-	work := func(ctx context.Context, progress backup.Progress) (backup.Result, error) {
-		return h.Backups.Restore(ctx, r.RestoreRequest, progress)
-	}
-	switch {
-	case r.To != "" || len(r.Paths) > 0:
-		return backup.Result{}, ErrHostPath
-	case r.Key == "" || r.DryRun:
-		r.HasBegun = slices.ContainsFunc(h.Restores.List(), func(s detached.State) bool { return s.Key == r.Key })
-		return work(ctx, progress)
-	case len(r.Key) > maxKeyBytes:
-		return backup.Result{}, fault.New(fault.Invalid, "the command has more than %d bytes: select the claims with --namespace", maxKeyBytes)
-	}
-	return h.Restores.Follow(ctx, r.Key, work, progress)
 }

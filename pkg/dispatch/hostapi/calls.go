@@ -64,6 +64,7 @@ const (
 	ChooseBackups  admin.Method[backup.RestoreRequest, admin.Progress, []backup.Choice] = "ChooseBackups"
 	RestoreBackups BackupCall[RestoreRequest]                                           = "RestoreBackups"
 	FollowRestore  BackupCall[string]                                                   = "FollowRestore"
+	ReleaseRestore admin.Method[string, admin.None, admin.None]                         = "ReleaseRestore"
 	CancelRestore  admin.Method[string, admin.None, bool]                               = "CancelRestore"
 )
 
@@ -75,6 +76,8 @@ type Info struct {
 	AbsentPools []string         `json:"absentPools,omitempty"`
 	Targets     []string         `json:"targets,omitempty"`
 	Restores    []detached.State `json:"restores,omitempty"`
+	// Reading lists the targets from which the host is restoring or fetching files.
+	Reading []string `json:"reading,omitempty"`
 }
 
 // Names holds all names of a live volume, and its backup target.

@@ -51,7 +51,7 @@ func handle[Request, Result any](on *admin.Server, m admin.Method[Request, admin
 }
 
 func (h Host) info(context.Context, admin.None) (Info, error) {
-	info := Info{Version: version.Version, Pools: h.Volumes.Pools().Names(), Targets: h.Backups.Targets(), Restores: h.Restores.List()}
+	info := Info{Version: version.Version, Pools: h.Volumes.Pools().Names(), Targets: h.Backups.Targets(), Restores: h.Restores.List(), Reading: h.Backups.Reading()}
 	for _, p := range h.Volumes.Pools().All() {
 		if p.ImportState().IsAbsent() {
 			info.AbsentPools = append(info.AbsentPools, p.Name)

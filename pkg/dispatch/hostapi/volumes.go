@@ -2,6 +2,7 @@ package hostapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -89,6 +90,9 @@ func (h Host) standbyOf(p *pool.Pool) (none report.Replica) {
 	return none
 }
 
+// snapshotDelay is how long after the recorded time of a round ZFS may take its snapshots.
+const snapshotDelay = 20 * time.Second
+
 // withCopies takes the snapshots of a volume, oldest first.
 func withCopies(e report.Entry, snapshots []report.SnapshotEntry, standby report.Replica) Volume {
 	v := Volume{Entry: e, Schedule: e.Schedule, StandbyHost: standby.Host}
@@ -96,8 +100,8 @@ func withCopies(e report.Entry, snapshots []report.SnapshotEntry, standby report
 		if s.IsRestorable() {
 			v.RestorableSnapshots, v.LastSnapshot = v.RestorableSnapshots+1, &s
 		}
-		// A new volume gets this snapshot before its first transfer, which can take days.
-		if s.Kind == report.KindRound && e.Created.Before(standby.Synced) {
+		// The snapshot of a later round proves nothing, because a volume's first transfer can take days.
+		if s.Kind == report.KindRound && e.Created.Before(standby.Synced) && s.Created.Before(standby.Synced.Add(snapshotDelay)) {
 			v.StandbyTime = standby.Synced
 		}
 	}

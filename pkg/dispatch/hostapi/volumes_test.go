@@ -16,10 +16,11 @@ func TestAStandbyCountsAfterACompleteRound(t *testing.T) {
 		synced    time.Time
 		counts    bool
 	}{
-		"copied":                  {900, round, synced, true},
-		"in its first transfer":   {1100, round, synced, false},
-		"adopted since the round": {900, nil, synced, false},
-		"in the first round":      {900, round, time.Time{}, false},
+		"copied":                         {900, round, synced, true},
+		"in its first transfer":          {1100, round, synced, false},
+		"adopted since the round":        {900, nil, synced, false},
+		"adopted, in its first transfer": {900, []report.SnapshotEntry{{Kind: report.KindRound, Created: synced.Add(time.Minute)}}, synced, false},
+		"in the first round":             {900, round, time.Time{}, false},
 	} {
 		v := withCopies(report.Entry{Created: time.Unix(c.created, 0)}, c.snapshots, report.Replica{Host: "b", Synced: c.synced})
 		if v.StandbyTime.IsZero() == c.counts || v.LastSnapshot != nil {

@@ -100,11 +100,16 @@ func (c sharedTarget) router() {
 	c.Eventually(c.Second, lab.InRouter+"volumes --json | tee /dev/stderr | grep -c '\"last\"' | grep -x 2")
 	c.Second.Sh("tarn backup restore shop/data --as copy --to-pool second; grep -x " + c.First.Name + " /vault/second/*/text")
 	c.Eventually(c.Second, lab.InRouter+"volumes | grep shop/copy")
+	c.Second.Sh(lab.InRouter + "files get shop/data text | tar -xO | grep -x " + c.First.Name)
+	c.Refuses(c.Second, lab.InRouter+"backup forget shop/data --yes", "only a router that holds the CA")
+	c.Second.Sh(lab.InRouter + "describe shop/data | tee /dev/stderr | grep 'Standby: *not confirmed'")
 }
 
 // onlyTheActiveCopy leaves a standby whose scheduled snapshot is due.
 func (c sharedTarget) onlyTheActiveCopy() {
 	c.First.Sh(backdate("tank/csi/data", 2001) + "; echo copied >/tank/csi/data/text; tarn pool sync tank")
+	c.Second.Sh(lab.InRouter + "describe shop/data | tee /dev/stderr | grep 'Standby: .* old'")
+	c.Second.Sh(lab.InRouter + "pool status | tee /dev/stderr | grep 'tank *standby.*" + c.Second.Name + "'")
 	c.Refuses(c.Second, "tarn backup run shop/data", "backs up nothing")
 	c.Second.Sh("tarn backup run")
 	wantSaved(c.Second, "data", c.First.Name)
