@@ -47,6 +47,9 @@ func (c *call) runAndApply(ctx context.Context, plan *apply.Plan) error {
 	if !hasFinished(result) || result != nil && manifests.Len() == 0 {
 		return result
 	}
+	if err := c.target.CheckSameCluster(ctx); err != nil {
+		return errors.Join(err, result)
+	}
 	if err := plan.Create(ctx, manifests.Bytes(), os.Stdout); err != nil {
 		return errors.Join(err, result)
 	}

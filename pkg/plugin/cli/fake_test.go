@@ -46,6 +46,8 @@ type cluster struct {
 	// Forbidden is a part of the command lines of kubectl that fail.
 	Forbidden       string
 	IsOld, IsBroken bool
+	// IsReplaced turns this into another cluster once a command has run.
+	IsReplaced bool
 }
 
 func must[T any](value T, err error) T {
@@ -100,6 +102,10 @@ func (c *cluster) kubectl(args []string) int {
 		record("created " + string(must(json.Marshal(object))))
 		must(0, os.WriteFile("cluster", must(json.Marshal(c)), 0o600))
 	case words[0] == "exec":
+		if c.IsReplaced {
+			c.Objects["pods/tarn/"+words[1]]["metadata"].(map[string]any)["uid"] = "other"
+			must(0, os.WriteFile("cluster", must(json.Marshal(c)), 0o600))
+		}
 		os.Setenv("POD", words[1])
 		return c.exec(args[slices.Index(args, "/tarn")+1:], flags["--stdin"] == "true")
 	default:

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/apply"
 	"github.com/tarn-csi/tarn/pkg/remote"
@@ -37,19 +38,22 @@ func (c *call) restore(ctx context.Context) error {
 	if !c.isOn("apply") {
 		return c.explainDetached(ctx, c.pass(ctx))
 	}
-	plan, isComplete, err := c.planRestore(ctx)
+	plan, err := c.planRestore(ctx)
 	switch {
 	case err != nil:
 		return err
 	case c.isOn("dry-run"):
 		return c.pass(ctx)
-	case isComplete && plan.IsInPlace() && c.flag("as") != "":
+	case plan.isComplete && plan.IsInPlace() && c.flag("as") != "":
 		// Tarn would make another copy if a pod has written to the first.
 		_, err := fmt.Fprintln(os.Stdout, "unchanged: an earlier command has created each claim, and this one has not checked or restored its data.\n"+
 			"Run `kubectl tarn describe` to check a claim, or pass another --as for a new copy.")
 		return err
 	}
-	return c.explainDetached(ctx, c.runAndApply(ctx, plan))
+	if err = c.explainDetached(ctx, c.runAndApply(ctx, plan.Plan)); err != nil {
+		c.note("unless `kubectl tarn status` still lists this restore, repeat it with --at " + plan.newest.Format(time.RFC3339) + ", or it can take a newer backup")
+	}
+	return err
 }
 
 func (c *call) explainDetached(ctx context.Context, err error) error {
@@ -59,22 +63,33 @@ func (c *call) explainDetached(ctx context.Context, err error) error {
 	return err
 }
 
-// planRestore takes the claims from a dry run. isComplete is false if that run has failed for some volumes.
-func (c *call) planRestore(ctx context.Context) (plan *apply.Plan, isComplete bool, err error) {
+// restorePlan is the result of a dry run.
+type restorePlan struct {
+	*apply.Plan
+	// isComplete is false if that run has failed for some volumes. newest is the time of the newest backup.
+	isComplete bool
+	newest     time.Time
+}
+
+func (c *call) planRestore(ctx context.Context) (plan restorePlan, err error) {
 	var out, messages bytes.Buffer
 	var found struct {
 		Backups []struct {
 			Volume, Data string
 			Owner        volume.Owner
+			Time         time.Time
 		}
 	}
 	result := c.runTarn(ctx, remote.Streams{Out: &out, Err: &messages}, "--dry-run", "--json")
 	if err := json.Unmarshal(out.Bytes(), &found); err != nil || len(found.Backups) == 0 || !hasFinished(result) {
 		c.cmd.PrintErr(messages.String())
-		return nil, false, cmp.Or(result, errors.Join(errors.New("cannot plan the restore: the dry run lists no backup"), err))
+		return plan, cmp.Or(result, errors.Join(errors.New("cannot plan the restore: the dry run lists no backup"), err))
 	}
-	plan = &apply.Plan{Client: c.kube, Driver: c.installation.Driver}
+	plan.Plan, plan.isComplete = &apply.Plan{Client: c.kube, Driver: c.installation.Driver}, result == nil
 	for _, b := range found.Backups {
+		if b.Time.After(plan.newest) {
+			plan.newest = b.Time
+		}
 		pool := cmp.Or(c.flag("to-pool"), path.Dir(b.Volume))
 		origin := append([]string{"backup", b.Data}, formatFlags(c.cmd.Flags(), "to-pool to-kms plaintext")...)
 		w := apply.Wish{Source: b.Owner, Claim: apply.Rename(b.Owner, c.flag("as")), Origin: strings.Join(origin, " ")}
@@ -83,5 +98,5 @@ func (c *call) planRestore(ctx context.Context) (plan *apply.Plan, isComplete bo
 		}
 		err = errors.Join(err, plan.Add(ctx, w))
 	}
-	return plan, result == nil, err
+	return plan, err
 }

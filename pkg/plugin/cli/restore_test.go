@@ -37,3 +37,11 @@ func TestApplyOnlyAddsObjects(t *testing.T) {
 		w.expect(line+"copy", 1, "never replaces", notCreated)
 	}
 }
+
+func TestApplyStaysInItsClusterAndNamesItsBackup(t *testing.T) {
+	w := newWorld(t)
+	w.IsReplaced = true
+	w.Replies["--dry-run"] = reply{Out: []byte(`{"backups": [{"time": "2030-01-31T14:00:00Z", "owner": {"namespace": "shop", "claim": "data"}}]}`)}
+	w.Replies["--storage-class=nfs"] = reply{Out: []byte(manifests)}
+	w.expect("backup restore data --apply --as copy", 1, "no longer has the same pod", "--at 2030-01-31T14:00:00Z", "!created {")
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // checkSelection refuses a command line that would mean one thing to kubectl and another thing to Tarn.
@@ -43,13 +44,16 @@ func (c *call) selectVolumes(ctx context.Context) error {
 		if given != "" && r.name.Namespace != given {
 			return fmt.Errorf("%s is not in namespace %s: omit -n, which names the namespace of claims, or write pvc/CLAIM", r.text, given)
 		}
-		if err := c.refuseLookalike(ctx, c.args[i]); err != nil {
+		if err := c.refuseLookalike(ctx, c.args[i], r); err != nil {
 			return err
 		}
 		if c.is(live) {
 			if err := c.followBinding(ctx, &r); err != nil {
 				return err
 			}
+		}
+		if r.pv == nil && generatedName.MatchString(r.name.Claim) && c.path != "describe" {
+			return fmt.Errorf("claim %s could be taken for the ID of another volume: name its volume by the UUID", r.text)
 		}
 		c.volumes, c.args[i] = append(c.volumes, r), r.text
 	}
@@ -71,13 +75,17 @@ func (c *call) selectVolumes(ctx context.Context) error {
 
 // refuseLookalike fails for a claim that has the name of a volume. A tenant could name a claim after another tenant's
 // PersistentVolume, and then request a rollback or a copy of it.
-func (c *call) refuseLookalike(ctx context.Context, text string) error {
-	if !generatedName.MatchString(text) {
+func (c *call) refuseLookalike(ctx context.Context, text string, r reference) error {
+	namespace, name, hasPrefix := strings.Cut(text, "/")
+	if !hasPrefix {
+		namespace, name = c.namespace, text
+	}
+	if r.text != text || !generatedName.MatchString(name) || !volume.ValidSubdomain(namespace) {
 		return nil
 	}
-	claim, err := kubectl.Get[kubectl.Claim](ctx, c.kube, c.namespace, text)
+	claim, err := kubectl.Get[kubectl.Claim](ctx, c.kube, namespace, name)
 	if claim != nil || kubectl.IsForbidden(err) {
-		return errors.Join(fmt.Errorf("%s can also be a claim in namespace %s: write pvc/%[1]s for the claim, or pv/%[1]s for the volume", text, c.namespace), err)
+		return errors.Join(fmt.Errorf("%s can also be a claim in namespace %s: write pvc/%[1]s for the claim, or pv/%[1]s for the volume", name, namespace), err)
 	}
 	return err
 }

@@ -41,19 +41,20 @@ func TestUnclearCommandLinesRunNothing(t *testing.T) {
 	w.addClaim("foreign", "ceph")
 	w.add("persistentvolumeclaims/shop/thief", "spec: {volumeName: pv-data}")
 	for want, lines := range map[string][]string{
-		"nothing is selected": {"protect --backup none", "protect --all", "backup run", "backup forget --expired", "backup restore", "trash empty"},
-		"whole namespace":     {"trash empty -n shop", "recover -n shop"},
-		"cannot combine":      {"protect data -A", "protect -n shop -A", "backup restore data --apply --json", "backup restore data --path a --to b --dry-run", "check --node a --controller b"},
-		"is empty":            {"status --context=", "protect --namespace="},
-		"ambiguous":           {"recover --cluster lab", "--as ann clone data s"},
-		"does not exist":      {"status --context typo", "rollback gone s", "protect data shop/gone"},
-		"can also be a claim": {"rollback " + lookalike + " s", "files get " + lookalike + " /"},
-		"not in namespace":    {"rollback -n blog shop/data s", "trash empty -n blog " + lookalike, "rollback -n blog pv/pv-data s"},
-		"another driver":      {"rollback foreign s", "protect data foreign"},
-		"not bound":           {"rollback thief s"},
-		"--path and --to":     {"backup restore data --to /etc"},
-		"unknown command":     {"pool drain tank --force", "serve"},
-		"the usage is":        {"rollback data", "status now"},
+		"nothing is selected":  {"protect --backup none", "protect --all", "backup run", "backup forget --expired", "backup restore", "trash empty"},
+		"whole namespace":      {"trash empty -n shop", "recover -n shop"},
+		"cannot combine":       {"protect data -A", "protect -n shop -A", "backup restore data --apply --json", "backup restore data --path a --to b --dry-run", "check --node a --controller b"},
+		"is empty":             {"status --context=", "protect --namespace="},
+		"ambiguous":            {"recover --cluster lab", "--as ann clone data s"},
+		"does not exist":       {"status --context typo", "rollback gone s", "protect data shop/gone"},
+		"can also be a claim":  {"rollback " + lookalike + " s", "rollback shop/" + lookalike + " s", "files get " + lookalike + " /"},
+		"not in namespace":     {"rollback -n blog shop/data s", "trash empty -n blog " + lookalike, "rollback -n blog pv/pv-data s"},
+		"another driver":       {"rollback foreign s", "protect data foreign"},
+		"ID of another volume": {"trash empty -n tank pvc/" + lookalike},
+		"not bound":            {"rollback thief s"},
+		"--path and --to":      {"backup restore data --to /etc"},
+		"unknown command":      {"pool drain tank --force", "serve"},
+		"the usage is":         {"rollback data", "status now"},
 	} {
 		for _, line := range lines {
 			w.expect(line, 1, want, "!ran ")

@@ -44,6 +44,16 @@ func Connect(ctx context.Context, c *kubectl.Client, pods ...kubectl.Pod) (*Targ
 	return nil, errors.Join(failures...)
 }
 
+// CheckSameCluster fails if kubectl no longer finds the pod. During a long command, the kubeconfig can be replaced
+// by that of another cluster with the same name for its context.
+func (t *Target) CheckSameCluster(ctx context.Context) error {
+	now, err := kubectl.Get[kubectl.Pod](ctx, t.client, t.Pod.Namespace, t.Pod.Name)
+	if err == nil && (now == nil || now.UID != t.Pod.UID) {
+		return fmt.Errorf("context %q no longer has the same pod %s, so no claim was created: check your kubeconfig, and repeat the command", t.client.Context, t.Pod.Name)
+	}
+	return err
+}
+
 // exec sets both switches explicitly, because a kuberc can change their defaults.
 func (t *Target) exec(stdin, tty bool, args ...string) []string {
 	return slices.Concat([]string{

@@ -73,6 +73,7 @@ func TestHostileEntries(t *testing.T) {
 		{"", "d/ l>d l/a=1", "l>d", true},
 		{"", "l>a l=1", "l>a", true},
 		{"", "a>/ b>.. d/c>../.. d/up>.. e>d/up/.. fifo", "d/up>..", false},
+		{"d/old=1", "d/a>old", "d/old=1", false},
 		{"old=1", "a>old d/b>../old d/c>x", "d/c>x old=1", false},
 		{"", "a\\b=1 nul=2", "a\\b=1 nul=2", false},
 		{"", strings.Repeat("d/", maxDepth) + "a=1", "", true},
