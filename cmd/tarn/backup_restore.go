@@ -64,6 +64,10 @@ same command shows its progress again, and --cancel ends it.`,
 		if _, req.At, err = catalog.ParseTime(*at, time.Now()); err != nil {
 			return err
 		}
+		// A date depends on the user's time zone, so the key of a detached restore needs its offset. An age stays as typed.
+		if _, later, err := catalog.ParseTime(*at, time.Now().Add(time.Hour)); err == nil && later.Equal(req.At) && !later.IsZero() {
+			*at = req.At.UTC().Format(time.RFC3339)
+		}
 		req.Scope = s.scope
 		if *cancel {
 			return cancelRestore(s)

@@ -240,3 +240,28 @@ func TestARestoreWarnsOfAClaimOnAnotherHost(t *testing.T) {
 	b.create("empty", "web")
 	s.prints("backup restore shop/web", "claim shop/web also has the volume b/empty")
 }
+
+func TestAResultEndsWithTheUseOfItsCopy(t *testing.T) {
+	const line = "backup restore shop/web --as copy --detach"
+	s, a, _ := hostsWithBackups(t, false, "data")
+	resume, _ := s.interruptRestore(a, line)
+	resume()
+	a.awaitRestore()
+	id, err := a.Pools().FindVolume(t.Context(), "shop/copy")
+	rig.Must(t, err)
+	v, err := a.Get(t.Context(), id)
+	rig.Must(t, err)
+	a.MustPublish(rig.To(v, rig.NodeA))
+	s.fails(line, "was used")
+}
+
+func TestARestoreIsFoundFromAnotherZoneAndBesideNewVolumes(t *testing.T) {
+	const line = "backup restore shop/web --as copy --detach --at "
+	s, a, b := hostsWithBackups(t, false, "data")
+	resume, _ := s.interruptRestore(a, line+"2099-01-01T12:00Z")
+	resume()
+	b.create("recreated", "web", "backup", "offsite")
+	b.backUp()
+	s.prints(line+"2099-01-01T21:00+09:00 --dry-run", "a/one")
+	a.wantText(s.prints(line+"2099-01-01T21:00+09:00"), "one")
+}

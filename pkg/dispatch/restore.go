@@ -29,7 +29,7 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 	}
 	var m merged
 	var restoring []*Host
-	if !req.DryRun {
+	if !req.DryRun || len(req.Names) == 1 {
 		restoring = b.hostsRestoring(req.Key)
 	}
 	// One name has one host. A larger restore is divided again, because another host may not have begun its part.
@@ -41,12 +41,14 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 		}
 	}
 	for _, h := range restoring {
-		parts.names.add(h)
+		if parts.names.add(h); req.DryRun {
+			parts.names.add(h, req.Names...)
+		}
 	}
 	progress = serialized(progress)
 	hosts := parts.names.hosts(b.Fleet)
 	results, errs := each(hosts, func(h *Host) (backup.Result, error) {
-		if len(parts.volumes[h]) == 0 {
+		if len(parts.volumes[h]) == 0 && !req.DryRun {
 			return call(ctx, h, hostapi.FollowRestore, req.Key, progress)
 		}
 		own := req

@@ -24,6 +24,8 @@ const (
 	maxKept = 256
 )
 
+var errStopping = fault.New(fault.Unavailable, "the daemon is stopping, which ends its restores: repeat the command")
+
 var errCanceled = fault.New(fault.Aborted, "the restore was canceled: volumes that were already complete remain, and `tarn volumes` lists them")
 
 // Work is a restore.
@@ -95,6 +97,9 @@ func (rs *Restores) Follow(ctx context.Context, key string, work Work, progress 
 			return result, r.err
 		}
 	}
+	if rs.ctx.Err() != nil {
+		return backup.Result{}, errStopping
+	}
 	return backup.Result{}, ctx.Err()
 }
 
@@ -106,9 +111,9 @@ func (rs *Restores) findOrStart(key string, work Work) (_ *restore, isNew bool, 
 	case r != nil:
 		return r, false, nil
 	case work == nil:
-		return nil, false, fault.New(fault.NotFound, "the earlier restore or its volume is gone: repeat the command to begin again")
+		return nil, false, fault.New(fault.NotFound, "the earlier restore has ended, and its volume is gone or was used: repeat the command to begin again")
 	case rs.ctx.Err() != nil:
-		return nil, false, fault.New(fault.Unavailable, "the daemon is stopping: repeat the command")
+		return nil, false, errStopping
 	case len(running) >= maxRunning || len(rs.byKey) >= maxKept:
 		return nil, false, fault.New(fault.Exhausted, "this host already has %d restores: finish or cancel one from `tarn status`", len(rs.byKey))
 	}
@@ -132,6 +137,8 @@ func (rs *Restores) run(ctx context.Context, r *restore, work Work) {
 	})
 	if errors.Is(context.Cause(ctx), errCanceled) {
 		r.err = errCanceled
+	} else if ctx.Err() != nil {
+		r.err = errStopping
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

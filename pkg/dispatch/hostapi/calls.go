@@ -89,6 +89,8 @@ type Names struct {
 	// NeedsBackups is also true if the volume's policy is damaged. Target is then empty.
 	NeedsBackups bool   `json:"needsBackups,omitempty"`
 	Target       string `json:"target,omitempty"`
+	// isUnused is true for a restored volume that no node has mounted.
+	isUnused bool
 }
 
 // Volume is a volume with the copies of its data. Entry.Backup describes its backups.

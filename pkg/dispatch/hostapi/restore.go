@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
@@ -53,11 +54,12 @@ func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Pro
 }
 
 // dropStaleResult forgets an ended restore if one of its volumes has since been deleted, or renamed by a rebind.
+// The same goes for a copy from --as that a pod has used, because it may no longer have the data of its backup.
 func (h Host) dropStaleResult(ctx context.Context, key string) error {
 	_, rows := h.Restores.Find(key)
 	byPool := map[string][]Names{}
 	for _, row := range rows {
-		name, _, _ := strings.Cut(row.Restored.ID, "/")
+		name, component, _ := strings.Cut(row.Restored.ID, "/")
 		if byPool[name] == nil {
 			p, err := h.Volumes.Pools().Usable(name)
 			if err == nil {
@@ -67,7 +69,9 @@ func (h Host) dropStaleResult(ctx context.Context, key string) error {
 				return fault.New(fault.Unavailable, "cannot check the result of the earlier restore: %w: add --cancel to discard it", err)
 			}
 		}
-		if !slices.ContainsFunc(byPool[name], func(v Names) bool { return v.ID == row.Restored.ID && v.UUID == row.Restored.UUID }) {
+		if !slices.ContainsFunc(byPool[name], func(v Names) bool {
+			return v.ID == row.Restored.ID && v.UUID == row.Restored.UUID && (v.isUnused || !strings.HasPrefix(component, catalog.CopyPrefix))
+		}) {
 			h.Restores.Release(key)
 			break
 		}

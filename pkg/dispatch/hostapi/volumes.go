@@ -49,7 +49,7 @@ func (h Host) names(ctx context.Context, p *pool.Pool) (list []Names, _ error) {
 	for _, r := range records {
 		list = append(list, Names{
 			ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset),
-			NeedsBackups: r.Policy.Backup != "" || r.PolicyErr != nil, Target: r.Policy.Backup,
+			NeedsBackups: r.Policy.Backup != "" || r.PolicyErr != nil, Target: r.Policy.Backup, isUnused: r.Use(time.Now()).IsUnused,
 		})
 	}
 	return list, err
