@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
 )
 
 // serveAdmin serves the controller's calls from commands until ctx ends.
@@ -51,6 +52,11 @@ func (d *daemon) serveSummary(ctx context.Context) {
 	api.GetState.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (api.DaemonState, error) { return d.state() })
 	d.handleProblems(&commands)
 	d.mon.handlePage(&commands)
+	if d.hosts != nil {
+		api.GetRoutes.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (map[string]hosts.Route, error) {
+			return d.hosts.Routes(), nil
+		})
+	}
 	api.HandleSharedCalls(&commands, d.member.holder)
 	api.HandleRecovery(&commands, d.binder)
 	serveCommands(ctx, api.SummarySocket(d.cfg), &commands, d.log)

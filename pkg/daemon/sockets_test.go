@@ -239,6 +239,7 @@ func TestNoSocketOfTheSidecarsReturnsAKey(t *testing.T) {
 	want := []string{
 		"cluster/plan-recovery", "cluster/recover", "config/summary", "daemon/page", "daemon/problems", "daemon/state", "machines/has-socket", "machines/list",
 		"refused keys/collect", "refused keys/restore-ca", "refused machines/allow", "refused machines/invite", "refused machines/remove", "refused machines/replace-ca",
+		"router/routes",
 	}
 	if !slices.Equal(answered, want) {
 		t.Errorf("the sidecars' socket answers %q, want %q", answered, want)

@@ -48,7 +48,7 @@ type Fleet struct {
 	Hosts []*Host
 	// Pools has the order of the configuration.
 	Pools []string
-	// unserved has the reason why no host serves a pool.
+	// unserved has each configured pool, with the reason why no host serves it, or nil.
 	unserved map[string]error
 	// foreign lists the pools of the hosts that the router's configuration lacks. Any host can see their backups.
 	foreign []string
@@ -58,11 +58,13 @@ type Fleet struct {
 }
 
 // Open contacts the hosts of a router. nameOf returns the configured name for a host's address, or "". command is the
-// line that a user can run on a host that cannot be called.
-func Open(ctx context.Context, set *hosts.Set, nameOf func(server string) string, command string) *Fleet {
+// line that a user can run on a host that cannot be called. routes is nil if the router's daemon does not run.
+func Open(ctx context.Context, set *hosts.Set, routes map[string]hosts.Route, nameOf func(server string) string, command string) *Fleet {
 	f := &Fleet{unserved: map[string]error{}, reading: map[string]string{}}
-	pools := set.Pools()
-	for _, p := range pools {
+	var pools []hosts.Pool
+	for _, p := range set.Pools() {
+		p = p.Confirm(routes)
+		pools = append(pools, p)
 		f.Pools, f.unserved[p.Name] = append(f.Pools, p.Name), p.Err
 	}
 	var seen []*hosts.Host
@@ -177,7 +179,11 @@ func callFor[Request, Result any](ctx context.Context, f *Fleet, id string, m ad
 	if err != nil {
 		return none, err
 	}
-	return call(ctx, h, m, request, nil)
+	result, err := call(ctx, h, m, request, nil)
+	if err = cmp.Or(err, checkAnswer(h, result, poolOf(id))); err != nil {
+		return none, err
+	}
+	return result, nil
 }
 
 // each works on all items at once. The results have the order of the items.

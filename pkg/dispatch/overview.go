@@ -85,7 +85,11 @@ func (f *Fleet) Overview(ctx context.Context, ofRouter []status.Problem) (Overvi
 	o.addProblems("", ofRouter)
 	limited, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	summaries, errs := each(f.Hosts, func(h *Host) (status.Summary, error) { return call(limited, h, hostapi.GetSummary, h.Served, nil) })
+	summaries, errs := each(f.Hosts, func(h *Host) (status.Summary, error) {
+		// A pool that is suspended or draining is not served, but its host has its state and its problems.
+		impaired := slices.DeleteFunc(without(h.Pools, h.AbsentPools), func(pool string) bool { return f.unserved[pool] == nil })
+		return call(limited, h, hostapi.GetSummary, slices.Concat(h.Served, impaired), nil)
+	})
 	pools := map[string]PoolRow{}
 	for i, h := range f.Hosts {
 		o.Hosts = append(o.Hosts, HostRow{h.Name, h.Version, report.ErrorText(errs[i]), h.Targets, h.Restores})

@@ -57,6 +57,9 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 		return call(ctx, h, hostapi.RestoreBackups, own, progress)
 	})
 	for i, h := range hosts {
+		if err := checkAnswer(h, results[i], h.Served...); err != nil {
+			results[i], errs[i] = backup.Result{}, err
+		}
 		m.add(h, results[i], errs[i])
 	}
 	b.warnOfTakenClaims(ctx, &m.Result)

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,6 +33,17 @@ func (b Backups) Forget(ctx context.Context, req backup.ForgetRequest, progress 
 		if req.Target == "" || input.Word(req.Target) == target {
 			return backup.Result{}, fault.New(fault.Busy, "a restore is reading target %s on host %s: retry when it has ended", target, host)
 		}
+	}
+	var targets []string
+	for _, h := range b.Fleet.Hosts {
+		targets = distinct(append(targets, h.Targets...))
+	}
+	if req.Target == "" && len(targets) > 1 {
+		return backup.Result{}, fault.New(fault.Invalid, "several backup targets are configured: pass --target with one of %s", strings.Join(targets, ", "))
+	}
+	// A silent host cannot list its other pools. Names are not narrowed, because that would hide an ambiguity.
+	if len(req.Names) == 0 && req.Installation == "" {
+		req.OnlyPools = slices.Sorted(maps.Keys(b.Fleet.unserved))
 	}
 	d, err := b.divide(ctx, req.Scope, progress)
 	if err != nil {

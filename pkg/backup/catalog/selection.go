@@ -21,6 +21,8 @@ type Selection struct {
 	Installation string `json:"installation,omitempty"`
 	// ExceptPools omits the volumes of these pools. A router names the pools of a host that are not its own.
 	ExceptPools []string `json:"exceptPools,omitempty"`
+	// OnlyPools omits the volumes of all other pools, unless it is empty.
+	OnlyPools []string `json:"onlyPools,omitempty"`
 	// IsConfined omits all backups that may be another installation's, even if a UUID or Installation names them.
 	IsConfined bool `json:"confined,omitempty"`
 }
@@ -40,7 +42,7 @@ func (s Selection) Parts() (parts []Selection) {
 
 // Matches reports whether a volume is selected. Within a namespace, the name of a claim is enough.
 func (s Selection) Matches(id, uuid string, o volume.Owner) bool {
-	if pool, _, _ := strings.Cut(id, "/"); slices.Contains(s.ExceptPools, pool) {
+	if pool, _, _ := strings.Cut(id, "/"); slices.Contains(s.ExceptPools, pool) || len(s.OnlyPools) > 0 && !slices.Contains(s.OnlyPools, pool) {
 		return false
 	}
 	isNamed := func(name string) bool {

@@ -2,9 +2,13 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
@@ -22,7 +26,13 @@ func OpenFleet(ctx context.Context, c config.Config, command string) (*dispatch.
 		return nil, err
 	}
 	context.AfterFunc(ctx, set.Close)
-	return dispatch.Open(ctx, set, func(server string) string { return listedName(c, server) }, command), nil
+	limited, cancel := context.WithTimeout(ctx, summaryTimeout)
+	defer cancel()
+	routes, err := api.GetRoutes.Call(limited, filepath.Join(c.HostRoot, api.SummarySocket(c)), admin.None{}, nil)
+	if err != nil && !errors.Is(err, admin.ErrNotRunning) {
+		return nil, fmt.Errorf("cannot read the routes of the running router: %w", err)
+	}
+	return dispatch.Open(ctx, set, routes, func(server string) string { return listedName(c, server) }, command), nil
 }
 
 func openLocalFleet(ctx context.Context, c config.Config) (*dispatch.Fleet, error) {

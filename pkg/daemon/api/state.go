@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/bugreport"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
@@ -42,3 +43,6 @@ func (state DaemonState) Parts(err error) []bugreport.Part {
 
 // GetProblems returns the problems of a running daemon, on SummarySocket. A router omits those of its hosts.
 const GetProblems admin.Method[admin.None, admin.None, []status.Problem] = "daemon/problems"
+
+// GetRoutes returns the route of each pool of a router, on SummarySocket.
+const GetRoutes admin.Method[admin.None, admin.None, map[string]hosts.Route] = "router/routes"

@@ -34,6 +34,9 @@ func (c *call) connect(ctx context.Context) (err error) {
 		return fmt.Errorf("cannot verify that the pods in namespace %s are Tarn's, because no readable ClusterRoleBinding names it: "+
 			"if they are, pass --tarn-namespace %[1]s or set %s", in.Namespace, namespaceVariable)
 	}
+	if given := c.flag("namespace"); given != "" && given != c.installation.Namespace && c.scope == wholeCluster && len(c.volumes) == 0 && !c.is(inspects) {
+		return fmt.Errorf("this command covers the whole installation in namespace %s: omit -n, or choose another with --tarn-namespace", c.installation.Namespace)
+	}
 	switch c.target, err = c.choosePod(ctx); {
 	case errors.Is(err, install.ErrNoPod) && c.path == "ui":
 		return fmt.Errorf("%w: the page needs a router or a controller in the cluster", err)

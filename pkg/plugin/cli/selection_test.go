@@ -51,6 +51,7 @@ func TestUnclearCommandLinesRunNothing(t *testing.T) {
 		"not in namespace":     {"rollback -n blog shop/data s", "trash empty -n blog " + lookalike, "rollback -n blog pv/pv-data s"},
 		"another driver":       {"rollback foreign s", "protect data foreign"},
 		"ID of another volume": {"trash empty -n tank pvc/" + lookalike},
+		"whole installation":   {"machines remove a -n staging", "backup init -n staging"},
 		"not bound":            {"rollback thief s"},
 		"--path and --to":      {"backup restore data --to /etc"},
 		"unknown command":      {"pool drain tank --force", "serve"},
