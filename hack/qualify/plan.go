@@ -67,7 +67,7 @@ var pieces = []piece{
 	cluster("k8s-router", 70),
 	cluster("k8s-join", 40),
 	cluster("k8s-backup", 6),
-	cluster("k8s-plugin", 23).in("cmd/kubectl-tarn"),
+	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
 	cluster("k8s-nvme", unmeasured),
 
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),

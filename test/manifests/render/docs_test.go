@@ -145,6 +145,9 @@ func TestKubectlIsAskedForWhatThereIs(t *testing.T) {
 	}
 	found := 0
 	commands(t, "kubectl", func(where string, argv []string) {
+		if slices.Index(argv, "tarn") == 0 {
+			return // the plugin takes claims, snapshots and files, and no object of the manifests
+		}
 		if at := slices.Index(argv, "--"); at >= 0 {
 			argv = argv[:at]
 		}
