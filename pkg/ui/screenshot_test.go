@@ -10,10 +10,13 @@ import (
 	"image"
 	"image/png"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,16 +34,13 @@ type screen struct{ size, scheme, background string }
 func TestScreenshots(t *testing.T) {
 	light, dark, narrow := screen{"1280,900", "1", "f5f7f8"}, screen{"1280,1100", "0", "12181b"}, screen{"500,900", "1", "f5f7f8"}
 	complete, partial := serve(t, newSite(t)), serve(t, withAbsentHosts(newSite(t)))
-	launcher, err := viewer.WriteLauncher(t.TempDir(), complete)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Run("launcher", testLauncher)
 	for _, c := range []struct {
 		name, url string
 		screen    screen
 		wanted    []string
 	}{
-		{"status", "file://" + launcher, screen{"1280,1500", "1", light.background}, []string{markup, "1 to 100 of 2000"}},
+		{"status", complete, screen{"1280,1500", "1", light.background}, []string{markup, "1 to 100 of 2000"}},
 		{"volumes", complete + "volumes?q=shop", light, []string{"no backup", "1 to 100 of 1998"}},
 		{"hostile", partial + "volumes", dark, []string{markup, "does not answer", "page 1 of 20"}},
 		{"narrow", complete + "volumes?backup=none&page=5", narrow, []string{"401 to 500 of 500"}},
@@ -100,6 +100,22 @@ func browse(t *testing.T, address, name string, s screen) ([]byte, image.Image) 
 		t.Fatal(err)
 	}
 	return dom, picture
+}
+
+// testLauncher watches the server, because Chromium dumps no DOM after a redirect by the page.
+func testLauncher(t *testing.T) {
+	var wasOpened atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		wasOpened.CompareAndSwap(false, r.URL.Path == "/secret/")
+	}))
+	defer server.Close()
+	file, err := viewer.WriteLauncher(t.TempDir(), server.URL+"/secret/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if browse(t, "file://"+file, "launcher", screen{size: "500,500", scheme: "1"}); !wasOpened.Load() {
+		t.Error("the browser has not opened the URL")
+	}
 }
 
 func colourAt(picture image.Image, x, y int) string {
