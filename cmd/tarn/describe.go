@@ -31,11 +31,7 @@ ID, a router also shows what remains of a volume whose host is down, and exits w
 	}
 	flags, out := config.Bind(c.Flags()), bindOutput(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, err := loadConfig(c, flags)
-		if err != nil {
-			return err
-		}
-		fleet, err := openFleet(c, cfg)
+		fleet, _, err := loadFleet(c, flags)
 		if err != nil {
 			return err
 		}

@@ -105,11 +105,7 @@ func bindFiles(c *cobra.Command, query *browse.Query) func(name string, paths []
 		if err := errors.Join(err, checkFilesFlags(c), query.Check()); err != nil {
 			return err
 		}
-		cfg, err := loadConfig(c, flags)
-		if err != nil {
-			return err
-		}
-		fleet, err := openFleet(c, cfg)
+		fleet, _, err := loadFleet(c, flags)
 		if err != nil {
 			return err
 		}

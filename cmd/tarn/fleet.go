@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/shell"
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
@@ -36,6 +36,16 @@ func openFleet(c *cobra.Command, cfg config.Config) (*dispatch.Fleet, error) {
 	return fleet, err
 }
 
+// loadFleet is like openFleet, but first loads the configuration.
+func loadFleet(c *cobra.Command, flags *config.Flags) (*dispatch.Fleet, config.Config, error) {
+	cfg, err := loadConfig(c, flags)
+	if err != nil {
+		return nil, cfg, err
+	}
+	fleet, err := openFleet(c, cfg)
+	return fleet, cfg, err
+}
+
 // commandLine returns the running command for a shell, with its own flags in alphabetical order.
 func commandLine(c *cobra.Command, args []string, omittedFlags ...string) string {
 	words := append(strings.Fields(c.CommandPath()), args...)
@@ -56,13 +66,7 @@ func commandLine(c *cobra.Command, args []string, omittedFlags ...string) string
 			}
 		}
 	})
-	plainWord := regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
+	return shell.Quote(words)
 }
 
 // poolReader lists what is in the pools of a host or a router.

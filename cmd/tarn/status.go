@@ -35,11 +35,7 @@ The exit status is 1 if a host or a pool cannot be read, but not for other probl
 	}
 	flags, out := config.Bind(c.Flags()), bindOutput(c, formatWide)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		cfg, err := loadConfig(c, flags)
-		if err != nil {
-			return err
-		}
-		fleet, err := openFleet(c, cfg)
+		fleet, cfg, err := loadFleet(c, flags)
 		if err != nil {
 			return err
 		}

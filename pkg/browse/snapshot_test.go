@@ -85,7 +85,7 @@ func TestMountIsHidden(t *testing.T) {
 		return nil
 	})
 	if errors.Is(err, os.ErrPermission) {
-		t.Skip("this user cannot mount")
+		t.Skip("this user cannot mount: TestBrowse in test/backup mounts a snapshot in a guest")
 	}
 	rig.Must(t, err)
 	defer root.Close()

@@ -32,7 +32,8 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 	if !req.DryRun || len(req.Names) == 1 {
 		restoring = b.hostsRestoring(req.Key)
 	}
-	// One name has one host. A larger restore is divided again, because another host may not have begun its part.
+	// A resumed restore of a single claim stays on its host. Several claims are assigned again, because the first
+	// command may have ended before each host had begun its part.
 	parts := assignment{names: shares{}, volumes: map[*Host][]string{}}
 	if len(restoring) == 0 || len(req.Names) != 1 {
 		err := b.assign(ctx, req.RestoreRequest, parts, &m, progress)

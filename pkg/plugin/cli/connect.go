@@ -6,9 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
-	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/shell"
 	"github.com/tarn-csi/tarn/pkg/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 )
@@ -41,7 +40,7 @@ func (c *call) connect(ctx context.Context) (err error) {
 	case errors.Is(err, install.ErrNoPod) && c.path == "ui":
 		return fmt.Errorf("%w: the page needs a router or a controller in the cluster", err)
 	case errors.Is(err, install.ErrNoPod):
-		return fmt.Errorf("%w: run it as root on the storage host:\n  tarn %s", err, quote(c.tarnArgs()))
+		return fmt.Errorf("%w: run it as root on the storage host:\n  tarn %s", err, shell.Quote(c.tarnArgs()))
 	case err != nil:
 		return err
 	case c.target.IsOld && c.is(needsRemote):
@@ -101,17 +100,4 @@ func (c *call) connectOnNode(ctx context.Context, pods []kubectl.Pod, component,
 		return nil, fmt.Errorf("node %s has no %s pod of Tarn: see `kubectl -n %s get pods -o wide`", node, component, c.installation.Namespace)
 	}
 	return install.Connect(ctx, c.kube, pods...)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// quote returns arguments as a line for the shell of a storage host.
-func quote(args []string) string {
-	words := make([]string, len(args))
-	for i, arg := range args {
-		if words[i] = arg; !plainWord.MatchString(arg) {
-			words[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
 }

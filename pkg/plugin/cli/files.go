@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/tarn-csi/tarn/pkg/base/shell"
 	"github.com/tarn-csi/tarn/pkg/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/plugin/unpack"
 	"github.com/tarn-csi/tarn/pkg/remote"
@@ -19,7 +20,7 @@ func (c *call) restoreFiles(ctx context.Context) error {
 		return errors.New("single files need one claim, --path and --to")
 	}
 	if others := formatFlags(c.cmd.Flags(), "apply as cancel dry-run storage-class to-kms to-pool"+formats); len(others) > 0 {
-		return fmt.Errorf("cannot combine --path with %s", quote(others))
+		return fmt.Errorf("cannot combine --path with %s", shell.Quote(others))
 	}
 	c.command, c.added = command{path: "files get", passed: fileSource, traits: needsRemote}, nil
 	c.args = append(c.args, givenValues(c.cmd.Flags(), "path")...)

@@ -38,8 +38,8 @@ func Serve(ctx context.Context, stream io.ReadWriteCloser, port int, ready func(
 	serving, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	pod, open := tunnel.Open(serving, stream)
-	g := &gate{pod: pod, token: rand.Text()}
-	server := &http.Server{Handler: g, ReadTimeout: browserTimeout, WriteTimeout: pageTimeout + browserTimeout, MaxHeaderBytes: maxHeaderBytes}
+	p := &proxy{pod: pod, token: rand.Text()}
+	server := &http.Server{Handler: p, ReadTimeout: browserTimeout, WriteTimeout: pageTimeout + browserTimeout, MaxHeaderBytes: maxHeaderBytes}
 	ended := make(chan struct{})
 	go func() {
 		stop(server.Serve(listener))
@@ -50,7 +50,7 @@ func Serve(ctx context.Context, stream io.ReadWriteCloser, port int, ready func(
 	if err := pod.Ping(starting); err != nil {
 		stop(err)
 	} else {
-		ready("http://" + listener.Addr().String() + "/" + g.token + "/")
+		ready("http://" + listener.Addr().String() + "/" + p.token + "/")
 	}
 	<-open.Done()
 	if ctx.Err() == nil {

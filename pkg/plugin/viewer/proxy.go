@@ -14,9 +14,9 @@ import (
 // contentSecurityPolicy allows only the pod's style sheet and forms. It blocks scripts, images and framing.
 const contentSecurityPolicy = "default-src 'none'; style-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// gate passes on the requests whose path begins with the token. A cookie would be unsafe, because browsers send it to
+// proxy passes on the requests whose path begins with the token. A cookie would be unsafe, because browsers send it to
 // all ports of 127.0.0.1, including those of other users.
-type gate struct {
+type proxy struct {
 	pod   *tunnel.Client
 	token string
 }
@@ -24,7 +24,7 @@ type gate struct {
 func isSameToken(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
 // ServeHTTP implements http.Handler.
-func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -40,19 +40,19 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method != http.MethodGet:
 		h.Set("Allow", http.MethodGet)
 		http.Error(w, "the pages are read-only", http.StatusMethodNotAllowed)
-	case isSameToken(token, g.token) && hasSlash:
-		g.relay(w, r, "/"+rest)
-	case isSameToken(token, g.token):
-		http.Redirect(w, r, "/"+g.token+"/", http.StatusSeeOther)
+	case isSameToken(token, p.token) && hasSlash:
+		p.relay(w, r, "/"+rest)
+	case isSameToken(token, p.token):
+		http.Redirect(w, r, "/"+p.token+"/", http.StatusSeeOther)
 	default:
 		http.Error(w, "the URL is wrong or expired: open the URL that `kubectl tarn ui` has printed", http.StatusForbidden)
 	}
 }
 
-func (g *gate) relay(w http.ResponseWriter, r *http.Request, target string) {
+func (p *proxy) relay(w http.ResponseWriter, r *http.Request, target string) {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	page, err := g.pod.Get(ctx, target)
+	page, err := p.pod.Get(ctx, target)
 	if err == nil && (page.Status < http.StatusOK || http.StatusText(page.Status) == "") {
 		err = fmt.Errorf("status %d is invalid", page.Status)
 	}
