@@ -50,3 +50,20 @@ func dropPropagatedCopies(table, mounts []Info) []Info {
 		})
 	})
 }
+
+// Place identifies a mount point in any mount namespace. All copies of a mount have the same place.
+type Place struct{ location }
+
+// PlaceOf returns the place of a mount, or the zero value if its parent is not in the table.
+func PlaceOf(table []Info, i Info) Place {
+	at, _ := mountPointLocation(table, i)
+	return Place{at}
+}
+
+// PlaceAt returns the place that the first mount at a path has or would have.
+func PlaceAt(table []Info, path string) Place {
+	path = resolveParent(path)
+	at, _ := locate(table, filepath.Dir(path))
+	at.root = filepath.Join(at.root, filepath.Base(path))
+	return Place{at}
+}

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"io/fs"
 	"path"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ const (
 	KeyGeneration = "generation"
 	KeyNQN        = "nqn"
 	KeyMultipath  = "multipath"
+	KeyDataset    = "dataset"
 )
 
 // maxPortals is the maximum number of portals in a publish context. It limits the time
@@ -51,6 +53,10 @@ type PublishContext struct {
 	Root *Root
 	// Multipath is true if the node must connect to all portals of a disk at once. Older nodes ignore it.
 	Multipath bool
+
+	// Dataset is set if the node is the storage host and uses the volume directly. Of the fields below, such a context has
+	// only Serial, and for a filesystem Share.
+	Dataset string
 
 	// Server is the host name or IP address (without brackets) of the NFS server. Share is the
 	// absolute path of the export.
@@ -93,6 +99,13 @@ func (c PublishContext) Map() map[string]string {
 // Contact encodes only the keys that belong to the protocol.
 func (c PublishContext) Contact() map[string]string {
 	m := map[string]string{}
+	if c.Dataset != "" {
+		m[KeyDataset], m[KeySerial] = c.Dataset, c.Serial
+		if c.Share != "" {
+			m[KeyShare] = c.Share
+		}
+		return m
+	}
 	switch c.Protocol {
 	case NFS:
 		m[KeyServer] = c.Server
@@ -137,15 +150,17 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		c.Mode, ok = ParseAccessMode(s)
 		p.check(KeyMode, s, ok)
 	}
-	switch c.Protocol {
-	case NFS:
+	switch _, isLocal := m[KeyDataset]; {
+	case isLocal:
+		p.local(&c)
+	case c.Protocol == NFS:
 		c.Server = p.need(KeyServer, validHost)
 		c.Share = p.need(KeyShare, ValidShare)
-	case ISCSI:
+	case c.Protocol == ISCSI:
 		c.IQN = p.need(KeyIQN, validIQN)
 		p.login(&c, validIQN)
 		c.LUN, _ = strconv.Atoi(p.need(KeyLUN, validLUN))
-	case NVMe:
+	case c.Protocol == NVMe:
 		c.NQN = p.need(KeyNQN, validNQN)
 		p.login(&c, validNQN)
 	}
@@ -169,6 +184,15 @@ func (p *parser) login(c *PublishContext, validName func(string) bool) {
 	c.Serial = p.need(KeySerial, ValidUUID)
 	c.Initiator = p.need(KeyInitiator, validName)
 	c.CHAP = CHAPMode(p.need(KeyCHAP, func(s string) bool { return CHAPMode(s).Valid() }))
+}
+
+// local reads the keys of a local volume. The node uses them only if they equal its grant.
+func (p *parser) local(c *PublishContext) {
+	c.Dataset = p.need(KeyDataset, func(s string) bool { return strings.Contains(s, "/") && fs.ValidPath(s) })
+	c.Serial = p.need(KeySerial, ValidUUID)
+	if KindOf(c.Protocol) == Filesystem {
+		c.Share = p.need(KeyShare, path.IsAbs)
+	}
 }
 
 func (p *parser) need(key string, valid func(string) bool) string {

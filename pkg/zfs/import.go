@@ -24,7 +24,7 @@ func PoolOf(dataset string) string {
 //
 // The value is the creation time of the pool's statistics, in nanoseconds since the boot
 // (kstat_seq_show_headers in module/os/linux/spl/spl-kstat.c).
-func (c *Client) ImportID(dataset string) (string, error) {
+func ImportID(dataset string) (string, error) {
 	path := filepath.Join(kstats, PoolOf(dataset), "iostats")
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -40,6 +40,9 @@ func (c *Client) ImportID(dataset string) (string, error) {
 	}
 	return fields[5], nil
 }
+
+// ImportID calls the function of that name.
+func (c *Client) ImportID(dataset string) (string, error) { return ImportID(dataset) }
 
 // PoolProperty returns a property of a dataset's pool, such as guid or multihost.
 func (c *Client) PoolProperty(ctx context.Context, dataset, property string) (string, error) {

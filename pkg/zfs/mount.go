@@ -20,11 +20,26 @@ import (
 const serverMountFlags = unix.MS_NOSUID | unix.MS_NODEV
 
 // MountedAt returns the mount point of a filesystem, or false if it is not mounted.
-func (c *Client) MountedAt(_ context.Context, dataset string) (string, bool, error) {
+func (c *Client) MountedAt(ctx context.Context, dataset string) (string, bool, error) {
 	// Searching by name works even if the dataset was renamed while mounted, because the mount
 	// table always shows the current name (zpl_show_devname).
 	m, found, err := mount.Find(func(m mount.Info) bool { return isDatasetRoot(m) && m.Source == dataset })
-	return m.Target, found, err
+	if !found || likeness(m.Target, dataset) == maxLikeness {
+		return m.Target, found, err
+	}
+	dirs, err := c.Mounts(ctx)
+	return dirs[dataset], dirs[dataset] != "", err
+}
+
+const maxLikeness = 2
+
+// likeness counts how many of its last components a mount point shares with its dataset. That distinguishes the
+// host's own mount from those of local pods. Their order does not, because a new container lists them by their parents.
+func likeness(dir, dataset string) (count int) {
+	for ; count < maxLikeness && filepath.Base(dir) == filepath.Base(dataset); count++ {
+		dir, dataset = filepath.Dir(dir), filepath.Dir(dataset)
+	}
+	return count
 }
 
 // isDatasetRoot reports whether m mounts a whole ZFS filesystem, not a subdirectory.

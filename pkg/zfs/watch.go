@@ -74,11 +74,12 @@ func (c *Client) Mounts(context.Context) (map[string]string, error) {
 	return Mountpoints(table), nil
 }
 
-// Mountpoints returns the oldest mount point of each dataset in a mount table.
+// Mountpoints returns the mount point of each dataset in a mount table. Of several, it takes the first of those
+// that are most like the dataset's name.
 func Mountpoints(table []mount.Info) map[string]string {
 	dirs := map[string]string{}
 	for _, m := range table {
-		if _, seen := dirs[m.Source]; isDatasetRoot(m) && !seen {
+		if dir, seen := dirs[m.Source]; isDatasetRoot(m) && (!seen || likeness(m.Target, m.Source) > likeness(dir, m.Source)) {
 			dirs[m.Source] = m.Target
 		}
 	}

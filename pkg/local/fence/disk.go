@@ -1,0 +1,126 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+const sysBlock = "/sys/class/block"
+
+// Protect sets or clears the write protection of a zvol. A read-only bind mount of a device accepts writes.
+func Protect(device string, isReadOnly bool) error {
+	return withFile(device, func(fd int) error {
+		if isReadOnly {
+			return unix.IoctlSetPointerInt(fd, unix.BLKROSET, 1)
+		}
+		return unix.IoctlSetPointerInt(fd, unix.BLKROSET, 0)
+	})
+}
+
+// addZvol identifies the zvol by the name that its driver reports, because udev's link can be missing or stale.
+func (s *survey) addZvol() error {
+	link := zfs.DevicePath(s.Dataset)
+	candidates, err := filepath.Glob("/sys/block/zd*")
+	if err != nil {
+		return err
+	}
+	if likely, err := os.Readlink(link); err == nil {
+		candidates = slices.Insert(candidates, 0, likely)
+	}
+	for _, candidate := range candidates {
+		name := filepath.Base(candidate)
+		number, err := numberOf(name)
+		var found string
+		if err == nil {
+			found, err = zvol.LinkOf(number)
+		}
+		switch {
+		case found == link:
+			s.zvol = "/dev/" + name
+			return s.addDevice(name)
+		case err != nil && !isGone(err) && !errors.Is(err, unix.EACCES): // a zvol without its key cannot be open
+			return err
+		}
+	}
+	return nil
+}
+
+func numberOf(name string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(sysBlock, name, "dev"))
+	return strings.TrimSpace(string(text)), err
+}
+
+// addDevice adds a block device with its partitions, and the devices that are stacked on them.
+func (s *survey) addDevice(name string) error {
+	number, err := numberOf(name)
+	if err != nil {
+		return ignoreGone(err)
+	}
+	major, minor, err := blockdev.ParseNumber(number)
+	s.devices[unix.Mkdev(major, minor)] = name
+	for _, pattern := range []string{name + "p[0-9]*", "holders/*"} {
+		above, globErr := filepath.Glob(filepath.Join(sysBlock, name, pattern))
+		for _, dir := range above {
+			err = errors.Join(err, s.addDevice(filepath.Base(dir)))
+		}
+		err = errors.Join(err, globErr)
+	}
+	return err
+}
+
+// addLoops adds the loop devices that the volume backs. The kubelet creates one for each raw block volume.
+func (s *survey) addLoops() error {
+	files, err := filepath.Glob("/sys/block/loop*/loop")
+	for _, dir := range files {
+		name := filepath.Base(filepath.Dir(dir))
+		err = errors.Join(err, ignoreGone(withFile("/dev/"+name, func(fd int) error {
+			info, err := unix.IoctlLoopGetStatus64(fd)
+			if err != nil || !s.has(info.Rdevice) && !s.has(info.Device) {
+				return err
+			}
+			s.loops = append(s.loops, "/dev/"+name)
+			return s.addDevice(name)
+		})))
+	}
+	return err
+}
+
+// detachLoops detaches the loop devices of a disk. The kernel delays that while one is open.
+func (s *survey) detachLoops() (err error) {
+	for _, loop := range s.loops {
+		err = errors.Join(err, ignoreGone(withFile(loop, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0) })))
+	}
+	s.loops = nil
+	if err := errors.Join(err, s.addLoops()); err != nil || len(s.loops) == 0 {
+		return err
+	}
+	return InUseError(s.Grant, s.loops)
+}
+
+// releaseDisk removes the unused devices on top of a zvol, and leaves it as an export expects it.
+func (f Fence) releaseDisk(ctx context.Context, s *survey) error {
+	if s.zvol == "" {
+		return nil
+	}
+	err := errors.Join(s.detachLoops(), mount.NewFilesystems(f.Runner).RemoveOverlay(ctx, s.Serial), blockdev.New(f.Runner).ReleaseDevice(ctx, s.zvol))
+	if err != nil {
+		return fault.New(fault.Precondition, "cannot release volume %s: %w", s.VolumeID, err)
+	}
+	// This finds a filesystem that is mounted where no process shows it, such as in an empty namespace.
+	if blockdev.IsClaimed(s.zvol) {
+		return fault.New(fault.Precondition, "volume %s is still in use on the storage host: see `lsblk %s` and `lsns -t mnt`", s.VolumeID, s.zvol)
+	}
+	return errors.Join(Protect(s.zvol, false), withFile(s.zvol, unix.Fsync))
+}

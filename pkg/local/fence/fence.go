@@ -1,0 +1,145 @@
+// Package fence ends the local use of a volume. Removing an export cuts a remote writer off, but nothing
+// can do that to a process on the storage host. So this package proves that no such process is left.
+//
+// It reads only the kernel's state, and therefore works without the node service, its records and the kubelet.
+// It needs root, the host's PID namespace, and a mount namespace whose changes reach the host.
+package fence
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+const (
+	// settleTime is how long brief users such as udev get to close a volume.
+	settleTime = 2 * time.Second
+	// killTime is how long killed processes get to exit.
+	killTime = 30 * time.Second
+)
+
+var backoff = retry.Backoff{First: 20 * time.Millisecond, Max: 500 * time.Millisecond}
+
+// Fence ends the local use of volumes. Its methods take a description of the volume, which need not be a stored grant.
+type Fence struct {
+	Grants grant.Store
+	Runner *run.Runner
+	Log    logrus.FieldLogger
+}
+
+// Users describes the pods and processes that can use a volume. If there are none, it describes any mounts
+// through which a new process could. It changes nothing.
+func (Fence) Users(g grant.Grant) ([]string, error) {
+	s, err := newSurvey(g)
+	if err != nil {
+		return nil, err
+	}
+	users, err := s.users()
+	names := describe(users)
+	if len(users) == 0 {
+		for _, m := range s.leftovers() {
+			names = append(names, "the mount at "+m.Target)
+		}
+	}
+	return names, err
+}
+
+// InUseError returns the refusal for a result of Users.
+func InUseError(g grant.Grant, users []string) error {
+	return fault.New(fault.Precondition, "volume %[1]s is still in use on the storage host by %s: stop that, or end it with `tarn unpublish --force %[1]s %[3]s`",
+		g.VolumeID, volume.ShortList(users), cmp.Or(g.Node, "NODE"))
+}
+
+// Release removes the leftover mounts and the grant of a volume, and makes its writes durable. While a process
+// can use the volume, Release changes nothing and returns fault.Precondition.
+func (f Fence) Release(ctx context.Context, g grant.Grant) error {
+	return within(ctx, settleTime, func() error { return f.release(ctx, g) })
+}
+
+// Evict is like Release, but first kills the users. Even if it fails, no new container gets the volume.
+func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
+	if err := f.Grants.Revoke(g.VolumeID); err != nil {
+		return err
+	}
+	return within(ctx, killTime, func() error {
+		s, err := newSurvey(g)
+		if err != nil {
+			return err
+		}
+		// The kubelet restarts a killed container at once.
+		if err := errors.Join(s.coverLeftovers(), s.killUsers(f.Log)); err != nil {
+			return err
+		}
+		return f.release(ctx, g)
+	})
+}
+
+// within retries until try succeeds or the time is up. The last attempt begins after the limit, because a
+// single one can take that long on a busy host.
+func within(ctx context.Context, limit time.Duration, try func() error) error {
+	err, end := ctx.Err(), time.Now().Add(limit)
+	for range backoff.Attempts(ctx) {
+		isLast := time.Now().After(end)
+		if err = try(); err == nil || isLast {
+			break
+		}
+	}
+	return err
+}
+
+func (f Fence) release(ctx context.Context, g grant.Grant) error {
+	return f.Grants.Remove(g.VolumeID, func() error {
+		s, err := newSurvey(g)
+		if err != nil {
+			return err
+		}
+		if err := s.checkUnused(); err != nil {
+			return err
+		}
+		if len(s.leftovers()) > 0 {
+			// A container can start until the last mount is gone, so check again.
+			if err := cmp.Or(s.removeLeftovers(f.Log), s.checkUnused()); err != nil {
+				return err
+			}
+		}
+		if g.IsDisk() {
+			return f.releaseDisk(ctx, s)
+		}
+		return s.releaseFilesystem()
+	})
+}
+
+// releaseFilesystem does what the unmount of an NFS client would do: it writes all data to the disks.
+func (s *survey) releaseFilesystem() error {
+	if len(s.loops) > 0 {
+		return fault.New(fault.Precondition, "a file of volume %s backs the loop device %s: detach it with `losetup -d`", s.VolumeID, s.loops[0])
+	}
+	if mounts := mount.MountsAt(s.table, s.Mountpoint); len(mounts) == 0 || !s.isOfVolume(mounts[len(mounts)-1]) {
+		return nil
+	}
+	return withFile(s.Mountpoint, unix.Syncfs)
+}
+
+// withFile calls use with a read-only descriptor.
+func withFile(path string, use func(fd int) error) error {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err == nil {
+		err = errors.Join(use(fd), unix.Close(fd))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}

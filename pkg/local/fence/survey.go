@@ -1,0 +1,111 @@
+package fence
+
+import (
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
+	"github.com/tarn-csi/tarn/pkg/mount"
+)
+
+// survey holds the devices and mounts of one volume.
+type survey struct {
+	grant.Grant
+	// table is the mount table of this process, and hostTable that of PID 1.
+	table, hostTable []mount.Info
+	// home is the place of the storage host's own mount of a filesystem. Its users are not pods.
+	home mount.Place
+	// devices has the number of the filesystem, or those of the zvol and of all devices on top of it. The values are
+	// the kernel's names of block devices.
+	devices map[uint64]string
+	// zvol is the path of the device, or "". loops lists the loop devices that the volume backs.
+	zvol  string
+	loops []string
+	// pods has the UIDs in the paths at which a raw device is published.
+	pods []string
+}
+
+func newSurvey(g grant.Grant) (*survey, error) {
+	s := &survey{Grant: g, devices: map[uint64]string{}}
+	if err := s.readTables(); err != nil {
+		return nil, err
+	}
+	if g.IsDisk() {
+		if err := s.addZvol(); err != nil {
+			return nil, fault.New(fault.Unavailable, "cannot find the device of volume %s: %w", g.VolumeID, err)
+		}
+	} else {
+		s.home = mount.PlaceAt(s.table, g.Mountpoint)
+	}
+	for _, m := range slices.Concat(s.table, s.hostTable) {
+		if s.isDataset(m) {
+			s.devices[deviceOf(m)] = ""
+		} else if s.isDeviceBind(m) {
+			s.pods = append(s.pods, filepath.Base(m.Target))
+		}
+	}
+	return s, s.addLoops()
+}
+
+func (s *survey) readTables() (err error) {
+	if s.table, err = mount.Table(); err == nil {
+		s.hostTable, err = mount.TableOf("/proc/1")
+	}
+	return err
+}
+
+func deviceOf(m mount.Info) uint64 { return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) }
+
+func (s *survey) has(device uint64) bool {
+	_, found := s.devices[device]
+	return found
+}
+
+func (s *survey) isDataset(m mount.Info) bool { return m.FSType == "zfs" && m.Source == s.Dataset }
+
+func (s *survey) isDeviceBind(m mount.Info) bool {
+	return m.FSType == "devtmpfs" && "/dev"+m.Root == s.zvol
+}
+
+func (s *survey) isOfVolume(m mount.Info) bool {
+	return s.isDataset(m) || s.isDeviceBind(m) || s.has(deviceOf(m))
+}
+
+// isHome reports whether a mount of the volume is the storage host's own, or a copy of that. An import that
+// races with the daemon can stack two of them.
+func (s *survey) isHome(table []mount.Info, m mount.Info) bool {
+	return !s.IsDisk() && slices.ContainsFunc(table, func(below mount.Info) bool {
+		return below.Target == m.Target && mount.PlaceOf(table, below) == s.home
+	})
+}
+
+// podMounts returns the volume's mounts in a table, except for the storage host's own.
+func (s *survey) podMounts(table []mount.Info) (list []mount.Info) {
+	for _, m := range table {
+		if s.isOfVolume(m) && !s.isHome(table, m) {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+// leftovers returns the mounts that the node service and the kubelet have made.
+func (s *survey) leftovers() []mount.Info {
+	if list := s.podMounts(s.table); len(list) > 0 {
+		return list
+	}
+	return s.podMounts(s.hostTable)
+}
+
+// isPlaceOnHost reports whether the host has a mount of the volume at a place.
+func (s *survey) isPlaceOnHost(place mount.Place) bool {
+	for _, table := range [][]mount.Info{s.table, s.hostTable} {
+		if slices.ContainsFunc(s.podMounts(table), func(m mount.Info) bool { return mount.PlaceOf(table, m) == place }) {
+			return true
+		}
+	}
+	return false
+}
