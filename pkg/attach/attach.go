@@ -36,7 +36,14 @@ type Target struct {
 	// volume through a node-local address. Server and Portals are not updated when the pool
 	// moves, so they show where the pool was when the volume was staged.
 	Pool string `json:"pool,omitempty"`
+	// Dataset and VolumeID are set if this node is the storage host, and uses the volume without a protocol. Share is
+	// then the host's own mount point, and a filesystem has a Serial too.
+	Dataset  string `json:"dataset,omitempty"`
+	VolumeID string `json:"volumeID,omitempty"`
 }
+
+// IsLocal reports whether the node uses the volume without the network.
+func (t Target) IsLocal() bool { return t.Dataset != "" }
 
 // Key identifies the attachment of a disk on a node, whatever its addresses. It is the target's
 // IQN, or the serial for other protocols. A filesystem has no attachment, so its key is "".

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -56,7 +57,7 @@ func decidePath(stage *stageOp, state *pathState) (pathPlan, error) {
 		return pathPlan{action: newMount}, nil
 	}
 	for _, m := range state.mounts {
-		if !m.current && !m.previous {
+		if !m.current && !m.previous && !fence.IsPlaceholder(m.Info) {
 			return pathPlan{}, fault.New(fault.Exists, "staging path %s already has a %s mount of %s, which is not volume %s: unmount the path, or stage elsewhere",
 				stage.StagingPath, m.FSType, m.Source, stage.VolumeID)
 		}
@@ -75,6 +76,8 @@ func decideMounted(stage *stageOp, state *pathState) (pathPlan, error) {
 	top := state.mounts[len(state.mounts)-1]
 	replace := func(why string) (pathPlan, error) { return pathPlan{replaceMount, why}, nil }
 	switch {
+	case fence.IsPlaceholder(top.Info):
+		return replace("the controller has unpublished it meanwhile")
 	case stage.Kind() != volume.Filesystem && top.FSType != stage.FSType:
 		return pathPlan{}, fault.New(fault.Exists, "volume %s is staged at %s with fs type %s: unstage it first", stage.VolumeID, stage.StagingPath, top.FSType)
 	case len(state.mounts) > 1:

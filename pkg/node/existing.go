@@ -42,6 +42,9 @@ func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok
 // before the last reboot never matches.
 func (s *Service) isVolumeDisk(n deviceNumber, rec *record.Stage) bool {
 	n = s.origin(n)
+	if rec.Target.IsLocal() {
+		return s.isLocalDisk(n, rec.Target)
+	}
 	if _, t, ok := s.targetOf(n); ok {
 		return t.Key() == rec.Target.Key() && t.LUN == rec.Target.LUN
 	}
@@ -50,6 +53,9 @@ func (s *Service) isVolumeDisk(n deviceNumber, rec *record.Stage) bool {
 
 // isVolumeMount reports whether i is a mount of the volume's filesystem.
 func (s *Service) isVolumeMount(i mount.Info, rec *record.Stage) bool {
+	if rec.Kind() == volume.Filesystem && rec.Target.IsLocal() {
+		return isDatasetMount(i, rec.Target) && i.Target != rec.Target.Share
+	}
 	if rec.Kind() == volume.Filesystem {
 		return volume.IsNFSFilesystem(i.FSType) && i.Source == rec.Source
 	}
@@ -65,10 +71,18 @@ func (s *Service) isVolumeDeviceBind(i mount.Info, rec *record.Stage) bool {
 	return err == nil && s.isVolumeDisk(deviceNumber{major, minor}, rec)
 }
 
-func (s *Service) attacher(protocol string) (attach.Attacher, error) {
-	a := s.attachers[protocol]
+// attacherOf returns nil if the volume's protocol is disabled.
+func (s *Service) attacherOf(rec *record.Stage) attach.Attacher {
+	if rec.Target.IsLocal() {
+		return s.local
+	}
+	return s.attachers[rec.Protocol]
+}
+
+func (s *Service) attacher(rec *record.Stage) (attach.Attacher, error) {
+	a := s.attacherOf(rec)
 	if a == nil {
-		return nil, fault.New(fault.Precondition, "protocol %s is not enabled on this node: enable it, and keep it enabled until all volumes that use it are unstaged", protocol)
+		return nil, fault.New(fault.Precondition, "protocol %s is not enabled on this node: enable it, and keep it enabled until all volumes that use it are unstaged", rec.Protocol)
 	}
 	return a, nil
 }
@@ -77,7 +91,7 @@ func (s *Service) attacher(protocol string) (attach.Attacher, error) {
 // attached volume, it updates the device number or NFS source in rec. It does not write rec
 // to disk.
 func (s *Service) findDevice(ctx context.Context, rec *record.Stage) (attach.Device, bool, error) {
-	a, err := s.attacher(rec.Protocol)
+	a, err := s.attacher(rec)
 	if err != nil {
 		return attach.Device{}, false, err
 	}
@@ -157,7 +171,7 @@ func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, deviceB
 	}
 	for _, i := range table {
 		staged := slices.ContainsFunc(mounts, func(h mount.Info) bool { return h.ID == i.ID || mount.IsPropagatedCopy(table, h, i) })
-		if !staged && (s.isVolumeMount(i, rec) || deviceBinds && s.isVolumeDeviceBind(i, rec)) {
+		if !staged && !isPoolMount(table, i, rec.Target) && (s.isVolumeMount(i, rec) || deviceBinds && s.isVolumeDeviceBind(i, rec)) {
 			return i.Target, nil
 		}
 	}
@@ -173,6 +187,9 @@ func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n de
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
 	rec.Generation = s.generationOf(rec.Pool())
+	if isLocal, err := s.recoverLocal(rec, i, n); isLocal || err != nil {
+		return rec, err
+	}
 	if s.recoverNFS(rec, i) {
 		return rec, s.checkUnclaimed(rec, i)
 	}

@@ -129,7 +129,7 @@ func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Dev
 	if err != nil || required > 0 && size >= required {
 		return size, err
 	}
-	a, err := s.attacher(r.Protocol)
+	a, err := s.attacher(r)
 	if err != nil {
 		return 0, err
 	}

@@ -59,7 +59,7 @@ func (s *Service) checkGeneration(ctx context.Context, r *record.Stage) error {
 func (v Staged) SeverOutdated(ctx context.Context, isSelected func(pool string) bool) error {
 	stages, err := v.Stages()
 	for _, r := range stages {
-		if a, ok := v.s.attachers[r.Protocol].(attach.Severer); ok && isSelected(r.Pool()) && v.s.isOutdated(r) {
+		if a, ok := v.s.attacherOf(r).(attach.Severer); ok && isSelected(r.Pool()) && v.s.isOutdated(r) {
 			err = errors.Join(err, directory.PoolError(r.Pool(), a.Sever(ctx, r.Target)))
 		}
 	}

@@ -118,7 +118,7 @@ func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]
 
 // targetHealth adds a condition if the session to the volume's target is missing or down.
 func (s *Service) targetHealth(ctx context.Context, list *conditions, r *record.Stage) (reachable bool, err error) {
-	a, err := s.attacher(r.Protocol)
+	a, err := s.attacher(r)
 	if err != nil {
 		return false, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // operationTimeout limits a call that has no deadline.
@@ -90,7 +91,9 @@ type Config struct {
 	// StateDir is a persistent host directory for the records. New creates it if necessary.
 	StateDir string
 	// Attachers are keyed by protocol. A disk protocol needs an attach.DiskAttacher.
-	Attachers   map[string]attach.Attacher
+	Attachers map[string]attach.Attacher
+	// Local can be nil, and the node then refuses local volumes.
+	Local       LocalAttacher
 	Mounter     Mounter
 	Filesystems Filesystems
 	Host        Host
@@ -122,6 +125,7 @@ type Service struct {
 	keySource func() (chap.Key, error)
 
 	attachers   map[string]attach.Attacher
+	local       LocalAttacher
 	mounter     Mounter
 	filesystems Filesystems
 	host        Host
@@ -154,7 +158,7 @@ func New(cfg Config) (*Service, error) {
 		return nil, fault.New(fault.Invalid, "the node name is missing")
 	case !filepath.IsAbs(cfg.StateDir):
 		return nil, fault.New(fault.Invalid, "state directory %q is not an absolute path", cfg.StateDir)
-	case len(cfg.Attachers) == 0 || cfg.Mounter == nil || cfg.Filesystems == nil || cfg.Host == nil:
+	case len(cfg.Attachers) == 0 && cfg.Local == nil || cfg.Mounter == nil || cfg.Filesystems == nil || cfg.Host == nil:
 		return nil, fault.New(fault.Invalid, "the node service needs at least one protocol, a mounter, and filesystem and host tools")
 	}
 	for protocol, a := range cfg.Attachers {
@@ -188,7 +192,7 @@ func New(cfg Config) (*Service, error) {
 	stopping, stop := context.WithCancel(context.Background())
 	s := &Service{
 		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource,
-		attachers: cfg.Attachers, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
+		attachers: cfg.Attachers, local: cfg.Local, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
 		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, generations: cfg.Generations, forwarder: cfg.NFSForwarder,
 		records: rs, operations: cfg.Operations, log: cfg.Log,
 		boot: boot, stopping: stopping, stop: stop,
@@ -263,6 +267,9 @@ func (s *Service) volumeServer(volumeID string) string {
 }
 
 func serverOf(t attach.Target) string {
+	if t.IsLocal() {
+		return "the ZFS pool " + zfs.PoolOf(t.Dataset)
+	}
 	if t.Pool != "" {
 		return "the host of pool " + t.Pool
 	}

@@ -48,7 +48,16 @@ type publication struct {
 }
 
 func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
-	pub, err := s.newPublication(ctx, req)
+	staged, known, err := s.stagedVolume(ctx, req)
+	if err != nil {
+		return err
+	}
+	return s.whileGranted(ctx, staged, func() error { return s.publishStaged(ctx, req, staged, known) })
+}
+
+// publishStaged takes the results of stagedVolume.
+func (s *Service) publishStaged(ctx context.Context, req *PublishRequest, staged *record.Stage, known bool) error {
+	pub, err := s.newPublication(ctx, req, staged, known)
 	if err != nil {
 		return err
 	}
@@ -110,7 +119,7 @@ func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, o
 
 // newPublication determines the source of the bind mount. It fails if the volume is not
 // staged in a way that matches the request.
-func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*publication, error) {
+func (s *Service) newPublication(ctx context.Context, req *PublishRequest, staged *record.Stage, known bool) (*publication, error) {
 	pub := &publication{
 		Publish: record.Publish{
 			VolumeID: req.VolumeID, TargetPath: req.TargetPath,
@@ -118,10 +127,6 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 			ReadOnly: req.ReadOnly || req.Capability.Mode.ReaderOnly(),
 			Boot:     s.boot,
 		},
-	}
-	staged, known, err := s.stagedVolume(ctx, req)
-	if err != nil {
-		return nil, err
 	}
 	if err := s.checkGeneration(ctx, staged); err != nil {
 		return nil, err
@@ -131,7 +136,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest) (*pub
 	switch {
 	case staged.Type != pub.Type:
 		return nil, fault.New(fault.Precondition, "volume %s is staged with access type %s and cannot be published with access type %s: stage it with the requested type first", pub.VolumeID, staged.Type, pub.Type)
-	case fsType != "" && !pub.IsBlock() && fsType != staged.FSType && !(volume.NFSAccepts(fsType) && staged.FSType == fsTypeNFS):
+	case fsType != "" && !pub.IsBlock() && fsType != staged.FSType && !(volume.NFSAccepts(fsType) && staged.Kind() == volume.Filesystem):
 		return nil, fault.New(fault.Precondition, "volume %s is staged with fs type %s and cannot be published with a different fs type: stage it with the requested type first", pub.VolumeID, staged.FSType)
 	}
 	pub.FSType = staged.FSType

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -44,7 +45,7 @@ func (s *Service) isPublicationMount(i mount.Info, rec *record.Publish) bool {
 func (s *Service) checkExistingPublish(pub *publication, old *record.Publish, mounts []mount.Info) (done bool, err error) {
 	for _, i := range mounts {
 		ours := old != nil && s.isPublicationMount(i, old) || s.isPublicationMount(i, &pub.Publish) || s.isVolumeMount(i, pub.staged) || s.isVolumeDeviceBind(i, pub.staged)
-		if !ours {
+		if !ours && !fence.IsPlaceholder(i) {
 			return false, s.targetInUseError(pub, i)
 		}
 	}

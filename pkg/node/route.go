@@ -37,7 +37,7 @@ func (s *Service) follows(pool string) bool { return s.directory != nil && s.dir
 // the context when a pool moves.
 func (s *Service) route(ctx context.Context, stage *stageOp) error {
 	stage.Target.Pool = ""
-	if s.directory == nil {
+	if s.directory == nil || stage.Target.IsLocal() {
 		return nil
 	}
 	if stage.Kind() == volume.Disk && s.attachers[stage.Protocol].Reachable(ctx, stage.Target) == nil {
@@ -99,7 +99,7 @@ func (s *Service) IsStaged(ctx context.Context, pool string) (bool, error) {
 		if slices.ContainsFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, r) }) {
 			return true, nil
 		}
-		if a := s.attachers[r.Protocol]; r.Kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
+		if a := s.attacherOf(r); r.Kind() == volume.Disk && a != nil && !errors.Is(a.Reachable(ctx, r.Target), fault.Precondition) {
 			return true, nil
 		}
 	}
@@ -133,7 +133,7 @@ func (s *Service) CheckMovable(ctx context.Context, pool string) error {
 
 // locationHealth adds a condition for each problem with the location of the volumes' pools.
 func (s *Service) locationHealth(list *conditions, staged []*record.Stage) {
-	staged = slices.DeleteFunc(slices.Clone(staged), func(r *record.Stage) bool { return !s.follows(r.Pool()) })
+	staged = slices.DeleteFunc(slices.Clone(staged), func(r *record.Stage) bool { return !s.follows(r.Pool()) || r.Target.IsLocal() })
 	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {

@@ -33,10 +33,11 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	locked := s.locked("NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
 	return locked.Do(ctx, func(ctx context.Context) error {
 		defer s.pathKeeper.Notify(&stage.Stage)
-		if s.beforeStage != nil {
+		if s.beforeStage != nil && !stage.Target.IsLocal() {
 			s.beforeStage(ctx, stage.Target)
 		}
-		return pendingIfRecorded(s.stage(ctx, stage), s.records.ReadStage, rec.VolumeID, rec.StagingPath)
+		err := s.whileGranted(ctx, &stage.Stage, func() error { return s.stage(ctx, stage) })
+		return pendingIfRecorded(err, s.records.ReadStage, rec.VolumeID, rec.StagingPath)
 	})
 }
 
@@ -117,12 +118,12 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
-	d, err := s.attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
+	d, err := s.attacherOf(&stage.Stage).Attach(ctx, stage.Target, stage.credentials)
 	if err != nil {
 		return err
 	}
 	s.setDevice(&stage.Stage, d)
-	s.tune(deviceOf(&stage.Stage, stage.Major, stage.Minor))
+	s.tuneDisk(&stage.Stage)
 	return s.records.SaveStage(&stage.Stage)
 }
 
@@ -165,15 +166,18 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 	if err := s.ensureStagingDir(stage.StagingPath); err != nil {
 		return err
 	}
-	d, err := s.attachers[stage.Protocol].Attach(ctx, stage.Target, stage.credentials)
+	d, err := s.attacherOf(&stage.Stage).Attach(ctx, stage.Target, stage.credentials)
 	if err != nil {
 		return err
 	}
 	s.setDevice(&stage.Stage, d)
+	if stage.Kind() == volume.Filesystem && stage.Target.IsLocal() {
+		return s.mountDataset(ctx, stage)
+	}
 	if stage.Kind() == volume.Filesystem {
 		return s.mountNFS(ctx, stage, d.Path)
 	}
-	s.tune(deviceOf(&stage.Stage, stage.Major, stage.Minor)) // before an overlay inherits the limits
+	s.tuneDisk(&stage.Stage) // before an overlay inherits the limits
 	return s.mountDisk(ctx, stage, d)
 }
 
@@ -268,7 +272,7 @@ func (s *Service) detachUnused(ctx context.Context, rec *record.Stage) error {
 	if err := s.checkUnused(ctx, rec); err != nil {
 		return err
 	}
-	a, err := s.attacher(rec.Protocol)
+	a, err := s.attacher(rec)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,11 @@ package node
 import (
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/local/zfsmount"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -68,21 +70,25 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if p := input.Word(attributes[volume.ContextProtocol]); p != "" && p != c.Protocol {
 		return nil, c, fault.New(fault.Invalid, "the volume's protocol is %q, but the publish context has %q", volume.Printable(p), c.Protocol)
 	}
-	a, err := s.attacher(c.Protocol)
-	if err != nil {
-		return nil, c, err
-	}
 	stage := &stageOp{Stage: record.Stage{
 		VolumeID:       volumeID,
 		StagingPath:    path,
 		Protocol:       c.Protocol,
 		Type:           capability.Type.String(),
 		WriteProtected: c.ReadOnly,
+		Target:         attach.Target{Dataset: c.Dataset},
 	}}
+	a, err := s.attacher(&stage.Stage)
+	if err != nil {
+		return nil, c, err
+	}
 	stage.publishedGeneration = c.Generation
 	stage.Generation = max(c.Generation, s.generationOf(stage.Pool()))
 	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
 		return nil, c, err
+	}
+	if stage.Target.IsLocal() { // it gets this machine's copy, even if the node knows of a later one
+		stage.Target.VolumeID, stage.Generation = volumeID, c.Generation
 	}
 	stage.format, stage.root, stage.zeroed = c.Format, c.Root, c.Zeroed
 	stage.noWrites = c.ReadOnly || capability.Mode.ReaderOnly()
@@ -115,6 +121,9 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 	switch {
 	case stage.Kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
 		stage.FSType = fsTypeNFS
+		if stage.Target.IsLocal() {
+			stage.FSType = zfsmount.FSType
+		}
 	case stage.Kind() == volume.Filesystem:
 		return fault.New(fault.Invalid, "an NFS volume cannot have filesystem %q: omit the fs type", volume.Printable(stage.FSType))
 	case stage.FSType == "":

@@ -36,7 +36,7 @@ func (v Staged) StagedMount(ctx context.Context, stage *record.Stage) (mount.Inf
 	if err != nil {
 		return mount.Info{}, err
 	}
-	a, err := v.s.attacher(found.record.Protocol)
+	a, err := v.s.attacher(found.record)
 	if err != nil {
 		return mount.Info{}, err
 	}
@@ -53,6 +53,9 @@ func (v Staged) Devices(ctx context.Context) ([]tune.Device, error) {
 	var devices []tune.Device
 	mounts := sync.OnceValues(func() ([]mount.Info, error) { return v.s.mounter.Mounts(ctx) })
 	for _, stage := range stages {
+		if stage.Target.IsLocal() {
+			continue
+		}
 		if stage.Kind() == volume.Disk {
 			if _, t, ok := v.s.targetOf(deviceNumber{stage.Major, stage.Minor}); ok && t.Key() == stage.Target.Key() {
 				devices = append(devices, deviceOf(stage, stage.Major, stage.Minor))
@@ -91,6 +94,13 @@ func (v Staged) ContactNFS(ctx context.Context, pool string) error {
 		}
 	}
 	return nil
+}
+
+// tuneDisk skips a zvol, whose settings belong to the storage host.
+func (s *Service) tuneDisk(stage *record.Stage) {
+	if !stage.Target.IsLocal() {
+		s.tune(deviceOf(stage, stage.Major, stage.Minor))
+	}
 }
 
 func deviceOf(stage *record.Stage, major, minor int) tune.Device {

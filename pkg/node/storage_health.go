@@ -35,6 +35,7 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 	if err != nil {
 		return nil, err
 	}
+	staged = slices.DeleteFunc(staged, func(r *record.Stage) bool { return r.Target.IsLocal() })
 	s.locationHealth(&list, staged)
 	if err := s.sessionsHealth(ctx, &list, staged); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 )
@@ -72,7 +73,7 @@ func (s *Service) checkOwnMounts(volumeID string, rec *record.Publish, mounts []
 	}
 	for _, i := range slices.Backward(mounts) {
 		switch {
-		case rec != nil && s.isPublicationMount(i, rec):
+		case fence.IsPlaceholder(i), rec != nil && s.isPublicationMount(i, rec):
 		case slices.ContainsFunc(staged, func(st *record.Stage) bool { return s.isVolumeMount(i, st) || s.isVolumeDeviceBind(i, st) }):
 		case rec == nil && len(staged) == 0:
 			if _, err := s.recoverRecordAtTarget(volumeID, i); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -61,6 +62,8 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		defer cancel()
 		_ = s.sweeper.Sweep(ctx)
 		return nil
+	case rec == nil && fence.IsPlaceholder(mounts[len(mounts)-1]):
+		return s.unmount(ctx, stagingPath)
 	case rec == nil:
 		// The stage record is lost. Rebuild it from the mount and save it before unmounting.
 		// Otherwise, if the daemon crashed after the unmount, a retry would not know which target to
@@ -74,7 +77,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		}
 	}
 	for _, i := range mounts {
-		if !s.isVolumeMount(i, rec) {
+		if !s.isVolumeMount(i, rec) && !fence.IsPlaceholder(i) {
 			return foreignMountError(i, "which is not volume "+volumeID)
 		}
 	}

@@ -25,7 +25,7 @@ type Stage struct {
 	Protocol    string        `json:"protocol"`
 	Target      attach.Target `json:"target"`
 	Type        string        `json:"type"`
-	// FSType is the requested filesystem type, or "nfs" for an NFS volume.
+	// FSType is the requested filesystem type, or "nfs" for an NFS volume and "zfs" for a local dataset.
 	FSType string `json:"fsType,omitempty"`
 	// ReadOnly is true if the access mode, the publish context or a mount option requires a
 	// read-only mount.
@@ -62,7 +62,7 @@ func (r *Stage) IsBlock() bool { return r.Type == volume.Block.String() }
 // IsSameVolume reports whether the two records refer to the same disk or export. It ignores
 // portal and server addresses, because a volume's address can change.
 func (r *Stage) IsSameVolume(other *Stage) bool {
-	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share &&
+	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share && r.Target.Dataset == other.Target.Dataset &&
 		r.Target.Key() == other.Target.Key() && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
 }
 

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/zfsmount"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// LocalAttacher attaches the volumes of this machine's own pools. native.Attacher implements it, and documents the methods.
+type LocalAttacher interface {
+	attach.Attacher
+	WhileGranted(ctx context.Context, t attach.Target, fn func() error) error
+	Granted(volumeID string) (protocol string, t attach.Target, err error)
+}
+
+// whileGranted calls fn, which may mount the volume. For a local volume, it checks what the server checks for any other.
+func (s *Service) whileGranted(ctx context.Context, rec *record.Stage, fn func() error) error {
+	switch {
+	case !rec.Target.IsLocal():
+		return fn()
+	case s.isOutdated(rec):
+		return fault.New(fault.Precondition, "a standby of pool %s was promoted, so this machine's copy of volume %s is outdated: stop all pods of the volume, wait until it is detached, and start them again", rec.Pool(), rec.VolumeID)
+	}
+	return s.local.WhileGranted(ctx, rec.Target, fn)
+}
+
+// mountDataset stages a local filesystem.
+func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
+	own := mount.MountsAt(stage.table, stage.Target.Share)
+	if len(own) == 0 || !isDatasetMount(own[0], stage.Target) {
+		return fault.New(fault.Unavailable, "dataset %s is not mounted at %s: see `tarn volumes`", stage.Target.Dataset, stage.Target.Share)
+	}
+	options := slices.Concat(stage.options, stage.sensitive)
+	if stage.ReadOnly {
+		options = append(options, "ro")
+	}
+	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return zfsmount.Mount(own[0], stage.StagingPath, options) })
+}
+
+func isDatasetMount(i mount.Info, t attach.Target) bool {
+	return i.FSType == zfsmount.FSType && i.Source == t.Dataset
+}
+
+// isPoolMount reports whether i is the storage host's own mount of a local filesystem, or a copy of that mount.
+func isPoolMount(table []mount.Info, i mount.Info, t attach.Target) bool {
+	return t.IsLocal() && isDatasetMount(i, t) && mount.PlaceOf(table, i) == mount.PlaceAt(table, t.Share)
+}
+
+// isLocalDisk does not trust the recorded number, which another zvol gets after the volume's deletion.
+func (s *Service) isLocalDisk(n deviceNumber, t attach.Target) bool {
+	if n.major == 0 {
+		return false
+	}
+	major, minor, err := s.host.DeviceNumber(zfs.DevicePath(t.Dataset))
+	return err == nil && n == deviceNumber{major, minor}
+}
+
+// recoverLocal completes a lost stage record from the volume's grant. It returns false if the mount i, or the device n,
+// is not that volume.
+func (s *Service) recoverLocal(rec *record.Stage, i mount.Info, n deviceNumber) (bool, error) {
+	if s.local == nil {
+		return false, nil
+	}
+	found := *rec
+	var err error
+	if found.Protocol, found.Target, err = s.local.Granted(rec.VolumeID); err != nil || !found.Target.IsLocal() {
+		return false, err
+	}
+	if !s.isVolumeMount(i, &found) && !s.isVolumeDisk(n, &found) {
+		return false, nil
+	}
+	*rec = found
+	return true, nil
+}
