@@ -64,6 +64,9 @@ func printDescription(w io.Writer, d dispatch.Description, now time.Time) error 
 			{"Nodes:", strings.Join(v.PublishedTo, " ")},
 			{"Export:", v.Export + ": " + exportMeanings[v.Export]},
 		}...)
+		if v.Access.Way != "" {
+			rows = append(rows, []string{"Access:", formatAccess(v.Access)})
+		}
 		if v.KMS != "" {
 			rows = append(rows, []string{"KMS:", v.KMS})
 		}

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"io"
+	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -18,9 +20,10 @@ func protectCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "protect [VOLUME...]",
 		Short: "Show or set the snapshots, backups and rebind of volumes",
-		Long: `Set the parameters snapshots, backup, backups and rebind of existing volumes, and print
-the result. Without these flags, the command only prints. A shorter schedule destroys the
-snapshots or backups that it no longer keeps. The daemon must be running.
+		Long: `Set the parameters snapshots, backup, backups, rebind and localAccess of existing
+volumes, and print the result. Without these flags, the command only prints. A shorter
+schedule destroys the snapshots or backups that it no longer keeps.
+The daemon must be running.
 
 VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 		Example: `  tarn protect shop/data --snapshots hourly=24,daily=7
@@ -36,6 +39,7 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 	c.Flags().String(class.ParamBackup, "", "name of the backup target, or none")
 	c.Flags().String(class.ParamBackups, "", "schedule of the backups, such as daily=7,monthly=6")
 	c.Flags().Bool(class.ParamRebind, false, "give the volume to the next claim with its name; --rebind=false turns that off")
+	localAccess := c.Flags().Bool("local-access", false, "use no network on the storage host, from the next attachment; --local-access=false turns that off")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req.Volumes, req.Namespace = args, input.Word(req.Namespace)
 		if named, inNamespace := len(args) > 0, req.Namespace != ""; named && inNamespace || req.All == (named || inNamespace) {
@@ -45,6 +49,9 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.`,
 			if f := c.Flags().Lookup(name); f.Changed {
 				req.Parameters[name] = f.Value.String()
 			}
+		}
+		if c.Flags().Changed("local-access") {
+			req.Parameters[class.ParamLocalAccess] = strconv.FormatBool(*localAccess)
 		}
 		cfg, err := loadConfig(c, flags)
 		if err != nil {
@@ -81,9 +88,13 @@ func protect(c *cobra.Command, cfg config.Config, req provision.ProtectRequest, 
 
 // printProtections writes the table of `tarn protect`.
 func printProtections(w io.Writer, list []report.Protection) error {
-	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS", "REBIND"}}
+	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS", "REBIND", "LOCAL ACCESS"}}
+	yes := map[bool]string{true: "yes"}
 	for _, p := range list {
-		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups, map[bool]string{true: "yes"}[p.Rebind]})
+		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups, yes[p.Rebind], yes[p.LocalAccess]})
+	}
+	if !slices.ContainsFunc(list, func(p report.Protection) bool { return p.LocalAccess }) {
+		rows = withoutColumns(rows, "LOCAL ACCESS")
 	}
 	return printNarrowed(w, rows, narrowing{"VOLUME", 14, false}, narrowing{"CLAIM", 20, true})
 }

@@ -21,6 +21,7 @@ VOLUME is an ID, a UUID, the name of a PersistentVolume, or NAMESPACE/CLAIM.
 
 Use this command if the orchestrator has lost its record of the attachment (in
 Kubernetes, the VolumeAttachment). A node that still uses the volume gets I/O errors.
+A pod with local access cannot be cut off, so the command refuses unless --force kills it.
 
 The command calls the daemon at --endpoint, or works directly on the pool if no
 daemon is running.`,
@@ -28,6 +29,7 @@ daemon is running.`,
 		Args:    cobra.ExactArgs(2),
 	}
 	flags := config.Bind(c.Flags())
+	force := c.Flags().Bool("force", false, "kill the processes on the storage host that use a local volume")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := loadConfig(c, flags)
 		if err != nil {
@@ -35,7 +37,7 @@ daemon is running.`,
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), cfg.OperationTimeout)
 		defer cancel()
-		node, err := client.Unpublish(ctx, cfg, quiet.Logger(), strings.TrimSpace(args[0]), strings.TrimSpace(args[1]))
+		node, err := client.Unpublish(ctx, cfg, quiet.Logger(), strings.TrimSpace(args[0]), strings.TrimSpace(args[1]), *force)
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 // printVolumes writes the table of `tarn volumes`. The conditions follow below it, because their
 // messages are too long for a column.
 func printVolumes(w io.Writer, list []report.Entry) error {
-	err := printVolumeTables(w, withBackups(volumeRows(list), list))
+	err := printVolumeTables(w, withAccess(withBackups(volumeRows(list), list), list, false))
 	separator := "\n"
 	for _, e := range list {
 		if err == nil && len(e.Conditions) > 0 {
@@ -42,7 +42,7 @@ func printVolumeTables(w io.Writer, rows [][]string) error {
 	if _, err := io.WriteString(w, "\n"); err != nil {
 		return err
 	}
-	return printNarrowed(w, withoutColumns(rows, "PROTOCOL", "PUBLISHED TO", "EXPORT", "KMS"), narrowings...)
+	return printNarrowed(w, withoutColumns(rows, "PROTOCOL", "PUBLISHED TO", "EXPORT", "KMS", "ACCESS"), narrowings...)
 }
 
 // printWideVolumes writes a table with more columns and complete names.
@@ -53,7 +53,7 @@ func printWideVolumes(w io.Writer, list []report.Entry) error {
 		rows[i+1] = append(rows[i+1], volume.Size(e.UsedBytes).Rounded(), formatSnapshots(e), e.Dataset, orDash(e.UUID),
 			strings.Join(e.Clients, ","), formatConditions(e))
 	}
-	return printRows(w, withBackups(rows, list))
+	return printRows(w, withAccess(withBackups(rows, list), list, true))
 }
 
 // volumeRows returns the columns that both tables have. The column KMS appears only if a volume has
@@ -84,6 +84,26 @@ func withBackups(rows [][]string, list []report.Entry) [][]string {
 	}
 	return rows
 }
+
+// withAccess adds a last column if a published volume has local access.
+func withAccess(rows [][]string, list []report.Entry, withReason bool) [][]string {
+	if !slices.ContainsFunc(list, func(e report.Entry) bool { return e.Access.Way != "" }) {
+		return rows
+	}
+	rows[0] = append(rows[0], "ACCESS")
+	for i, e := range list {
+		cell := e.Access.Way
+		if cell == "" && len(e.PublishedTo) > 0 {
+			cell = report.WayNetwork
+		} else if cell != "" && withReason {
+			cell = formatAccess(e.Access)
+		}
+		rows[i+1] = append(rows[i+1], orDash(cell))
+	}
+	return rows
+}
+
+func formatAccess(a report.Access) string { return a.Way + ", because " + a.Reason }
 
 func formatLastBackup(b report.Backup, now time.Time) string {
 	age := formatSnapshotAge(now.Sub(b.Last))

@@ -50,6 +50,8 @@ type Config struct {
 	Mode       string   `yaml:"mode"`
 	DriverName string   `yaml:"driverName"`
 	Protocols  []string `yaml:"protocols"`
+	// LocalOnly serves volumes only to the storage host itself. Protocols then merely selects datasets or zvols.
+	LocalOnly bool `yaml:"localOnly"`
 
 	// NodeName and NodeAddresses form the node ID.
 	NodeName      string   `yaml:"nodeName"`
@@ -312,6 +314,7 @@ func (c *Config) Complete() error {
 	if err := c.deriveFromHosts(); err != nil {
 		return err
 	}
+	c.completeLocalOnly()
 	if err := c.completePools(); err != nil {
 		return err
 	}
@@ -470,7 +473,7 @@ func ProtocolChoices() string {
 
 // UsesCredentials reports whether the nodes of an enabled protocol present a password.
 func (c *Config) UsesCredentials() bool {
-	return slices.ContainsFunc(c.Protocols, func(name string) bool { return volume.ProtocolNamed(name).Credentials })
+	return !c.LocalOnly && slices.ContainsFunc(c.Protocols, func(name string) bool { return volume.ProtocolNamed(name).Credentials })
 }
 
 // NeedsCHAPKey reports whether any pool uses derived CHAP passwords.

@@ -38,6 +38,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringVar(&v.Mode, "mode", v.Mode, "CSI services to run: controller (on the storage host), node, all for both, or router (for many storage hosts)")
 	set.StringVar(&v.DriverName, "driver-name", v.DriverName, "CSI driver name; also marks the owner of the parent datasets")
 	set.StringSliceVar(&v.Protocols, "protocols", v.Protocols, "protocols to enable: "+ProtocolChoices())
+	set.BoolVar(&v.LocalOnly, "local-only", false, "serve volumes only to this machine, which then needs no NFS server and no iSCSI")
 	set.StringVar(&v.NodeName, "node-name", v.NodeName, "name of this node (default: the host name)")
 	set.StringSliceVar(&v.NodeAddresses, "node-address", nil, "IP address from which this node connects to the storage host; repeatable (default: detected from the route to --address)")
 	set.StringSliceVar(&v.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")
@@ -124,6 +125,7 @@ func (f *Flags) overlay(c *Config) error {
 		"mode":                     func() { c.Mode = v.Mode },
 		"driver-name":              func() { c.DriverName = v.DriverName },
 		"protocols":                func() { c.Protocols = v.Protocols },
+		"local-only":               func() { c.LocalOnly = v.LocalOnly },
 		"node-name":                func() { c.NodeName = v.NodeName },
 		"node-address":             func() { c.NodeAddresses = v.NodeAddresses },
 		"node-network":             func() { c.NodeNetworks = v.NodeNetworks },

@@ -12,6 +12,7 @@
 //   - reclaim deletes volumes, and snapshot manages snapshots and groups.
 //   - trash keeps, restores and evicts deleted volumes.
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.
+//   - access decides whether a node uses a volume locally, and ends that use.
 //   - keyring manages the keys of encrypted volumes, and meter measures space and I/O.
 //   - pool opens, reads and mounts the pools, and holds the locks of their volumes.
 //   - index caches snapshots and clones, listing caches the reconcile's listings, and report

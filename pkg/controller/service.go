@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
@@ -50,6 +51,8 @@ type Config struct {
 	NodeNetworks []netip.Prefix
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
+	// Local is nil if the host offers no local access.
+	Local *access.Local
 	// DefaultProtocol is used if a request does not determine the protocol. An empty value means
 	// the first of volume.Protocols.
 	DefaultProtocol string
@@ -122,7 +125,7 @@ func New(cfg Config) (*Service, error) {
 	}, s.pools)
 	s.publisher = publish.New(publish.Config{
 		MasterKey: cfg.MasterKey, ManagedKey: cfg.ManagedKey, Secrets: cfg.Secrets, NodeNetworks: cfg.NodeNetworks,
-		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Log: cfg.Log,
+		Exporters: cfg.Exporters, Local: cfg.Local, ZFS: cfg.ZFS, Host: cfg.Host, Log: cfg.Log,
 	}, s.pools, s.keys)
 	s.rules = class.NewRules(s.pools.Names(), s.publisher.Protocols(), cfg.DefaultProtocol)
 	s.destroyer = destroy.New(destroy.Config{
@@ -140,8 +143,8 @@ func New(cfg Config) (*Service, error) {
 		ResizeExport: s.publisher.ResizeExport,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots, s.guard)
 	s.registry = reassign.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
-	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.bin)
-	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
+	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.publisher, s.bin)
+	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, Local: cfg.Local, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
 	s.scheduler = schedule.New(schedule.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{

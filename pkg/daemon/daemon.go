@@ -255,6 +255,7 @@ func (d *daemon) startNode(background context.Context) error {
 	if err := d.watchNodeID(n.ID()); err != nil {
 		return err
 	}
+	d.announceNode(n.ID())
 	health := newHealth(n.Ready)
 	d.mon.addNode(n, health)
 	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
@@ -315,6 +316,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		api.HandleKeys(&commands, volumes)
 		api.HandleBackups(&commands, d.backups)
 		api.HandleFind(&commands, volumes)
+		api.HandleUnpublish(&commands, volumes)
 		api.HandleSchedules(&commands, volumes)
 		api.HandleTrash(&commands, volumes)
 		api.HandleRollback(&commands, volumes)

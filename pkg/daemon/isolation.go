@@ -19,6 +19,9 @@ import (
 // pools may be nil.
 func (d *daemon) startIsolation(background context.Context, n *node.Service, pools *following) error {
 	c := d.cfg
+	if c.LocalOnly {
+		return nil
+	}
 	id, idErr := volume.ParseNodeID(n.ID())
 	allow, allowErr := c.Isolation.Allowed()
 	networks, err := c.Networks()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/attach/native"
 	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
@@ -20,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
@@ -42,6 +44,7 @@ func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log
 		KeySource:     k.source(),
 		StateDir:      filepath.Join(c.StateDir, "node"),
 		Attachers:     attachers,
+		Local:         native.Attacher{Node: id.Name, Fence: assemble.Fence(c, runner, log)},
 		Mounter:       newMounter(c.HostRoot, runner),
 		Filesystems:   mount.NewFilesystems(runner),
 		Host:          node.NewTools(runner),
@@ -55,6 +58,16 @@ func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log
 	pools := newFollowing(c, &cfg)
 	service, err := node.New(cfg)
 	return service, pools, err
+}
+
+// announceNode lets a controller on this machine publish volumes locally.
+func (d *daemon) announceNode(id string) {
+	announcement, err := grant.Store{Dir: d.cfg.GrantDir()}.Announce(id)
+	if err != nil {
+		d.log.WithError(err).Warn("cannot offer local access")
+		return
+	}
+	d.atExit(func() { _ = announcement.Close() }) // the process is exiting
 }
 
 // nodeID returns this node's ID, which consists of its name and addresses. If no addresses

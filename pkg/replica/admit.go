@@ -118,7 +118,7 @@ func (p *Pool) checkSubscribed(nodes []string) error {
 
 func nodesOf(volumes []*record.Volume) (nodes []string) {
 	for _, r := range volumes {
-		nodes = append(nodes, r.Nodes()...)
+		nodes = append(nodes, r.NetworkNodes()...)
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes)

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/replica/fit"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
@@ -66,7 +65,7 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	target, err := call(ctx, p, host, describe, detail{IsFull: true})
 	if !target.State.KeepsScheduled && slices.ContainsFunc(volumes, (*record.Volume).HasHadPolicy) {
 		s.LeftBehind = append(s.LeftBehind, "any scheduled snapshots, which later rounds also remove from this host")
-		if slices.ContainsFunc(volumes, func(r *record.Volume) bool { return r.Policy != class.Policy{} }) {
+		if slices.ContainsFunc(volumes, func(r *record.Volume) bool { return r.Policy.Protects() }) {
 			s.Obstacles = append(s.Obstacles, "the target would run no schedules or backups: upgrade Tarn there, or turn them off with `tarn protect`")
 		}
 	}

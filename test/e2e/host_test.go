@@ -226,3 +226,17 @@ func (l *testVolume) data() string {
 	}
 	return filepath.Join(l.target(), "data")
 }
+
+// withoutDaemon stops the daemon while fn runs.
+func withoutDaemon(t *testing.T, fn func()) {
+	t.Helper()
+	if err := host.Daemon.Stop(deadline(t)); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := host.Daemon.Start(context.Background()); err != nil {
+			t.Error(err)
+		}
+	}()
+	fn()
+}

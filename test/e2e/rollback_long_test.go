@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -16,20 +15,6 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
-
-// withoutDaemon stops the daemon while fn runs.
-func withoutDaemon(t *testing.T, fn func()) {
-	t.Helper()
-	if err := host.Daemon.Stop(deadline(t)); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := host.Daemon.Start(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}()
-	fn()
-}
 
 // Each filesystem grows again. The volumes are locked and rekeyed, and share their key with a clone.
 func TestRollbackOfRekeyedVolumesWithoutDaemon(t *testing.T) {

@@ -27,10 +27,10 @@ const connectTimeout = 2 * time.Second
 
 // Unpublish revokes a node's access to a volume and returns the node's ID. The volume can be
 // given by any of its names, and the node by name or by ID. Unpublish sends the request to the running daemon. If no daemon is
-// running, Unpublish locks the pool and does the work itself.
+// running, Unpublish locks the pool and does the work itself. With force, it kills the users of a local volume.
 //
 // The error is fault.NotFound if the volume does not exist or is not published to the node.
-func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, name, node string) (string, error) {
+func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, name, node string, force bool) (string, error) {
 	if !c.HasPools() {
 		return "", api.NoPoolsError(c)
 	}
@@ -38,7 +38,7 @@ func Unpublish(ctx context.Context, c config.Config, log logrus.FieldLogger, nam
 	if err != nil {
 		return "", err
 	}
-	id, err := unpublish(ctx, p, name, node)
+	id, err := unpublish(ctx, p, name, node, force)
 	return id, errors.Join(err, p.Close())
 }
 
@@ -49,6 +49,7 @@ type publisher interface {
 	find(ctx context.Context, name string) (string, error)
 	Get(ctx context.Context, volumeID string) (volume.Volume, error)
 	Unpublish(ctx context.Context, volumeID, nodeID string) error
+	forceUnpublish(ctx context.Context, volumeID, nodeID string) error
 	Close() error
 }
 
@@ -65,6 +66,11 @@ func (d daemonPublisher) find(ctx context.Context, name string) (string, error) 
 	return id, err
 }
 
+func (d daemonPublisher) forceUnpublish(ctx context.Context, volumeID, nodeID string) error {
+	_, err := api.ForceUnpublish.Call(ctx, d.adminSocket, api.Publication{VolumeID: volumeID, NodeID: nodeID}, nil)
+	return err
+}
+
 type localPublisher struct{ *controller.Service }
 
 func (l localPublisher) find(ctx context.Context, name string) (string, error) {
@@ -75,7 +81,11 @@ func (l localPublisher) find(ctx context.Context, name string) (string, error) {
 	return id, l.Pools().OpenFor(ctx, id)
 }
 
-func unpublish(ctx context.Context, p publisher, name, node string) (string, error) {
+func (l localPublisher) forceUnpublish(ctx context.Context, volumeID, nodeID string) error {
+	return l.Publisher().ForceUnpublish(ctx, volumeID, nodeID)
+}
+
+func unpublish(ctx context.Context, p publisher, name, node string, force bool) (string, error) {
 	volumeID, err := p.find(ctx, name)
 	if err != nil {
 		return "", err
@@ -85,12 +95,19 @@ func unpublish(ctx context.Context, p publisher, name, node string) (string, err
 		return "", err
 	}
 	id, ok := findNode(v.Nodes, node)
+	if force && len(v.Nodes) == 0 { // local users can outlive the record of their publication
+		name, _, _ := strings.Cut(strings.ToLower(node), "@")
+		return node, p.forceUnpublish(ctx, volumeID, name+"@127.0.0.1") // only the name counts
+	}
 	if !ok {
 		where := "it is published to no node"
 		if len(v.Nodes) > 0 {
 			where = "it is published to " + strings.Join(v.Nodes, ", ")
 		}
 		return "", fault.New(fault.NotFound, "volume %s is not published to node %s: %s", volume.Printable(volumeID), volume.Printable(node), where)
+	}
+	if force {
+		return id, p.forceUnpublish(ctx, volumeID, id)
 	}
 	return id, p.Unpublish(ctx, volumeID, id)
 }

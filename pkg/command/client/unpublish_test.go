@@ -27,6 +27,10 @@ func (t *fakePublisher) Get(context.Context, string) (volume.Volume, error) {
 	return volume.Volume{Nodes: t.list}, t.err
 }
 
+func (*fakePublisher) forceUnpublish(context.Context, string, string) error {
+	return errors.New("forced without --force")
+}
+
 func (t *fakePublisher) Unpublish(_ context.Context, volumeID, nodeID string) error {
 	t.got = volumeID + " " + nodeID
 	return nil
@@ -41,7 +45,7 @@ func TestUnpublishFindsTheNode(t *testing.T) {
 	} {
 		for _, node := range given {
 			p := &fakePublisher{list: nodes}
-			id, err := unpublish(t.Context(), p, "v", node)
+			id, err := unpublish(t.Context(), p, "v", node, false)
 			if want == "" {
 				if !errors.Is(err, fault.NotFound) || p.got != "" || !strings.Contains(err.Error(), strings.Join(nodes, ", ")) {
 					t.Errorf("%q: %v, calls %q", node, err, p.got)
@@ -53,11 +57,11 @@ func TestUnpublishFindsTheNode(t *testing.T) {
 			}
 		}
 	}
-	if _, err := unpublish(t.Context(), &fakePublisher{}, "tank/v", "worker-1"); err == nil || !strings.Contains(err.Error(), "no node") {
+	if _, err := unpublish(t.Context(), &fakePublisher{}, "tank/v", "worker-1", false); err == nil || !strings.Contains(err.Error(), "no node") {
 		t.Errorf("published nowhere: %v", err)
 	}
 	gone := errors.New("volume tank/v does not exist")
-	if _, err := unpublish(t.Context(), &fakePublisher{err: gone}, "tank/v", "worker-1"); !errors.Is(err, gone) {
+	if _, err := unpublish(t.Context(), &fakePublisher{err: gone}, "tank/v", "worker-1", false); !errors.Is(err, gone) {
 		t.Errorf("no such volume: %v", err)
 	}
 }

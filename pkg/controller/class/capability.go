@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -92,4 +93,12 @@ func withCanonicalModes(caps []string) []string {
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
+}
+
+// MountOptionsOf returns the options with which a node mounts the volume, one in each item.
+func (p Params) MountOptionsOf(c volume.Capability) []string {
+	if len(c.MountFlags) > 0 {
+		return input.MountOptions(c.MountFlags...)
+	}
+	return input.MountOptions(p.MountOptions)
 }

@@ -47,7 +47,7 @@ func NormalizeValue(key, value string) string {
 		return cmp.Or(squashOptions[strings.ReplaceAll(word, "-", "_")], word)
 	case "mountOptions":
 		return strings.Join(input.MountOptions(strings.TrimSpace(value)), ",")
-	case "thin", ParamRebind:
+	case "thin", ParamRebind, ParamLocalAccess:
 		if b, ok := input.Bool(value); ok {
 			return strconv.FormatBool(b)
 		}

@@ -1,6 +1,7 @@
 package class
 
 import (
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -26,7 +27,7 @@ func IneffectiveProperties(properties map[string]string, encrypted bool) []strin
 	return list
 }
 
-// OwnProperties returns the properties that a parameter can set and that d does not inherit.
+// OwnProperties returns the properties that a parameter can set and that someone has chosen for d.
 func OwnProperties(d zfs.Dataset) map[string]string {
 	m := map[string]string{}
 	for name := range zfsProperties {
@@ -34,5 +35,15 @@ func OwnProperties(d zfs.Dataset) map[string]string {
 			m[name] = value
 		}
 	}
+	if HasAutomaticSync(d) {
+		delete(m, "sync")
+	}
 	return m
+}
+
+// HasAutomaticSync reports whether d has the sync=always that Tarn sets for a writer on the network.
+func HasAutomaticSync(d zfs.Dataset) bool {
+	value, _ := d.Own("sync")
+	mark, isMarked := d.Own(volume.PropSync)
+	return isMarked && mark == value
 }

@@ -12,18 +12,19 @@ import (
 
 // The parameters of a Policy. They are mutable, and are not part of the stored request.
 const (
-	ParamSnapshots = "snapshots"
-	ParamBackup    = "backup"
-	ParamBackups   = "backups"
-	ParamRebind    = "rebind"
+	ParamSnapshots   = "snapshots"
+	ParamBackup      = "backup"
+	ParamBackups     = "backups"
+	ParamRebind      = "rebind"
+	ParamLocalAccess = "localAccess"
 )
 
-var policyParameters = []string{ParamBackup, ParamBackups, ParamRebind, ParamSnapshots}
+var policyParameters = []string{ParamBackup, ParamBackups, ParamLocalAccess, ParamRebind, ParamSnapshots}
 
 // PolicyOff is the canonical value that clears a part of a Policy.
 const PolicyOff = "none"
 
-// Policy describes how the data of a volume is protected. The zero value turns everything off.
+// Policy describes how the data of a volume is protected and reached. The zero value turns everything off.
 type Policy struct {
 	Snapshots retention.Rule `json:"snapshots,omitzero"`
 	// Backup names a configured target.
@@ -32,7 +33,12 @@ type Policy struct {
 	Backups retention.Rule `json:"backups,omitzero"`
 	// Rebind gives the volume to the next claim with the same namespace and name.
 	Rebind bool `json:"rebind,omitempty"`
+	// LocalAccess lets the pods of the storage host use the volume without the network.
+	LocalAccess bool `json:"localAccess,omitempty"`
 }
+
+// Protects reports whether the policy has snapshots, backups or rebind.
+func (p Policy) Protects() bool { return p != Policy{LocalAccess: p.LocalAccess} }
 
 // BackupRule returns Backups or its default.
 func (p Policy) BackupRule() retention.Rule {
@@ -79,15 +85,20 @@ func (c PolicyChange) Apply(p Policy, of Params) (Policy, error) {
 	default:
 		p.Backup = name
 	}
-	if value, isSet := c[ParamRebind]; isSet {
-		if err := parseBool(ParamRebind, value, &p.Rebind); err != nil {
-			return Policy{}, err
-		}
+	if err := cmp.Or(c.setBool(ParamRebind, &p.Rebind), c.setBool(ParamLocalAccess, &p.LocalAccess)); err != nil {
+		return Policy{}, err
 	}
-	if of.Ephemeral && p != (Policy{}) {
+	if of.Ephemeral && p.Protects() {
 		return Policy{}, fault.New(fault.Invalid, "an ephemeral volume cannot have scheduled snapshots, backups or rebind: use a claim")
 	}
 	return p, nil
+}
+
+func (c PolicyChange) setBool(key string, to *bool) error {
+	if value, isSet := c[key]; isSet {
+		return parseBool(key, value, to)
+	}
+	return nil
 }
 
 func (c PolicyChange) setRule(key string, to *retention.Rule) (err error) {

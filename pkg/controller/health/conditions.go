@@ -122,7 +122,10 @@ func (ob *Observer) conditions(p *pool.Pool, rec *record.Volume, obs Observation
 			list = lost(report.MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.Dataset.Name, dir, want)
 		}
 	}
-	if !published {
+	if rec.LocalNode() != "" && !ob.publisher.Local().IsGranted(rec) && !ob.pools.IsLocked(rec.ID) {
+		return lost(report.NotExported, "the volume is published to node %s, but not granted to it", rec.LocalNode()), nil
+	}
+	if !published || rec.LocalNode() != "" {
 		return list, nil
 	}
 	if ob.cfg.Exporters[rec.Params.Protocol] == nil {

@@ -116,6 +116,7 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 	}
 	st, exists := tables[e.Protocol].ByUUID[r.ExportID]
 	e.Clients = append(e.Clients, st.Clients...)
+	e.Access = ob.publisher.Local().Describe(r)
 	e.Export = ob.ExportState(p, r, tables[e.Protocol], st, exists)
 	return e
 }
@@ -132,6 +133,8 @@ func backupOf(r *record.Volume) report.Backup {
 func (ob *Observer) ExportState(p *pool.Pool, r *record.Volume, table publish.Table, st export.Status, exists bool) string {
 	published := len(r.Publications) > 0
 	switch {
+	case r.Err == nil && r.LocalNode() != "" && ob.publisher.Local().IsGranted(r):
+		return report.ExportOpen
 	case r.Err != nil || published && (table.Err != nil || ob.cfg.Exporters[r.Params.Protocol] == nil):
 		return report.ExportUnknown
 	case !published && exists:

@@ -47,7 +47,7 @@ type DrainRequest struct {
 	// Timeout limits the wait for running calls, and then the wait for the nodes.
 	Timeout time.Duration `json:"timeout"`
 	// Force continues the drain even if some nodes do not acknowledge it, or if some keys could not
-	// be loaded again.
+	// be loaded again. It also kills the users of local volumes.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -87,6 +87,9 @@ func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, po
 		return nil, fmt.Errorf("%w; the pool was not drained", err)
 	}
 	for _, p := range fresh {
+		if err := m.checkNoLocalUse(r, p, nil); err != nil {
+			return nil, fmt.Errorf("%w; the pool was not drained", err)
+		}
 		p.ReadGUID(ctx)
 	}
 	records, err := m.quiesce(ctx, r, found, nodes, progress)
@@ -98,6 +101,14 @@ func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, po
 	}
 	progress("removing the exports")
 	return records, nil
+}
+
+// checkNoLocalUse refuses a pool with local pods, unless the drain may kill them.
+func (m *Mover) checkNoLocalUse(r DrainRequest, p *pool.Pool, records []*record.Volume) error {
+	if r.Force {
+		return nil
+	}
+	return m.publisher.Local().CheckMovable(p, records)
 }
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
@@ -172,6 +183,9 @@ func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, 
 		if err != nil {
 			return nil, err
 		}
+		if err := m.checkNoLocalUse(r, m.pools.Find(name), list); err != nil {
+			return nil, err
+		}
 		records = append(records, list...)
 		if users[name], err = subscribedUsers(ctx, r, name, list, nodes, progress); err != nil {
 			return nil, err
@@ -201,7 +215,7 @@ func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, 
 func subscribedUsers(ctx context.Context, r DrainRequest, name string, volumes []*record.Volume, nodes Followers, progress func(string)) ([]string, error) {
 	var users []string
 	for _, rec := range volumes {
-		users = append(users, rec.Nodes()...)
+		users = append(users, rec.NetworkNodes()...)
 	}
 	users = slices.Compact(slices.Sorted(slices.Values(users)))
 	wait, cancel := context.WithTimeout(ctx, min(stageTime, r.Timeout))
@@ -257,13 +271,18 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 			uuids[r.ExportID] = true
 		}
 	}
+	var evictions errgroup.Group
 	for _, p := range pools {
 		p.MarkUnserved()
+		evictions.Go(func() error { return m.publisher.Local().EvictAll(ctx, p, records) })
 	}
 	for _, protocol := range m.publisher.Protocols() {
 		if err := m.removeExports(ctx, pools, protocol, func(st export.Status) bool { return !sources[st.Source] && !uuids[st.UUID] }); err != nil {
-			return err
+			return errors.Join(err, evictions.Wait())
 		}
+	}
+	if err := evictions.Wait(); err != nil {
+		return err
 	}
 	if len(dirs) > 0 {
 		if err := m.cfg.Movable.ReleasePool(ctx, slices.Collect(maps.Values(dirs))); err != nil {

@@ -27,7 +27,7 @@ func (m *Mover) WhileDrained(ctx context.Context, r DrainRequest, nodes Follower
 }
 
 // Withdraw removes the exports and mounts of a pool that has become a standby. It does not wait for
-// the nodes, because their writes to this copy would be lost.
+// the nodes, because their writes to this copy would be lost. For the same reason, it kills the users of local volumes.
 func (m *Mover) Withdraw(ctx context.Context, p *pool.Pool) error {
 	pools := []*pool.Pool{p}
 	wait, cancel := context.WithTimeout(ctx, m.pools.ListTimeout(p.Name))
@@ -36,6 +36,8 @@ func (m *Mover) Withdraw(ctx context.Context, p *pool.Pool) error {
 	records, err := p.ListVolumes(ctx)
 	if err == nil {
 		err = m.release(ctx, pools, records)
+	} else {
+		err = errors.Join(err, m.publisher.Local().EvictAll(ctx, p, nil))
 	}
 	return errors.Join(cmp.Or(late, err), m.pools.AdmitCalls(pools))
 }

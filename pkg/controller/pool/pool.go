@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -105,7 +104,7 @@ func (p *Pool) setKnownVolumes(list []*record.Volume) {
 	var protected []*record.Volume
 	for i, r := range list {
 		ids[i] = r.ID
-		if r.Policy != (class.Policy{}) || r.PolicyErr != nil || len(record.ReadSavepoints(r.Dataset).Kept) > 0 {
+		if r.Policy.Protects() || r.PolicyErr != nil || len(record.ReadSavepoints(r.Dataset).Kept) > 0 {
 			protected = append(protected, r)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -23,17 +22,13 @@ func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Ex
 			return nil, nil // the mountpoint is "none" or "legacy", which EnsureMounted rejects
 		}
 	}
-	options := c.MountFlags
-	if len(options) == 0 {
-		options = []string{r.Params.MountOptions}
-	}
-	return e.Contact(ctx, v, export.Client{Node: node, CHAP: p.CHAP, MountOptions: input.MountOptions(options...)})
+	return e.Contact(ctx, v, export.Client{Node: node, CHAP: p.CHAP, MountOptions: r.Params.MountOptionsOf(c)})
 }
 
 // CheckContact returns an error if a setting or the kernel of this host would keep nodes from a published disk.
 func (pb *Publisher) CheckContact(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	e := pb.cfg.Exporters[r.Params.Protocol]
-	if e == nil || r.Params.Kind() != volume.Disk || len(r.Publications) == 0 {
+	if e == nil || r.Params.Kind() != volume.Disk || len(r.NetworkNodes()) == 0 {
 		return nil
 	}
 	_, err := contactFor(ctx, p, r, e, volume.NodeID{Name: r.Nodes()[0]}, volume.Capability{})
@@ -45,6 +40,9 @@ func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, form
 	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}
 	if r.Params.Kind() == volume.Disk {
 		c.Format, c.Zeroed, c.Root, c.Multipath = format.rule, format.isZeroed, r.NewRoot(), p.Multipath
+	}
+	if pub.IsLocal() {
+		c.Dataset, c.Multipath = r.Dataset.Name, false
 	}
 	m := c.Map()
 	maps.Copy(m, contact)

@@ -45,7 +45,7 @@ func desiredExport(r *record.Volume, base string) (DesiredExport, error) {
 		return DesiredExport{}, r.Err
 	}
 	w := DesiredExport{Dataset: r.Dataset.Name, Protocol: r.Params.Protocol, Export: exportBelow(base, r)}
-	for _, name := range r.Nodes() {
+	for _, name := range r.NetworkNodes() {
 		g, err := GrantOf(r, name)
 		if err != nil {
 			return DesiredExport{}, err

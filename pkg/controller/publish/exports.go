@@ -74,7 +74,7 @@ func (pb *Publisher) enabled(protocols []string) []export.Exporter {
 
 // UsesCredentials reports whether an enabled protocol needs a password from each node.
 func (pb *Publisher) UsesCredentials() bool {
-	return slices.ContainsFunc(pb.Protocols(), func(name string) bool { return volume.ProtocolNamed(name).Credentials })
+	return !pb.IsLocalOnly() && slices.ContainsFunc(pb.Protocols(), func(name string) bool { return volume.ProtocolNamed(name).Credentials })
 }
 
 // LiveClients returns the addresses of the clients that might be using a filesystem. It consults

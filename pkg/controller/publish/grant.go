@@ -22,15 +22,21 @@ func (pb *Publisher) MountAndExport(ctx context.Context, p *pool.Pool, r *record
 	return pb.EnsureExport(ctx, p, r, e)
 }
 
-// EnsureExport updates the volume's export to match its publications. A filesystem must already be
+// EnsureExport updates the volume's export or grant to match its publications. A filesystem must already be
 // mounted.
 func (pb *Publisher) EnsureExport(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter) error {
+	r, err := pb.dropIfMoved(ctx, p, r)
+	if err != nil {
+		return err
+	}
 	v := exportOf(p, r)
-	var err error
 	if v.Grants, err = pb.grants(p, r); err != nil {
 		return err
 	}
 	pb.pools.Publications().Update(r)
+	if err := pb.ensureGrant(ctx, p, r, e); err != nil || r.LocalNode() != "" {
+		return err
+	}
 	return e.Ensure(ctx, v)
 }
 
@@ -52,7 +58,7 @@ func (pb *Publisher) ResizeExport(ctx context.Context, r *record.Volume, sizeByt
 // CHAP credentials are missing, or it was removed, the node is omitted and gets no access.
 func (pb *Publisher) grants(p *pool.Pool, r *record.Volume) ([]export.Grant, error) {
 	var list []export.Grant
-	for _, name := range slices.DeleteFunc(r.Nodes(), pb.isRemoved) {
+	for _, name := range slices.DeleteFunc(r.NetworkNodes(), pb.isRemoved) {
 		g, err := GrantOf(r, name)
 		if err != nil {
 			return nil, err

@@ -127,7 +127,7 @@ func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent
 func (pb *Publisher) publishesDisk(ctx context.Context, p *pool.Pool) (bool, error) {
 	records, err := p.ListVolumes(ctx)
 	return slices.ContainsFunc(records, func(r *record.Volume) bool {
-		return r.Dataset.Type() != zfs.Filesystem && (r.Err != nil || len(r.Publications) > 0)
+		return r.Dataset.Type() != zfs.Filesystem && (r.Err != nil || len(r.NetworkNodes()) > 0)
 	}), err
 }
 

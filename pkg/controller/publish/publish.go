@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -43,6 +44,9 @@ func (pb *Publisher) Publish(ctx context.Context, r Request) (map[string]string,
 	return op.Get(ctx, pb.pools.Change(op.Spec{What: "ControllerPublishVolume"}, id), func(ctx context.Context) (map[string]string, error) {
 		p, rec, err := pb.pools.Load(ctx, id, pool.OnlyUsable)
 		if err != nil {
+			return nil, err
+		}
+		if rec, err = pb.dropIfMoved(ctx, p, rec); err != nil {
 			return nil, err
 		}
 		return pb.publish(ctx, p, rec, node, r)
@@ -79,6 +83,10 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if have := rec.Publications[node.Name].Mode; have.Canonical() == wanted.Mode.Canonical() {
 		wanted.Mode = have // use the stored mode, so that a repeated request returns the same publish context
 	}
+	var err error
+	if wanted.Way, err = pb.wayFor(ctx, p, rec, node, req.Capability); err != nil {
+		return nil, err
+	}
 	if err := rec.CheckPublication(node.Name, wanted); err != nil {
 		return nil, err
 	}
@@ -86,7 +94,10 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err := pb.checkParentForPublish(ctx, p, rec, !repeated && !wanted.IsReadOnly()); err != nil {
 		return nil, err
 	}
-	contact, err := contactFor(ctx, p, rec, exporter, node, req.Capability)
+	contact := access.Contact(p, rec)
+	if !wanted.IsLocal() {
+		contact, err = contactFor(ctx, p, rec, exporter, node, req.Capability)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -100,19 +111,13 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	} else if err != nil {
 		return nil, err
 	}
-	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
-	// publication of a disk as proof that the pool has already used a master key.
-	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {
-		return nil, err
+	if wanted.IsLocal() {
+		err = pb.dropAutomaticSync(ctx, rec)
+	} else {
+		err = pb.prepareExport(ctx, p, rec, node.Name, req.Secrets)
 	}
-	if rec.Params.HasCredentials() && p.CHAP == volume.CHAPSecrets {
-		c, err := chap.FromSecrets(req.Secrets)
-		if err != nil {
-			return nil, err
-		}
-		if err := pb.cfg.Secrets.Put(rec.UUID, node.Name, c); err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return nil, err
 	}
 	format, learned, err := pb.formatRule(ctx, rec, node.Name, wanted)
 	if err != nil {
@@ -122,7 +127,8 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		rec.FilesystemID = volume.NewUUID() // no node has a file handle yet
 		learned = append(learned, record.FilesystemIDSetting(rec.FilesystemID, rec.UUID))
 	}
-	if rec.Publications[node.Name] != wanted {
+	// An interrupted `zfs set` can have stored the publication without sync=always.
+	if rec.Publications[node.Name] != wanted || wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0 {
 		setting, err := wanted.Setting(node.Name)
 		if err != nil {
 			return nil, err
@@ -140,6 +146,30 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		return nil, err
 	}
 	return publishContext(p, rec, wanted, format, contact), nil
+}
+
+// prepareExport runs the steps that precede a publication over the network.
+func (pb *Publisher) prepareExport(ctx context.Context, p *pool.Pool, rec *record.Volume, node string, secrets map[string]string) error {
+	if len(rec.Publications) == 0 { // both targets would export a zvol that a local process has open
+		if err := pb.cfg.Local.EnsureUnused(ctx, p, rec); err != nil {
+			return err
+		}
+	}
+	// Without a master key, fail before the publication is stored. EarlierKeyUser treats any
+	// publication of a disk as proof that the pool has already used a master key.
+	if _, err := pb.MasterKeyOf(p); err != nil && rec.Params.HasCredentials() {
+		return err
+	}
+	if rec.Params.HasCredentials() && p.CHAP == volume.CHAPSecrets {
+		c, err := chap.FromSecrets(secrets)
+		if err != nil {
+			return err
+		}
+		if err := pb.cfg.Secrets.Put(rec.UUID, node, c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // storePublication writes the ZFS property that records a publication. The same command

@@ -7,6 +7,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export"
@@ -23,10 +24,12 @@ type Config struct {
 	NodeNetworks []netip.Prefix
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
-	ZFS       pool.ZFS
-	Host      pool.Host
-	Secrets   SecretStore
-	Log       logrus.FieldLogger
+	// Local is nil if the host offers no local access.
+	Local   *access.Local
+	ZFS     pool.ZFS
+	Host    pool.Host
+	Secrets SecretStore
+	Log     logrus.FieldLogger
 }
 
 // Publisher gives nodes access to volumes, and revokes it.

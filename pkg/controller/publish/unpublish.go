@@ -18,8 +18,18 @@ import (
 // nodeID means all nodes. Unpublish succeeds if the volume is not published to the node.
 // Nodes are matched by name only, because the addresses in nodeID might be outdated.
 //
-// Unpublish returns fault.NotFound if the volume does not exist or the node ID is invalid.
+// Unpublish returns fault.NotFound if the volume does not exist or the node ID is invalid. It returns
+// fault.Precondition while a process on this host can use a local volume.
 func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) error {
+	return pb.lockAndUnpublish(ctx, volumeID, nodeID, false)
+}
+
+// ForceUnpublish is like Unpublish, but kills the processes that use a local volume.
+func (pb *Publisher) ForceUnpublish(ctx context.Context, volumeID, nodeID string) error {
+	return pb.lockAndUnpublish(ctx, volumeID, nodeID, true)
+}
+
+func (pb *Publisher) lockAndUnpublish(ctx context.Context, volumeID, nodeID string, force bool) error {
 	id, err := pb.pools.ParseVolumeID(volumeID)
 	if err != nil {
 		return err
@@ -36,7 +46,7 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 			return nil // another volume has the same UUID and owns the export, so there is nothing to revoke
 		}
 		if fault.Kind(err) == fault.Precondition {
-			return pb.unpublishDamaged(ctx, id, node.Name, err)
+			return pb.unpublishDamaged(ctx, id, node.Name, force, err)
 		}
 		if err != nil {
 			return err
@@ -45,7 +55,7 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 		if nodeID != "" {
 			nodes = []string{node.Name}
 		}
-		if err := pb.unpublish(ctx, p, rec, nodes); err != nil {
+		if err := pb.unpublish(ctx, p, rec, nodes, force); err != nil {
 			return err
 		}
 		pb.keys.RelockOrLog(ctx, rec)
@@ -56,7 +66,7 @@ func (pb *Publisher) Unpublish(ctx context.Context, volumeID, nodeID string) err
 // Revoke ends all publications of a valid volume, and removes any leftover export. The caller must have locked the volume.
 func (pb *Publisher) Revoke(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	nodes := r.Nodes()
-	err := pb.unpublish(ctx, p, r, nodes)
+	err := pb.unpublish(ctx, p, r, nodes, false)
 	if err == nil && len(nodes) > 0 { // a relock lists the whole pool
 		pb.keys.RelockOrLog(ctx, r)
 	}
@@ -68,7 +78,7 @@ func (pb *Publisher) Revoke(ctx context.Context, p *pool.Pool, r *record.Volume)
 //
 // The export of such a volume can only be removed as a whole. If the volume is also published to
 // another node, unpublishDamaged therefore changes nothing and returns why.
-func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node string, why error) error {
+func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node string, force bool, why error) error {
 	p, r, err := pb.pools.LoadForRemoval(ctx, id)
 	if err != nil {
 		return err
@@ -85,6 +95,9 @@ func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node st
 	if err := pb.Unexport(ctx, p, r); err != nil {
 		return err
 	}
+	if err := pb.cfg.Local.Release(ctx, p, r, force); err != nil {
+		return err
+	}
 	clear(r.Publications)
 	return pb.removePublications(ctx, p, r, nodes, nodes)
 }
@@ -92,10 +105,13 @@ func (pb *Publisher) unpublishDamaged(ctx context.Context, id volume.ID, node st
 // unpublish first revokes the nodes' access, and then removes the ZFS properties that record
 // the publications. If the call is interrupted between these steps, the properties still
 // exist, so a retry can finish the work.
-func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volume, nodes []string) error {
+func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volume, nodes []string, force bool) error {
 	exporter := pb.cfg.Exporters[r.Params.Protocol]
 	if exporter == nil {
 		return ProtocolDisabledError("volume "+r.ID.String(), r.Params.Protocol)
+	}
+	if err := pb.releaseLocal(ctx, p, r, nodes, force); err != nil {
+		return err
 	}
 	var gone []string
 	for _, n := range nodes {

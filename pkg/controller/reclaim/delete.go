@@ -80,6 +80,9 @@ func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if err := rc.publisher.Unexport(ctx, p, r); err != nil {
 		return err
 	}
+	if err := rc.publisher.Local().EnsureUnused(ctx, p, r); err != nil {
+		return err
+	}
 	if keep, known := r.Retention(); keep > 0 || !known {
 		return rc.destroyer.RemoveDataset(ctx, p, r, rc.bin.Put)
 	}

@@ -77,8 +77,8 @@ func (r *pass) outcomes(records []*record.Volume) map[string]outcome {
 	for _, rec := range records {
 		o := all[rec.Params.Protocol]
 		switch {
-		case len(rec.Publications) == 0:
-			// Ignore an unpublished volume even if unlocking it failed, because no node waits for it.
+		case len(rec.NetworkNodes()) == 0:
+			// Ignore an unpublished or local volume even if unlocking it failed, because no node waits for it.
 		case r.exportErrs[rec.UUID] != nil:
 			o.failed++
 		default:

@@ -87,7 +87,7 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		return false
 	}
 	r, ours := e.p.ReadChild(d)
-	if !ours || r.Err != nil || exporters[r.Params.Protocol] == nil || len(r.Publications) == 0 || r.IsEncrypted() {
+	if !ours || r.Err != nil || exporters[r.Params.Protocol] == nil || len(r.NetworkNodes()) == 0 || r.IsEncrypted() {
 		return false
 	}
 	e.mu.Lock()

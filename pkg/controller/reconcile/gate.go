@@ -23,7 +23,7 @@ func (rc *Reconciler) closeGates(ctx context.Context, p *pool.Pool, protocols []
 // that a call is changing, so that a pool's first publication is not delayed.
 func (rc *Reconciler) awaitedProtocols(records []*record.Volume) (list []string) {
 	for _, r := range records {
-		if len(r.Publications) > 0 && !slices.Contains(list, r.Params.Protocol) && !rc.pools.HasChanged(r.ID) && !rc.pools.IsLocked(r.ID) {
+		if len(r.Publications) > 0 && r.LocalNode() == "" && !slices.Contains(list, r.Params.Protocol) && !rc.pools.HasChanged(r.ID) && !rc.pools.IsLocked(r.ID) {
 			list = append(list, r.Params.Protocol)
 		}
 	}

@@ -84,7 +84,7 @@ func (rc *Reconciler) wasCorrect(state *pass, protocol string) bool {
 	table, published := state.before[protocol], 0
 	for _, p := range rc.pools.All() {
 		for _, rec := range state.records[p.Name] {
-			if len(rec.Publications) == 0 || rec.Params.Protocol != protocol {
+			if len(rec.Publications) == 0 || rec.LocalNode() != "" || rec.Params.Protocol != protocol {
 				continue
 			}
 			st, exists := table.ByUUID[rec.ExportID]

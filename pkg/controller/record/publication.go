@@ -18,6 +18,33 @@ type Publication struct {
 	// ReadOnly is the readonly flag of the publish request. Even if it is false, Mode can forbid
 	// writes; see IsReadOnly.
 	ReadOnly bool `json:"readonly"`
+	Way
+}
+
+// Way records how a node reaches a volume. It is chosen once for each publication, and is zero without local access.
+type Way struct {
+	// Host identifies the machine and the copy of the pool that the node uses directly. It is empty for the network.
+	Host string `json:"local,omitempty"`
+	// WhyNetwork is the reason why a volume with local access uses the network.
+	WhyNetwork string `json:"whyNetwork,omitempty"`
+}
+
+// IsLocal reports whether the node uses the volume without an export.
+func (w Way) IsLocal() bool { return w.Host != "" }
+
+// LocalNode returns the name of the node with a local publication, or "". Such a volume has no other publication.
+func (r *Volume) LocalNode() string {
+	for name, p := range r.Publications {
+		if p.IsLocal() {
+			return name
+		}
+	}
+	return ""
+}
+
+// NetworkNodes returns the sorted names of the nodes that need an export.
+func (r *Volume) NetworkNodes() []string {
+	return slices.DeleteFunc(r.Nodes(), func(name string) bool { return r.Publications[name].IsLocal() })
 }
 
 // IsReadOnly reports whether the flag or the access mode prevents writes.
@@ -51,7 +78,7 @@ func (r *Volume) CheckPublication(node string, wanted Publication) error {
 			continue
 		}
 		have := r.Publications[other]
-		if !have.Mode.MultiNode() || !wanted.Mode.MultiNode() {
+		if !have.Mode.MultiNode() || !wanted.Mode.MultiNode() || have.IsLocal() || wanted.IsLocal() {
 			return fault.New(fault.Precondition, "volume %s is published to node %s (%s): unpublish it there first", r.ID, other, have.Mode)
 		}
 		if !wanted.IsReadOnly() && !have.IsReadOnly() && (wanted.Mode == volume.MultiNodeSingleWriter || have.Mode == volume.MultiNodeSingleWriter) {

@@ -4,11 +4,12 @@ import "github.com/tarn-csi/tarn/pkg/volume"
 
 // Protection is one row of `tarn protect`. A parameter that is off is empty.
 type Protection struct {
-	Owner     volume.Owner `json:"owner"`
-	Volume    string       `json:"volume"`
-	Snapshots string       `json:"snapshots"`
-	Backup    string       `json:"backup"`
-	Backups   string       `json:"backups"`
-	Rebind    bool         `json:"rebind"`
-	Warning   string       `json:"warning,omitempty"`
+	Owner       volume.Owner `json:"owner"`
+	Volume      string       `json:"volume"`
+	Snapshots   string       `json:"snapshots"`
+	Backup      string       `json:"backup"`
+	Backups     string       `json:"backups"`
+	Rebind      bool         `json:"rebind"`
+	LocalAccess bool         `json:"localAccess,omitempty"`
+	Warning     string       `json:"warning,omitempty"`
 }

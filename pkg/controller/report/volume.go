@@ -45,12 +45,26 @@ type Entry struct {
 	Clients    []string           `json:"clients"`
 	Conditions []volume.Condition `json:"conditions"`
 	Backup     Backup             `json:"backup,omitzero"`
+	Access     Access             `json:"access,omitzero"`
 	// MissingFiles names the files that the volume's restore has left out.
 	MissingFiles string `json:"missingFiles,omitempty"`
 	// Created is the time of the dataset, and Schedule the parameter snapshots. Only an inventory has them.
 	Created  time.Time `json:"-"`
 	Schedule string    `json:"-"`
 }
+
+// Access describes how nodes reach a volume with local access. It is zero for other and for unpublished volumes.
+type Access struct {
+	// Way is WayLocal or WayNetwork.
+	Way    string `json:"way"`
+	Reason string `json:"reason"`
+}
+
+// Values of Access.Way.
+const (
+	WayLocal   = "local"
+	WayNetwork = "network"
+)
 
 // Nodes returns the node names without their addresses.
 func (e Entry) Nodes() []string {

@@ -2,10 +2,12 @@ package rollback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -112,6 +114,11 @@ func (rv *Reverter) checkUnpublished(ctx context.Context, s state) (string, erro
 	r := s.volume
 	if nodes := r.Nodes(); len(nodes) > 0 {
 		return fmt.Sprintf("it is published to %s: stop its pods, and wait until its VolumeAttachments are gone", report.JoinNames(nodes)), nil
+	}
+	if err := rv.cfg.Local.CheckUnused(s.pool, r); errors.Is(err, fault.Precondition) {
+		return err.Error(), nil
+	} else if err != nil {
+		return "", err
 	}
 	exporter := rv.cfg.Exporters[r.Params.Protocol]
 	if exporter == nil {

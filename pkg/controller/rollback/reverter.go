@@ -5,6 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -17,6 +18,7 @@ type Config struct {
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
 	Host      pool.Host
+	Local     *access.Local
 }
 
 // Reverter plans, applies and finishes rollbacks.

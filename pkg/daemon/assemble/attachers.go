@@ -34,6 +34,9 @@ var nodeProtocols = map[string]nodeProtocol{
 // Attachers returns the attachers of the enabled protocols, by name.
 func Attachers(c config.Config, nodeName string, runner *run.Runner) (map[string]attach.Attacher, error) {
 	attachers := map[string]attach.Attacher{}
+	if c.LocalOnly {
+		return attachers, nil
+	}
 	for _, protocol := range c.Protocols {
 		a, err := nodeProtocols[protocol].attacher(c, nodeName, runner)
 		if err != nil {

@@ -41,7 +41,8 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	if err != nil {
 		return nil, err
 	}
-	exporters, err := newExporters(c, client, runner, log, passive)
+	zvols := newOpener(client, runner, log)
+	exporters, err := newExporters(c, zvols, runner, log, passive)
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +77,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		ManagedKey:        c.MasterKeySecret != "" && !passive,
 		NodeNetworks:      networks,
 		Exporters:         exporters,
+		Local:             newLocal(c, zvols, runner, log),
 		KMS:               clients,
 		BackupTargets:     c.Backup.Names(),
 		ZFS:               client,

@@ -14,21 +14,25 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/export/nvmet"
+	"github.com/tarn-csi/tarn/pkg/export/offline"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // newExporters returns the exporters of the enabled protocols.
-func newExporters(c config.Config, client *zfs.Client, runner *run.Runner, log logrus.FieldLogger, passive bool) (map[string]export.Exporter, error) {
+func newExporters(c config.Config, zvols *zvol.Opener, runner *run.Runner, log logrus.FieldLogger, passive bool) (map[string]export.Exporter, error) {
 	naming, err := c.Naming()
 	if err != nil {
 		return nil, err
 	}
-	zvols := zvol.NewOpener(log)
-	zvols.Recreate = zvol.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore
-	zvols.TriggerUdev = zvol.TriggerUnlinkedZvols
 	exporters := map[string]export.Exporter{}
+	if c.LocalOnly {
+		for _, protocol := range c.Protocols {
+			exporters[protocol] = offline.Exporter{}
+		}
+		return exporters, nil
+	}
 	if c.Serves(volume.NFS) {
 		exporters[volume.NFS] = nfsd.New(runner, nfsd.HostPaths, naming.BaseIQN(), log)
 	}
@@ -49,4 +53,11 @@ func newExporters(c config.Config, client *zfs.Client, runner *run.Runner, log l
 		})
 	}
 	return exporters, nil
+}
+
+func newOpener(client *zfs.Client, runner *run.Runner, log logrus.FieldLogger) *zvol.Opener {
+	zvols := zvol.NewOpener(log)
+	zvols.Recreate = zvol.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore
+	zvols.TriggerUdev = zvol.TriggerUnlinkedZvols
+	return zvols
 }

@@ -82,7 +82,7 @@ var commands = []command{
 	{path: "clone", operands: "CLAIM SNAPSHOT", short: "Make a new volume from a scheduled snapshot",
 		passed: "as full storage-class", own: "apply", traits: live, run: (*call).clone},
 	{path: "protect", operands: "[CLAIM...]", short: "Show or set the snapshots, backups and rebind of volumes",
-		passed: "all snapshots backup backups rebind" + formats, scope: givenNamespace, traits: live},
+		passed: "all snapshots backup backups rebind local-access" + formats, scope: givenNamespace, traits: live},
 	{path: "backup password", short: "Print a random password for a new repository", traits: inOldRouter},
 	{path: "backup init", short: "Create the repository of a target", passed: "target host" + formats},
 	{path: "backup run", operands: "[CLAIM...]", short: "Back up volumes now", passed: "target host" + formats, scope: givenNamespace, traits: live},

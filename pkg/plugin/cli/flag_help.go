@@ -38,6 +38,7 @@ var flagHelp = map[string]string{
 	"port":           "local `PORT` (default: a free port)",
 	"problems":       "list only the volumes that have a problem",
 	"pv-yaml":        "print the PersistentVolumes of all namespaces",
+	"local-access":   "use no network on the storage host, from the next attachment; --local-access=false turns that off",
 	"rebind":         "give the volume to the next claim with its name; --rebind=false turns that off",
 	"recursive":      "also list the subdirectories",
 	"role":           "`ROLE` of the machine: host, node or router",

@@ -134,7 +134,7 @@ func (s Pool) CheckReady(ctx context.Context, volumes []*record.Volume) (err err
 		if s.Pool.CHAP != volume.CHAPSecrets || !r.Params.HasCredentials() {
 			continue
 		}
-		for _, node := range r.Nodes() {
+		for _, node := range r.NetworkNodes() {
 			if stored, err := publisher.AddCredentials(s.Pool, r, &export.Grant{Node: node}); !stored {
 				return cmp.Or(err, fault.New(fault.Precondition, "the standby's host lacks the password of volume %s: copy the folder chap of the state directory there", r.ID))
 			}
@@ -159,6 +159,9 @@ func (s Pool) Subscribers() []string { return s.Directory.Subscribers(s.Pool.Nam
 
 // Objections does not pause any I/O.
 func (s Pool) Objections(ctx context.Context, nodes []string) []string {
+	if err := s.Controller.Publisher().Local().CheckMovable(s.Pool, nil); err != nil {
+		return []string{err.Error()}
+	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	return s.Directory.Objections(ctx, s.Pool.Name, nodes)

@@ -1,0 +1,22 @@
+package assemble
+
+import (
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
+)
+
+// Fence returns the part of local access that the controller and the node service share.
+func Fence(c config.Config, runner *run.Runner, log logrus.FieldLogger) fence.Fence {
+	return fence.Fence{Grants: grant.Store{Dir: c.GrantDir()}, Runner: runner, Log: log}
+}
+
+func newLocal(c config.Config, zvols *zvol.Opener, runner *run.Runner, log logrus.FieldLogger) *access.Local {
+	machine := access.Linux{Fence: Fence(c, runner, log), Zvols: zvols}
+	return &access.Local{IsOnlyWay: c.LocalOnly, Grants: machine.Grants, Machine: machine}
+}

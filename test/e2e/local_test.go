@@ -1,0 +1,130 @@
+//go:build guest
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
+)
+
+func (l *testVolume) reattach(isLocal bool) {
+	l.t.Helper()
+	l.stopPod()
+	tarn(l.t, "protect", l.id, fmt.Sprint("--local-access=", isLocal))
+	if l.up(); l.isLocal() != isLocal {
+		l.t.Fatalf("with localAccess %t, the pod has %+v", isLocal, l.targetMount())
+	}
+}
+
+func (l *testVolume) wantSync(want string) {
+	l.t.Helper()
+	got := strings.Fields(realhost.Sh(l.t, "zfs", "get", "-H", "-o", "value,source", "sync", l.datasetName()))
+	if l.kind.protocol() != "nfs" && strings.Join(got, " ") != want {
+		l.t.Errorf("sync is %v, want %s", got, want)
+	}
+}
+
+func TestLocalVolumeKeepsItsFeatures(t *testing.T) {
+	startPlugins(t)
+	for _, k := range kinds {
+		t.Run(k.word(), func(t *testing.T) {
+			v := nearby(t, k.withKey(), "relock", "onUnpublish")
+			v.up()
+			v.wantSync("standard default")
+			v.writeSynced("local")
+			withoutDaemon(t, func() { realhost.Sh(t, "rm", "-r", host.Daemon.Dir+"/state/node") })
+			v.expandTo(2 * k.sizeBytes)
+			must[*csi.NodeExpandVolumeResponse](t, "NodeExpandVolume")(nodeV1().NodeExpandVolume(deadline(t), &csi.NodeExpandVolumeRequest{
+				VolumeId: v.id, VolumePath: v.target(), CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * k.sizeBytes}}))
+			stats := must[*csi.NodeGetVolumeStatsResponse](t, "NodeGetVolumeStats")(nodeV1().NodeGetVolumeStats(deadline(t), &csi.NodeGetVolumeStatsRequest{VolumeId: v.id, VolumePath: v.target()}))
+			if total := stats.GetUsage()[0].GetTotal(); total <= k.sizeBytes || total > 2*k.sizeBytes {
+				t.Errorf("the expanded volume has %d bytes", total)
+			}
+			if e := inventory(t)[v.id]; e.Access.Way != report.WayLocal || e.Export != report.ExportOpen || len(e.Conditions)+len(e.Clients) > 0 {
+				t.Errorf("tarn volumes shows %+v", e)
+			}
+			wantOutput(t, "volumes", "ACCESS", "local")
+			wantOutput(t, "describe "+v.id, "local, because node node-1 is the storage host")
+
+			clone := createV1(t, v.kind, "clone", 2*k.sizeBytes, fromVolume(v.id), map[string]string{"localAccess": "true"}).temporary()
+			clone.up()
+			clone.wantPodSees("local", k.sizeBytes)
+			clone.down()
+
+			v.reattach(false)
+			v.wantSync("always local")
+			v.wantPodSees("local", k.sizeBytes)
+			v.writeSynced("other")
+			v.reattach(true)
+			v.wantSync("standard default")
+			v.wantPodSees("other", k.sizeBytes)
+			if v.stopPod(); v.zfsProperty("keystatus") != "unavailable" {
+				t.Error("the volume was not locked")
+			}
+		})
+	}
+}
+
+func TestLocalReadOnlyStaysReadOnly(t *testing.T) {
+	eachLocalKind(t, func(t *testing.T, k kind) {
+		v := nearby(t, k)
+		v.up()
+		v.writeSynced("kept")
+		v.stopPod()
+		writable := v.stageRequest()
+		v.info = must[map[string]string](t, "publish")(v.tryPublish(v.node, true))
+		_, err := nodeV0().NodeStageVolume(deadline(t), writable)
+		wantFailure(t, err, "grants local access")
+		v.stage()
+		v.nodePublish()
+		if os.WriteFile(v.data(), []byte("lost"), 0o600) == nil || !v.isLocal() {
+			t.Errorf("the pod can write to %+v", v.targetMount())
+		}
+		v.wantPodSees("kept", 0)
+		v.unpublish() // the protection must end even without the node
+		v.reattach(false)
+		v.writeSynced("next")
+	})
+}
+
+func TestLocalMountIsIndependentOfThePool(t *testing.T) {
+	v := nearby(t, kinds[0], "mountOptions", "nfsvers=4.2,noexec")
+	v.publish()
+	realhost.Sh(t, "mount", "--make-shared", v.info["share"])
+	v.up()
+	if options := v.targetMount().Options; !v.isLocal() || slices.Contains(options, "nosuid") || slices.Contains(options, "nodev") || !slices.Contains(options, "noexec") {
+		t.Errorf("the pod has %+v", v.targetMount())
+	}
+	realhost.Sh(t, "mount", "--mkdir", "-t", "tmpfs", "none", v.target()+"/own")
+	if realhost.Run("mountpoint", v.info["share"]+"/own") == nil {
+		t.Error("the pod's mount has appeared in the pool")
+	}
+	v.unpublish()
+}
+
+// A pod with hostUsers: false gets such a mount.
+func TestLocalVolumeCanBeIDMapped(t *testing.T) {
+	if strings.HasPrefix(realhost.Sh(t, "zfs", "version"), "zfs-2.1.") {
+		t.Skip("ID-mapped mounts need OpenZFS 2.2: set TARN_IMAGE=trixie")
+	}
+	for _, k := range kinds[:2] {
+		v := nearby(t, k)
+		v.up()
+		pod := startContainer(t, "mount --bind -o X-mount.idmap=b:0:100000:65536 "+v.target()+" /srv")
+		var file unix.Stat_t
+		if !pod.succeeds("setpriv --reuid 100000 --regid 100000 --clear-groups touch /srv/data") || unix.Stat(v.data(), &file) != nil || file.Uid != 0 {
+			t.Errorf("%s: the file of the mapped root has the owner %d", k.name, file.Uid)
+		}
+		wantFailure(t, v.tryUnpublish(v.node), pod.String())
+		pod.stop()
+	}
+}
