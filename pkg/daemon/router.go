@@ -22,10 +22,12 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 		return err
 	}
 	var placements placement.Store
+	var claims router.Claims
 	if d.cluster != nil {
 		placements = kube.Placements{API: d.cluster.client, Driver: d.cfg.DriverName}
+		claims = kube.Cluster{API: d.cluster.client, Driver: d.cfg.DriverName}
 	}
-	d.router = router.New(d.hosts, placements)
+	d.router = router.New(d.hosts, placements, claims, d.log)
 	if placements != nil {
 		d.janitor = &placement.Janitor{Store: placements, IsAbsent: d.router.IsAbsent, Log: d.log}
 		d.work.Go(func() error { d.janitor.Run(background); return nil })

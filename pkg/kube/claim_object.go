@@ -17,6 +17,9 @@ type Claim struct {
 	HasVolume bool
 }
 
+// SelectedNode returns the Node that the scheduler has chosen for the claim's first pod. It is empty with immediate binding.
+func (c Claim) SelectedNode() string { return c.Annotations["volume.kubernetes.io/selected-node"] }
+
 type claimObject struct {
 	Metadata struct {
 		Namespace, Name, UID, ResourceVersion, DeletionTimestamp string

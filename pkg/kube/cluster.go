@@ -19,7 +19,7 @@ const (
 	ReasonNextClaim     = "NextClaim"
 )
 
-// Cluster reads what a rebind must know. It caches nothing.
+// Cluster reads the objects that a rebind or the choice of a pool depends on. It caches nothing.
 type Cluster struct {
 	API    *Client
 	Driver string

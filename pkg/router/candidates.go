@@ -21,6 +21,7 @@ type candidate struct {
 	freeBytes, trashBytes int64
 	// leastBytes is the size of the smallest volume.
 	leastBytes int64
+	reach      reach
 }
 
 // matching returns the pools whose labels match the selector.
@@ -54,7 +55,7 @@ func (r *Router) candidates(d demand, pools []hosts.Pool) ([]candidate, error) {
 
 func (r *Router) consider(d demand, p hosts.Pool) (candidate, error) {
 	space := r.space.of(p.Name)
-	if err := cmp.Or(d.checkSettings(p), p.Err, space.err); err != nil {
+	if err := cmp.Or(d.checkSettings(p), p.Err, space.err, d.consumer.check(p.Name, space.limits)); err != nil {
 		return candidate{}, err
 	}
 	if p.Host.IsStalled(csi.Controller_CreateVolume_FullMethodName) {
@@ -65,5 +66,5 @@ func (r *Router) consider(d demand, p hosts.Pool) (candidate, error) {
 		return candidate{}, err
 	}
 	least, _ := params.MinSize(d.caps)
-	return candidate{Pool: p, params: params, freeBytes: space.freeBytes, trashBytes: space.limits.TrashBytes, leastBytes: least}, nil
+	return candidate{Pool: p, params: params, freeBytes: space.freeBytes, trashBytes: space.limits.TrashBytes, leastBytes: least, reach: d.reachOf(space.limits)}, nil
 }

@@ -35,7 +35,11 @@ func (r *Router) GetCapacity(ctx context.Context, req *csi.GetCapacityRequest) (
 	if p, err := r.hosts.Locate(d.pool); cmp.Or(err, d.checkSettings(p), space.err) == nil {
 		ctx, cancel := context.WithTimeout(ctx, spaceTimeout)
 		defer cancel()
-		answer, err := csi.NewControllerClient(p.Host).GetCapacity(ctx, &csi.GetCapacityRequest{VolumeCapabilities: req.GetVolumeCapabilities(), Parameters: d.parametersFor(d.pool)})
+		parameters := d.parametersFor(d.pool)
+		if !knowsLocalAccess(space.limits) {
+			parameters = withoutLocalAccess(parameters)
+		}
+		answer, err := csi.NewControllerClient(p.Host).GetCapacity(ctx, &csi.GetCapacityRequest{VolumeCapabilities: req.GetVolumeCapabilities(), Parameters: parameters})
 		if status.Code(err) == codes.InvalidArgument || err == nil && d.isServedBy(p, space, caps) {
 			return answer, err
 		}

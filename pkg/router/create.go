@@ -129,7 +129,7 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 	if c.router.placements == nil {
 		return fault.New(fault.Precondition, "parameter poolSelector needs the Kubernetes API, where the router records its choice: use the parameter pool, or set --kubeconfig")
 	}
-	list, refusal := c.choices()
+	list, refusal := c.choices(ctx)
 	bytes := c.request.GetCapacityRange().GetRequiredBytes()
 	if c.earlier != nil {
 		bytes = max(bytes, c.earlier.SizeBytes)
@@ -158,13 +158,14 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 }
 
 // choices returns the pools to try, or the reason why no pool fits.
-func (c *creation) choices() (_ []candidate, err error) {
+func (c *creation) choices(ctx context.Context) (_ []candidate, err error) {
 	pools := c.router.matching(c.demand)
 	if c.source != "" && len(pools) > 0 {
 		if pools, err = c.nearSource(pools); err != nil {
 			return nil, err
 		}
 	}
+	c.consumer = c.findConsumer(ctx, pools)
 	return c.router.candidates(c.demand, pools)
 }
 
@@ -193,6 +194,9 @@ func (c *creation) nearSource(pools []hosts.Pool) ([]hosts.Pool, error) {
 func (c *creation) send(ctx context.Context, p hosts.Pool, spareBytes int64) (err error) {
 	request := proto.CloneOf(c.request)
 	request.Parameters = c.parametersFor(p.Name)
+	if err := c.router.adaptToHost(ctx, p, request); err != nil {
+		return err
+	}
 	c.response, err = driver.CreateBesideTrash(ctx, csi.NewControllerClient(p.Host), request, spareBytes)
 	if v := c.response.GetVolume(); v != nil && p.Zone != "" {
 		v.AccessibleTopology = []*csi.Topology{{Segments: map[string]string{volume.ZoneKey: p.Zone}}}

@@ -30,6 +30,8 @@ type demand struct {
 	caps []volume.Capability
 	// hasSource is true for a clone or a restore, which can take its KMS and its key from the source.
 	hasSource bool
+	// consumer is set only for a creation whose pool can depend on it.
+	consumer consumer
 }
 
 // parseDemand validates as much of a request as the choice of a pool needs. The host validates the rest.

@@ -41,26 +41,26 @@ func (c candidate) fit(required int64) fit {
 }
 
 // rank returns the names of the pools to try, best first. It sorts by fit, then prefers the pool of the source,
-// and then a preferred zone. Otherwise the order is random, and weighted by free space. Always taking the
-// emptiest pool would send a whole burst of claims to one host, because new thin volumes take no space.
+// then one on the pod's node, and then a preferred zone. Otherwise the order is random, and weighted by free space.
+// Always taking the emptiest pool would send a whole burst of claims to one host, because new thin volumes take no space.
 //
 // If several pools have room beside their trash, each is listed twice. The first attempt spares the trash.
 func rank(list []candidate, bytes int64, source string, preferred []string) (names []string) {
 	keys, roomy := map[string][]float64{}, 0
 	for _, c := range list {
-		grade, distance := c.fit(bytes), 0
+		grade, way, distance := c.fit(bytes), c.reach, 0
 		if grade == fitsBesideTrash {
 			roomy++
 		}
 		if c.Name == source {
-			distance = -1
+			way, distance = reachedLocally, -1
 		} else if c.Zone != "" {
 			if distance = slices.Index(preferred, c.Zone); distance < 0 {
 				distance = len(preferred)
 			}
 		}
 		// The smallest of exponential variables is each one with a probability proportional to its rate.
-		keys[c.Name] = []float64{float64(grade), float64(distance), rand.ExpFloat64() / float64(max(c.freeBytes, 1))}
+		keys[c.Name] = []float64{float64(grade), float64(way), float64(distance), rand.ExpFloat64() / float64(max(c.freeBytes, 1))}
 		names = append(names, c.Name)
 	}
 	slices.SortFunc(names, func(a, b string) int { return slices.Compare(keys[a], keys[b]) })

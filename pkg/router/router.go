@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
@@ -21,16 +22,18 @@ type Router struct {
 	csi.UnimplementedGroupControllerServer
 
 	hosts *hosts.Set
-	// placements is nil outside Kubernetes.
+	// placements and claims are nil outside Kubernetes.
 	placements placement.Store
+	claims     Claims
+	log        logrus.FieldLogger
 	locks      placement.Locks
 	space      *space
 	isStarted  atomic.Bool
 }
 
-// New returns a router. Without placements, it refuses the parameter poolSelector.
-func New(set *hosts.Set, placements placement.Store) *Router {
-	return &Router{hosts: set, placements: placements, space: &space{hosts: set}}
+// New returns a router. Without placements and claims, it refuses the parameter poolSelector.
+func New(set *hosts.Set, placements placement.Store, claims Claims, log logrus.FieldLogger) *Router {
+	return &Router{hosts: set, placements: placements, claims: claims, log: log, space: &space{hosts: set}}
 }
 
 // Run follows the hosts and their free space until ctx ends.

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -25,9 +26,10 @@ type Config struct {
 
 // Advisor describes the pools to routers.
 type Advisor struct {
-	cfg   Config
-	pools *pool.Set
-	bin   *trash.Bin
+	cfg       Config
+	pools     *pool.Set
+	publisher *publish.Publisher
+	bin       *trash.Bin
 
 	// zones maps the name of a pool to its last recordedZone.
 	zones   sync.Map
@@ -35,8 +37,8 @@ type Advisor struct {
 }
 
 // New returns an Advisor.
-func New(cfg Config, pools *pool.Set, bin *trash.Bin) *Advisor {
-	return &Advisor{cfg: cfg, pools: pools, bin: bin}
+func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, bin *trash.Bin) *Advisor {
+	return &Advisor{cfg: cfg, pools: pools, publisher: publisher, bin: bin}
 }
 
 // Limits restricts the use of a pool's capacity. The zero value restricts nothing. Routers of other
@@ -50,6 +52,11 @@ type Limits struct {
 	FailingKMS []string
 	// BackupTargets is nil if the host has not reported its targets, and empty if it has no target.
 	BackupTargets []string
+	// LocalNodes names the nodes that can mount the pool's volumes directly. It is nil if the host is
+	// too old for the parameter localAccess, and empty if it has no such node.
+	LocalNodes []string
+	// LocalOnly is true if the host refuses all other nodes.
+	LocalOnly bool
 }
 
 // Limits returns the current limits of a pool. Its read can hang in the kernel, so call it only
@@ -64,6 +71,7 @@ func (a *Advisor) Limits(ctx context.Context, name string) (Limits, error) {
 		return Limits{}, err
 	}
 	limits := Limits{TrashBytes: a.bin.KeptBytes(p), BackupTargets: append([]string{}, a.cfg.BackupTargets...)}
+	limits.LocalNodes, limits.LocalOnly = a.localNodes(p), a.publisher.IsLocalOnly()
 	switch _, unmountable := p.Mountpoint(""); {
 	case parent.ReadOnly:
 		limits.NoVolumes = "readonly=on"
@@ -78,6 +86,15 @@ func (a *Advisor) Limits(ctx context.Context, name string) (Limits, error) {
 		}
 	}
 	return limits, nil
+}
+
+// localNodes never returns nil. A failure is only logged, because the pool can still take volumes.
+func (a *Advisor) localNodes(p *pool.Pool) []string {
+	names, err := a.publisher.LocalNodes(p)
+	if a.logOnce.IsNewError("local nodes of "+p.Name, err) {
+		a.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot list the local nodes, will retry")
+	}
+	return append([]string{}, names...)
 }
 
 // CheckSettled returns fault.Busy if a volume has a running operation or an interrupted copy. Such a
