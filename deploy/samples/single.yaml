@@ -20,6 +20,10 @@ protocols: [nfs, iscsi]
 # authentication, such as Debian 12's, need "none". The default is "required".
 nvmeAuthentication: ""
 
+# Mount all volumes directly on this machine, and refuse other nodes. The machine then
+# needs neither an NFS server nor iscsid, and the pools need no addresses.
+localOnly: false
+
 # The pools to serve. Tarn uses one parent dataset in each.
 pools:
     # The name used in volume IDs and storage classes. Never change it. The ZFS pool

@@ -251,6 +251,7 @@ config: &config
     nvmeAuthentication: {form: word, optional: true, words: [required, none], want: required or none}
     trimInterval: {form: duration, min: 0, max: 7776000, want: 'a duration of up to 90d, or 0'}
     tuneVolumes: *bool
+    localOnly: *bool
     logLevel: {form: word, words: [trace, debug, info, warn, warning, error], want: 'debug, info, warning or error'}
     logFormat: {form: word, words: [text, json], want: text or json}
 
@@ -271,6 +272,7 @@ parameters: &parameters
   backup: {form: text, mutable: true, match: '[^=:/\s]+', want: 'the name of a backup target, or none'}
   backups: *schedule
   rebind: {<<: *bool, mutable: true}
+  localAccess: {<<: *bool, mutable: true}
   cloneMode: {form: word, words: [linked, full], want: linked or full}
   encryption: {form: switch, meansOn: aes-256-gcm, match: 'on|off', want: on or off}
   kms: {form: text, quoted: true, match: '(?i)[a-z0-9]([\w-]*[a-z0-9])?', want: the name of a KMS}
@@ -324,6 +326,8 @@ values:
     nodeNetworks: *networks
     portalHints: *addresses
     defaults: {form: word, optional: true, words: ["0.4"], want: 'a version that has recommended settings: "0.4"'}
+    localAccess: *bool
+    localOnly: *bool
     hosts: *hosts
     sharedCertificates: *bool
     replication: {form: misplaced, use: hosts or controllerConfig.replication}
@@ -439,8 +443,11 @@ values:
 defaults:
   "0.4":
     nodeConfig: {isolation: {enabled: true}, iscsiOutage: 30m}
-    classes: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
+    classes: &shipped [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
     parameters: {keepDeleted: 7d}
+
+# The classes that the value `localAccess` changes.
+shippedClasses: *shipped
 
 # The values that `hosts` replaces.
 superseded: [pools, controller.nodeName, controller.legacyStorageHostLabel, directory.servers, router.pools,

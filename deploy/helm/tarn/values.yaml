@@ -13,6 +13,14 @@ defaults: ""
 # The enabled protocols. Before you add nvme, read docs/nvme.md.
 protocols: [nfs, iscsi]
 
+# Adds the parameter localAccess to the classes with the shipped names. A pod on the storage host then mounts a ReadWriteOnce
+# volume directly, but must stop before the pool can move (docs/local-access.md).
+# Kubernetes cannot change a class, so delete these classes before you change this value in an existing installation.
+localAccess: false
+# For a single machine: all volumes are mounted directly, and other nodes are refused. The host then needs neither an NFS server
+# nor iscsid, and the pools need no addresses.
+localOnly: false
+
 # A suffix for a second release in the same cluster. It applies to object names, the driver name, sockets and host
 # directories. A second release also needs different ports.
 nameSuffix: ""

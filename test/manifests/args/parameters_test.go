@@ -73,6 +73,7 @@ var parameterForms = map[string]forms{
 	"backup":             {`None|off`, `""|daily=7`},
 	"backups":            schedules,
 	"rebind":             booleans,
+	"localAccess":        booleans,
 	"cloneMode":          {`Full`, `copy`},
 	"encryption":         {`on|"True"|off|AES-256-GCM|aes-256-gcm, Encryption: "on"`, `aes|aes-128-gcm`},
 	"kms":                {`Vault, encryption: on`, `"", encryption: on`},

@@ -69,6 +69,29 @@ storageClasses:
 	})
 }
 
+func TestLocalAccessChangesTheShippedClasses(t *testing.T) {
+	const all = "protocols: [both, nvme]\nkmsProvider: {enabled: true}\n"
+	for values, want := range map[string]string{
+		all:                        "",
+		all + "localAccess: 'no'":  "",
+		all + "localAccess: 'Yes'": "true",
+
+		"localAccess: true\ncommonParameters: {localAccess: false}":        "false",
+		"localAccess: true\nstorageClasses: [{name: own, parameters: {}}]": "",
+	} {
+		classes := classesOf(t, values)
+		if len(classes) == 0 {
+			t.Errorf("%s: there is no class", values)
+		}
+		for name, class := range classes {
+			if got := class.Text("parameters", "localAccess"); got != want {
+				t.Errorf("%s: %s has %q, want %q", values, name, got, want)
+			}
+		}
+	}
+	wantRefusals(t, map[string]string{"localAccess: maybe": "true or false"})
+}
+
 func TestEncryptedClassNeedsItsKMS(t *testing.T) {
 	const class = "storageClasses: [{name: a, parameters: {protocol: iscsi, encryption: AES-256-GCM, kms: Vault}}]\n"
 	for _, values := range []string{

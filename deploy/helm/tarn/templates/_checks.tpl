@@ -97,7 +97,7 @@
 {{- if $values.controller.enabled }}
   {{- $_ := set $running "controllerConfig" (last .) }}
   {{- include "tarn.checkController" (list $values (last .)) }}
-{{- else if not (or $values.hosts $node.portalHints (get $node "nodeAddresses") (get $node "pools") (dig "directory" "servers" "" $node)
+{{- else if not (or $values.hosts $node.portalHints (get $node "localOnly") (get $node "nodeAddresses") (get $node "pools") (dig "directory" "servers" "" $node)
                     (dig "directory" "pools" "" $node) (include "tarn.extraEnv" (list $values "node") | regexMatch `TARN_((NODE_)?ADDRESS|DIRECTORY_SERVER)`)) }}
   {{- fail "controller.enabled is false, so the nodes need the storage host's address: set hosts or portalHints" }}
 {{- end }}

@@ -9,6 +9,7 @@
 {{- define "tarn.readValues" -}}
 {{- if not (hasKey .Values "checked") }}
   {{- $rules := .Files.Get "rules.yaml" | fromYaml }}
+  {{- include "tarn.local.relaxRules" (list .Values $rules) }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
   {{- include "tarn.router.complete" . }}
@@ -17,6 +18,7 @@
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
   {{- if get .Values "defaults" }}{{ include "tarn.addDefaults" (list .Values $rules) }}{{ end }}
+  {{- include "tarn.local.complete" (list .Values $rules) }}
   {{- include "tarn.warnOfIgnored" (list .Values $rules) }}
   {{- include "tarn.checkTogether" . }}
   {{- $_ := set .Values "checked" true }}
