@@ -295,6 +295,10 @@ k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node
 k8s-move: build ## [12 min] Move a pool between two nodes of a real cluster while pods write, and promote a standby
 	hack/k8s/run move
 
+.PHONY: k8s-local
+k8s-local: build ## [20 min] Move databases between local and network access in a real cluster, and freeze the storage host's kubelet
+	hack/k8s/run local
+
 .PHONY: k8s-router
 k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storage hosts, and let a router and a host fail
 	hack/k8s/run router

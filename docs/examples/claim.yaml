@@ -4,7 +4,7 @@ metadata:
   name: data
 spec:
   storageClassName: tarn-nfs
-  accessModes: [ReadWriteMany]
+  accessModes: [ReadWriteOnce]
   resources:
     requests:
       storage: 1Gi

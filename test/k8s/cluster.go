@@ -10,10 +10,12 @@ import (
 type cluster struct {
 	programs, built string
 	backupTools     string // directory with restic and rclone
+	postgres        string // directory with PostgreSQL, which the nodes mount
 	dir             string // working directory, removed after a successful run
 	start           time.Time
 	limit           time.Duration     // of the whole run
 	slowTime        bool              // keeps the periodic work of a kubelet from taking most of an emulated CPU
+	localAccess     bool              // keeps that value in the commands of the manual
 	pause           bool              // keeps the cluster after a failed step
 	writersNode     string            // where the writers have started
 	tokens          map[string]string // by user

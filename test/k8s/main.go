@@ -23,10 +23,11 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, router, join, backup, rebind or plugin; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind or plugin; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
 	backupTools := flag.String("backup-tools", "", "backup, rebind and plugin: folder with restic and rclone: hack/backup-tools")
+	postgres := flag.String("postgres", "", "local: folder with PostgreSQL: hack/vm/postgres")
 	pause := flag.Bool("pause", false, "keep the cluster after a failed step, and ask whether to repeat the step")
 	var s suite
 	flag.StringVar((*string)(&s.results), "results", "", "e2e: folder with the results of all runs")
@@ -37,7 +38,7 @@ func main() {
 	flag.Parse()
 	s.built = *built
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := show(ctx, &cluster{programs: *programs, built: *built, backupTools: *backupTools, dir: filepath.Join(*built, "run"), limit: limit, pause: *pause}, s, *only)
+	err := show(ctx, &cluster{programs: *programs, built: *built, backupTools: *backupTools, postgres: *postgres, dir: filepath.Join(*built, "run"), limit: limit, pause: *pause}, s, *only)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "k8s: failed:", err)
@@ -63,6 +64,9 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "move":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.movesUnderPods, c.returnsOnStandby)
+	case "local":
+		c.slowTime, c.localAccess = true, true
+		return c.run(ctx, c.movesLocalVolumes, c.survivesFrozenKubelet)
 	case "router":
 		c.slowTime = true
 		return c.run(ctx, c.upgradesToRouter, c.servesTwoHosts, c.upgradesOutsideHost)
@@ -89,7 +93,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, router, join, backup, rebind, plugin, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

@@ -95,6 +95,9 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		if path == manual { // its scenarios require that a deleted claim leaves no dataset, so their classes have no trash
 			script = strings.ReplaceAll(script, "defaults=0.4", "nodeConfig.iscsiOutage=30m")
 		}
+		if !c.localAccess { // most pods run on the storage host, and must still test the network protocols
+			script = strings.ReplaceAll(script, " --set localAccess=true", "")
+		}
 		// This cluster has no route to the Internet and no network plugin.
 		script = remoteCRDs.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("crd")))
 		script = remoteRoles.ReplaceAllLiteralString(script, fmt.Sprintf("-f %q", c.program("rbac-snapshot-controller.yaml")))

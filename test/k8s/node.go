@@ -73,6 +73,10 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 	args := []string{"--net", c.dir + ":" + id, "--forward", address + ":10250", "--memory", "3072",
 		"--cached", "--shared-disk", c.path("pool.img") + ":32G", "--disk", c.path(name + ".img"), "--share", c.programs, "--share", c.dir, "--",
 		"hack/k8s/node", name, address, "/mnt/" + base(c.programs), "/mnt/" + base(c.dir)}
+	if c.localAccess {
+		// Tarn finds the pod of a process by its cgroup, so restore this default of the kubelet.
+		args = slices.Concat([]string{"--share", c.postgres}, args, []string{"--cgroups-per-qos=true"})
+	}
 	if c.slowTime {
 		args = append([]string{"--slow-time"}, args...)
 	}
