@@ -199,6 +199,11 @@ func (c *Checker) probes() []probe {
 	}
 	if c.cfg.HasNode() {
 		list = append(list, c.nodeProbes()...)
+	}
+	if c.cfg.LocalOnly {
+		return append(list, c.added...)
+	}
+	if c.cfg.HasNode() {
 		list = append(list, probe{status.IsolationSubject, c.isolation})
 	}
 	if _, applies := c.cfg.NodeISCSIOutage(); applies {
@@ -212,6 +217,9 @@ func (c *Checker) storageProbes() []probe {
 	list := append(c.tools("zfs", "zpool", "modprobe"), probe{"zfs", c.zfs}, c.simpleProbe("udev", c.udev), c.simpleProbe("instance", c.instance))
 	for _, p := range c.protocols() {
 		list = append(list, p.storageProbes()...)
+	}
+	if c.cfg.LocalOnly {
+		list = append(list, c.localStorageProbes()...)
 	}
 	if c.cfg.HasMovablePools() && !c.isAloneBehindRouter() {
 		list = append(list, c.simpleProbe("hostid", c.hostID))
@@ -233,6 +241,9 @@ func (c *Checker) nodeProbes() []probe {
 	list := c.tools("mount", "umount")
 	for _, p := range c.protocols() {
 		list = append(list, p.nodeProbes()...)
+	}
+	if c.cfg.LocalOnly && c.servesDisks() {
+		list = append(list, c.filesystemProbes()...)
 	}
 	return list
 }

@@ -26,7 +26,7 @@ func (c *Checker) blockCloning(_ context.Context, add func(...Finding)) {
 	if err == nil {
 		advice += ", or write 0 to /sys/module/zfs/parameters/zfs_bclone_enabled and add `options zfs zfs_bclone_enabled=0` to /etc/modprobe.d/zfs.conf"
 	}
-	add(warn(cloningLine, advice, "in a pool with this feature, OpenZFS %s can return wrong data for a file that an NFS client has just copied", upstream(version)))
+	add(warn(cloningLine, advice, "in a pool with this feature, OpenZFS %s can return wrong data for a file that a pod has just copied", upstream(version)))
 }
 
 // misreadsClones reports whether a version returns zeros for blocks that were cloned after a truncation

@@ -14,14 +14,14 @@ const (
 	talos = "talos"
 )
 
-const talosStorageAdvice = "run the controller on a storage host with another distribution"
+const talosStorageAdvice = "run the controller on a storage host with another distribution, or set localOnly on a single machine"
 
 // talosAdvice maps Debian packages to the way to get their tools on Talos. Its base image has the
 // other tools of a node.
 var talosAdvice = map[string]string{
 	"open-iscsi":        "add the system extension siderolabs/iscsi-tools, or set protocols to nfs",
 	"util-linux":        "add the system extension siderolabs/util-linux-tools, or set protocols to nfs",
-	"zfsutils-linux":    talosStorageAdvice,
+	"zfsutils-linux":    "add the system extension siderolabs/zfs",
 	"nfs-kernel-server": talosStorageAdvice,
 }
 
@@ -47,8 +47,8 @@ func releaseID(osRelease string) string {
 
 // supportedDistribution adds a finding if Tarn cannot work on this distribution.
 func (c *Checker) supportedDistribution(_ context.Context, add func(...Finding)) {
-	if c.host.distribution() == talos && c.cfg.Mode != config.Node {
-		add(fail("distribution", talosStorageAdvice, "Talos Linux cannot be a storage host, because it has no iSCSI target, and Tarn does not support its extension nfs-server"))
+	if c.host.distribution() == talos && c.cfg.Mode != config.Node && !c.cfg.LocalOnly {
+		add(fail("distribution", talosStorageAdvice, "Talos Linux cannot be a storage host for other nodes, because it has no iSCSI target, and Tarn does not support its extension nfs-server"))
 	}
 }
 

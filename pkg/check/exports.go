@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
@@ -39,6 +40,10 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 	if len(seen.broken) > 0 {
 		add(fail("volumes of "+p.Name, "set the properties again or delete the volume", "%s", volume.ShortList(seen.broken)))
 	}
+	if c.cfg.LocalOnly {
+		add(seen.localOnlyFinding(p.Name))
+		return
+	}
 	early := ""
 	if c.cfg.Serves(volume.NFS) && seen.wanted[volume.NFS] > 0 {
 		early = c.serverBeforePool(parent)
@@ -60,12 +65,15 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 	if c.cfg.Serves(volume.NFS) {
 		c.otherExports(p, base, seen.sources, add)
 	}
+	add(c.hardDiskAdvice(ctx, p, seen.writers)...)
 }
 
 // comparison is the result of comparing a pool's publications with its exports.
 type comparison struct {
 	// wanted is the number of published volumes for each protocol.
 	wanted map[string]int
+	// writers has the protocols over which a node can write.
+	writers map[string]bool
 	// missing holds the missing or incomplete exports, by volume ID.
 	missing map[string]missingExport
 	// sources are the directories that are published over NFS.
@@ -99,17 +107,20 @@ func (c *Checker) compare(ctx context.Context, client *zfs.Client, p config.Pool
 		return comparison{}, err
 	}
 	list, broken := publish.DesiredExports(record.Layout{Name: p.Name, Parent: p.Parent}, base, datasets)
-	s := comparison{wanted: map[string]int{}, missing: map[string]missingExport{}}
+	s := comparison{wanted: map[string]int{}, writers: map[string]bool{}, missing: map[string]missingExport{}}
 	for _, err := range broken {
 		s.broken = append(s.broken, err.Error())
 	}
 	readers := c.readers(naming)
 	for _, w := range list {
 		s.wanted[w.Protocol]++
+		if slices.ContainsFunc(w.Export.Grants, func(g export.Grant) bool { return !g.ReadOnly }) {
+			s.writers[w.Protocol] = true
+		}
 		if w.Protocol == volume.NFS {
 			s.sources = append(s.sources, w.Export.Source)
 		}
-		if !c.cfg.Serves(w.Protocol) {
+		if !c.cfg.Serves(w.Protocol) || c.cfg.LocalOnly {
 			continue
 		}
 		l := readers[w.Protocol]

@@ -18,12 +18,12 @@ type protocolChecks interface {
 	refused(name string) Finding
 }
 
-// protocols returns the checks of the enabled protocols, in the order of volume.Protocols.
+// protocols returns the checks of the protocols that the host uses on the network, in the order of volume.Protocols.
 func (c *Checker) protocols() []protocolChecks {
 	all := map[string]protocolChecks{volume.NFS: nfsChecks{c}, volume.ISCSI: iscsiChecks{c}, volume.NVMe: nvmeChecks{c}}
 	var enabled []protocolChecks
 	for _, name := range volume.Protocols() {
-		if c.cfg.Serves(name) {
+		if c.cfg.Serves(name) && !c.cfg.LocalOnly {
 			enabled = append(enabled, all[name])
 		}
 	}

@@ -17,7 +17,7 @@ func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	if len(c.Directory.Servers) > 0 || c.Directory.FollowsAll {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
-	return outage, c.HasNode() && slices.ContainsFunc(volume.Disk.Protocols(), c.Serves)
+	return outage, c.HasNode() && !c.LocalOnly && slices.ContainsFunc(volume.Disk.Protocols(), c.Serves)
 }
 
 // HasShortISCSIOutage reports whether this node's disks wait no longer than by default.
