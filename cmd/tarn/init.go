@@ -49,6 +49,7 @@ refuses a parent dataset that holds other data.`,
 	f.StringVar(&o.Mode, "mode", "", "CSI services to run: controller, node, or all for both (default: all)")
 	f.StringSliceVar(&o.Protocols, "protocols", nil, "protocols to enable: "+config.ProtocolChoices()+" (default: both)")
 	f.StringSliceVar(&o.NodeNetworks, "node-network", nil, "network (CIDR) that node addresses must be in; repeatable")
+	f.BoolVar(&o.LocalOnly, "local-only", false, "serve volumes only to this machine, which then needs no NFS server and no iSCSI")
 	f.BoolVarP(&o.Yes, "yes", "y", false, "use the host's only pool and only address without asking")
 	f.BoolVar(&fixGroups, "fix-manage-gids", false, "disable manage-gids, so that pods keep their additional groups; stops the NFS server for 35s")
 	f.BoolVar(&raiseThreads, "raise-nfs-threads", false, "give the NFS server 32 threads, if \"tarn check\" advises it")

@@ -18,6 +18,9 @@ import (
 // was not given as a flag.
 func (s *setup) interview(ctx context.Context, file *settings) (err error) {
 	pool, address := s.Pool, strings.Join(s.Addresses, ",")
+	if file.current.LocalOnly {
+		address = cmp.Or(address, "127.0.0.1")
+	}
 	if file.current.Mode == config.Node {
 		if address == "" {
 			if address, err = s.askStorageHost(ctx, file); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // nfsServerSteps offers the changes to the host's NFS server, and returns the accepted ones.
 func (s *setup) nfsServerSteps(ctx context.Context, cfg config.Config) ([]step, error) {
-	if cfg.Mode == config.Node || !cfg.Serves(volume.NFS) {
+	if cfg.Mode == config.Node || cfg.LocalOnly || !cfg.Serves(volume.NFS) {
 		return nil, nil
 	}
 	settings, err := s.nfs.Settings()

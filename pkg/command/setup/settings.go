@@ -80,7 +80,7 @@ func (s *settings) addOutage() error {
 	return s.add(fmt.Sprintf("iscsiOutage: %.0fm\n", config.AdvisedISCSIOutage.Minutes()))
 }
 
-// apply adds a line for each of --mode, --protocols and --node-network that changes a setting.
+// apply adds a line for each of --mode, --protocols, --node-network and --local-only that changes a setting.
 // On a host that is already configured, apply only verifies that all flags agree with the
 // file.
 func (s *settings) apply(o Options) error {
@@ -93,6 +93,7 @@ func (s *settings) apply(o Options) error {
 		{"--mode", "mode: " + scalar(input.Word(o.Mode)), words(o.Mode), []string{c.Mode}},
 		{"--protocols", "protocols: " + list(protocols), protocols, c.Protocols},
 		{"--node-network", "nodeNetworks: " + list(networks), networks, c.NodeNetworks},
+		{"--local-only", "localOnly: true", switchedOn(o.LocalOnly), switchedOn(c.LocalOnly)},
 	} {
 		if agrees(flag.given, flag.current) {
 			continue
@@ -128,6 +129,14 @@ func (s *settings) conflict(flag string) error {
 
 // agrees reports whether a flag is absent or has the current value.
 func agrees(given, current []string) bool { return len(given) == 0 || slices.Equal(given, current) }
+
+// switchedOn returns the value of a boolean flag for agrees. False counts as absent.
+func switchedOn(isOn bool) []string {
+	if isOn {
+		return []string{"true"}
+	}
+	return nil
+}
 
 func words(values ...string) []string {
 	return strings.Fields(strings.ReplaceAll(input.Word(strings.Join(values, " ")), ",", " "))

@@ -37,6 +37,8 @@ type Options struct {
 	Pool                               string
 	Mode                               string
 	Addresses, Protocols, NodeNetworks []string
+	// LocalOnly sets up a host that serves only its own pods, and so needs no address.
+	LocalOnly bool
 	// Yes accepts the pool and the address that were found, if there is only one of each.
 	Yes    bool
 	DryRun bool
@@ -134,6 +136,9 @@ func nextStep(cfg config.Config) string {
 	if len(cfg.Hosts) > 0 && cfg.HasPools() {
 		return "save the keys with `tarn keys save`, where `tarn machines` runs."
 	}
+	if cfg.LocalOnly {
+		return "point your orchestrator at " + cfg.Endpoint + "."
+	}
 	switch cfg.Mode {
 	case config.Controller:
 		return "add this host to the chart's value hosts, and run `tarn join` with a token from `tarn machines invite`."
@@ -154,6 +159,9 @@ func (s *setup) configure(ctx context.Context) (*settings, error) {
 	}
 	if err := s.interview(ctx, file); err != nil {
 		return nil, err
+	}
+	if file.current.LocalOnly {
+		return file, nil
 	}
 	return file, errors.Join(file.addIsolation(), file.addOutage())
 }

@@ -357,3 +357,21 @@ func TestRunningNFSServerPausesWhenManageGIDsIsDisabled(t *testing.T) {
 		}
 	})
 }
+
+func TestLocalOnlyHostGetsNoNetworkSettings(t *testing.T) {
+	h := newFakeHost(t)
+	want := h.template + "\nlocalOnly: true\npools:\n  - name: tank\n    parent: tank/csi\n    addresses: [127.0.0.1]\n"
+	for _, o := range []Options{{LocalOnly: true, Pool: "tank"}, {LocalOnly: true}, {}} {
+		if out := h.init(t, o, ""); !strings.Contains(out, "Tarn is running") || strings.Contains(out, "master key") || read(t, h.file) != want {
+			t.Errorf("%+v:\n%s", o, out)
+		}
+	}
+}
+
+func TestConfiguredHostDoesNotBecomeLocalOnly(t *testing.T) {
+	h := newFakeHost(t)
+	h.init(t, Options{Yes: true}, "")
+	if out := h.init(t, Options{LocalOnly: true}, ""); !strings.Contains(out, "--local-only differs") {
+		t.Error(out)
+	}
+}
