@@ -30,7 +30,7 @@ func TestDemoRunsNextToADaemon(t *testing.T) {
 
 	// The demo limits the time of each of its steps.
 	raw, err := exec.CommandContext(t.Context(), "../../bin/tarn", "demo").CombinedOutput()
-	if out := string(raw); err != nil || strings.Count(out, "the same") != 3 || !strings.Contains(out, "nothing is left") {
-		t.Errorf("the demo did not read back three volumes and clean up: %v\n%s", err, out)
+	if out := string(raw); err != nil || strings.Count(out, "the same") != 4 || strings.Count(out, "without the network") != 1 || !strings.Contains(out, "nothing is left") {
+		t.Errorf("the demo did not read back three network volumes and a local volume, and clean up: %v\n%s", err, out)
 	}
 }

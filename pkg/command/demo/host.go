@@ -125,7 +125,7 @@ func (h *host) removeDir(ctx context.Context) (string, error) {
 		return "", err
 	}
 	err = iscsi.New(h.runner, iscsi.Config{}).RemoveInterface(ctx, naming.Initiator(h.cfg.NodeName))
-	return "no pool, export, target, session, record or mount", errors.Join(err, instance.Remove(), os.RemoveAll(h.dir))
+	return "no pool, export, target, session, record or mount", errors.Join(err, instance.Remove(), os.RemoveAll(h.cfg.GrantDir()), os.RemoveAll(h.dir))
 }
 
 // leftovers returns the system's files that have the demo's name in their path or content.

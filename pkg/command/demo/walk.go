@@ -38,6 +38,7 @@ func volumes() []subject {
 		{label: "iscsi-block", parameters: map[string]string{"protocol": "iscsi"}, block: true,
 			capability: &csiv0.VolumeCapability{AccessMode: mode, AccessType: &csiv0.VolumeCapability_Block{
 				Block: &csiv0.VolumeCapability_BlockVolume{}}}},
+		{label: "local", parameters: map[string]string{"protocol": "nfs", "localAccess": "true"}, capability: filesystem("")},
 	}
 }
 
@@ -99,6 +100,9 @@ func (w *walk) controllerPublish(ctx context.Context) (string, error) {
 		return "", err
 	}
 	w.info = r.GetPublishInfo()
+	if dataset := w.info["dataset"]; dataset != "" {
+		return w.nodeID + " uses " + dataset + " without the network", nil
+	}
 	if w.info["protocol"] == "nfs" {
 		return "open to " + w.nodeID + " at " + w.info["server"] + ":" + w.info["share"], nil
 	}
