@@ -57,14 +57,21 @@ func TestCheckPasses(t *testing.T) {
 	wantCheckToPass(t, c.startNode(t, "empty", "--protocols", "nfs"))
 }
 
-func wantCheckToPass(t *testing.T, node *realdaemon.Daemon) {
+// runCheck returns the JSON of `tarn check` in the root of a daemon. No check may fail.
+func runCheck(t *testing.T, d *realdaemon.Daemon, flags ...string) []byte {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), node.Binary, slices.Concat([]string{"check", "--json", "--address", realdaemon.Address}, node.Args)...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), node.Env...), os.Stderr
+	cmd := exec.CommandContext(t.Context(), d.Binary, slices.Concat([]string{"check", "--json"}, flags, d.Args)...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), d.Env...), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("tarn check: %v\n%s", err, out)
 	}
+	return out
+}
+
+func wantCheckToPass(t *testing.T, node *realdaemon.Daemon) {
+	t.Helper()
+	out := runCheck(t, node, "--address", realdaemon.Address)
 	var findings []check.Finding
 	must(t, json.Unmarshal(out, &findings))
 	for _, name := range []string{"tool mount", "tool umount", "tool mount.nfs"} {
