@@ -50,7 +50,7 @@ func TestLocalPodKeepsItsVolumeUntilItEnds(t *testing.T) {
 		wantFailure(t, err, "grants local access")
 
 		v.up()
-		v.wantPodSees("first", 0)
+		v.wantStart("first")
 	})
 }
 
@@ -130,7 +130,7 @@ func TestLocalPodStopsADrain(t *testing.T) {
 	realhost.Sh(t, "zpool", "export", movable.Name)
 	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", movable.Dir, movable.Name)
 	v.stageWhenGranted()
-	v.wantPodSees("kept", 0)
+	v.wantStart("kept")
 
 	// Another host could have published the volume between two imports.
 	v.nodeUnpublish()

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/mount"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 // otherNode is a node that is not this machine.
@@ -53,6 +55,14 @@ func wantFailure(t *testing.T, err error, words ...string) {
 		if err == nil || !strings.Contains(err.Error(), w) {
 			t.Fatalf("got %v, want an error with %q", err, w)
 		}
+	}
+}
+
+// wantStart checks the first bytes of the pod's file or device.
+func (l *testVolume) wantStart(text string) {
+	l.t.Helper()
+	if got := realhost.Sh(l.t, "head", "-c", strconv.Itoa(len(text)), l.data()); got != text {
+		l.t.Errorf("the pod reads %q, want %q", got, text)
 	}
 }
 

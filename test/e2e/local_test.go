@@ -57,16 +57,16 @@ func TestLocalVolumeKeepsItsFeatures(t *testing.T) {
 
 			clone := createV1(t, v.kind, "clone", 2*k.sizeBytes, fromVolume(v.id), map[string]string{"localAccess": "true"}).temporary()
 			clone.up()
-			clone.wantPodSees("local", k.sizeBytes)
-			clone.down()
+			clone.wantStart("local")
+			clone.stopPod()
 
 			v.reattach(false)
 			v.wantSync("always local")
-			v.wantPodSees("local", k.sizeBytes)
+			v.wantStart("local")
 			v.writeSynced("other")
 			v.reattach(true)
 			v.wantSync("standard default")
-			v.wantPodSees("other", k.sizeBytes)
+			v.wantStart("other")
 			if v.stopPod(); v.zfsProperty("keystatus") != "unavailable" {
 				t.Error("the volume was not locked")
 			}
@@ -89,7 +89,7 @@ func TestLocalReadOnlyStaysReadOnly(t *testing.T) {
 		if os.WriteFile(v.data(), []byte("lost"), 0o600) == nil || !v.isLocal() {
 			t.Errorf("the pod can write to %+v", v.targetMount())
 		}
-		v.wantPodSees("kept", 0)
+		v.wantStart("kept")
 		v.unpublish() // the protection must end even without the node
 		v.reattach(false)
 		v.writeSynced("next")

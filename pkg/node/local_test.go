@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/attach/native"
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// grantsAll is a controller that has not learned of a promotion.
+type grantsAll struct{ native.Attacher }
+
+var errGranted = errors.New("granted")
+
+func (grantsAll) WhileGranted(context.Context, attach.Target, func() error) error { return errGranted }
+
+func TestLocalCopyIsRefusedAfterAPromotion(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		stage, publish := v.stageRequest(), v.publishRequest(filepath.Join(filepath.Dir(v.staging), "target"))
+		stage.PublishContext[volume.KeyDataset], stage.PublishContext[volume.KeySerial] = "tank/csi/a", volume.NewUUID()
+		publish.PublishContext, e.s.local = stage.PublishContext, grantsAll{}
+		if !errors.Is(e.stage(stage), errGranted) || !errors.Is(e.publish(publish), errGranted) {
+			t.Error("a call has not checked the grant")
+		}
+		e.s.generations = func(string) (uint64, uint64) { return 1, 1 }
+		wantKind(t, e.stage(stage), fault.Precondition, "was promoted")
+		wantKind(t, e.publish(publish), fault.Precondition, "was promoted")
+	})
+}
