@@ -9,7 +9,8 @@ spec:
       hostNetwork: true # there is no network plugin
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: {runAsUser: 65534, runAsGroup: 65534, fsGroup: 2000, fsGroupChangePolicy: OnRootMismatch}
+      # The fsGroup is also the primary group, because Debian's NFS server drops all others (manage-gids).
+      securityContext: {runAsUser: 65534, runAsGroup: 2000, fsGroup: 2000, fsGroupChangePolicy: OnRootMismatch}
       containers:
       # There is no registry, so PostgreSQL and its libraries come from the node.
       - name: writer
