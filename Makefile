@@ -194,6 +194,11 @@ years: build-tools build/failover-0.3.0 ## [15 min] Take a database under load f
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
 
+.PHONY: local
+local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both conformance suites, a power loss, version 0.4.0 and a promotion
+	TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local
+	CGO_ENABLED=0 $(GO) test -tags vm -p 1 -count 1 -v -timeout 1h -run '^TestLocal' ./test/system/outage ./test/system/replica
+
 .PHONY: standby
 standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/system/replica

@@ -3,7 +3,7 @@ package main
 // pieces is the plan. The number in each row is the last measured duration in minutes, on two cores without KVM.
 var pieces = []piece{
 	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie"),
-	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode").
+	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS").
 		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
 	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
@@ -22,6 +22,9 @@ var pieces = []piece{
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled").
 		in(replicaTests).core("a standby keeps what its source has lost"),
+	goTests("local", unmeasured, "local", "TestLocalConformanceV0", "TestLocalSanityV1", "TestLocalPowerLoss",
+		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
+		in(replicaTests + " test/sanity/local test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
 

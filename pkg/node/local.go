@@ -7,9 +7,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/local/zfsmount"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -42,6 +44,37 @@ func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
 		options = append(options, "ro")
 	}
 	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return zfsmount.Mount(own[0], stage.StagingPath, options) })
+}
+
+// coverTarget puts a placeholder beneath the target of a local dataset. Commands such as a failed `zpool export`
+// unmount each mount of a dataset, although its pod continues.
+func coverTarget(pub *publication) error {
+	if !pub.staged.Target.IsLocal() || pub.staged.Kind() != volume.Filesystem {
+		return nil
+	}
+	return fence.Cover(pub.TargetPath)
+}
+
+// abovePlaceholder returns only the visible mount if coverTarget has made the first one.
+func abovePlaceholder(mounts []mount.Info) []mount.Info {
+	if len(mounts) > 0 && fence.IsPlaceholder(mounts[0]) {
+		return mounts[len(mounts)-1:]
+	}
+	return mounts
+}
+
+// unmountStaged removes the mounts at a staging path. For a local volume, it leaves nothing that the controller would
+// take for a user.
+func (s *Service) unmountStaged(ctx context.Context, rec *record.Stage, top mount.Info) error {
+	if rec.Target.IsLocal() && volume.IsDiskFilesystem(top.FSType) {
+		if err := fence.Thaw(rec.StagingPath); err != nil {
+			return err
+		}
+	}
+	if err := s.unmount(ctx, rec.StagingPath); err != nil || !rec.Target.IsLocal() {
+		return err
+	}
+	return fence.DetachCopies(rec.StagingPath)
 }
 
 func isDatasetMount(i mount.Info, t attach.Target) bool {

@@ -9,7 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/attach/native"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -22,14 +21,14 @@ func (grantsAll) WhileGranted(context.Context, attach.Target, func() error) erro
 
 func TestLocalCopyIsRefusedAfterAPromotion(t *testing.T) {
 	eachKind(t, func(t *testing.T, e *env, v *vol) {
-		stage, publish := v.stageRequest(), v.publishRequest(filepath.Join(filepath.Dir(v.staging), "target"))
+		stage, bind := v.stageRequest(), v.publishRequest(filepath.Join(filepath.Dir(v.staging), "target"))
 		stage.PublishContext[volume.KeyDataset], stage.PublishContext[volume.KeySerial] = "tank/csi/a", volume.NewUUID()
-		publish.PublishContext, e.s.local = stage.PublishContext, grantsAll{}
-		if !errors.Is(e.stage(stage), errGranted) || !errors.Is(e.publish(publish), errGranted) {
+		bind.PublishContext, e.s.local = stage.PublishContext, grantsAll{}
+		if !errors.Is(e.stage(stage), errGranted) || !errors.Is(e.publish(bind), errGranted) {
 			t.Error("a call has not checked the grant")
 		}
 		e.s.generations = func(string) (uint64, uint64) { return 1, 1 }
 		wantKind(t, e.stage(stage), fault.Precondition, "was promoted")
-		wantKind(t, e.publish(publish), fault.Precondition, "was promoted")
+		wantKind(t, e.publish(bind), fault.Precondition, "was promoted")
 	})
 }

@@ -234,6 +234,9 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 		}
 	}
 	pub.bound = true
+	if err := coverTarget(pub); err != nil {
+		return err
+	}
 	if err := s.mounter.Bind(ctx, pub.source, pub.TargetPath, pub.bindReadOnly); err != nil {
 		return err
 	}
@@ -241,7 +244,7 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 	if err != nil {
 		return err
 	}
-	if len(mounts) != 1 || !s.isPublicationMount(mounts[0], &pub.Publish) || !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly {
+	if mounts = abovePlaceholder(mounts); len(mounts) != 1 || !s.isPublicationMount(mounts[0], &pub.Publish) || !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly {
 		return s.notStagedError(pub, "the new bind mount does not match the volume")
 	}
 	return nil

@@ -60,7 +60,7 @@ func (s *Service) checkExistingPublish(pub *publication, old *record.Publish, mo
 	case old == nil && live && !sameAccess:
 		return false, s.publishConflictError(pub, "readonly")
 	}
-	return live && sameAccess && len(mounts) == 1, nil
+	return live && sameAccess && len(abovePlaceholder(mounts)) == 1, nil
 }
 
 func (s *Service) publishConflictError(pub *publication, field string) error {

@@ -91,7 +91,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		}
 	}
 	if len(mounts) > 0 {
-		if err := s.unmount(ctx, stagingPath); err != nil {
+		if err := s.unmountStaged(ctx, rec, mounts[len(mounts)-1]); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ func tools() map[string]func(*reader, []string) error {
 		"helm":    verbs("install", "upgrade", "uninstall", "template", "lint", "get", "push"),
 		"zfs": verbs("create", "get", "set", "inherit", "list", "rename", "snapshot", "destroy", "send", "receive", "load-key", "change-key", "mount", "unmount", "holds", "release", "clone", "diff",
 			"rollback", "version", "promote"),
-		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set", "upgrade", "sync"),
+		"zpool":       verbs("create", "import", "export", "status", "clear", "list", "scrub", "online", "replace", "history", "reguid", "events", "get", "set", "upgrade", "sync", "add"),
 		"systemctl":   verbs("start", "stop", "restart", "enable", "reenable", "disable", "status", "daemon-reload", "edit", "cat", "is-active"),
 		"apt":         verbs("install", "update", "full-upgrade", "remove", "purge"),
 		"apt-get":     verbs("install", "update"),

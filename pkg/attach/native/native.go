@@ -46,7 +46,9 @@ func targetOf(g grant.Grant) attach.Target {
 // check returns fault.Precondition unless a grant is current and allows exactly this use.
 func (a Attacher) check(g grant.Grant, t attach.Target) error {
 	current, err := zfs.ImportID(t.Dataset)
-	if err != nil || g.Import == current && g.Node == a.Node && g.Dataset == t.Dataset && g.Serial == t.Serial && g.Mountpoint == t.Share && g.ReadOnly == t.ReadOnly {
+	isCurrent := g.Import != "" && g.Import == current && g.Node == a.Node
+	isSame := g.Dataset == t.Dataset && g.Serial == t.Serial && g.Mountpoint == t.Share && g.ReadOnly == t.ReadOnly
+	if err != nil || isCurrent && isSame {
 		return err
 	}
 	return fault.New(fault.Precondition, "no controller on this machine grants local access to volume %s: wait until the controller has started, or publish the volume again", t.VolumeID)

@@ -24,9 +24,11 @@ func TestNetworkServesWhatALocalMountCannot(t *testing.T) {
 		"several nodes":                    func(_ *host, r *publish.Request) { r.Capability.Mode = volume.MultiNodeMultiWriter },
 		`option "sync"`:                    func(_ *host, r *publish.Request) { r.Capability.MountFlags = []string{"hard,sync"} },
 		"old kernel":                       func(h *host, _ *publish.Request) { h.obstacle = "old kernel" },
-		"failover":                         func(h *host, _ *publish.Request) { h.Pools().Find("tank").Failover = &pool.Failover{} },
-		"was not running":                  func(h *host, _ *publish.Request) { rig.Must(h.T, h.node.Close()) },
-		"squash":                           func(h *host, _ *publish.Request) { h.DeleteAll("near"); h.create(volume.NFS, "squash", "root") },
+		"failover": func(h *host, _ *publish.Request) {
+			h.Pools().Find("tank").Failover = &pool.Failover{CheckImport: func() error { return nil }}
+		},
+		"was not running": func(h *host, _ *publish.Request) { rig.Must(h.T, h.node.Close()) },
+		"squash":          func(h *host, _ *publish.Request) { h.DeleteAll("near"); h.create(volume.NFS, "squash", "root") },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
@@ -85,7 +87,7 @@ func TestRollbackRefusesAnUnrecordedUser(t *testing.T) {
 	h := newHost(t)
 	h.MustSnapshot("before", h.create(volume.NFS).ID)
 	h.pods[volumeID] = []string{pod}
-	plan, err := h.Reverter().Plan(t.Context(), rollback.Target{Volume: volumeID, Snapshot: "before"})
+	plan, err := h.Reverter().Plan(t.Context(), rollback.Target{VolumeID: volumeID, Snapshot: "before"})
 	if !strings.Contains(fmt.Sprint(plan), pod) {
 		t.Errorf("got %+v, %v", plan, err)
 	}
@@ -124,7 +126,7 @@ func TestPublicationSurvivesARebootButNotAMove(t *testing.T) {
 	v := h.startPod(volume.ISCSI)
 	clear(h.pods)
 	h.loseGrant()
-	h.WantHealth(v.ID, "INACCESSIBLE NotExported")
+	h.WantHealth(v.ID, "I NotExported")
 	h.Start()
 	h.wantWay(report.WayLocal, "")
 

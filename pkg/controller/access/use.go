@@ -59,7 +59,7 @@ func (l *Local) IsGranted(r *record.Volume) bool {
 		return false
 	}
 	g, _, err := l.Grants.Get(r.ID.String())
-	return err == nil && g.Serial == r.ExportID && g.Node == r.LocalNode()
+	return err == nil && g.Import != "" && g.Serial == r.ExportID && g.Node == r.LocalNode()
 }
 
 // HasGrant reports whether a local use has begun since the boot, and was not ended. An unreadable grant counts.

@@ -51,6 +51,7 @@ func TestParameters(t *testing.T) {
 		{"nfs", "snapshots", "Daily: 7", "tarn:policy", `{"snapshots":"daily=7"}`},
 		{"nfs", "backup", "none", "tarn:policy", ""},
 		{"nfs", "rebind", "Yes", "tarn:policy", `{"rebind":true}`},
+		{"iscsi", "localAccess", "on", "tarn:policy", `{"localAccess":true}`},
 		{"nfs", "backups", "off", "tarn:policy", ""},
 		{"nfs", "csi.storage.k8s.io/pvc/name", "x", "", ""},
 		{"nfs", "csiProvisionerSecretName", "x", "", ""},

@@ -116,7 +116,7 @@ func (ob *Observer) conditions(p *pool.Pool, rec *record.Volume, obs Observation
 	if rec.Params.Kind() == volume.Filesystem {
 		want := p.MountpointOf(rec)
 		switch dir, ok := obs.Mounts[rec.Dataset.Name]; {
-		case !ok && published:
+		case !ok && published, rec.LocalNode() != "" && want != "" && dir != want:
 			list = lost(report.NotMounted, "dataset %s is not mounted on the storage host", rec.Dataset.Name)
 		case ok && want != "" && dir != want:
 			list = lost(report.MountedElsewhere, "dataset %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", rec.Dataset.Name, dir, want)

@@ -29,19 +29,22 @@ func (p *Pool) EnsureMounted(ctx context.Context, r *record.Volume) (string, err
 	if err != nil {
 		return "", err
 	}
-	if ok {
+	mountAt := p.cfg.Host.Mount
+	if ok && dir != want && r.LocalNode() != "" { // only the mounts of its pods are left
+		mountAt = p.cfg.Host.MountNew
+	} else if ok {
 		if dir != want {
 			return "", fault.New(fault.Precondition, "volume %s is mounted at %s, but its mountpoint property is %s: unmount the dataset", r.ID, dir, want)
 		}
 		return dir, nil
 	}
-	if record.HasReceivedKey(r.Dataset) {
+	if !ok && record.HasReceivedKey(r.Dataset) {
 		if err := p.cfg.Host.FinishAccounting(ctx, r.Dataset.Name); err != nil {
 			return "", WrapError(err, "mount volume %s", r.ID)
 		}
 	}
 	atime, _ := r.Dataset.Own("atime")
-	if err := p.cfg.Host.Mount(ctx, r.Dataset.Name, want, p.WantsAtime(atime)); err != nil {
+	if err := mountAt(ctx, r.Dataset.Name, want, p.WantsAtime(atime)); err != nil {
 		return "", WrapError(err, "mount volume %s", r.ID)
 	}
 	return want, nil

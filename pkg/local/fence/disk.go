@@ -80,19 +80,41 @@ func (s *survey) addDevice(name string) error {
 	return err
 }
 
-// addLoops adds the loop devices that the volume backs. The kubelet creates one for each raw block volume.
+// addLoops adds the loop devices that the zvol backs. The kubelet creates one for each raw block volume.
 func (s *survey) addLoops() error {
 	files, err := filepath.Glob("/sys/block/loop*/loop")
 	for _, dir := range files {
+		if !s.mayBack(dir) {
+			continue
+		}
 		name := filepath.Base(filepath.Dir(dir))
 		err = errors.Join(err, ignoreGone(withFile("/dev/"+name, func(fd int) error {
 			info, err := unix.IoctlLoopGetStatus64(fd)
-			if err != nil || !s.has(info.Rdevice) && !s.has(info.Device) {
+			if err != nil || !s.has(info.Rdevice) {
 				return err
 			}
 			s.loops = append(s.loops, "/dev/"+name)
 			return s.addDevice(name)
 		})))
+	}
+	return err
+}
+
+// mayBack judges a loop device by the name of its file. Asking the device would access that file, which fails or
+// hangs on an unrelated dead filesystem.
+func (s *survey) mayBack(loopDir string) bool {
+	content, err := os.ReadFile(loopDir + "/backing_file")
+	path := strings.TrimSuffix(strings.TrimSpace(string(content)), " (deleted)")
+	return err == nil && s.zvol != "" && (path == "/" || strings.HasPrefix(path, "/dev/") || slices.Contains(s.pods, filepath.Base(path)))
+}
+
+// Thaw ends any freeze of the filesystem at dir, such as that of a backup hook whose pod has died. A frozen filesystem
+// keeps its disk even after the last unmount, and its writers cannot be killed.
+func Thaw(dir string) error {
+	const fiThaw = 0xc0045878 // FITHAW in linux/fs.h
+	err := withFile(dir, func(fd int) error { return unix.IoctlSetInt(fd, fiThaw, 0) })
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EIO) { // it is not frozen, or has shut down
+		return nil
 	}
 	return err
 }

@@ -41,8 +41,8 @@ type Fence struct {
 
 // Users describes the pods and processes that can use a volume. If there are none, it describes any mounts
 // through which a new process could. It changes nothing.
-func (Fence) Users(g grant.Grant) ([]string, error) {
-	s, err := newSurvey(g)
+func (f Fence) Users(g grant.Grant) ([]string, error) {
+	s, err := f.newSurvey(g)
 	if err != nil {
 		return nil, err
 	}
@@ -74,12 +74,12 @@ func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
 		return err
 	}
 	return within(ctx, killTime, func() error {
-		s, err := newSurvey(g)
-		if err != nil {
+		s, err := f.newSurvey(g)
+		if s == nil {
 			return err
 		}
 		// The kubelet restarts a killed container at once.
-		if err := errors.Join(s.coverLeftovers(), s.killUsers(f.Log)); err != nil {
+		if err := errors.Join(err, s.coverLeftovers(), s.killUsers(f.Log)); err != nil {
 			return err
 		}
 		return f.release(ctx, g)
@@ -101,7 +101,7 @@ func within(ctx context.Context, limit time.Duration, try func() error) error {
 
 func (f Fence) release(ctx context.Context, g grant.Grant) error {
 	return f.Grants.Remove(g.VolumeID, func() error {
-		s, err := newSurvey(g)
+		s, err := f.newSurvey(g)
 		if err != nil {
 			return err
 		}
@@ -109,6 +109,9 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 			return err
 		}
 		if len(s.leftovers()) > 0 {
+			if err := f.Grants.Revoke(g.VolumeID, s.pods...); err != nil { // a retry cannot read the pods from the mounts
+				return err
+			}
 			// A container can start until the last mount is gone, so check again.
 			if err := cmp.Or(s.removeLeftovers(f.Log), s.checkUnused()); err != nil {
 				return err
@@ -123,9 +126,6 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 
 // releaseFilesystem does what the unmount of an NFS client would do: it writes all data to the disks.
 func (s *survey) releaseFilesystem() error {
-	if len(s.loops) > 0 {
-		return fault.New(fault.Precondition, "a file of volume %s backs the loop device %s: detach it with `losetup -d`", s.VolumeID, s.loops[0])
-	}
 	if mounts := mount.MountsAt(s.table, s.Mountpoint); len(mounts) == 0 || !s.isOfVolume(mounts[len(mounts)-1]) {
 		return nil
 	}

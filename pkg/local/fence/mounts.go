@@ -12,19 +12,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
-// placeholderSource names the mounts that replace a volume.
-const placeholderSource = "tarn-unpublished"
+// isCovered reports whether a placeholder hides a mount.
+func (s *survey) isCovered(m mount.Info) bool {
+	return slices.ContainsFunc(s.table, func(i mount.Info) bool { return i.ParentID == m.ID && i.Target == m.Target && IsPlaceholder(i) })
+}
 
-// IsPlaceholder reports whether a mount is the empty, read-only filesystem that replaces a leftover mount.
-// The kubelet restarts containers without a call to the driver. With a bare directory, such a container would
-// write to the node's own disk, and nobody would notice.
-func IsPlaceholder(m mount.Info) bool { return m.FSType == "tmpfs" && m.Source == placeholderSource }
-
-// cover mounts a placeholder. It ignores a file, which is a raw device or a subPath.
-func cover(path string) error {
-	err := unix.Mount(placeholderSource, path, "tmpfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "size=4k,mode=0")
-	if err != nil && !errors.Is(err, unix.ENOTDIR) {
-		return &os.PathError{Op: "mount a placeholder at", Path: path, Err: err}
+// thaw ends the freeze of a disk's filesystem, if the mount still gives access to that.
+func (s *survey) thaw(m mount.Info) error {
+	if file, ok := statCached(m.Target, 0); ok && s.IsDisk() && m.Root == "/" && s.has(unix.Mkdev(file.Dev_major, file.Dev_minor)) {
+		return Thaw(m.Target)
 	}
 	return nil
 }
@@ -32,8 +28,8 @@ func cover(path string) error {
 // coverLeftovers hides the leftover mounts from new containers.
 func (s *survey) coverLeftovers() (err error) {
 	for _, m := range s.podMounts(s.table) {
-		if !slices.ContainsFunc(mount.MountsAt(s.table, m.Target), IsPlaceholder) {
-			err = errors.Join(err, ignoreGone(cover(m.Target)), s.readTables())
+		if !s.isCovered(m) {
+			err = errors.Join(err, s.thaw(m), ignoreGone(Cover(m.Target)), s.readTables())
 		}
 	}
 	return err
@@ -46,11 +42,15 @@ func (s *survey) removeLeftovers(log logrus.FieldLogger) error {
 			return err
 		}
 	}
+	wasCovered := slices.ContainsFunc(s.podMounts(s.table), s.isCovered)
 	for _, m := range slices.Backward(s.podMounts(s.table)) {
 		if !slices.ContainsFunc(s.podMounts(s.table), func(now mount.Info) bool { return now.ID == m.ID }) {
 			continue // it was the copy of another one
 		}
 		if err := s.remove(m); err != nil {
+			if wasCovered {
+				err = errors.Join(err, s.readTables(), s.coverLeftovers())
+			}
 			return fault.New(fault.Precondition, "cannot remove a leftover mount of volume %s: %w", s.VolumeID, err)
 		}
 		log.WithFields(logrus.Fields{"volume": s.VolumeID, "path": m.Target}).Warn("removed leftover mount")
@@ -62,31 +62,42 @@ func (s *survey) removeLeftovers(log logrus.FieldLogger) error {
 }
 
 func (s *survey) remove(m mount.Info) error {
+	var parent mount.Info
+	if at := slices.IndexFunc(s.table, func(i mount.Info) bool { return i.ID == m.ParentID }); at >= 0 {
+		parent = s.table[at]
+	}
 	place := mount.PlaceOf(s.table, m)
-	isInVolume := slices.ContainsFunc(s.table, func(parent mount.Info) bool { return parent.ID == m.ParentID && s.isOfVolume(parent) })
-	// Only direct children are unmounted. A deeper one can be the peer of a mount that the host needs.
-	for _, child := range slices.Backward(s.table) {
-		if child.ParentID == m.ID {
-			if err := unmount(child.Target); err != nil {
-				return errors.Join(err, s.restoreCover(m))
-			}
-		}
-	}
-	if err := unmount(m.Target); err != nil {
-		return errors.Join(err, s.restoreCover(m))
-	}
-	if err := s.readTables(); err != nil || isInVolume || s.isPlaceOnHost(place) {
+	if err := s.unmountChildren(m); err != nil {
 		return err
 	}
-	return errors.Join(replaceMountPoint(m.Target), s.readTables())
+	if err := s.thaw(m); err != nil {
+		return err
+	}
+	if err := errors.Join(unmount(m.Target), s.readTables()); err != nil || s.isOfVolume(parent) || s.isPlaceOnHost(place) {
+		return err
+	}
+	if IsPlaceholder(parent) {
+		if err := unmount(m.Target); err != nil {
+			return err
+		}
+	}
+	return errors.Join(DetachCopies(m.Target), ignoreGone(Cover(m.Target)), s.readTables())
 }
 
-// restoreCover hides a mount again if it had a placeholder before a failed removal.
-func (s *survey) restoreCover(m mount.Info) error {
-	if !slices.ContainsFunc(mount.MountsAt(s.table, m.Target), IsPlaceholder) {
-		return nil
+// unmountChildren removes the mounts that are directly on m. It does not recurse, because a deeper mount can be the peer
+// of one that the host needs. A child can hide those with longer paths, and its unmount can propagate to others.
+func (s *survey) unmountChildren(m mount.Info) error {
+	for range len(s.table) {
+		children := slices.DeleteFunc(slices.Clone(s.table), func(i mount.Info) bool { return i.ParentID != m.ID })
+		if len(children) == 0 {
+			break
+		}
+		first := slices.MinFunc(children, func(a, b mount.Info) int { return len(a.Target) - len(b.Target) })
+		if err := errors.Join(unmount(first.Target), s.readTables()); err != nil {
+			return err
+		}
 	}
-	return errors.Join(s.readTables(), s.coverLeftovers())
+	return nil
 }
 
 func unmount(path string) error {
@@ -94,22 +105,4 @@ func unmount(path string) error {
 		return &os.PathError{Op: "unmount", Path: path, Err: err}
 	}
 	return nil
-}
-
-// replaceMountPoint removes an empty mount point. That detaches the copies of its mount in the namespaces
-// which the unmount has not reached (detach_mounts in fs/namespace.c). A directory returns with a placeholder.
-func replaceMountPoint(path string) error {
-	info, err := os.Lstat(path)
-	switch {
-	case err != nil:
-		return ignoreGone(err)
-	case info.Mode().IsRegular() && info.Size() == 0:
-		return os.Remove(path)
-	case !info.IsDir():
-		return nil
-	}
-	if unix.Rmdir(path) == nil { // otherwise the next search finds any copies
-		err = os.MkdirAll(path, info.Mode().Perm())
-	}
-	return errors.Join(err, cover(path))
 }

@@ -1,8 +1,10 @@
 package fence
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -21,16 +23,18 @@ type survey struct {
 	// devices has the number of the filesystem, or those of the zvol and of all devices on top of it. The values are
 	// the kernel's names of block devices.
 	devices map[uint64]string
-	// zvol is the path of the device, or "". loops lists the loop devices that the volume backs.
+	// zvol is the path of the device, or "". loops lists the loop devices that it backs.
 	zvol  string
 	loops []string
 	// pods has the UIDs in the paths at which a raw device is published.
 	pods []string
 }
 
-func newSurvey(g grant.Grant) (*survey, error) {
-	s := &survey{Grant: g, devices: map[uint64]string{}}
-	if err := s.readTables(); err != nil {
+// newSurvey returns a survey together with an error if only loop devices may be missing from it.
+func (f Fence) newSurvey(g grant.Grant) (*survey, error) {
+	stored, _, err := f.Grants.Get(g.VolumeID)
+	s := &survey{Grant: g, devices: map[uint64]string{}, pods: strings.Fields(stored.Pods)}
+	if err := errors.Join(err, s.readTables()); err != nil {
 		return nil, err
 	}
 	if g.IsDisk() {

@@ -23,14 +23,11 @@ const maxListings = 8
 // search is one pass over the processes.
 type search struct {
 	*survey
-	// containers has an entry for each view of the mounts. It is true for the containers of the volume's pods.
-	containers map[view]bool
+	// containers has an entry for each mount namespace. It is true for the containers of the volume's pods.
+	containers map[string]bool
 	// homeMounts has the IDs of the storage host's own mount in all namespaces.
 	homeMounts map[uint64]bool
 }
-
-// view identifies a mount table. A chroot hides the mounts outside it.
-type view struct{ namespace, root string }
 
 func isGone(err error) bool {
 	// Opening mountinfo fails with EINVAL while a process exits.
@@ -53,7 +50,7 @@ func (s *survey) checkUnused() error {
 }
 
 func (s *survey) newSearch() search {
-	pass := search{s, map[view]bool{}, map[uint64]bool{}}
+	pass := search{s, map[string]bool{}, map[uint64]bool{}}
 	pass.addHomeMounts(s.table)
 	pass.addHomeMounts(s.hostTable)
 	return pass
@@ -115,25 +112,25 @@ func (s search) isUser(p process) (bool, error) {
 // isInContainer reports whether the task's namespace was given the volume. Many other namespaces have mere copies of
 // the host's mounts, as monitoring agents and systemd's services do. These copies end with the originals.
 func (s search) isInContainer(task string) (bool, error) {
-	v, err := viewOf(task)
-	if isContainer, isKnown := s.containers[v]; isKnown || err != nil {
+	namespace, err := namespaceOf(task)
+	if isContainer, isKnown := s.containers[namespace]; isKnown || err != nil {
 		return isContainer, err
 	}
 	for _, other := range []string{"/proc/1", "/proc/self"} {
-		if host, err := viewOf(other); err != nil || host.namespace == v.namespace {
-			s.containers[v] = false
+		if host, err := namespaceOf(other); err != nil || host == namespace {
+			s.containers[namespace] = false
 			return false, err
 		}
 	}
-	table, err := mount.TableOf(task)
+	table, err := tableOf(task)
 	if err != nil {
 		return false, err
 	}
 	s.addHomeMounts(table)
 	if !s.hasOwnMount(table) && !s.hasDeviceNode(task, table) {
-		_, err := viewOf(task) // a task that has exited proves nothing about its namespace
+		_, err := namespaceOf(task) // a task that has exited proves nothing about its namespace
 		if err == nil {
-			s.containers[v] = false
+			s.containers[namespace] = false
 		}
 		return false, err
 	}
@@ -141,21 +138,15 @@ func (s search) isInContainer(task string) (bool, error) {
 	if err := s.readTables(); err != nil {
 		return false, err
 	}
-	if table, err = mount.TableOf(task); err != nil {
+	if table, err = tableOf(task); err != nil {
 		return false, err
 	}
-	s.containers[v] = s.hasOwnMount(table) || s.hasDeviceNode(task, table)
-	return s.containers[v], nil
+	s.containers[namespace] = s.hasOwnMount(table) || s.hasDeviceNode(task, table)
+	return s.containers[namespace], nil
 }
 
 func (s search) hasOwnMount(table []mount.Info) bool {
 	return slices.ContainsFunc(s.podMounts(table), func(m mount.Info) bool { return !s.isPlaceOnHost(mount.PlaceOf(table, m)) })
-}
-
-func viewOf(task string) (view, error) {
-	namespace, namespaceErr := os.Readlink(task + "/ns/mnt")
-	root, rootErr := os.Readlink(task + "/root")
-	return view{namespace, root}, errors.Join(namespaceErr, rootErr)
 }
 
 // hasDeviceNode searches a container's own /dev for the zvol. It ignores the kernel's name for the device, which each

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,10 @@ type Grant struct {
 	Node       string `json:"node"`
 	ReadOnly   bool   `json:"readOnly,omitempty"`
 	// Import is the result of zfs.ImportID. After another import, the volume may belong to another node.
+	// It is empty once the grant is revoked.
 	Import string `json:"import"`
+	// Pods has the UIDs of the pods that had a raw disk when its grant was revoked, separated by spaces.
+	Pods string `json:"pods,omitempty"`
 }
 
 // IsDisk reports whether the volume is a zvol.
@@ -57,7 +61,7 @@ func (s Store) path(volumeID string) string {
 	return filepath.Join(s.Dir, grantPrefix+url.PathEscape(volumeID))
 }
 
-// Get returns a volume's grant. A revoked or partly written grant exists, but is the zero value.
+// Get returns a volume's grant. A partly written grant exists, but is the zero value.
 func (s Store) Get(volumeID string) (g Grant, exists bool, err error) {
 	content, err := os.ReadFile(s.path(volumeID))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -73,13 +77,13 @@ func decode(content []byte) (g Grant) {
 	return g
 }
 
-// List returns the valid grants of a pool.
+// List returns the grants of a pool, including the revoked ones.
 func (s Store) List(pool string) (list []Grant, _ error) {
 	components, err := s.names(grantPrefix + url.PathEscape(pool+"/"))
 	for _, component := range components {
 		if g, _, err := s.Get(pool + "/" + component); err != nil {
 			return nil, err
-		} else if g.VolumeID != "" {
+		} else if g.Dataset != "" {
 			list = append(list, g)
 		}
 	}
@@ -128,12 +132,16 @@ func (s Store) Use(ctx context.Context, volumeID string, fn func(Grant) error) e
 	return fn(decode(content))
 }
 
-// Revoke invalidates a grant without waiting. The file stays as a sign that the volume may still have users.
-func (s Store) Revoke(volumeID string) error {
-	if err := os.Truncate(s.path(volumeID), 0); !errors.Is(err, fs.ErrNotExist) {
+// Revoke invalidates a grant without waiting, and adds pods to it. The file stays, because the volume may still have users.
+func (s Store) Revoke(volumeID string, pods ...string) error {
+	g, exists, err := s.Get(volumeID)
+	if !exists || err != nil {
 		return err
 	}
-	return nil
+	pods = slices.Concat(pods, strings.Fields(g.Pods))
+	slices.Sort(pods)
+	g.VolumeID, g.Import, g.Pods = volumeID, "", strings.Join(slices.Compact(pods), " ")
+	return s.Put(g)
 }
 
 // Remove calls release while the node cannot mount the volume. If that succeeds, it removes the grant.

@@ -26,12 +26,12 @@ func TestRemoveAndUseExcludeEachOther(t *testing.T) {
 	}
 }
 
-func TestRevokedGrantStillShowsAUse(t *testing.T) {
+func TestRevokedGrantStillDescribesItsUse(t *testing.T) {
 	s := Store{t.TempDir()}
-	err := errors.Join(s.Put(Grant{VolumeID: "tank/a"}), s.Put(Grant{VolumeID: "tank/b"}), s.Put(Grant{VolumeID: "tank2/c"}), s.Revoke("tank/a"))
-	g, exists, getErr := s.Get("tank/a")
+	err := errors.Join(s.Put(Grant{VolumeID: "tank/a", Dataset: "a", Import: "1"}), s.Put(Grant{VolumeID: "tank2/b", Dataset: "b"}),
+		s.Revoke("tank/a", "y", "x"), s.Revoke("tank/a", "x"), s.Revoke("tank/c"))
 	list, listErr := s.List("tank")
-	if err := errors.Join(err, getErr, listErr); err != nil || !exists || g != (Grant{}) || !slices.Equal(list, []Grant{{VolumeID: "tank/b"}}) {
-		t.Errorf("got %+v, %t and %+v: %v", g, exists, list, err)
+	if err := errors.Join(err, listErr); err != nil || !slices.Equal(list, []Grant{{VolumeID: "tank/a", Dataset: "a", Pods: "x y"}}) {
+		t.Errorf("got %+v: %v", list, err)
 	}
 }

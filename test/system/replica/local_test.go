@@ -134,11 +134,10 @@ func (c *localPods) migration() {
 
 func (c *localPods) promotion() {
 	c.First.Sh("sync; tarn pool sync tank")
-	lab.StopDaemon(c.First, "KILL")
-	c.First.Sh("hack/vm/services stop nfs; echo diverged | tee -a /mnt/pvc-{1,2}/staging/log")
+	c.First.Sh("ip route add blackhole " + lab.SecondAddress + "; echo diverged | tee -a /mnt/pvc-{1,2}/staging/log")
 	c.Second.Sh("tarn pool promote tank --yes")
 	c.Eventually(c.Second, "tarn volumes >/run/volumes && ! grep node-1 /run/volumes")
-	lab.StartDaemon(c.First)
+	c.First.Sh("ip route del blackhole " + lab.SecondAddress)
 	c.Eventually(c.First, "! pgrep -fx 'tail -f log' && ! findmnt -no SOURCE | grep -E '^/dev/zd|^tank/csi/'")
 	for _, v := range c.volumes {
 		method, request := v.Stage()
