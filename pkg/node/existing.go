@@ -118,7 +118,7 @@ func (s *Service) setDevice(rec *record.Stage, d attach.Device) {
 func (s *Service) isStageActive(ctx context.Context, rec *record.Stage) (active bool, err error) {
 	var mounts []mount.Info
 	if !rec.IsBlock() {
-		if mounts, err = s.mounter.At(ctx, rec.StagingPath); err != nil {
+		if mounts, err = s.stagedMounts(ctx, rec.StagingPath); err != nil {
 			return false, err
 		}
 	}
@@ -165,7 +165,7 @@ func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, deviceB
 	if err != nil {
 		return "", err
 	}
-	mounts, err := s.mounter.At(ctx, rec.StagingPath)
+	mounts, err := s.stagedMounts(ctx, rec.StagingPath)
 	if err != nil {
 		return "", err
 	}

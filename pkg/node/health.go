@@ -78,7 +78,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 		return slices.ContainsFunc(table, func(i mount.Info) bool { return (path == "" || i.Target == path) && s.isVolumeMount(i, st) })
 	}
 	for _, st := range staged {
-		if !st.IsBlock() && st.StagingPath != "" && !mounted(st, st.StagingPath) {
+		if !st.IsBlock() && st.StagingPath != "" && !mounted(st, mountPathOf(st)) {
 			list.add(volume.Inaccessible, "NotMounted", "the volume is not mounted at its staging path %s: unpublish it and stage it again", st.StagingPath)
 		}
 	}

@@ -39,11 +39,14 @@ func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
 	if len(own) == 0 || !isDatasetMount(own[0], stage.Target) {
 		return fault.New(fault.Unavailable, "dataset %s is not mounted at %s: see `tarn volumes`", stage.Target.Dataset, stage.Target.Share)
 	}
+	if err := s.ensureStagingDir(datasetDir(stage.StagingPath)); err != nil {
+		return err
+	}
 	options := slices.Concat(stage.options, stage.sensitive)
 	if stage.ReadOnly {
 		options = append(options, "ro")
 	}
-	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return zfsmount.Mount(own[0], stage.StagingPath, options) })
+	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return zfsmount.Mount(own[0], datasetDir(stage.StagingPath), options) })
 }
 
 // coverTarget puts a placeholder beneath the target of a local dataset. Commands such as a failed `zpool export`
@@ -63,18 +66,16 @@ func abovePlaceholder(mounts []mount.Info) []mount.Info {
 	return mounts
 }
 
-// unmountStaged removes the mounts at a staging path. For a local volume, it leaves nothing that the controller would
-// take for a user.
-func (s *Service) unmountStaged(ctx context.Context, rec *record.Stage, top mount.Info) error {
-	if rec.Target.IsLocal() && volume.IsDiskFilesystem(top.FSType) {
-		if err := fence.Thaw(rec.StagingPath); err != nil {
-			return err
-		}
+// checkLocalDiskStaged takes a record that was rebuilt from the publish context. A zvol exists without a stage, so only
+// an earlier publication shows that the record was lost.
+func (s *Service) checkLocalDiskStaged(ctx context.Context, rec *record.Stage) error {
+	if !rec.Target.IsLocal() || !rec.IsBlock() {
+		return nil
 	}
-	if err := s.unmount(ctx, rec.StagingPath); err != nil || !rec.Target.IsLocal() {
+	if path, err := s.findOtherMount(ctx, rec, true); err != nil || path != "" {
 		return err
 	}
-	return fence.DetachCopies(rec.StagingPath)
+	return fault.New(fault.Precondition, "volume %s is not staged at %s: stage it first", rec.VolumeID, rec.StagingPath)
 }
 
 func isDatasetMount(i mount.Info, t attach.Target) bool {

@@ -44,7 +44,7 @@ func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) 
 	if err != nil {
 		return nil, err
 	}
-	mounts, err := s.mounter.At(ctx, path)
+	mounts, err := s.stagedMounts(ctx, path)
 	if err != nil {
 		return nil, err
 	}

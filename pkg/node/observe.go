@@ -62,6 +62,9 @@ func (s *Service) observePath(ctx context.Context, stage *stageOp, found *record
 	}
 	stage.table = table
 	mounts := mount.MountsAt(table, stage.StagingPath)
+	if len(mounts) == 0 {
+		mounts = mount.MountsAt(table, datasetDir(stage.StagingPath))
+	}
 	state := &pathState{record: found}
 	if found != nil && found.ConflictingField(&stage.Stage) != "" {
 		if state.conflictIsActive, err = s.isStageActiveIn(ctx, found, mounts); err != nil {
@@ -131,7 +134,7 @@ func (s *Service) findPublished(path string, mounts []mount.Info) (string, error
 func (s *Service) observeMount(ctx context.Context, stage *stageOp, state *pathState) error {
 	probeCtx, cancel := context.WithTimeout(ctx, aliveTimeout)
 	defer cancel()
-	state.probed, state.probeErr = true, s.host.Alive(probeCtx, stage.StagingPath)
+	state.probed, state.probeErr = true, s.host.Alive(probeCtx, mountPathOf(&stage.Stage))
 	if state.probeErr != nil {
 		return ctx.Err()
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -156,7 +157,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 		pub.Major, pub.Minor = int(d.Major), int(d.Minor)
 		pub.DeviceReadOnly = pub.ReadOnly && !staged.WriteProtected
 	} else {
-		mounts, err := s.mounter.At(ctx, req.StagingPath)
+		mounts, err := s.stagedMounts(ctx, req.StagingPath)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +165,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 			return nil, err
 		}
 		top := mounts[len(mounts)-1]
-		pub.source = req.StagingPath
+		pub.source = mountPathOf(staged)
 		pub.Major, pub.Minor, pub.Root = top.Major, top.Minor, top.Root
 		pub.bindReadOnly = pub.ReadOnly || top.ReadOnly()
 	}
@@ -189,11 +190,11 @@ func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged
 	if err != nil {
 		return nil, false, err
 	}
-	mounts, err := s.mounter.At(ctx, req.StagingPath)
+	mounts, err := s.stagedMounts(ctx, req.StagingPath)
 	if err != nil {
 		return nil, false, err
 	}
-	return &stage.Stage, false, s.recoverForwarded(&stage.Stage, mounts)
+	return &stage.Stage, false, cmp.Or(s.recoverForwarded(&stage.Stage, mounts), s.checkLocalDiskStaged(ctx, &stage.Stage))
 }
 
 func (s *Service) notStagedError(pub *publication, why string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -11,9 +12,9 @@ import (
 // unmountForRestage removes an unusable staging mount, so that the volume can be mounted
 // again. It fails if an iSCSI volume is still mounted at another path. Remounting would not
 // help in that case, because all mounts of a disk share the same broken filesystem state.
-func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before *record.Stage, why string) error {
+func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, state *pathState, why string) error {
 	if stage.Kind() == volume.Disk {
-		for _, r := range []*record.Stage{&stage.Stage, before} {
+		for _, r := range []*record.Stage{&stage.Stage, &state.before} {
 			path, err := s.findOtherMount(ctx, r, false)
 			if err != nil {
 				return err
@@ -24,7 +25,7 @@ func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, before 
 			}
 		}
 	}
-	if err := s.unmount(ctx, stage.StagingPath); err != nil {
+	if err := s.unmountStaged(ctx, stage.StagingPath, []mount.Info{state.mounts[len(state.mounts)-1].Info}); err != nil {
 		return err
 	}
 	s.log.WithFields(map[string]any{"volume": stage.VolumeID, "staging": stage.StagingPath, "reason": why}).Warn("remounting staged volume")

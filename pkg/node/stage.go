@@ -78,7 +78,7 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 		case keepMount:
 			return s.finishExistingStage(ctx, stage, state.device)
 		case replaceMount:
-			if err := s.unmountForRestage(ctx, stage, &state.before, plan.why); err != nil {
+			if err := s.unmountForRestage(ctx, stage, state, plan.why); err != nil {
 				return err
 			}
 			return s.stageMount(ctx, stage)
@@ -226,12 +226,12 @@ func (s *Service) rollBackStage(ctx context.Context, stage *stageOp, cause error
 }
 
 func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
-	mounts, err := s.mounter.At(ctx, stage.StagingPath)
+	mounts, err := s.stagedMounts(ctx, stage.StagingPath)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(mounts, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }) {
-		if err := s.unmount(ctx, stage.StagingPath); err != nil {
+	if len(mounts) == 0 || slices.ContainsFunc(mounts, func(i mount.Info) bool { return s.isVolumeMount(i, &stage.Stage) }) {
+		if err := s.unmountStaged(ctx, stage.StagingPath, mounts); err != nil {
 			return err
 		}
 	}

@@ -50,7 +50,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 	if err != nil {
 		return err
 	}
-	mounts, err := s.mounter.At(ctx, stagingPath)
+	mounts, err := s.stagedMounts(ctx, stagingPath)
 	if err != nil {
 		return err
 	}
@@ -61,9 +61,9 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 		ctx, cancel := context.WithTimeout(ctx, unstageSweepTimeout)
 		defer cancel()
 		_ = s.sweeper.Sweep(ctx)
-		return nil
+		return s.unmountStaged(ctx, stagingPath, nil)
 	case rec == nil && fence.IsPlaceholder(mounts[len(mounts)-1]):
-		return s.unmount(ctx, stagingPath)
+		return s.unmountStaged(ctx, stagingPath, mounts)
 	case rec == nil:
 		// The stage record is lost. Rebuild it from the mount and save it before unmounting.
 		// Otherwise, if the daemon crashed after the unmount, a retry would not know which target to
@@ -90,10 +90,8 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 			return err
 		}
 	}
-	if len(mounts) > 0 {
-		if err := s.unmountStaged(ctx, rec, mounts[len(mounts)-1]); err != nil {
-			return err
-		}
+	if err := s.unmountStaged(ctx, stagingPath, mounts); err != nil {
+		return err
 	}
 	if other == "" {
 		if err := s.detachUnused(ctx, rec); err != nil {

@@ -108,7 +108,12 @@ func TestLocalMountIsIndependentOfThePool(t *testing.T) {
 	if realhost.Run("mountpoint", v.info["share"]+"/own") == nil {
 		t.Error("the pod's mount has appeared in the pool")
 	}
+	if realhost.Run("mountpoint", v.staging()) == nil {
+		t.Error("the kubelet would never unstage the volume, because the pool has a mount of the same filesystem")
+	}
 	v.unpublish()
+	v.stopPod()
+	realhost.Sh(t, "rmdir", v.staging())
 }
 
 // A pod with hostUsers: false gets such a mount.

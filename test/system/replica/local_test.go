@@ -73,7 +73,7 @@ func (c *localPods) attach(sources, sync string) {
 			fmt.Sprintf(`{"volume_id":%q,"node_id":%q,"volume_capability":%s}`, v.ID, c.NodeID, lab.Capability)), "publish_info")
 		method, request := v.Stage()
 		c.First.CallAt(nodeEndpoint, method, request)
-		c.First.Sh(fmt.Sprintf("findmnt -no SOURCE /mnt/%s/staging | tee /dev/stderr | grep -E '%s'", v.Name, sources))
+		c.First.Sh(fmt.Sprintf("findmnt -rno SOURCE,TARGET | grep /mnt/%[1]s/staging | tee /dev/stderr | grep -E '%s' >/run/mount; ln -sfn $(cut -d ' ' -f 2 /run/mount) /mnt/%[1]s/data", v.Name, sources))
 	}
 	if got := c.Storage.Sh("zfs get -Ho value sync " + c.ZpoolOf(c.Storage) + "/csi/pvc-1"); got != sync {
 		c.T.Fatalf("the disk has sync=%s, want %s", got, sync)
@@ -102,7 +102,7 @@ func (c *localPods) detach() {
 func (c *localPods) visit(sources, sync string) {
 	c.T.Helper()
 	c.attach(sources, sync)
-	c.First.Sh("echo visit | tee -a /mnt/pvc-{1,2}/staging/log")
+	c.First.Sh("echo visit | tee -a /mnt/pvc-{1,2}/data/log")
 	c.unstage()
 	c.detach()
 }
@@ -125,8 +125,8 @@ func (c *localPods) olderController() {
 
 func (c *localPods) migration() {
 	for _, v := range c.volumes {
-		c.First.Start("bash", "-c", "cd /mnt/"+v.Name+"/staging; touch started; exec tail -f log")
-		c.Eventually(c.First, "ls /mnt/"+v.Name+"/staging/started")
+		c.First.Start("bash", "-c", "cd /mnt/"+v.Name+"/data; touch started; exec tail -f log")
+		c.Eventually(c.First, "ls /mnt/"+v.Name+"/data/started")
 	}
 	c.T.Log(c.First.Sh("tarn volumes; tarn describe tank/pvc-1; " + olderTarn + " volumes; ! tarn unpublish tank/pvc-1 node-1 2>&1"))
 	c.Refuses(c.First, c.Migration(), "cannot follow", "tank/pvc-1 by tail (PID", "tank/pvc-2 by tail (PID")
@@ -134,14 +134,14 @@ func (c *localPods) migration() {
 
 func (c *localPods) promotion() {
 	c.First.Sh("sync; tarn pool sync tank")
-	c.First.Sh("ip route add blackhole " + lab.SecondAddress + "; echo diverged | tee -a /mnt/pvc-{1,2}/staging/log")
+	c.First.Sh("ip route add blackhole " + lab.SecondAddress + "; echo diverged | tee -a /mnt/pvc-{1,2}/data/log")
 	c.Second.Sh("tarn pool promote tank --yes")
 	c.Eventually(c.Second, "tarn volumes >/run/volumes && ! grep node-1 /run/volumes")
 	c.First.Sh("ip route del blackhole " + lab.SecondAddress)
 	c.Eventually(c.First, "! pgrep -fx 'tail -f log' && ! findmnt -no SOURCE | grep -E '^/dev/zd|^tank/csi/'")
 	for _, v := range c.volumes {
 		method, request := v.Stage()
-		c.Refuses(c.First, "touch /mnt/"+v.Name+"/staging/lost", "Read-only")
+		c.Refuses(c.First, "touch /mnt/"+v.Name+"/data/lost", "Read-only")
 		if _, err := c.First.TryCall(nodeEndpoint, time.Minute, method, request); err == nil {
 			c.T.Fatalf("%s was staged from the old copy", v.ID)
 		}
@@ -149,7 +149,7 @@ func (c *localPods) promotion() {
 	c.unstage()
 	c.Storage = c.Second
 	c.attach(overNetwork, "always")
-	if got := c.First.Sh("cat /mnt/pvc-{1,2}/staging/log") + "\n"; got != strings.Repeat("visit\n", 8) {
+	if got := c.First.Sh("cat /mnt/pvc-{1,2}/data/log") + "\n"; got != strings.Repeat("visit\n", 8) {
 		c.T.Fatalf("the promoted volumes have %q", got)
 	}
 	c.unstage()
