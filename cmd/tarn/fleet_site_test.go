@@ -118,7 +118,7 @@ func (r repository) take() (release func()) {
 	return r.mu.Unlock
 }
 
-func (r repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (string, error) {
+func (r repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (restic.Saved, error) {
 	defer r.take()()
 	return r.Repository.SaveFiles(ctx, m, parent, tags, p)
 }

@@ -32,12 +32,13 @@ var monday = time.Date(2021, 1, 4, 0, 0, 0, 0, time.UTC)
 // host is a storage host with the target "offsite", and a clock that only the test moves.
 type host struct {
 	*rig.Env
-	zfs        *fakebackup.ZFS
-	repo       *fakebackup.Repository
-	backups    *Service
-	schedule   *schedule
-	now        time.Time
-	appendOnly bool
+	zfs          *fakebackup.ZFS
+	repo         *fakebackup.Repository
+	backups      *Service
+	schedule     *schedule
+	now          time.Time
+	appendOnly   bool
+	usesSegments bool
 }
 
 func withTargets(c *controller.Config) { c.BackupTargets = []string{"offsite", "removed"} }
@@ -61,7 +62,7 @@ func (h *host) replacement(change ...func(*controller.Config)) *host {
 // connect starts a backup service without any state.
 func (h *host) connect() {
 	h.backups = New(Config{
-		Targets: []*target.Target{{Name: "offsite", Repository: h.repo, AppendOnly: h.appendOnly}},
+		Targets: []*target.Target{{Name: "offsite", Repository: h.repo, AppendOnly: h.appendOnly, UsesSegments: h.usesSegments}},
 		Now:     func() time.Time { return h.now }, Log: storage.Quiet(),
 		Volumes: h.Service, Driver: rig.Driver, KMS: h.Config.KMS.Names(), ZFS: h.zfs, ReleaseDevice: h.zfs.ReleaseDevice,
 	})

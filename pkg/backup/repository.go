@@ -21,6 +21,7 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 			continue
 		}
 		r.warn(v.Damage())
+		r.warn(t.Mismatch(s.cfg.Now()))
 		r.warn(v.AskForName())
 		if n := len(v.Abandoned(scope.Installation, s.cfg.Now())); n > 0 {
 			r.warn(fmt.Sprintf("target %s has %d restic snapshots without a receipt: remove them with `tarn backup forget --damaged`", t.Name, n))
@@ -92,6 +93,7 @@ func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progre
 			r.addAll(t, v, series, series)
 		}
 		r.fail(t.checkFound(v, req.Selection))
+		r.warn(t.Mismatch(s.cfg.Now()))
 		if damage := c.Damage(); damage != "" {
 			r.fail(errors.New(damage))
 		}

@@ -84,7 +84,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	}
 	for i, b := range chosen {
 		report := func(bytes int64) {
-			text := fmt.Sprintf("%s: %s of %s", b.Label(), volume.Size(bytes).Rounded(), volume.Size(b.DataBytes).Rounded())
+			text := fmt.Sprintf("%s: %s of %s", b.Label(), volume.Size(bytes).Rounded(), volume.Size(b.StoredBytes()).Rounded())
 			progress(admin.Progress{Done: i, Total: len(chosen), Text: text})
 		}
 		report(0)
@@ -92,7 +92,7 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
 			s.offerTrash(&r, b)
 		} else {
-			row := r.add(t, catalog.Entry{Backup: b})
+			row := r.add(t, catalog.Entry{Backup: b, Suspect: c.IsSuspect(b)})
 			row.Restored, row.Origin = made, c.InstallationOf(catalog.Series{row.Entry})
 			if req.DryRun {
 				s.offerTrash(&r, b)
@@ -170,6 +170,7 @@ func (r *Result) newestOf(series catalog.Series, acceptsIncomplete bool) (catalo
 	if e := series.Newest(); e.Damaged {
 		r.warn(fmt.Sprintf("the backup of %s from %s is damaged, so an older one is used", e.Label(), e.Time.Format(time.RFC3339)))
 	}
+	r.warn(series.Undamaged().Newest().Suspicion())
 	b := series.Undamaged().Newest().Backup
 	switch lack := b.CheckComplete(); {
 	case lack == nil:

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/incremental"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // reviewTimeout is shorter than the time for which a router waits for the checks of a host.
@@ -22,6 +24,7 @@ func (s *Service) Review(ctx context.Context, scope Scope, _ Progress) (r Result
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()
+	r.warn(s.imageWarning(ctx, t))
 	switch c, err := t.Load(ctx); {
 	case err == nil:
 		s.review(ctx, t, c, &r)
@@ -51,4 +54,25 @@ func (s *Service) unusedWarning(ctx context.Context, t *targetState, hasBackups 
 		return ""
 	}
 	return fmt.Sprintf("no volume of this host is backed up to %s yet: give its class the parameter `backup: %[1]s`, and existing volumes `tarn protect --backup %[1]s`", t.Name)
+}
+
+// imageWarning returns a warning if disks get images although the target asks for segments, or "".
+func (s *Service) imageWarning(ctx context.Context, t *targetState) string {
+	if !t.UsesSegments || s.cfg.Volumes == nil {
+		return ""
+	}
+	if err := incremental.Check(ctx, s.cfg.ZFS, t.Repository, false); err != nil {
+		return "disks are read whole and saved as images: " + err.Error()
+	}
+	obstacle := s.cfg.ZFS.CheckRanges(true)
+	if obstacle == nil {
+		return ""
+	}
+	volumes, unreadable := s.listVolumes(ctx)
+	if unreadable != nil || slices.ContainsFunc(volumes, func(v *record.Volume) bool {
+		return v.Policy.Backup == t.Name && v.DatasetKind() == volume.Disk && (v.Params.Encrypted || v.Dataset.EncryptionRoot() != "")
+	}) {
+		return "encrypted disks are read whole and saved as images: " + obstacle.Error()
+	}
+	return ""
 }

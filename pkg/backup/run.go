@@ -105,6 +105,7 @@ func (c *command) finish(ctx context.Context) {
 		c.begin(ctx, c.postponed)
 	}
 	c.result.warn(t.Damage())
+	c.result.warn(t.Mismatch(c.cfg.Now()))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c.result.warn(report.ErrorText(t.expiryErr))

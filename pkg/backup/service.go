@@ -2,10 +2,12 @@
 // Its parts, from top to bottom:
 //
 //   - capture backs up the volumes of a pool, and restore makes a volume from a backup.
-//   - scratch destroys their temporary snapshots and datasets, and queue moves slow uploads to the background.
+//   - incremental decides which segments of a disk are read.
+//   - scratch destroys the temporary snapshots and datasets, and queue moves slow uploads to the background.
 //   - target keeps the receipts of a repository, and removes and verifies backups.
 //   - catalog defines the receipts and the rules that follow from them.
 //   - restic runs that program, with the variables that the package secrets reads.
+//   - segmentfs shows a disk to restic as the files that segment defines.
 //
 // All state is in the pools and the repositories. The runs and removals of a target take turns. Slow uploads
 // and verifications continue beside them, and lists and restores never wait.
@@ -99,8 +101,8 @@ func (s *Service) Status() (list []report.BackupTarget) {
 			failure = cmp.Or(failure, t.uploadErrs[uuid])
 		}
 		list = append(list, report.BackupTarget{
-			Name: t.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(t.expiryErr, t.upkeepErr)), Damage: t.Damage(),
-			Incomplete: t.Incomplete(),
+			Name: t.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(t.expiryErr, t.upkeepErr)),
+			Damage: cmp.Or(t.Damage(), t.Mismatch(s.cfg.Now())), Incomplete: t.Incomplete(),
 		})
 		t.mu.Unlock()
 	}

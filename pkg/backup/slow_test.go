@@ -50,12 +50,12 @@ func (l *slowLink) count(n int) (running int) {
 	return l.uploads
 }
 
-func (l *slowLink) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (string, error) {
+func (l *slowLink) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (restic.Saved, error) {
 	if slices.ContainsFunc(tags, func(tag string) bool { return strings.HasPrefix(tag, "volume=tank/large") }) {
 		l.count(1)
 		defer l.count(-1)
 		if err := errors.Join(l.delay(ctx, l.uploadTime), l.uploadErr); err != nil {
-			return "", err
+			return restic.Saved{}, err
 		}
 	}
 	return l.Repository.SaveFiles(ctx, m, parent, tags, p)

@@ -17,6 +17,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/incremental"
 	"github.com/tarn-csi/tarn/pkg/backup/queue"
 	"github.com/tarn-csi/tarn/pkg/backup/scratch"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
@@ -32,6 +33,7 @@ import (
 
 // ZFS is a part of zfs.Client.
 type ZFS interface {
+	incremental.ZFS
 	Sync(ctx context.Context, dataset string) error
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
 	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
@@ -98,6 +100,10 @@ type item struct {
 	snapshot *temporary
 	// isUnfinished is true if the upload has failed, and may have left data that the next one can use.
 	isUnfinished bool
+	// needsRead is true if the volume cannot reuse its last backup, even if it is idle.
+	needsRead bool
+	// awaitsBookmark is true if the snapshot must stay until the receipt, after which it becomes the bookmark.
+	awaitsBookmark bool
 }
 
 func (it *item) outcome() Outcome {
@@ -256,10 +262,20 @@ func (r *run) confirm(ctx context.Context) {
 			if it.Backup = &it.draft; it.draft.IsComplete() {
 				times[it.Volume] = it.draft.Time
 			}
+			if it.awaitsBookmark {
+				r.moveBookmark(ctx, it, it.snapshot.name)
+			}
 		}
 	}
 	r.mark(ctx, times)
 	r.unconfirmed, r.lastReceipt = nil, r.Now()
+}
+
+// confirmBeforeRelease saves the receipt now if a bookmark waits for it.
+func (r *run) confirmBeforeRelease(ctx context.Context) {
+	if slices.ContainsFunc(r.unconfirmed, func(it *item) bool { return it.awaitsBookmark }) {
+		r.confirm(ctx)
+	}
 }
 
 // mark stores the time of each volume's last backup, for the views. After a failure, the next run corrects it.

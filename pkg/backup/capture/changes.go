@@ -48,7 +48,12 @@ func (it *item) hasChanged() bool {
 	guid, isMarked := it.bookmark.Value("guid")
 	last := it.series.Sound().Newest()
 	mayBeTorn := last.Kind() == volume.Filesystem && last.Frozen == catalog.Span{}
-	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn
+	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn || it.needsRead
+}
+
+// isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
+func (r *run) isOutdated(b catalog.Backup, now time.Time) bool {
+	return b.HasSegments() && (!r.Target.UsesSegments || b.Segments.IsIncremental && b.Segments.IsAuditDue(now))
 }
 
 // parent returns the backup from which restic may take unchanged files. The bookmark must prove that the volume descends
@@ -78,8 +83,9 @@ func frozen(snapshot zfs.Dataset, requested time.Time) catalog.Span {
 func (r *run) reuse(items ...*item) {
 	for _, it := range items {
 		last := it.series.Sound().Newest()
-		it.IsIdle, it.draft.Data, it.draft.DataBytes, it.draft.GUID = true, last.Data, last.DataBytes, last.GUID
-		it.draft.Frozen = last.Frozen
+		it.IsIdle, it.draft.DataBytes, it.draft.GUID = true, last.DataBytes, last.GUID
+		it.draft.Frozen, it.draft.Segments = last.Frozen, last.Segments
+		it.draft.SetData(last.Data, 0, 0)
 	}
 	r.unconfirmed, r.done = append(r.unconfirmed, items...), r.done+len(items)
 }

@@ -25,7 +25,8 @@ func (r *run) describe(it *item, now time.Time) error {
 		},
 	}
 	if v.DatasetKind() == volume.Disk {
-		it.draft.DataBytes = v.SizeBytes
+		it.draft.DataBytes, it.draft.Audits = v.SizeBytes, it.series.Audits(now)
+		it.needsRead = r.isOutdated(it.series.Sound().Newest().Backup, now)
 	}
 	for _, name := range catalog.Properties {
 		if value, ok := it.state.Stored(name); ok {

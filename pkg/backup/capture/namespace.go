@@ -72,13 +72,14 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 			it.Err = pool.WrapError(failure, "take a snapshot")
 		default:
 			r.save(ctx, it, it.snapshot.name, func(err error) error {
-				if err == nil {
+				if it.awaitsBookmark = it.draft.HasSegments(); err == nil && !it.awaitsBookmark {
 					r.moveBookmark(ctx, it, it.snapshot.name)
 				}
 				return err
 			})
 		}
 	}
+	r.confirmBeforeRelease(ctx)
 }
 
 // inspectIdleAgain finds the volumes that have changed between the start of the run and their snapshot.
@@ -118,7 +119,8 @@ func (r *run) saveOlderState(ctx context.Context, it *item) {
 	it.Err = errors.Join(full, err)
 }
 
-// moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID.
+// moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID. For segments it
+// follows the receipt, because a failure between the two would otherwise cost a read of all data.
 func (r *run) moveBookmark(ctx context.Context, it *item, snapshot string) {
 	v, hasBookmark := it.Volume, it.bookmark.Name != ""
 	err := r.Pools.ChangeHistory("backup", r.Pool.Name).Do(ctx, func(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/tarn-csi/tarn/pkg/backup/incremental"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -60,19 +61,19 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 	b.SizeBytes, b.ClaimedBytes = s.volume.SizeBytes, s.volume.ClaimedBytes()
 	if v.DatasetKind() == volume.Disk {
 		b.DataBytes = s.snapshot.Bytes("volsize")
-		b.Data, err = r.readImage(ctx, it, snapshot)
-		return err
+		return r.readDisk(ctx, it, snapshot)
 	}
 	mount := func(dir string) error { return r.ZFS.MountAt(ctx, snapshot, dir) }
 	b.Frozen = frozen(s.snapshot, b.Time)
-	b.Data, err = r.Target.Repository.SaveFiles(ctx, mount, it.parent(), b.Tags(), r.progressOf(it))
+	saved, err := r.Target.Repository.SaveFiles(ctx, mount, it.parent(), b.Tags(), r.progressOf(it))
+	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		b.Missing, err = incomplete.Missing, nil
 	}
 	return err
 }
 
-func (r *run) readImage(ctx context.Context, it *item, snapshot string) (string, error) {
+func (r *run) readDisk(ctx context.Context, it *item, snapshot string) error {
 	id, release := r.Scratch.Reserve(ctx, r.Pool)
 	container := r.Pool.Dataset(record.IncomingDir)
 	clone := container + "/" + record.BackupPrefix + id
@@ -85,14 +86,34 @@ func (r *run) readImage(ctx context.Context, it *item, snapshot string) (string,
 		return r.ZFS.CloneReadOnly(ctx, snapshot, clone)
 	})
 	if err != nil {
-		return "", pool.WrapError(err, "clone the snapshot")
+		return pool.WrapError(err, "clone the snapshot")
 	}
 	device, err := r.ZFS.OpenDevice(ctx, clone, os.O_RDONLY)
 	if err != nil {
-		return "", err
+		return err
 	}
-	data, err := r.Target.Repository.SaveImage(ctx, device, it.draft.DataBytes, it.draft.Tags(), r.progressOf(it))
-	return data, errors.Join(err, device.Close())
+	return errors.Join(r.saveDevice(ctx, it, snapshot, device), device.Close())
+}
+
+// saveDevice saves segments if the target wants them and the host allows them, and otherwise an image.
+func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device *os.File) error {
+	progress, log := r.progressOf(it), r.Pools.Log(it.Volume.ID)
+	if r.Target.UsesSegments {
+		b, err := incremental.Disk{
+			ZFS: r.ZFS, Repository: r.Target.Repository, Snapshot: snapshot, Device: device, Bookmark: it.bookmark,
+			Draft: it.draft, Series: it.series, Progress: progress, Log: log,
+		}.Save(ctx)
+		if err == nil {
+			it.draft = b
+		}
+		if !errors.Is(err, incremental.ErrUnavailable) {
+			return err
+		}
+		log.WithError(err).Warn("saving a disk as an image")
+	}
+	saved, err := r.Target.Repository.SaveImage(ctx, device, it.draft.DataBytes, it.draft.Tags(), progress)
+	it.draft.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
+	return err
 }
 
 // progressOf reports that the reading of a volume begins, and returns the function for further reports.

@@ -63,6 +63,7 @@ func (r *run) finish(ctx context.Context, it *item, ended <-chan error, conclude
 	stop := r.keepAnnouncing(ctx, it)
 	r.accept(it, <-ended, conclude)
 	stop()
+	r.confirmBeforeRelease(ctx)
 	releaseSnapshots([]*item{it}, true)
 	r.confirm(ctx)
 	it.Err = errors.Join(it.Err, r.announceFailures(ctx, []*item{it}))

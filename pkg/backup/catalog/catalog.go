@@ -39,6 +39,8 @@ type Catalog struct {
 type Entry struct {
 	Backup
 	Damaged bool `json:"damaged"`
+	// Suspect is true if the backup relies on changed ranges, and a later audit has found a Mismatch.
+	Suspect bool `json:"suspect,omitempty"`
 }
 
 // New indexes the contents. A backup whose data is gone counts as damaged, unless it is being removed.
@@ -59,7 +61,10 @@ func New(contents Contents) *Catalog {
 	for _, id := range receipts {
 		for _, b := range c.Receipts[id].Backups {
 			if !seen[b.ID()] && !c.isHalfRemoved(b) { // an interrupted removal leaves a backup in two receipts
-				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{b, damaged[b.Data] || c.Data[b.Data] == nil})
+				if tags := c.Data[b.Data]; tags != nil {
+					b.Segments = segmentsOf(tags)
+				}
+				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{Backup: b, Damaged: damaged[b.Data] || c.Data[b.Data] == nil})
 			}
 		}
 	}
@@ -67,6 +72,7 @@ func New(contents Contents) *Catalog {
 		slices.SortStableFunc(s, func(a, b Entry) int {
 			return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Serial, b.Serial))
 		})
+		s.markSuspects()
 	}
 	return c
 }

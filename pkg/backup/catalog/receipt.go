@@ -49,9 +49,9 @@ type Backup struct {
 	// Generation counts the promotions of the pool. With Serial, it orders a volume's backups whatever the clock did.
 	Generation uint64 `json:"generation,omitempty"`
 	Serial     int64  `json:"serial"`
-	// Data is the restic snapshot with the files or the image. The backups of an idle volume share it.
+	// Data is the restic snapshot with the files or the disk. The backups of an idle volume share it.
 	Data string `json:"data"`
-	// DataBytes is the size of an image, or an estimate for files.
+	// DataBytes is the size of a disk, or an estimate for files.
 	DataBytes int64 `json:"dataBytes"`
 	// GUID identifies the ZFS snapshot that was read.
 	GUID string `json:"guid"`
@@ -94,6 +94,21 @@ type Additions struct {
 	Frozen Span `json:"frozen,omitzero"`
 	// Missing names the files that restic could not read.
 	Missing volume.Missing `json:"missing,omitzero"`
+	// Transfer is nil for a backup of version 0.4.0.
+	Transfer *Transfer `json:"transfer,omitempty"`
+	Segments Segments  `json:"segments,omitzero"`
+	Audits   Audits    `json:"audits,omitzero"`
+}
+
+// Transfer is the cost of the attempt that has completed a backup. See restic.Saved.
+type Transfer struct {
+	ReadBytes     int64 `json:"readBytes"`
+	UploadedBytes int64 `json:"uploadedBytes"`
+}
+
+// SetData records the restic snapshot of a backup, and its cost.
+func (b *Backup) SetData(id string, readBytes, uploadedBytes int64) {
+	b.Data, b.Transfer = id, &Transfer{readBytes, uploadedBytes}
 }
 
 // Span bounds an instant.
@@ -183,7 +198,7 @@ func (b Backup) ID() string {
 // Label returns the name by which users know the volume.
 func (b Backup) Label() string { return cmp.Or(b.Owner.String(), b.Volume) }
 
-// Kind returns whether the backup has files or an image.
+// Kind returns whether the backup has files or a disk.
 func (b Backup) Kind() volume.Kind { return volume.KindOf(b.Request.Parameters["protocol"]) }
 
 // Tags returns the tags of the data. Those for the volume and the claim serve a restore with restic alone.
@@ -194,6 +209,9 @@ func (b Backup) Tags() []string {
 	}
 	if b.Installation != "" {
 		tags = append(tags, installationTag+b.Installation)
+	}
+	if b.HasSegments() {
+		tags = append(tags, b.Segments.tags()...)
 	}
 	return tags
 }

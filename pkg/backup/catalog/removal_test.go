@@ -157,7 +157,7 @@ func TestLaterGenerationWins(t *testing.T) {
 func TestDamagedBackupExpiresAfterItsNeighbors(t *testing.T) {
 	var s Series
 	for i, day := range []int{0, 0, 0, 0, 0, 0, 1, 1, 1, 1} {
-		s = append(s, Entry{Backup{Serial: int64(i), Time: noon.AddDate(0, 0, day)}, i%2 == 1})
+		s = append(s, Entry{Backup: Backup{Serial: int64(i), Time: noon.AddDate(0, 0, day)}, Damaged: i%2 == 1})
 		s[i].Policy.Backups.Daily = 2
 	}
 	if got, want := idsOf(s.Expired()), idsOf(Series{s[0], s[1], s[2], s[6]}); !slices.Equal(got, want) {

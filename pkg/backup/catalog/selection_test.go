@@ -26,7 +26,7 @@ func TestChooseNeverGuesses(t *testing.T) {
 	// A negative second stands for a damaged backup.
 	series := func(uuid, predecessors string, seconds ...int64) (s Series) {
 		for _, n := range seconds {
-			s = append(s, Entry{Backup{UUID: uuid, Predecessors: strings.Fields(predecessors), Time: time.Unix(max(n, -n), 0)}, n < 0})
+			s = append(s, Entry{Backup: Backup{UUID: uuid, Predecessors: strings.Fields(predecessors), Time: time.Unix(max(n, -n), 0)}, Damaged: n < 0})
 		}
 		return s
 	}

@@ -29,9 +29,11 @@ type command struct {
 	skipsCache bool
 	// isAlone hides all other processes from restic.
 	isAlone bool
-	mount   Mount
-	stdin   []byte
-	device  *os.File
+	// mount appears in restic's directory as mountName, or else as filesName.
+	mount     Mount
+	mountName string
+	stdin     []byte
+	device    *os.File
 	// data receives stdout, which is then not parsed.
 	data     io.Writer
 	progress Progress
@@ -75,7 +77,7 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		if c.mount == nil {
 			return r.supervise(ctx, cmd, out)
 		}
-		cmd.Dir, out.mountPoint = r.config.WorkDir, filepath.Join(r.config.WorkDir, filesName)
+		cmd.Dir, out.mountPoint = r.config.WorkDir, filepath.Join(r.config.WorkDir, cmp.Or(c.mountName, filesName))
 		return withMount(c.mount, out.mountPoint, func() error { return r.supervise(ctx, cmd, out) })
 	})
 }

@@ -105,12 +105,12 @@ func (r *Repository) ReadFiles(ctx context.Context, id, top string, visit func(*
 		return err
 	}
 	if first.Typeflag == tar.TypeReg {
-		return r.readDump(ctx, id, top, func(content io.Reader) error { return visit(first, content) })
+		return r.readDump(ctx, id, storedPath(top), func(content io.Reader) error { return visit(first, content) })
 	}
 	if err := visit(first, nil); err != nil || first.Typeflag != tar.TypeDir {
 		return err
 	}
-	return r.readDump(ctx, id, top, func(stream io.Reader) error {
+	return r.readDump(ctx, id, storedPath(top), func(stream io.Reader) error {
 		return readArchive(stream, func(h *tar.Header, content io.Reader) error {
 			if h.Typeflag == tar.TypeReg && h.Size == 0 && path.Dir(h.Name) == top && isSpecial[path.Base(h.Name)] {
 				return nil
@@ -145,7 +145,7 @@ func (r *Repository) readDump(ctx context.Context, id, name string, read func(io
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		to.CloseWithError(r.Dump(ctx, id, storedPath(name), to))
+		to.CloseWithError(r.Dump(ctx, id, name, to))
 	}()
 	err := read(from)
 	if err == nil {

@@ -41,6 +41,8 @@ type status struct {
 	BytesDone      int64  `json:"bytes_done"`
 	BytesRestored  int64  `json:"bytes_restored"`
 	BytesProcessed int64  `json:"total_bytes_processed"`
+	FilesProcessed int64  `json:"total_files_processed"`
+	BytesAdded     int64  `json:"data_added_packed"`
 }
 
 // output keeps the essentials of what a process has printed, in constant space.

@@ -36,7 +36,7 @@ func TestWriteWithTheSameTimesIsSaved(t *testing.T) {
 	page := must(unix.Mmap(int(file.Fd()), 0, 7, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED))
 	defer func() { ok(t, errors.Join(unix.Munmap(page), file.Close())) }()
 	copy(page, "new")
-	first, now := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)), time.Now()
+	first, now := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID, time.Now()
 	must(f.SaveFiles(ctx, bind(source), around(first, now), nil, nil))
 	f.ran("backup backup restore")
 
@@ -49,7 +49,7 @@ func TestWriteWithTheSameTimesIsSaved(t *testing.T) {
 		{now.Add(time.Hour), "backup restore", "new old"},
 		{now.Add(-time.Hour), "backup restore", "new old"},
 	} {
-		id := must(f.SaveFiles(ctx, bind(source), around(first, c.frozen), nil, nil))
+		id := must(f.SaveFiles(ctx, bind(source), around(first, c.frozen), nil, nil)).ID
 		equal(t, string(must(os.ReadFile(f.restored(id)+name))), c.want)
 		f.ran(c.commands)
 	}
@@ -57,7 +57,7 @@ func TestWriteWithTheSameTimesIsSaved(t *testing.T) {
 	for i := range maxRecentBytes / 200 {
 		ok(t, os.WriteFile(fmt.Sprintf("%s/%0200d", source, i), nil, 0o600))
 	}
-	id := must(f.SaveFiles(ctx, bind(source), around(first, now), nil, nil))
+	id := must(f.SaveFiles(ctx, bind(source), around(first, now), nil, nil)).ID
 	f.ran("backup")
 	equal(t, string(must(os.ReadFile(f.restored(id)+name))), "new new")
 }
@@ -68,10 +68,10 @@ func TestParentWithLostDataIsNotUsed(t *testing.T) {
 		t.Run(lost, func(t *testing.T) {
 			f, ctx, source := newFixture(t), t.Context(), t.TempDir()
 			ok(t, os.WriteFile(source+"/a", random(10000), 0o600))
-			parent := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
+			parent := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 			ok(t, os.Remove(f.packsBySize()[i]))
 			must(f.Repair(ctx, Damage{}))
-			equal(t, describe(t, f.restored(must(f.SaveFiles(ctx, bind(source), Parent{ID: parent}, nil, nil)))), describe(t, source))
+			equal(t, describe(t, f.restored(must(f.SaveFiles(ctx, bind(source), Parent{ID: parent}, nil, nil)).ID)), describe(t, source))
 		})
 	}
 }
@@ -117,11 +117,11 @@ func TestLongPaths(t *testing.T) {
 		equal(t, string(must(restored.ReadFile(path))), "deep")
 		equal(t, os.SameFile(must(restored.Stat(path)), must(restored.Stat("link"))), true)
 	}
-	id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
+	id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 	wantRest(f.restored(id))
 
 	deepFile(t, source, 4090)
-	id, target := must(f.SaveFiles(ctx, bind(source), around(id, time.Now()), nil, nil)), t.TempDir()
+	id, target := must(f.SaveFiles(ctx, bind(source), around(id, time.Now()), nil, nil)).ID, t.TempDir()
 	lacks(t, f.RestoreFiles(ctx, id, bind(target), nil), "4090 (file name too long)")
 	wantRest(target)
 	target = t.TempDir()
@@ -136,10 +136,10 @@ func TestLongPaths(t *testing.T) {
 	ok(t, root.Remove(deepFile(t, source, 4090)))
 	deepFile(t, source, 5000)
 	for _, parent := range []Parent{{}, {ID: id}} {
-		id, err := f.SaveFiles(ctx, bind(source), parent, nil, nil)
+		saved, err := f.SaveFiles(ctx, bind(source), parent, nil, nil)
 		lacks(t, err, "ddd (file name too long)")
 		fails(t, err, "omitted /ddd")
-		wantRest(f.restored(id))
+		wantRest(f.restored(saved.ID))
 	}
 }
 
@@ -147,7 +147,7 @@ func TestLongPathDoesNotHideAFullFilesystem(t *testing.T) {
 	f, source := newFixture(t), t.TempDir()
 	deepFile(t, source, 4090)
 	ok(t, os.WriteFile(source+"/z", random(1<<20), 0o600))
-	err := f.RestoreFiles(t.Context(), must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)), func(dir string) error {
+	err := f.RestoreFiles(t.Context(), must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)).ID, func(dir string) error {
 		return unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k")
 	}, nil)
 	fails(t, err, "no space left")
@@ -159,7 +159,7 @@ func TestLongPathDoesNotHideAFullFilesystem(t *testing.T) {
 func TestAttributeThatCannotBeRestoredIsNamed(t *testing.T) {
 	f, source, target := newFixture(t), t.TempDir(), t.TempDir()
 	ok(t, errors.Join(os.WriteFile(source+"/a", []byte("a"), 0o640), unix.Setxattr(source+"/a", "user."+strings.Repeat("\xe1", 90), []byte("v"), 0)))
-	id := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
+	id := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)).ID
 	lacks(t, f.RestoreFiles(t.Context(), id, bind(target), nil), "/a (numerical result out of range)")
 	equal(t, describe(t, target), describe(t, source))
 }
@@ -173,4 +173,14 @@ func TestListingHasSmallFiles(t *testing.T) {
 	f.ran("backup backup snapshots")
 	equal(t, [][]byte{list[0].Content(), list[1].Content()}, [][]byte{small, nil})
 	f.holds(id, large)
+}
+
+func TestOnlyChangedFilesCountAsRead(t *testing.T) {
+	f, source := newFixture(t), t.TempDir()
+	ok(t, os.WriteFile(source+"/a", random(50_000), 0o600))
+	first := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
+	frozen := must(os.Stat(f.files("snapshots/*")[0])).ModTime()
+	ok(t, os.WriteFile(source+"/b", random(20_000), 0o600))
+	second := must(f.SaveFiles(t.Context(), bind(source), Parent{first.ID, frozen, frozen}, nil, nil))
+	equal(t, []int64{first.ReadBytes, second.ReadBytes, second.UploadedBytes / 10_000}, []int64{50_000, 20_000, 2})
 }

@@ -36,7 +36,7 @@ func TestRepairLetsABackupHeal(t *testing.T) {
 			t.Run(name+" "+content, func(t *testing.T) {
 				f, ctx, source, target := newFixture(t), t.Context(), t.TempDir(), t.TempDir()
 				ok(t, os.WriteFile(source+"/a", random(10000), 0o600))
-				id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
+				id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 				pack := f.packsBySize()[i]
 				f.put(random(10))
 				ok(t, damage(pack))
@@ -112,14 +112,14 @@ func TestRemainsOfAPowerLoss(t *testing.T) {
 
 func TestUnusualFiles(t *testing.T) {
 	f, ctx, target := newFixture(t), t.Context(), t.TempDir()
-	save := func(change func(file string) error) (string, error) {
+	save := func(change func(file string) error) (Saved, error) {
 		return f.SaveFiles(ctx, func(dir string) error {
 			return errors.Join(unix.Mount("tmpfs", dir, "tmpfs", 0, ""), os.WriteFile(dir+"/a", []byte("a"), 0o600), change(dir+"/a"))
 		}, Parent{}, nil, nil)
 	}
 	id := must(save(func(file string) error {
 		return errors.Join(unix.UtimesNano(file, []unix.Timespec{{Sec: 1 << 40}, {Sec: 1 << 40}}), unix.Mknod(file+".sock", unix.S_IFSOCK, 0))
-	}))
+	})).ID
 	ok(t, f.RestoreFiles(ctx, id, bind(target), nil))
 	equal(t, string(must(os.ReadFile(target+"/a"))), "a")
 	fails(t, f.Dump(ctx, strings.Repeat("0", 64), ImageName, io.Discard), "choose another backup")

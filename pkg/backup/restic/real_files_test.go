@@ -18,7 +18,7 @@ func TestListAndReadFiles(t *testing.T) {
 	const odd = "-[a]*\\:\n"
 	ok(t, errors.Join(os.Mkdir(source+"/\xff", 0o755), os.WriteFile(source+"/\xff/\xfe", []byte("x"), 0o600), os.WriteFile(source+"/"+odd, []byte("y"), 0o600),
 		os.Mkdir(source+"/empty", 0o755), os.Symlink("\xff", source+"/link"), unix.Mkfifo(source+"/fifo", 0o600), unix.Mkfifo(source+"/\xff/fifo", 0o600)))
-	id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
+	id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 	var names []string
 	visit := func(h *tar.Header, content io.Reader) (err error) {
 		var text []byte

@@ -273,5 +273,5 @@ func TestFullFilesystems(t *testing.T) {
 			return bind(source)(dir)
 		}, Parent{}, nil, nil)), "free some space")
 	}
-	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)), tiny, nil), " /a: no space left on device): free some space")
+	fails(t, f.RestoreFiles(ctx, must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID, tiny, nil), " /a: no space left on device): free some space")
 }

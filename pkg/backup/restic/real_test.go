@@ -110,8 +110,8 @@ func TestFilesComeBack(t *testing.T) {
 		unix.Setxattr(source+"/dir", "system.posix_acl_default", []byte(acl), 0)))
 
 	var saved, restored int64
-	parent := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil))
-	id := must(f.SaveFiles(ctx, bind(source), Parent{ID: parent}, []string{"a=b", "c"}, func(n int64) { saved = n }))
+	parent := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
+	id := must(f.SaveFiles(ctx, bind(source), Parent{ID: parent}, []string{"a=b", "c"}, func(n int64) { saved = n })).ID
 	ok(t, f.RestoreFiles(ctx, id, bind(target), func(n int64) { restored = n }))
 	f.ran("backup backup restore")
 	equal(t, describe(t, target), describe(t, source))
@@ -142,7 +142,7 @@ func TestFilesComeBack(t *testing.T) {
 func TestEmptyVolume(t *testing.T) {
 	f, source, target := newFixture(t), t.TempDir(), t.TempDir()
 	ok(t, os.Chown(source, 70, 71))
-	ok(t, f.RestoreFiles(t.Context(), must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)), bind(target), nil))
+	ok(t, f.RestoreFiles(t.Context(), must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)).ID, bind(target), nil))
 	equal(t, describe(t, target), describe(t, source))
 }
 
@@ -152,7 +152,7 @@ func TestImage(t *testing.T) {
 	device := must(os.Open(path))
 	defer device.Close()
 	fails(t, errOf(f.SaveImage(ctx, device, 2<<20, nil, nil)), "read 1048576 bytes")
-	id := must(f.SaveImage(ctx, device, 1<<20, nil, nil))
+	id := must(f.SaveImage(ctx, device, 1<<20, nil, nil)).ID
 	f.holds(id, data)
 	f.ran("backup backup dump")
 	is(t, f.Dump(ctx, id, ImageName, writerFunc(func([]byte) (int, error) { return 0, unix.ENOSPC })), unix.ENOSPC)

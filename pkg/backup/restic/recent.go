@@ -35,10 +35,12 @@ type recentFiles struct {
 	Parent
 	paths []string
 	bytes int
+	// changedBytes is the size of the files that have changed since Parent.From.
+	changedBytes int64
 }
 
 // findRecent returns paths that start with /data. If isKnown is false, any file can be recent.
-func (r *Repository) findRecent(ctx context.Context, m Mount, parent Parent) (paths []string, isKnown bool, err error) {
+func (r *Repository) findRecent(ctx context.Context, m Mount, parent Parent) (_ recentFiles, isKnown bool, err error) {
 	found, dir := recentFiles{Parent: parent}, filepath.Join(r.config.WorkDir, filesName)
 	err = run.OnOwnThread(func() error {
 		if err := lowerPriority(); err != nil {
@@ -49,7 +51,7 @@ func (r *Repository) findRecent(ctx context.Context, m Mount, parent Parent) (pa
 			return ctx.Err()
 		})
 	})
-	return found.paths, isKnown, err
+	return found, isKnown, err
 }
 
 // walk reads the directory name in the directory at. It follows no links, and stops where restic cannot go on.
@@ -86,7 +88,10 @@ func (f *recentFiles) visit(ctx context.Context, at int, name, path string) erro
 	switch kind, changed := s.Mode&unix.S_IFMT, time.Unix(s.Ctim.Unix()); {
 	case kind == unix.S_IFDIR:
 		return f.walk(ctx, at, name, path)
-	case kind == unix.S_IFREG && !changed.Before(f.From) && !changed.After(f.To):
+	case kind == unix.S_IFREG && !changed.Before(f.From):
+		if f.changedBytes += s.Size; changed.After(f.To) {
+			return nil
+		}
 		if f.paths, f.bytes = append(f.paths, path), f.bytes+len(path); f.bytes > maxRecentBytes {
 			return errTooManyRecent
 		}

@@ -10,56 +10,70 @@ import (
 	"strings"
 )
 
-// SaveFiles saves a filesystem as /data, and returns the snapshot's ID. It skips the files that are unchanged since
-// the parent. If files are unreadable, it saves the others, and returns the ID with an IncompleteError.
-func (r *Repository) SaveFiles(ctx context.Context, m Mount, parent Parent, tags []string, p Progress) (string, error) {
+// Saved is the result of a save.
+type Saved struct {
+	// ID is that of the new snapshot.
+	ID string
+	// ReadBytes counts the data that was read from the volume. It is an estimate for files with a parent.
+	// UploadedBytes counts the new data in the repository, after compression.
+	ReadBytes, UploadedBytes int64
+}
+
+func (o *output) saved() Saved {
+	return Saved{o.summary.SnapshotID, o.summary.BytesProcessed, o.summary.BytesAdded}
+}
+
+// SaveFiles saves a filesystem as /data. It skips the files that are unchanged since
+// the parent. If files are unreadable, it saves the others, and returns the result with an IncompleteError.
+func (r *Repository) SaveFiles(ctx context.Context, m Mount, parent Parent, tags []string, p Progress) (Saved, error) {
 	if parent.ID != "" {
-		if id, err := r.saveChanges(ctx, m, parent, tags, p); !errors.Is(err, errUnfitParent) {
-			return id, err
+		if saved, err := r.saveChanges(ctx, m, parent, tags, p); !errors.Is(err, ErrUnfitParent) {
+			return saved, err
 		}
 	}
 	return r.saveFiles(ctx, m, "--force", tags, p)
 }
 
-// errUnfitParent means that all files must be read.
-var errUnfitParent = errors.New("restic cannot use the earlier backup: run `tarn backup verify`")
+// ErrUnfitParent means that all files must be read.
+var ErrUnfitParent = errors.New("restic cannot use the earlier backup: run `tarn backup verify`")
 
-func (r *Repository) saveChanges(ctx context.Context, m Mount, parent Parent, tags []string, p Progress) (string, error) {
+func (r *Repository) saveChanges(ctx context.Context, m Mount, parent Parent, tags []string, p Progress) (Saved, error) {
 	if err := checkIDs(parent.ID); err != nil {
-		return "", err
+		return Saved{}, err
 	}
 	recent, isKnown, err := r.findRecent(ctx, m, parent)
 	if err != nil || !isKnown {
-		return "", cmp.Or(err, errUnfitParent)
+		return Saved{}, cmp.Or(err, ErrUnfitParent)
 	}
-	id, incomplete := r.saveFiles(ctx, m, "--parent="+parent.ID, tags, p)
-	if id == "" {
-		return "", incomplete
+	saved, incomplete := r.saveFiles(ctx, m, "--parent="+parent.ID, tags, p)
+	if saved.ID == "" {
+		return Saved{}, incomplete
 	}
-	if isEqual, err := r.hasContentOf(ctx, id, m, recent); !isEqual {
-		return "", cmp.Or(err, errUnfitParent)
+	if isEqual, err := r.hasContentOf(ctx, saved.ID, m, recent.paths); !isEqual {
+		return Saved{}, cmp.Or(err, ErrUnfitParent)
 	}
-	return id, incomplete
+	saved.ReadBytes = recent.changedBytes // restic's total includes the files that it has skipped
+	return saved, incomplete
 }
 
-func (r *Repository) saveFiles(ctx context.Context, m Mount, base string, tags []string, p Progress) (string, error) {
+func (r *Repository) saveFiles(ctx context.Context, m Mount, base string, tags []string, p Progress) (Saved, error) {
 	out, err := r.save(ctx, command{args: []string{base, filesName}, mount: m, progress: p}, tags)
 	switch {
 	case err == nil:
-		return out.summary.SnapshotID, nil
+		return out.saved(), nil
 	case !errors.Is(err, errUnreadable) || out.files.first == "" || checkIDs(out.summary.SnapshotID) != nil:
-		return "", err
+		return Saved{}, err
 	case out.files.hasLostParent:
-		return "", errUnfitParent
+		return Saved{}, ErrUnfitParent
 	}
-	return out.summary.SnapshotID, &IncompleteError{out.files.missing}
+	return out.saved(), &IncompleteError{out.files.missing}
 }
 
-// SaveImage saves a whole device as ImageName, and returns the snapshot's ID. The device must have
+// SaveImage saves a whole device as ImageName. The device must have
 // size bytes. restic reads it directly, so a read error cannot pass for the end of the data.
-func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p Progress) (string, error) {
+func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p Progress) (Saved, error) {
 	if _, err := device.Seek(0, io.SeekStart); err != nil {
-		return "", fmt.Errorf("cannot read the disk: %w", err)
+		return Saved{}, fmt.Errorf("cannot read the disk: %w", err)
 	}
 	return r.saveStdin(ctx, command{device: device, progress: p}, ImageName, size, tags)
 }
@@ -70,19 +84,20 @@ func (r *Repository) SaveBytes(ctx context.Context, name string, content []byte,
 	if err != nil {
 		return "", err
 	}
-	return r.saveStdin(ctx, command{args: args, stdin: content}, name, int64(len(content)), tags)
+	saved, err := r.saveStdin(ctx, command{args: args, stdin: content}, name, int64(len(content)), tags)
+	return saved.ID, err
 }
 
-func (r *Repository) saveStdin(ctx context.Context, c command, name string, size int64, tags []string) (string, error) {
+func (r *Repository) saveStdin(ctx context.Context, c command, name string, size int64, tags []string) (Saved, error) {
 	c.args = append(c.args, "--stdin", "--stdin-filename="+name)
 	out, err := r.save(ctx, c, tags)
 	if err != nil {
-		return "", err
+		return Saved{}, err
 	}
 	if out.summary.BytesProcessed != size {
-		return "", fmt.Errorf("restic read %d bytes of %s instead of %d: retry the backup", out.summary.BytesProcessed, name, size)
+		return Saved{}, fmt.Errorf("restic read %d bytes of %s instead of %d: retry the backup", out.summary.BytesProcessed, name, size)
 	}
-	return out.summary.SnapshotID, nil
+	return out.saved(), nil
 }
 
 // save also returns the output with errUnreadable.

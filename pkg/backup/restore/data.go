@@ -4,18 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// data copies the files or the image of a backup.
+// data copies the files or the disk of a backup.
 type data struct {
 	zfs        ZFS
 	repository target.Repository
@@ -23,10 +25,10 @@ type data struct {
 	progress   restic.Progress
 }
 
-// writeTo fills an empty dataset. It reports whether an image has only zeros.
+// writeTo fills an empty dataset. It reports whether a disk has only zeros.
 func (d data) writeTo(ctx context.Context, dataset string) (isBlank bool, err error) {
 	if d.backup.Kind() == volume.Disk {
-		return d.writeImage(ctx, dataset)
+		return d.writeDisk(ctx, dataset)
 	}
 	if d.backup.Properties["compression"] == "off" {
 		return false, d.writeUncompressed(ctx, dataset)
@@ -69,23 +71,35 @@ func (d data) writeFiles(ctx context.Context, dataset string) error {
 	return d.zfs.Sync(ctx, dataset) // the quota depends on the final size
 }
 
-// writeImage bypasses the page cache, whose writeback sends each page to the zvol by itself. Near a quota, ZFS accepts
+// writeDisk bypasses the page cache, whose writeback sends each page to the zvol by itself. Near a quota, ZFS accepts
 // only a few writes in each transaction group (dsl_dir_tempreserve_impl), so a stopped restore would then wait
 // for minutes until its dirty pages have failed.
-func (d data) writeImage(ctx context.Context, zvol string) (isBlank bool, err error) {
+func (d data) writeDisk(ctx context.Context, zvol string) (isBlank bool, err error) {
 	device, err := d.zfs.OpenDevice(ctx, zvol, os.O_WRONLY|unix.O_DIRECT)
 	if err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, device.Close()) }()
 	// O_DIRECT needs aligned memory, and mmap returns whole pages.
-	buffer, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	buffer, err := unix.Mmap(-1, 0, segment.Lanes*chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return false, fmt.Errorf("cannot allocate a buffer: %w", err)
 	}
 	defer func() { err = errors.Join(err, unix.Munmap(buffer)) }()
 
-	w := &sparseWriter{to: device, buffer: buffer[:0], progress: d.progress}
+	write := d.writeImage
+	if d.backup.HasSegments() {
+		write = d.writeSegments
+	}
+	hasData, err := write(ctx, device, buffer)
+	if err != nil {
+		return false, err
+	}
+	return !hasData, writeError(device.Sync())
+}
+
+func (d data) writeImage(ctx context.Context, disk io.WriterAt, buffer []byte) (hasData bool, err error) {
+	w := &sparseWriter{to: disk, buffer: buffer[:0:chunkBytes], progress: d.progress}
 	err = d.repository.Dump(ctx, d.backup.Data, restic.ImageName, w)
 	if err == nil && w.length() != d.backup.DataBytes {
 		err = fmt.Errorf("the image has %d bytes instead of %d: run `tarn backup verify`", w.length(), d.backup.DataBytes)
@@ -93,8 +107,14 @@ func (d data) writeImage(ctx context.Context, zvol string) (isBlank bool, err er
 	if err != nil && w.err == nil {
 		return false, err
 	}
-	if err := errors.Join(w.flush(), device.Sync()); err != nil {
-		return false, fmt.Errorf("cannot write the disk: %w: check the free space and the health of the pool", err)
+	err = w.flush()
+	return w.hasData, writeError(err)
+}
+
+// writeError adds advice to an error of the disk. It returns nil for nil.
+func writeError(err error) error {
+	if err == nil {
+		return nil
 	}
-	return !w.hasData, nil
+	return fmt.Errorf("cannot write the disk: %w: check the free space and the health of the pool", err)
 }

@@ -61,7 +61,7 @@ func (h *Host) jobOf(ctx context.Context, p *pool.Pool, req provision.FillReques
 	reserved, err := h.Provisioner.ReservedBytes(ctx, p, req)
 	return room.Job{
 		Pool: p, Key: fmt.Sprintf("the backup of %s from %s", b.Label(), b.Time.Format(time.RFC3339)),
-		Bytes: max(known, reserved), MostBytes: b.DataBytes,
+		Bytes: max(known, reserved), MostBytes: b.StoredBytes(),
 	}, err
 }
 

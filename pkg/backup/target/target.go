@@ -13,17 +13,24 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/segment"
 )
 
 // Repository is implemented by restic.Repository, which documents the methods.
 type Repository interface {
 	Init(ctx context.Context) error
 	Snapshots(ctx context.Context, tag string) ([]restic.Snapshot, error)
-	SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (string, error)
-	SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p restic.Progress) (string, error)
+	SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (restic.Saved, error)
+	SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p restic.Progress) (restic.Saved, error)
+	CheckFUSE(ctx context.Context) error
+	SaveSegments(ctx context.Context, device *os.File, l segment.Layout, parent string, tags []string, p restic.Progress) (restic.Saved, error)
+	ListSegments(ctx context.Context, from segment.Stored) (segment.Layout, error)
+	ModifiedSegments(ctx context.Context, before, after string) (map[int64]bool, error)
+	ReadSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) error
 	SaveBytes(ctx context.Context, name string, content []byte, tags []string) (string, error)
 	Dump(ctx context.Context, id, name string, to io.Writer) error
 	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
@@ -45,6 +52,8 @@ type Target struct {
 	AppendOnly bool
 	// Installation is stored with each backup. It can be empty.
 	Installation string
+	// UsesSegments is false if new backups of disks are images.
+	UsesSegments bool
 
 	mu sync.Mutex
 	// receipts caches the receipts by ID, because reading one can take a restic process. Their content never changes.
@@ -106,6 +115,13 @@ func (t *Target) Incomplete() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return catalog.Incomplete(t.receipts)
+}
+
+// Mismatch returns catalog.RecentMismatch for the known receipts.
+func (t *Target) Mismatch(now time.Time) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return catalog.RecentMismatch(t.receipts, t.Installation, now)
 }
 
 func (t *Target) read(ctx context.Context, s restic.Snapshot) (catalog.Receipt, error) {

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -37,6 +38,10 @@ type Repository struct {
 	Parents []restic.Parent
 	// Each save of files reports that it lacks Unreadable, and each restore of files that it lacks Unwritable.
 	Unreadable, Unwritable volume.Missing
+	// NoFUSE is the result of CheckFUSE.
+	NoFUSE error
+	// layouts has the snapshots with segments.
+	layouts map[string]segment.Layout
 }
 
 // Hook runs within a command. Its error fails the command.
@@ -54,7 +59,7 @@ type Snapshot struct {
 func NewRepository() *Repository {
 	return &Repository{
 		Stored: map[string]Snapshot{}, Rotten: map[string]bool{}, Hidden: map[string]bool{}, Lost: map[string]bool{},
-		Calls: map[string]int{}, Hooks: map[string]Hook{},
+		Calls: map[string]int{}, Hooks: map[string]Hook{}, layouts: map[string]segment.Layout{},
 	}
 }
 
@@ -175,17 +180,17 @@ func (r *Repository) Snapshots(ctx context.Context, tag string) (list []restic.S
 }
 
 // SaveFiles implements target.Repository.
-func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, _ restic.Progress) (id string, err error) {
+func (r *Repository) SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, _ restic.Progress) (saved restic.Saved, err error) {
 	err = r.onDataset(ctx, "read", m, func(dataset string) error {
 		if _, ok := r.Get(parent.ID); !ok && parent.ID != "" {
 			return errors.New("the parent is missing")
 		}
 		content := r.ZFS.Read(dataset)
-		id = r.Add(Snapshot{tags, content, len(content)}, parent.ID)
+		saved.ID = r.Add(Snapshot{tags, content, len(content)}, parent.ID)
 		r.locked(func() { r.Parents = append(r.Parents, parent) })
 		return nil
 	})
-	return id, orIncomplete(err, r.Unreadable)
+	return saved, orIncomplete(err, r.Unreadable)
 }
 
 func orIncomplete(err error, m volume.Missing) error {
@@ -196,16 +201,16 @@ func orIncomplete(err error, m volume.Missing) error {
 }
 
 // SaveImage implements target.Repository.
-func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, _ restic.Progress) (id string, err error) {
+func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, _ restic.Progress) (saved restic.Saved, err error) {
 	err = r.onDataset(ctx, "read", nil, func(dataset string) error {
 		if size != r.ZFS.VolumeBytes(dataset) {
 			return errors.New("the disk has another size")
 		}
 		content, err := io.ReadAll(device)
-		id = r.Add(Snapshot{tags, string(content), int(size)}, "")
+		saved = restic.Saved{ID: r.Add(Snapshot{tags, string(content), int(size)}, ""), ReadBytes: size}
 		return err
 	})
-	return id, err
+	return saved, err
 }
 
 // SaveBytes implements target.Repository.
@@ -223,6 +228,9 @@ func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) er
 		content, err := r.Read(id)
 		_, failure := io.Copy(to, bytes.NewReader(content))
 		return errors.Join(err, failure)
+	}
+	if r.layout(id).DiskBytes > 0 {
+		return fmt.Errorf("the snapshot lacks %s", name)
 	}
 	if name == restic.ImageName {
 		return r.onDataset(ctx, "restore", nil, write)

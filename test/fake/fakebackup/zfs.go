@@ -31,6 +31,9 @@ type ZFS struct {
 	Extra int
 	// BeforeBookmark, if set, is called with the dataset that is about to get a bookmark.
 	BeforeBookmark func(dataset string)
+	// OmitsChanges empties all incremental streams. SendErr fails all streams, and EncryptedErr forbids encrypted ones.
+	OmitsChanges          bool
+	SendErr, EncryptedErr error
 }
 
 // NewZFS wraps the pool of a host.
