@@ -66,6 +66,9 @@ backup:
       # A name for this cluster's backups, if other clusters share the repository.
       # Give all hosts of a cluster the same name, and keep it when you rebuild them.
       installation: production
+      # With segments, a backup reads only the changed parts of an iSCSI or NVMe
+      # volume. The default is image, which reads the whole disk into one file.
+      disks: segments
       # The limit in bytes per second. The default of 0 means no limit.
       bandwidthBytes: 50Mi
       # Set this if the server refuses deletions. Another machine must then remove

@@ -41,7 +41,12 @@ type BackupTarget struct {
 	Options []string `yaml:"options"`
 	// Installation separates these backups from those of other clusters in the repository. It can be empty.
 	Installation string `yaml:"installation"`
+	// Disks is DisksAsSegments, or empty for images.
+	Disks string `yaml:"disks"`
 }
+
+// DisksAsSegments is the value of BackupTarget.Disks with which backups read only the changed parts of a disk.
+const DisksAsSegments = "segments"
 
 // Names returns the names of the targets.
 func (b Backup) Names() (names []string) {
@@ -93,7 +98,7 @@ func (c *Config) completeBackup() error {
 		if slices.Contains(b.Names()[:i], t.Name) {
 			return fault.New(fault.Invalid, "backup.targets.name %q is given twice: give each target its own name", t.Name)
 		}
-		if err := cmp.Or(t.complete(), t.completeInstallation()); err != nil {
+		if err := cmp.Or(t.complete(), t.completeInstallation(), t.completeDisks()); err != nil {
 			return fmt.Errorf("backup target %q: %w", t.Name, err)
 		}
 	}
@@ -107,6 +112,18 @@ func (t *BackupTarget) completeInstallation() error {
 	}
 	if _, isBool := input.Bool(t.Installation); isBool || t.Installation == "none" || t.Installation == "all" || !volume.ValidPool(t.Installation) {
 		return invalidSetting("installation", t.Installation, fmt.Sprintf("a name such as production, of at most %d letters, digits, '-' and '_', other than all, none, on or off", volume.MaxPoolName))
+	}
+	return nil
+}
+
+// completeDisks stores the default as "", so that hosts which compare their settings agree with version 0.4.0.
+func (t *BackupTarget) completeDisks() error {
+	switch t.Disks = input.Word(t.Disks); t.Disks {
+	case "", "image":
+		t.Disks = ""
+	case DisksAsSegments:
+	default:
+		return invalidSetting("disks", t.Disks, "segments or image")
 	}
 	return nil
 }

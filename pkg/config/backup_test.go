@@ -12,11 +12,11 @@ func withTarget(fields string) string {
 }
 
 func TestBackupIsValidInEveryMode(t *testing.T) {
-	want := []BackupTarget{{"offsite", "/r", "/s", 50 << 20, true, 10 * time.Minute, []string{"s3.region=a"}, "production"}}
+	want := []BackupTarget{{"offsite", "/r", "/s", 50 << 20, true, 10 * time.Minute, []string{"s3.region=a"}, "production", "segments"}}
 	for _, sample := range []string{"single", "appliance", "node", "router"} {
 		c, err := load(t, "--config", samples+"/"+sample+".yaml")
 		if err == nil {
-			err = c.Parse("", "backup: {targets: {name: ' Offsite', repository: '/r ', secrets: ' /s', bandwidthBytes: 50Mi, appendOnly: yes, options: s3.region=a, installation: ' Production'}}")
+			err = c.Parse("", "backup: {targets: {name: ' Offsite', repository: '/r ', secrets: ' /s', bandwidthBytes: 50Mi, appendOnly: yes, options: s3.region=a, installation: ' Production', disks: ' Segments'}}")
 		}
 		if err == nil {
 			err = c.Complete()
@@ -27,7 +27,7 @@ func TestBackupIsValidInEveryMode(t *testing.T) {
 	}
 }
 
-func TestOnlyAnInstallationChangesTheDigestOfATarget(t *testing.T) {
+func TestOnlyNewSettingsChangeTheDigestOfATarget(t *testing.T) {
 	released := struct {
 		Name, Repository, Secrets string
 		BandwidthBytes            int64
@@ -35,6 +35,9 @@ func TestOnlyAnInstallationChangesTheDigestOfATarget(t *testing.T) {
 		Timeout                   time.Duration
 		Options                   []string
 	}{Name: "a"}
+	if digest(reflect.ValueOf(BackupTarget{Name: "a", Disks: DisksAsSegments})) == digest(reflect.ValueOf(released)) {
+		t.Error("segments do not change the digest")
+	}
 	for installation, want := range map[string]bool{"": true, "production": false} {
 		if got := digest(reflect.ValueOf(BackupTarget{Name: "a", Installation: installation})) == digest(reflect.ValueOf(released)); got != want {
 			t.Errorf("%q: the digest equals that of version 0.4.0: %t", installation, got)
@@ -73,13 +76,14 @@ func TestBackupMistakesAreRefusedWithoutTheSecret(t *testing.T) {
 			withTarget("repository: /r, installation: All"), withTarget("repository: /r, installation: none"),
 			withTarget("repository: /r, installation: false"), withTarget("repository: /r, installation: '${CLUSTER}'"),
 		},
-		"at least 64Ki":   {withTarget("repository: /r, bandwidthBytes: 50")},
-		"from 1s to 24h":  {withTarget("repository: /r, timeout: 2d")},
-		"secrets must be": {"backup: {targets: {name: a, repository: /r, secrets: RESTIC_PASSWORD=hunter2}}"},
-		"given twice":     {"backup: {targets: [{name: a, repository: /r, secrets: /s}, {name: A}]}"},
-		"targets.name":    {"backup: {targets: {name: none}}", "backup: {targets: {name: off}}", "backup: {targets: {repository: /r}}"},
-		"backup.restic":   {"backup: {restic: bin/restic}"},
-		"KEY: VALUE":      {"backup: {targets: ['rest:https://me:hunter2@example.com']}", "backup: rest:https://me:hunter2@example.com"},
+		"segments or image": {withTarget("repository: /r, disks: segment"), withTarget("repository: /r, disks: true")},
+		"at least 64Ki":     {withTarget("repository: /r, bandwidthBytes: 50")},
+		"from 1s to 24h":    {withTarget("repository: /r, timeout: 2d")},
+		"secrets must be":   {"backup: {targets: {name: a, repository: /r, secrets: RESTIC_PASSWORD=hunter2}}"},
+		"given twice":       {"backup: {targets: [{name: a, repository: /r, secrets: /s}, {name: A}]}"},
+		"targets.name":      {"backup: {targets: {name: none}}", "backup: {targets: {name: off}}", "backup: {targets: {repository: /r}}"},
+		"backup.restic":     {"backup: {restic: bin/restic}"},
+		"KEY: VALUE":        {"backup: {targets: ['rest:https://me:hunter2@example.com']}", "backup: rest:https://me:hunter2@example.com"},
 	} {
 		for _, text := range texts {
 			if _, err := loadText(t, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {

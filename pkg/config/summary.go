@@ -103,9 +103,9 @@ func (c *Config) digests() map[string]string {
 
 func digest(v reflect.Value) string {
 	text := fmt.Sprintf("%q", v.Interface())
-	// Version 0.4.0 lacks this last field, and its daemon must match a newer command with the same file.
-	if t, isTarget := v.Interface().(BackupTarget); isTarget && t.Installation == "" {
-		text = strings.TrimSuffix(text, ` ""}`) + "}"
+	// Version 0.4.0 lacks these last two fields, and its daemon must match a newer command with the same file.
+	if t, isTarget := v.Interface().(BackupTarget); isTarget && t.Installation == "" && t.Disks == "" {
+		text = strings.TrimSuffix(text, ` "" ""}`) + "}"
 	}
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 }

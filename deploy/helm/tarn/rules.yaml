@@ -134,6 +134,7 @@ common:
     want: 'an address such as s3:https://s3.example.com/bucket, without a password: put credentials into the Secret'
   bandwidthBytes: {form: size, min: 0, max: 1125899906842624, leastNonzero: 65536, want: 'at least 64Ki per second, such as 50Mi, or 0 for no limit'}
   appendOnly: *bool
+  disks: {form: word, optional: true, words: [segments, image], want: segments or image}
   timeout: {form: duration, min: 0, max: 86400, leastNonzero: 1, want: a duration from 1s to 24h}
   options:
     form: list

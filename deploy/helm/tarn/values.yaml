@@ -250,7 +250,7 @@ kmsProvider:
 # Backups by restic (docs/backups.md), for the classes with the parameter `backup`.
 backup:
   # The repositories. `secret` names a Secret in the release's namespace, with RESTIC_PASSWORD, the server's credentials and
-  # optionally ca.crt. A target can also have bandwidthBytes, appendOnly, timeout and options (deploy/samples/two-pools.yaml).
+  # optionally ca.crt. A target can also have disks, bandwidthBytes, appendOnly, timeout and options (deploy/samples/two-pools.yaml).
   # If clusters share a repository, give each its own `installation`, such as production.
   #   targets:
   #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: offsite}

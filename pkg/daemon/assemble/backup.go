@@ -19,7 +19,10 @@ import (
 func Backups(c config.Config, targets BackupTargets, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*backup.Service, error) {
 	cfg := backup.Config{Now: time.Now, Log: log, Doubts: targets.setup.Doubts}
 	for _, t := range c.Backup.Targets {
-		cfg.Targets = append(cfg.Targets, &target.Target{Name: t.Name, Repository: targets.repositories[t.Name], AppendOnly: t.AppendOnly, Installation: t.Installation})
+		cfg.Targets = append(cfg.Targets, &target.Target{
+			Name: t.Name, Repository: targets.repositories[t.Name], AppendOnly: t.AppendOnly, Installation: t.Installation,
+			UsesSegments: t.Disks == config.DisksAsSegments,
+		})
 	}
 	if volumes == nil || len(cfg.Targets) == 0 {
 		return backup.New(cfg), nil

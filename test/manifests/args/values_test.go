@@ -125,8 +125,8 @@ var settings = map[string]forms{
 			`targets: [{name: a, repository: /r, secrets: /s}, {name: A, repository: /r, secrets: /s}]`},
 	"backup: {targets: {name: a, secrets: /s, repository: %q}}": {`s3:https://a:9000/b|sftp:me@a:/home/me@b`,
 		`https://a|rest:https://me:pw@a|s3:id:a/b@c|sftp:me:pw@a:/b|rclone::s3,secret_access_key=a:b`},
-	"backup: {targets: {name: a, secrets: /s, repository: /r, %s}}": {`bandwidthBytes: 64Ki|bandwidthBytes: 0|appendOnly: "yes"|timeout: 1 hour|options: s3.region=a|installation: " Production"|installation: ""`,
-		`bandwidthBytes: 50|timeout: 2d|timeout: 5ms|options: a|options: rclone.args=--sftp-pass a|options: sftp.command=sshpass -p a|installation: All|installation: none|installation: "off"|installation: a/b`},
+	"backup: {targets: {name: a, secrets: /s, repository: /r, %s}}": {`bandwidthBytes: 64Ki|bandwidthBytes: 0|appendOnly: "yes"|timeout: 1 hour|options: s3.region=a|installation: " Production"|installation: ""|disks: " Segments"|disks: image`,
+		`bandwidthBytes: 50|timeout: 2d|timeout: 5ms|options: a|options: rclone.args=--sftp-pass a|options: sftp.command=sshpass -p a|installation: All|installation: none|installation: "off"|installation: a/b|disks: segment`},
 	"kms: %s": {`{name: " Vault", endpoint: /a}|[{name: a, endpoint: "unix:///a", timeout: 100ms}, {name: b, endpoint: /b, timeout: 5}]`,
 		`a|{name: a}|{endpoint: /a}|{name: a b, endpoint: /a}|{name: a, endpoint: "unix:///@a"}|{name: a, endpoint: /a, timeout: 99ms}|` +
 			`[{name: a, endpoint: /a}, {name: A, endpoint: /b}]`},
