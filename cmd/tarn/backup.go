@@ -50,8 +50,8 @@ type backupSession struct {
 }
 
 // bindBackup adds the common flags, and makes the command call run.
-func bindBackup(c *cobra.Command, run func(*backupSession) error) *cobra.Command {
-	s, flags := &backupSession{command: c, out: bindOutput(c)}, config.Bind(c.Flags())
+func bindBackup(c *cobra.Command, run func(*backupSession) error, formats ...string) *cobra.Command {
+	s, flags := &backupSession{command: c, out: bindOutput(c, formats...)}, config.Bind(c.Flags())
 	c.Flags().StringVar(&s.scope.Target, "target", "", "name of the backup target, if there are several")
 	bindHost(c)
 	if c.Args == nil {
@@ -159,11 +159,17 @@ func (s *backupSession) print(r backup.Result, text func(io.Writer, backup.Resul
 	return err
 }
 
-func printBackups(w io.Writer, r backup.Result) error {
+func printBackups(w io.Writer, r backup.Result) error { return printBackupTable(w, r, false) }
+
+func (s *backupSession) printTable(w io.Writer, r backup.Result) error {
+	return printBackupTable(w, r, s.out.format == formatWide)
+}
+
+func printBackupTable(w io.Writer, r backup.Result, isWide bool) error {
 	if len(r.Backups) == 0 && len(r.Failures) > 0 {
 		return nil
 	}
-	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION"}}
+	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION", "FORM", "READ", "UPLOADED"}}
 	for _, b := range r.Backups {
 		state := "complete"
 		switch {
@@ -171,15 +177,34 @@ func printBackups(w io.Writer, r backup.Result) error {
 			state = "damaged"
 		case !b.IsComplete():
 			state = "incomplete"
+		case b.Suspect:
+			state = "suspect"
 		case b.Unchanged:
 			state = "unchanged"
 		}
+		read, uploaded := "-", "-"
+		if t := b.Transfer; t != nil {
+			read, uploaded = volume.Size(t.ReadBytes).Rounded(), volume.Size(t.UploadedBytes).Rounded()
+		}
 		rows = append(rows, []string{
 			orDash(b.Owner.String()), printTime(b.Time), volume.Size(b.SizeBytes).Rounded(), b.Target, state, b.Volume, b.UUID,
-			orDash(b.Host), orDash(cmp.Or(b.Origin, b.Installation, b.Cluster)),
+			orDash(b.Host), orDash(cmp.Or(b.Origin, b.Installation, b.Cluster)), formOfBackup(b.Backup), read, uploaded,
 		})
 	}
+	if !isWide {
+		rows = withoutColumns(rows, "FORM", "READ", "UPLOADED")
+	}
 	return printRows(w, rows)
+}
+
+func formOfBackup(b catalog.Backup) string {
+	switch {
+	case b.HasSegments():
+		return "segments"
+	case b.Kind() == volume.Disk:
+		return "image"
+	}
+	return "files"
 }
 
 func backupRunCommand() *cobra.Command {
@@ -189,7 +214,7 @@ func backupRunCommand() *cobra.Command {
 		Long: `Back up the selected volumes, or all that have a target, and apply their retention.
 The daemon also does this on its own.`,
 		Example: `  tarn backup run --namespace shop`,
-	}, func(s *backupSession) error { return runBackups(s, runCall, s.scope, printBackups) })
+	}, func(s *backupSession) error { return runBackups(s, runCall, s.scope, s.printTable) }, formatWide)
 }
 
 func backupListCommand() *cobra.Command {
@@ -197,9 +222,10 @@ func backupListCommand() *cobra.Command {
 		Use:   "list [VOLUME...]",
 		Short: "List the backups",
 		Long: `List the backups, oldest first. The list includes deleted volumes and other hosts.
-If the target names its installation, it omits the backups of others.`,
+If the target names its installation, it omits the backups of others. With -o wide, it
+also shows how much each backup has read and uploaded.`,
 		Example: `  tarn backup list shop/data`,
-	}, func(s *backupSession) error { return runBackups(s, listCall, s.scope, printBackups) })
+	}, func(s *backupSession) error { return runBackups(s, listCall, s.scope, s.printTable) }, formatWide)
 }
 
 func backupVerifyCommand() *cobra.Command {

@@ -141,6 +141,19 @@ func TestPartlyFailedRestorePrintsItsManifests(t *testing.T) {
 	}
 }
 
+func TestWideBackupListShowsTheCost(t *testing.T) {
+	t.Parallel()
+	result := restoredDisk()
+	b := &result.Backups[0]
+	b.Suspect, b.Segments.Digest = true, "0a"
+	b.SetData(b.Data, 8<<20, 3<<10)
+	wantWords(t, runBackupCommand(t, "list -o wide", result).stdout, "suspect", "segments", "8Mi", "3Ki")
+	wantWords(t, runBackupCommand(t, "run --json", result).stdout, `"readBytes": 8388608`, `"uploadedBytes": 3072`)
+	if text := runBackupCommand(t, "list", result).stdout; strings.Contains(text, "READ") {
+		t.Errorf("the plain table is\n%s", text)
+	}
+}
+
 func TestBackupListShowsDamageAndPrintsJSON(t *testing.T) {
 	t.Parallel()
 	result := restoredDisk()

@@ -110,6 +110,9 @@ func describeLastBackup(d dispatch.Description, now time.Time) string {
 	switch b := d.LastBackup(); {
 	case b != nil:
 		text := fmt.Sprintf("%s old (%s in target %s)", formatSnapshotAge(now.Sub(b.Time)), printTime(b.Time), b.Target)
+		if b.Suspect {
+			text += "; it is suspect after an audit"
+		}
 		if b.ID != d.Backups[len(d.Backups)-1].ID {
 			text += "; a newer one is damaged or incomplete"
 		}

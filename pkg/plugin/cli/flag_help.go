@@ -32,7 +32,7 @@ var flagHelp = map[string]string{
 	"no-browser":     "only print the URL",
 	"node":           "run in Tarn's pod on this `NODE`",
 	"node/published": "list only the volumes that are published to this `NODE`",
-	"output":         "output `FORMAT`: json or yaml, and wide for volumes and snapshots",
+	"output":         "output `FORMAT`: json or yaml, and wide for volumes, snapshots and backups",
 	"path":           "with --to: fetch this `PATH` of an NFS volume; repeatable",
 	"plaintext":      "allow the data of an encrypted volume to be written without encryption",
 	"port":           "local `PORT` (default: a free port)",
