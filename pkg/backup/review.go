@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/incremental"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -64,15 +65,25 @@ func (s *Service) imageWarning(ctx context.Context, t *targetState) string {
 	if err := incremental.Check(ctx, s.cfg.ZFS, t.Repository, false); err != nil {
 		return "disks are read whole and saved as images: " + err.Error()
 	}
-	obstacle := s.cfg.ZFS.CheckRanges(true)
-	if obstacle == nil {
-		return ""
-	}
-	volumes, unreadable := s.listVolumes(ctx)
-	if unreadable != nil || slices.ContainsFunc(volumes, func(v *record.Volume) bool {
-		return v.Policy.Backup == t.Name && v.DatasetKind() == volume.Disk && (v.Params.Encrypted || v.Dataset.EncryptionRoot() != "")
-	}) {
-		return "encrypted disks are read whole and saved as images: " + obstacle.Error()
+	if err := s.cfg.ZFS.CheckRanges(true); err != nil && s.mayHaveEncryptedDisk(ctx, t) {
+		return "encrypted disks are read whole and saved as images: " + err.Error()
 	}
 	return ""
+}
+
+// mayHaveEncryptedDisk reads the encryption from ZFS, because a disk can inherit it from its parent.
+func (s *Service) mayHaveEncryptedDisk(ctx context.Context, t *targetState) bool {
+	return slices.ContainsFunc(s.activePools(), func(p *pool.Pool) bool {
+		found, unreadable := op.Get(ctx, s.cfg.Volumes.Pools().Read("list", p.Name), func(ctx context.Context) (bool, error) {
+			volumes, err := p.ListVolumes(ctx)
+			if err != nil {
+				return false, err
+			}
+			states, err := s.cfg.ZFS.Effective(ctx, []string{p.Parent}, []string{"encryptionroot"})
+			return slices.ContainsFunc(volumes, func(v *record.Volume) bool {
+				return v.Policy.Backup == t.Name && v.DatasetKind() == volume.Disk && states[v.Dataset.Name].EncryptionRoot() != ""
+			}), err
+		})
+		return found || unreadable != nil
+	})
 }
