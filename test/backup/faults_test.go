@@ -53,7 +53,7 @@ func (h *host) survives(fault func(command string)) {
 
 // resticOf returns the daemon's child that works for a command.
 func (h *host) resticOf(command string) int {
-	verb := map[string]string{"run": "backup", "forget": "prune", "restore": "(restore|dump .*img)"}[strings.Fields(command)[0]]
+	verb := map[string]string{"run": "backup", "forget": "prune", "restore": "(restore|dump .*/disk)"}[strings.Fields(command)[0]]
 	pid, err := strconv.Atoi(h.sh("pgrep", "--parent", strconv.Itoa(h.daemon.PID()), "--full", "restic "+verb))
 	check(h, err)
 	return pid

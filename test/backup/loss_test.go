@@ -13,18 +13,24 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
-// commands returns the commands below a heading of the manual.
-func (h *host) commands(page, heading string) (lines []string) {
+// script returns all console blocks below a heading of the manual.
+func (h *host) script(page, heading string) (script string) {
 	h.Helper()
 	text, err := os.ReadFile("../../docs/" + page)
 	check(h, err)
 	for _, block := range markdown.Parse(string(text)).Section(heading) {
 		if block.Language == "console" {
-			lines = slices.AppendSeq(lines, strings.Lines(block.Text))
+			script += block.Text
 		}
 	}
+	return script
+}
+
+// commands returns the commands below a heading of the manual.
+func (h *host) commands(page, heading string) []string {
+	h.Helper()
 	// The other commands of the setup need systemd or a cluster.
-	lines = slices.DeleteFunc(lines, func(line string) bool {
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(h.script(page, heading))), func(line string) bool {
 		return !slices.ContainsFunc([]string{"tarn backup ", "restic ", "jq ", "cat "}, func(start string) bool { return strings.HasPrefix(line, start) })
 	})
 	if len(lines) == 0 {

@@ -96,9 +96,12 @@ func (s *target) repository() string {
 
 const secrets = "RESTIC_PASSWORD=" + password + "\nAWS_ACCESS_KEY_ID=" + accessKey + "\nAWS_SECRET_ACCESS_KEY=" + secretKey + "\nAWS_DEFAULT_REGION=us-east-1\n"
 
+// commonSettings precedes the settings of each target.
+var commonSettings string
+
 // configure writes the secrets and the configuration into dir, and returns the path of the latter.
 func (s *target) configure(dir string) string {
-	text := fmt.Sprintf("backup: {restic: %s/restic, targets: [{name: offsite, repository: %q, secrets: %s/offsite.env, %s}]}\n", tools(s.t), s.repository(), dir, s.settings)
+	text := fmt.Sprintf("backup: {restic: %s/restic, targets: [{name: offsite, repository: %q, secrets: %s/offsite.env, %s}]}\n", tools(s.t), s.repository(), dir, commonSettings+s.settings)
 	text += realdaemon.SettingsFor(realdaemon.DiskProtocol())
 	check(s.t, os.WriteFile(dir+"/offsite.env", []byte(secrets), 0o600), os.WriteFile(dir+"/tarn.yaml", []byte(text), 0o600))
 	return dir + "/tarn.yaml"

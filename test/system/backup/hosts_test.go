@@ -18,7 +18,7 @@ mkdir -p /etc/tarn; (umask 077; echo RESTIC_PASSWORD=dummy-password >/etc/tarn/o
 )
 
 func targetSetting(repository string, bandwidthBytes int) string {
-	return fmt.Sprintf("backup: {targets: [{name: offsite, repository: %q, secrets: /etc/tarn/offsite.env, bandwidthBytes: %d}]}", repository, bandwidthBytes)
+	return fmt.Sprintf("backup: {targets: [{name: offsite, repository: %q, secrets: /etc/tarn/offsite.env, disks: segments, bandwidthBytes: %d}]}", repository, bandwidthBytes)
 }
 
 // createProtected creates the volume of the claim shop/NAME. Only its first snapshot and backup are due.
@@ -35,6 +35,21 @@ func wantSaved(g *lab.Guest, claim, want string) {
 	g.T.Helper()
 	if got := g.Sh("to=$(mktemp -u); tarn backup restore shop/" + claim + " --path text --to $to >&2; cat $to/text"); got != want {
 		g.T.Fatalf("the backup of %s has %q, want %q", claim, got, want)
+	}
+}
+
+// markDisk returns a script that writes a word at a mebibyte of the disk shop/db.
+func markDisk(word string, mebibyte int) string {
+	return fmt.Sprintf("udevadm settle; printf %s | dd of=/dev/zvol/tank/csi/db bs=1M seek=%d conv=nocreat,fsync status=none; ", word, mebibyte)
+}
+
+// wantDiskSaved backs up the disk shop/db as segments, and compares the words in a restored copy.
+func wantDiskSaved(g *lab.Guest, isIncremental bool, want string) {
+	g.T.Helper()
+	g.Sh(fmt.Sprintf(`tarn backup run shop/db --json | tee /dev/stderr | grep '"incremental": %t'`, isIncremental))
+	if got := g.Sh(`name=$(tarn backup restore shop/db --as trial/ | sed -n 's|.*volumeHandle: tank/||p')
+zvol_wait >&2; tr -d '\0' </dev/zvol/tank/csi/$name`); got != want {
+		g.T.Fatalf("the backup of the disk has %q, want %q", got, want)
 	}
 }
 
@@ -108,6 +123,8 @@ func (c sharedTarget) router() {
 
 // onlyTheActiveCopy leaves a standby whose scheduled snapshot is due.
 func (c sharedTarget) onlyTheActiveCopy() {
+	createProtected(c.First, "tank", "db", "iscsi")
+	c.First.Sh(markDisk("copied", 1) + "tarn backup run shop/db")
 	c.First.Sh(backdate("tank/csi/data", 2001) + "; echo copied >/tank/csi/data/text; tarn pool sync tank")
 	c.Second.Sh(lab.InRouter + "describe shop/data | tee /dev/stderr | grep 'Standby: .* old'")
 	c.Second.Sh(lab.InRouter + "pool status | tee /dev/stderr | grep 'tank *standby.*" + c.Second.Name + "'")
@@ -120,10 +137,13 @@ func (c sharedTarget) onlyTheActiveCopy() {
 // laterGenerationWins separates the hosts. Both serve the pool, and both reach the target.
 func (c sharedTarget) laterGenerationWins() {
 	c.OnEach(lab.CutReplication, c.First, c.Second)
-	c.First.Sh("echo diverged >/tank/csi/data/text; tarn backup run")
+	c.First.Sh(markDisk("diverged", 5) + "echo diverged >/tank/csi/data/text; tarn backup run")
 	c.Second.Sh("tarn pool promote tank --yes; tarn backup run shop/data")
 	c.Refuses(c.First, "echo late >/tank/csi/data/text; tarn backup run", "promoted copy")
 	wantSaved(c.First, "data", "copied")
+	wantDiskSaved(c.Second, false, "copied")
+	c.Second.Sh(markDisk("promoted", 9))
+	wantDiskSaved(c.Second, true, "copiedpromoted")
 	c.Eventually(c.Second, hasScheduled("vault/csi/data", 2))
 	c.OnEach("nft delete table inet cut", c.First, c.Second)
 	c.Eventually(c.Second, "tarn pool sync tank")
@@ -142,4 +162,5 @@ func (c sharedTarget) migrationEndsARead() {
 	c.First.Sh("tarn backup run; tarn pool sync tank; tarn backup verify; " + hasScheduled("tank/csi/data", 2))
 	wantSaved(c.Second, "data", "migrated")
 	c.OnEach("! zfs list -Ho name -t all | grep -F .backup. >&2", c.First, c.Second)
+	wantDiskSaved(c.First, false, "copiedpromoted")
 }

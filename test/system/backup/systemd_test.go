@@ -52,7 +52,7 @@ func (c unitHost) restore() {
 	createProtected(g, "tank", "db", "iscsi")
 	want := g.Sh(`udevadm settle; dd if=/dev/urandom of=/dev/zvol/tank/csi/db bs=64k count=1 conv=nocreat,fsync
 cd /tank/csi/data; echo first >text; chown 7:8 text; chmod 6710 text; mknod null c 1 3; ` + content)
-	g.Sh("tarn backup run; tarn backup verify; ls /var/lib/tarn/restic/offsite/*/index/*")
+	g.Sh("tarn backup run -o wide | grep segments; tarn backup verify; ls /var/lib/tarn/restic/offsite/*/index/*")
 	c.remove("data")
 	c.remove("db")
 	g.Sh("test ! -e /tank/csi/data/text; tarn backup restore --all")
