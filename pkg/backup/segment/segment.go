@@ -14,13 +14,16 @@ import (
 )
 
 const (
-	// Root is the directory of a disk in a restic snapshot. Its file SizeName has the disk's size as a decimal number.
-	Root, SizeName = "disk", "size"
+	// Root is the directory of a disk in a restic snapshot.
+	Root = "disk"
+	// SizeName is the file in Root that has the disk's size as a decimal number.
+	SizeName = "size"
 	// Bytes is the length of a segment. Only the one at the end of a disk can be shorter.
 	Bytes = 4 << 20
 	// Lanes is the number of directories in Root, to which the stripes of the disk belong in rotation. `restic dump`
 	// fetches one file at a time, so a restore runs one process for each lane.
-	Lanes       = 3
+	Lanes = 3
+	// StripeBytes is long enough for ZFS to read and write each lane sequentially.
 	StripeBytes = 8 * Bytes
 	// FolderBytes is the part of the disk that one directory in each lane covers. restic stores the whole list of a
 	// directory again after a change, so each has at most 256 files.

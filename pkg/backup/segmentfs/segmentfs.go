@@ -50,7 +50,7 @@ func (t *Tree) Mount(dir string) error {
 	if err := t.Wait(); err != nil {
 		return err
 	}
-	// go-fuse would open the device without O_CLOEXEC. A child with that descriptor hangs once this process has died.
+	// go-fuse's DirectMount would omit O_CLOEXEC. A child with that descriptor hangs once this process has died.
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoDevice, err)
