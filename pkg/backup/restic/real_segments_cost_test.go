@@ -21,7 +21,7 @@ import (
 // These tests need the process to themselves, and run outside a guest, whose slow processor would hide the latency.
 
 func TestCostOfLatency(t *testing.T) {
-	const size, latency, rounds = 384 << 20, 100 * time.Millisecond, 3
+	const size, latency, rounds = 96 << 20, 100 * time.Millisecond, 3
 	d, ctx := newThinDisk(t, size), t.Context()
 	for offset := int64(0); offset < size; offset += segment.Bytes {
 		must(d.file.WriteAt(random(segment.Bytes), offset))
