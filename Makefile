@@ -221,7 +221,7 @@ backup: SCENARIOS ?= .*
 backup: build bin/tarn-0.4.0 ## [2 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
 	CGO_ENABLED=0 $(GO) test -tags guest,long -c -o bin/backup.test ./test/backup
 	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" \
-		--share "$$(hack/vm/jq)" $(VM_FLAGS) -- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
+		--share "$$(hack/vm/jq)" --env "TARN_SEED=$${TARN_SEED:-}" $(VM_FLAGS) -- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
 .PHONY: backup-hosts
@@ -362,6 +362,10 @@ bench-io: build ## [40 min] Count the instructions and round trips of I/O in a V
 .PHONY: bench-router
 bench-router: build ## [5 min] Measure a router with 100 simulated hosts and 100,000 volumes
 	CGO_ENABLED=0 $(GO) test -tags long -count 1 -v -timeout 30m -run '^TestScale$$' ./test/router
+
+.PHONY: bench-segments
+bench-segments: ## [2 min] Measure the restore of segments behind a latency, and the memory for 100,000 of them, as root
+	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic,long -count 1 -v -parallel 1 -run '^TestCostOf' ./pkg/backup/restic
 
 .PHONY: bench-xds
 bench-xds: ## [1 min] Benchmark the directory with 5,000 resources and 500 subscribers

@@ -31,6 +31,7 @@ var leftOut = map[string]string{
 	"TestProcesses":                       "it is a measurement",
 	"TestMemory":                          "it is a measurement",
 	"TestSpeed":                           "it is a measurement",
+	"TestSegmentSpeed":                    "it is a measurement",
 }
 
 // machineTests returns the full names of each test's scenarios, or the test's name if it has none.
