@@ -53,6 +53,9 @@ func (s *suite) intercept(ctx context.Context, method string, req, reply any, cc
 		}()
 		s.audit.observe(method, out, err)
 		s.tracker.observe(in, out, err)
+		if err == nil && s.o.Succeeded != nil {
+			s.o.Succeeded(req)
+		}
 		if s.o.Log != nil {
 			s.o.Log("%s %s (%.3fs)", method, describe(err), time.Since(began).Seconds())
 		}

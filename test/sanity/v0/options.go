@@ -74,6 +74,8 @@ type Options struct {
 	Partial bool
 	// Only, if set, limits the run to the checks whose name it matches.
 	Only *regexp.Regexp
+	// Succeeded, if set, gets the request of each successful call. Calls can be concurrent.
+	Succeeded func(request any)
 	// Log, if set, gets one line for each call.
 	Log func(format string, args ...any)
 }

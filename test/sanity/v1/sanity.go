@@ -4,6 +4,7 @@
 package v1
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/onsi/ginkgo/v2"
 	"github.com/onsi/ginkgo/v2/types"
 	"github.com/onsi/gomega"
+	"google.golang.org/grpc"
 )
 
 // Kind is a volume configuration to test.
@@ -33,6 +35,8 @@ type Kind struct {
 	Dir string
 	// CheckPath, if set, replaces the local check of a path's type.
 	CheckPath func(path string) (sanity.PathKind, error)
+	// Succeeded, if set, gets the request of each successful call. Calls can be concurrent.
+	Succeeded func(request any)
 	// Only, if set, limits the run to specs whose names contain it. Why is the reason for
 	// skipping the others.
 	Only, Why string
@@ -68,7 +72,19 @@ func (k Kind) config() sanity.TestConfig {
 		c.TestVolumeAccessType = "block"
 	}
 	c.CheckPath = k.CheckPath
+	if k.Succeeded != nil {
+		observer := grpc.WithChainUnaryInterceptor(k.observe)
+		c.DialOptions, c.ControllerDialOptions = append(c.DialOptions, observer), append(c.ControllerDialOptions, observer)
+	}
 	return c
+}
+
+func (k Kind) observe(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	err := invoke(ctx, method, request, reply, conn, options...)
+	if err == nil {
+		k.Succeeded(request)
+	}
+	return err
 }
 
 // Run runs every spec for every kind. It can be called only once per process.
