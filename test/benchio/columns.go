@@ -12,6 +12,8 @@ const (
 	tarn      = "tarn"
 	control   = "control"
 	byDefault = "default"
+	// byHand is a dataset or zvol with the defaults of ZFS, mounted without Tarn.
+	byHand = "hand"
 	// small and large are hand tunings for small and for large transfers.
 	small = "small"
 	large = "large"
@@ -46,13 +48,17 @@ var columns = []column{
 	{protocol: volume.NFS, name: byDefault},
 	{volume.NFS, small, "xattr=sa atime=off recordsize=16K", "", "read_ahead_kb=128"},
 	{volume.NFS, large, "xattr=sa atime=off recordsize=1M", "", "read_ahead_kb=4096"},
+	{protocol: dataset, name: tarn},
+	{protocol: dataset, name: byHand},
+	{protocol: zvol, name: tarn},
+	{protocol: zvol, name: byHand},
 }
 
 // mount creates the column's volume at mountPoint.
 func (c column) mount(ctx context.Context, d *driver) (remove func() error, err error) {
 	if c.name == tarn || c.name == control {
 		v := d.filesystem(c.protocol, c.name)
-		return func() error { return inOrder(ctx, v.unstage, v.unpublish, v.destroy) }, inOrder(ctx, v.create, v.publish, v.stage)
+		return func() error { return inOrder(ctx, v.unmount, v.unstage, v.unpublish, v.destroy) }, inOrder(ctx, v.create, v.publish, v.stage, v.mount)
 	}
 	for _, s := range [][2]string{{"export_" + c.protocol, c.export}, {"attach_" + c.protocol, c.attach}, {"set_sysfs", c.sysfs}} {
 		if err := do(s[0], strings.Fields(s[1])...); err != nil {

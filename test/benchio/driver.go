@@ -7,6 +7,7 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
@@ -39,7 +40,7 @@ type claim struct {
 }
 
 func (d *driver) filesystem(protocol, name string) *claim {
-	return &claim{driver: d, protocol: protocol, name: protocol + "-" + name, path: mountPoint, capability: &csi.VolumeCapability{
+	return &claim{driver: d, protocol: protocol, name: protocol + "-" + name, path: "/mnt/staging", capability: &csi.VolumeCapability{
 		AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{}},
 		AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER},
 	}}
@@ -61,9 +62,13 @@ func inOrder(ctx context.Context, calls ...func(context.Context) error) error {
 }
 
 func (c *claim) create(ctx context.Context) error {
+	parameters := map[string]string{"protocol": c.protocol}
+	if protocol, isLocal := networkOf[c.protocol]; isLocal {
+		parameters = map[string]string{"protocol": protocol, "localAccess": "true"}
+	}
 	answer, err := c.driver.CreateVolume(ctx, &csi.CreateVolumeRequest{
 		Name: c.name, CapacityRange: &csi.CapacityRange{RequiredBytes: 1 << 30},
-		VolumeCapabilities: []*csi.VolumeCapability{c.capability}, Parameters: map[string]string{"protocol": c.protocol},
+		VolumeCapabilities: []*csi.VolumeCapability{c.capability}, Parameters: parameters,
 	})
 	c.id = answer.GetVolume().GetVolumeId()
 	return err
@@ -72,6 +77,9 @@ func (c *claim) create(ctx context.Context) error {
 func (c *claim) publish(ctx context.Context) error {
 	answer, err := c.driver.ControllerPublishVolume(ctx, &csi.ControllerPublishVolumeRequest{VolumeId: c.id, NodeId: c.driver.nodeID, VolumeCapability: c.capability})
 	c.published = answer.GetPublishContext()
+	if _, isLocal := networkOf[c.protocol]; err == nil && isLocal && c.published[volume.KeyDataset] == "" {
+		return fmt.Errorf("cannot measure local access: %s uses the network", c.id)
+	}
 	return err
 }
 
@@ -80,6 +88,19 @@ func (c *claim) stage(ctx context.Context) error {
 		return err
 	}
 	_, err := c.driver.NodeStageVolume(ctx, &csi.NodeStageVolumeRequest{VolumeId: c.id, PublishContext: c.published, StagingTargetPath: c.path, VolumeCapability: c.capability})
+	return err
+}
+
+// mount gives the staged volume to a pod at mountPoint.
+func (c *claim) mount(ctx context.Context) error {
+	_, err := c.driver.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{
+		VolumeId: c.id, PublishContext: c.published, StagingTargetPath: c.path, TargetPath: mountPoint, VolumeCapability: c.capability,
+	})
+	return err
+}
+
+func (c *claim) unmount(ctx context.Context) error {
+	_, err := c.driver.NodeUnpublishVolume(ctx, &csi.NodeUnpublishVolumeRequest{VolumeId: c.id, TargetPath: mountPoint})
 	return err
 }
 

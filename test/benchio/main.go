@@ -50,7 +50,7 @@ func run(ctx context.Context, o options) error {
 		}
 	}
 	fmt.Print(b.results.format())
-	return b.results.checkControls()
+	return errors.Join(b.results.checkControls(), b.results.checkLocal())
 }
 
 // bench is one run. It does not clean up after an error, because its guest is temporary.
@@ -104,11 +104,14 @@ func (b *bench) measureAll(ctx context.Context) (err error) {
 			return fmt.Errorf("%s/%s: %w", c.protocol, c.name, err)
 		}
 	}
-	for _, measure := range []func(context.Context, string) error{b.measureStaging, b.measureMemory} {
-		for _, protocol := range volume.Disk.Protocols() {
-			if err := measure(ctx, protocol); err != nil {
-				return fmt.Errorf("%s: %w", protocol, err)
-			}
+	for _, protocol := range slices.Concat(volume.Protocols(), localKinds) {
+		if err := b.measureStaging(ctx, protocol); err != nil {
+			return fmt.Errorf("%s: %w", protocol, err)
+		}
+	}
+	for _, protocol := range volume.Disk.Protocols() {
+		if err := b.measureMemory(ctx, protocol); err != nil {
+			return fmt.Errorf("%s: %w", protocol, err)
 		}
 	}
 	return nil

@@ -10,7 +10,12 @@ import (
 
 // format returns the tables as Markdown.
 func (r results) format() string {
-	return strings.Join([]string{r.formatInstructions(), r.formatTraffic(), r.formatStaging(), r.formatMemory()}, "\n")
+	return strings.Join([]string{
+		r.formatInstructions(), r.formatTraffic(), r.formatStaging("NVMe, relative to iSCSI", volume.NVMe, volume.ISCSI), r.formatMemory(),
+		r.formatLocalWorkloads(),
+		r.formatStaging("Local dataset, relative to NFS", dataset, volume.NFS),
+		r.formatStaging("Local disk, relative to iSCSI", zvol, volume.ISCSI),
+	}, "\n")
 }
 
 func line(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -59,11 +64,11 @@ func (r results) formatTraffic() string {
 	return text
 }
 
-func (r results) formatStaging() string {
-	text := header("NVMe, relative to iSCSI", "Instructions", "Time")
+func (r results) formatStaging(title, protocol, baseline string) string {
+	text := header(title, "Instructions", "Time")
 	for _, row := range stagingRows {
-		nvme, iscsi := r[figureName(volume.NVMe, staging, row)], r[figureName(volume.ISCSI, staging, row)]
-		text += line(row, ratio(fewest(nvme.Instructions), fewest(iscsi.Instructions)), ratio(median(nvme.Milliseconds), median(iscsi.Milliseconds)))
+		own, base := r[figureName(protocol, staging, row)], r[figureName(baseline, staging, row)]
+		text += line(row, ratio(fewest(own.Instructions), fewest(base.Instructions)), ratio(median(own.Milliseconds), median(base.Milliseconds)))
 	}
 	return text
 }

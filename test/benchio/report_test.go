@@ -46,3 +46,20 @@ func TestRunResumesWithTheMissingFigures(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalAccessHasLimits(t *testing.T) {
+	for _, c := range []struct {
+		own, baseline string
+		most          int64
+	}{
+		{"dataset/tarn/unpack", "dataset/hand/unpack", 105},
+		{"zvol/tarn/scatter", "zvol/hand/scatter", 105},
+		{"dataset/staging/stage-blank", "nfs/staging/stage-blank", 33},
+	} {
+		for _, instructions := range []int64{c.most, c.most + 1} {
+			if err := (results{c.own: rounds(instructions), c.baseline: rounds(100)}).checkLocal(); (err == nil) != (instructions == c.most) {
+				t.Errorf("%s with %d against 100: got %v", c.own, instructions, err)
+			}
+		}
+	}
+}

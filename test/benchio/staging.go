@@ -11,7 +11,13 @@ import (
 
 const staging = "staging"
 
-var stagingRows = []string{"publish", "stage-blank", "unstage", "stage-formatted"}
+// These rows are the first and the second staging of a volume. A dataset is never blank.
+const (
+	stageBlank     = "stage-blank"
+	stageFormatted = "stage-formatted"
+)
+
+var stagingRows = []string{"publish", stageBlank, "unstage", stageFormatted}
 
 // measureStaging discards its first volume, which loads programs and modules.
 func (b *bench) measureStaging(ctx context.Context, protocol string) error {

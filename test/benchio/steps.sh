@@ -86,6 +86,16 @@ attach_nvme() {
 
 attach_nfs() { mount --mkdir -t nfs $address:/$dataset $mnt; }
 
+# The local kinds dataset and zvol have no server and no traffic. Their zvol needs no sync=always.
+export_dataset() { zfs create -o mountpoint=legacy $dataset; }
+export_zvol() { zfs create -s -V 1G -b 16k $dataset; }
+attach_dataset() { mount --mkdir -t zfs $dataset $mnt; }
+attach_zvol() { format_and_mount $zvol; }
+remove_dataset() { :; }
+remove_zvol() { :; }
+count_dataset() { echo 0 0; }
+count_zvol() { echo 0 0; }
+
 # remove PROTOCOL undoes export_PROTOCOL and attach_PROTOCOL.
 remove() {
   local end=$((SECONDS + 60))
@@ -125,10 +135,11 @@ set_sysfs() {
 
 # prepare_volume PROTOCOL stops ext4's background work, and prints the volume's settings.
 prepare_volume() {
-  [ "$1" = nfs ] || mount -o remount,noinit_itable,commit=3600 $mnt
+  [[ $1 = @(nfs|dataset) ]] || mount -o remount,noinit_itable,commit=3600 $mnt
   udevadm settle
   grep " $mnt " /proc/mounts
-  grep -H . "/sys/class/bdi/$(mountpoint -d $mnt)/read_ahead_kb" /sys/block/{sd,nvme,dm-}*/queue/{max_sectors_kb,optimal_io_size,scheduler} | xargs
+  [ "$1" != dataset ] || return 0 # ZFS does its own readahead
+  grep -H . "/sys/class/bdi/$(mountpoint -d $mnt)/read_ahead_kb" /sys/block/{sd,nvme,dm-,zd}*/queue/{max_sectors_kb,optimal_io_size,scheduler} | xargs
 }
 
 # create_database ARCHIVE stores a cluster with pgbench's tables. It omits the templates, which would only take time to copy.

@@ -32,6 +32,8 @@ var workloads = []workload{
 	{"random", onFile(unix.O_DIRECT, readAndWriteAtRandom)},
 	{"sync", onFile(0, writeRecords)},
 	{"write", onFile(0, func(f *os.File, chunk []byte) error { return writeChunks(f, chunk, 4<<20) })},
+	{"scatter", onFile(0, writeScatteredPages)},
+	{"unpack", prepareUnpack},
 	{"pgbench", preparePgbench},
 }
 
@@ -105,6 +107,18 @@ func readAndWriteAtRandom(f *os.File, chunk []byte) error {
 		})
 	}
 	return threads.Wait()
+}
+
+// writeScatteredPages is like a database's checkpoint: 256 buffered pages in different blocks of a zvol, and one sync.
+func writeScatteredPages(f *os.File, chunk []byte) error {
+	const blockBytes = 16 << 10
+	for _, block := range rand.New(rand.NewPCG(0, 0)).Perm(fileBytes / blockBytes)[:256] {
+		at := block * blockBytes
+		if _, err := f.WriteAt(chunk[at%chunkBytes:][:pageBytes], int64(at)); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
 }
 
 func writeRecords(f *os.File, chunk []byte) error {
