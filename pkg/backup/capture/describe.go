@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -33,6 +34,9 @@ func (r *run) describe(it *item, now time.Time) error {
 			it.draft.Properties[name] = value
 		}
 	}
+	if isSyncUnchosen(v, it.state) {
+		delete(it.draft.Properties, "sync")
+	}
 	switch {
 	case it.Err != nil:
 		return it.Err
@@ -42,6 +46,14 @@ func (r *run) describe(it *item, now time.Time) error {
 		return fault.New(fault.Precondition, "a promoted copy of pool %q has saved later backups: see `tarn pool status`, or use another target", r.Pool.Name)
 	}
 	return json.Unmarshal([]byte(v.Name), &it.draft.Name)
+}
+
+// isSyncUnchosen reports whether a disk's value of sync only reflects its last writer. A restored disk would take the value
+// for its administrator's choice, and so keep standard for a writer on the network, or always for a local one.
+func isSyncUnchosen(v *record.Volume, state zfs.Dataset) bool {
+	value, _ := state.Value("sync")
+	_, isOwn := v.Dataset.Own("sync")
+	return v.DatasetKind() == volume.Disk && (!isOwn && value == "standard" || v.Policy.LocalAccess && class.HasAutomaticSync(v.Dataset))
 }
 
 // allocatedBytes omits the overhead of raidz, which another pool may not have.

@@ -157,6 +157,9 @@ func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b c
 			req.Properties[name] = value
 		}
 	}
+	if inherited, _ := parent.Stored("sync"); inherited == "disabled" && req.Params.Kind() == volume.Disk && req.Properties["sync"] == "" {
+		req.Properties["sync"] = "always" // the backup omits the value of a disk that was safe for any writer
+	}
 	req.Restored = record.Restored{Backup: b.ID(), Predecessors: append([]string{b.UUID}, b.Predecessors...), Use: record.Use{CopyOf: b.DataTime(), IsUnused: true}}
 	if b.Use.IsUnused && len(b.Predecessors) > 0 {
 		req.Restored.Original = cmp.Or(b.Use.Original, b.Predecessors[0])
