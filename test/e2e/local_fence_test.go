@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -30,7 +31,9 @@ func TestLocalPodKeepsItsVolumeUntilItEnds(t *testing.T) {
 		pod.joinPod(podUID)
 		if k.block {
 			realhost.Sh(t, "modprobe", "loop")
-			realhost.Sh(t, "losetup", "-f", v.target()) // as the kubelet does
+			loop := strings.TrimSpace(realhost.Sh(t, "losetup", "-f", "--show", v.target())) // as the kubelet does
+			realhost.Sh(t, "modprobe", "dm_mod")
+			realhost.Sh(t, "dmsetup", "create", "guest-root", "--uuid", "LVM-guest", "--table", "0 8 linear "+loop+" 0")
 		}
 		wantFailure(t, v.tryUnpublish(v.node), pod.String(), "pod shop/db-0", "--force")
 		_, err := v.tryPublish(otherNode, false)

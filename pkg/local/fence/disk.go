@@ -120,8 +120,11 @@ func Thaw(dir string) error {
 }
 
 // detachLoops detaches the loop devices of a disk. The kernel delays that while one is open.
-func (s *survey) detachLoops() (err error) {
+func (s *survey) detachLoops(ctx context.Context, devices blockdev.Host) (err error) {
 	for _, loop := range s.loops {
+		if err := devices.ReleaseDevice(ctx, loop); err != nil { // the host's LVM scans loop devices too
+			return fault.New(fault.Precondition, "cannot release volume %s: %w", s.VolumeID, err)
+		}
 		err = errors.Join(err, ignoreGone(withFile(loop, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0) })))
 	}
 	s.loops = nil
@@ -136,7 +139,7 @@ func (f Fence) releaseDisk(ctx context.Context, s *survey) error {
 	if s.zvol == "" {
 		return nil
 	}
-	err := errors.Join(s.detachLoops(), mount.NewFilesystems(f.Runner).RemoveOverlay(ctx, s.Serial), blockdev.New(f.Runner).ReleaseDevice(ctx, s.zvol))
+	err := errors.Join(mount.NewFilesystems(f.Runner).RemoveOverlay(ctx, s.Serial), blockdev.New(f.Runner).ReleaseDevice(ctx, s.zvol))
 	if err != nil {
 		return fault.New(fault.Precondition, "cannot release volume %s: %w", s.VolumeID, err)
 	}

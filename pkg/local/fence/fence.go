@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -106,6 +107,9 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 			return err
 		}
 		if err := s.checkUnused(); err != nil {
+			return err
+		}
+		if err := s.detachLoops(ctx, blockdev.New(f.Runner)); err != nil { // they keep the kubelet's bind mounts busy
 			return err
 		}
 		if len(s.leftovers()) > 0 {

@@ -37,11 +37,6 @@ func (s *survey) coverLeftovers() (err error) {
 
 // removeLeftovers replaces each leftover mount with a placeholder, beginning with the newest.
 func (s *survey) removeLeftovers(log logrus.FieldLogger) error {
-	if s.IsDisk() { // the kubelet's loop device keeps its bind mount busy
-		if err := s.detachLoops(); err != nil {
-			return err
-		}
-	}
 	wasCovered := slices.ContainsFunc(s.podMounts(s.table), s.isCovered)
 	for _, m := range slices.Backward(s.podMounts(s.table)) {
 		if !slices.ContainsFunc(s.podMounts(s.table), func(now mount.Info) bool { return now.ID == m.ID }) {
