@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,10 @@ import (
 // printVolumes writes the table of `tarn volumes`. The conditions follow below it, because their
 // messages are too long for a column.
 func printVolumes(w io.Writer, list []report.Entry) error {
-	err := printVolumeTables(w, withAccess(withBackups(volumeRows(list), list), list, false))
+	err := printVolumeTables(w, withBackups(volumeRows(list), list))
+	if err == nil {
+		err = printAccess(w, list)
+	}
 	separator := "\n"
 	for _, e := range list {
 		if err == nil && len(e.Conditions) > 0 {
@@ -42,7 +46,7 @@ func printVolumeTables(w io.Writer, rows [][]string) error {
 	if _, err := io.WriteString(w, "\n"); err != nil {
 		return err
 	}
-	return printNarrowed(w, withoutColumns(rows, "PROTOCOL", "PUBLISHED TO", "EXPORT", "KMS", "ACCESS"), narrowings...)
+	return printNarrowed(w, withoutColumns(rows, "PROTOCOL", "PUBLISHED TO", "EXPORT", "KMS"), narrowings...)
 }
 
 // printWideVolumes writes a table with more columns and complete names.
@@ -53,7 +57,7 @@ func printWideVolumes(w io.Writer, list []report.Entry) error {
 		rows[i+1] = append(rows[i+1], volume.Size(e.UsedBytes).Rounded(), formatSnapshots(e), e.Dataset, orDash(e.UUID),
 			strings.Join(e.Clients, ","), formatConditions(e))
 	}
-	return printRows(w, withAccess(withBackups(rows, list), list, true))
+	return printRows(w, withAccess(withBackups(rows, list), list))
 }
 
 // volumeRows returns the columns that both tables have. The column KMS appears only if a volume has
@@ -86,24 +90,38 @@ func withBackups(rows [][]string, list []report.Entry) [][]string {
 }
 
 // withAccess adds a last column if a published volume has local access.
-func withAccess(rows [][]string, list []report.Entry, withReason bool) [][]string {
+func withAccess(rows [][]string, list []report.Entry) [][]string {
 	if !slices.ContainsFunc(list, func(e report.Entry) bool { return e.Access.Way != "" }) {
 		return rows
 	}
 	rows[0] = append(rows[0], "ACCESS")
 	for i, e := range list {
-		cell := e.Access.Way
-		if cell == "" && len(e.PublishedTo) > 0 {
-			cell = report.WayNetwork
-		} else if cell != "" && withReason {
-			cell = formatAccess(e.Access)
-		}
-		rows[i+1] = append(rows[i+1], orDash(cell))
+		rows[i+1] = append(rows[i+1], formatAccess(e.Access))
 	}
 	return rows
 }
 
-func formatAccess(a report.Access) string { return a.Way + ", because " + a.Reason }
+// printAccess adds a table of the published volumes with local access, if there are any.
+func printAccess(w io.Writer, list []report.Entry) error {
+	rows := [][]string{{"CLAIM", "ACCESS"}}
+	for _, e := range list {
+		if e.Access.Way != "" {
+			rows = append(rows, []string{cmp.Or(e.Owner.String(), e.ID), formatAccess(e.Access)})
+		}
+	}
+	if len(rows) == 1 {
+		return nil
+	}
+	_, err := fmt.Fprintln(w)
+	return errors.Join(err, printNarrowed(w, rows, narrowing{"CLAIM", 24, true}))
+}
+
+func formatAccess(a report.Access) string {
+	if a.Way == "" {
+		return "-"
+	}
+	return a.Way + ", because " + a.Reason
+}
 
 func formatLastBackup(b report.Backup, now time.Time) string {
 	age := formatSnapshotAge(now.Sub(b.Last))

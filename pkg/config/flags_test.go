@@ -29,6 +29,7 @@ var given = map[string]struct{ args, field string }{
 	"state-dir": {"/s", "StateDir"}, "run-dir": {"/r", "RunDir"}, "operation-timeout": {"3m0s", "OperationTimeout"},
 	"reconcile-interval":       {"5m0s", "ReconcileInterval"},
 	"trim-interval":            {"168h0m0s", "TrimInterval"},
+	"local-only":               {"true", "LocalOnly"},
 	"tune-volumes":             {"true", "TuneVolumes"},
 	"iscsi-outage":             {"10m0s", "ISCSIOutage"},
 	"directory-address":        {":9806", "Directory.Address"},

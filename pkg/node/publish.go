@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -170,6 +169,9 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 		pub.bindReadOnly = pub.ReadOnly || top.ReadOnly()
 	}
 	if !known {
+		if err := s.checkLocalDiskStaged(ctx, staged); err != nil {
+			return nil, err
+		}
 		err = s.records.SaveStage(staged)
 	}
 	return pub, err
@@ -194,7 +196,7 @@ func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged
 	if err != nil {
 		return nil, false, err
 	}
-	return &stage.Stage, false, cmp.Or(s.recoverForwarded(&stage.Stage, mounts), s.checkLocalDiskStaged(ctx, &stage.Stage))
+	return &stage.Stage, false, s.recoverForwarded(&stage.Stage, mounts)
 }
 
 func (s *Service) notStagedError(pub *publication, why string) error {

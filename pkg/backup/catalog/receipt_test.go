@@ -36,7 +36,8 @@ func TestStoredFormatIsKept(t *testing.T) {
 	b := r.Backups[0]
 	for _, part := range []any{r, b, b.Request, b.Policy, *r.Verification} {
 		for field, value := range reflect.ValueOf(part).Fields() {
-			if value.IsZero() && field.Name != "Additions" {
+			// Without LocalAccess, a restored volume merely uses the network.
+			if value.IsZero() && field.Name != "Additions" && field.Name != "LocalAccess" {
 				t.Errorf("%T.%s is new: an older version drops it when it rewrites a receipt", part, field.Name)
 			}
 		}

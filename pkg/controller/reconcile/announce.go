@@ -77,7 +77,7 @@ func (r *pass) outcomes(records []*record.Volume) map[string]outcome {
 	for _, rec := range records {
 		o := all[rec.Params.Protocol]
 		switch {
-		case len(rec.NetworkNodes()) == 0:
+		case len(rec.Publications) == 0 || rec.LocalNode() != "":
 			// Ignore an unpublished or local volume even if unlocking it failed, because no node waits for it.
 		case r.exportErrs[rec.UUID] != nil:
 			o.failed++
