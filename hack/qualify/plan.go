@@ -48,7 +48,7 @@ var pieces = []piece{
 		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
 	backups("backup-schedules", 4, "ScheduleOfTrashAndClones ScheduleAtTheHeadroom Eviction Takeover").
 		core("scheduled snapshots yield their space to running pods"),
-	backups("backup-segments", unmeasured, "SegmentHistories SegmentAudit SegmentsByTheManual SegmentsFallBack SegmentsWithTheReleasedVersion").
+	backups("backup-segments", unmeasured, "SegmentHistories SegmentAudit SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion").
 		on("bookworm trixie").core("an incremental backup of a disk equals its snapshot"),
 	backups("backup-segments-features", unmeasured, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),

@@ -97,6 +97,8 @@ func TestEachDoubtReadsAllData(t *testing.T) {
 		"lost bookmark":         (*host).dropBookmark,
 		"other bookmark":        func(h *host) { rig.Must(h.T, h.misplaceBookmark(h.T.Context())) },
 		"bookmark that changes": func(h *host) { h.repo.During("segments", h.misplaceBookmark) },
+		"receive":               func(h *host) { h.zfs.Receives = map[string]int64{dataset("a"): 1 << 60} },
+		"unreadable history":    func(h *host) { h.zfs.HistoryErr = errors.New("damaged") },
 		"promotion":             func(h *host) { h.pool().SetRole(record.Role{Revision: 1, Lineage: record.Lineage{Generation: 1}}) },
 		"unreadable parent":     func(h *host) { h.repo.During("segments", func(context.Context) error { return errors.New("lost") }) },
 		"unfit parent":          func(h *host) { h.repo.During("read", func(context.Context) error { return restic.ErrUnfitParent }) },
@@ -110,6 +112,7 @@ func TestEachDoubtReadsAllData(t *testing.T) {
 			h.write("a", "a2")
 			doubt(h)
 			h.wantRestoredAt(h.wantMethod("", "full"), "a2")
+			h.zfs.Receives, h.zfs.HistoryErr = nil, nil
 			h.wantMethod("a3", "incremental")
 		})
 	}
@@ -172,8 +175,7 @@ func TestAuditRunsMonthly(t *testing.T) {
 	h.run("a").fails("no answer")
 	h.wantMethod("", "audit")
 	h.now = h.now.Add(31 * day)
-	h.wantMethod("", "idle") // its data relies on no ranges
-	h.wantMethod("a3", "audit")
+	h.wantMethod("", "audit")
 	h.wantMethod("a4", "incremental")
 	h.wantStatus("", "", "")
 	h.wantSuspects()

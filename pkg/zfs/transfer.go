@@ -74,6 +74,11 @@ func newStreamPipe() (read, write *os.File, err error) {
 
 // Send passes a stream to consume. If `zfs send` fails, the stream ends early, and Send returns that failure.
 func (c *Client) Send(ctx context.Context, s SendSpec, consume func(io.Reader) error) error {
+	return c.stream(ctx, "zfs", s.args(), consume)
+}
+
+// stream passes the output of a command to consume, without keeping it in memory.
+func (c *Client) stream(ctx context.Context, tool string, args []string, consume func(io.Reader) error) error {
 	read, write, err := newStreamPipe()
 	if err != nil {
 		return err
@@ -82,7 +87,7 @@ func (c *Client) Send(ctx context.Context, s SendSpec, consume func(io.Reader) e
 	defer kill()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := c.run.Run(running, run.Cmd{Tool: "zfs", Args: s.args(), OutputFile: write})
+		_, err := c.run.Run(running, run.Cmd{Tool: tool, Args: args, OutputFile: write})
 		ended <- errors.Join(err, write.Close())
 	}()
 	failure := consume(read)

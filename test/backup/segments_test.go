@@ -3,8 +3,10 @@
 package backup
 
 import (
+	"bytes"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -241,4 +243,29 @@ func TestSegmentSpeed(t *testing.T) {
 	}
 	compare("large", "small", 1.5, "backup", "change", "restore")
 	compare("segments", "image", 1.3, "backup", "restore")
+}
+
+func TestSegmentsAfterAForcedReceive(t *testing.T) {
+	h := newHost(t, segmentStore(t))
+	disk, away := h.create("db", "block", 9*mib), h.pool.Name+"/away"
+	disk.wantForm("full")
+	content := disk.change()
+	h.sh("zfs", "snapshot", disk.dataset()+"@a")
+	h.sh("zfs", "snapshot", disk.dataset()+"@b")
+	data, err := exec.CommandContext(t.Context(), "zfs", "send", "-i", "@a", disk.dataset()+"@b").Output()
+	check(t, err)
+	h.sh("zfs", "destroy", disk.dataset()+"@b")
+	check(t, writeAt(disk.path(), 8*mib, random(changeBytes)))
+	disk.wantForm("incremental")
+
+	h.sh("zfs", "rename", disk.dataset(), away)
+	receive := exec.CommandContext(t.Context(), "zfs", "receive", "-F", away)
+	receive.Stdin = bytes.NewReader(data)
+	check(t, receive.Run())
+	h.sh("zfs", "rename", away, disk.dataset())
+	disk.wantForm("full")
+	disk.wantBackup(content)
+	disk.change()
+	disk.wantForm("incremental")
+	h.sh("zfs", "destroy", disk.dataset()+"@a,b")
 }

@@ -36,6 +36,7 @@ type ZFS interface {
 	incremental.ZFS
 	Sync(ctx context.Context, dataset string) error
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
+	LastReceives(ctx context.Context, dataset string) (map[string]int64, error)
 	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
 	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)

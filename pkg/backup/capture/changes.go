@@ -21,12 +21,15 @@ func (r *run) inspect(ctx context.Context) error {
 	if err := r.step().Do(ctx, func(ctx context.Context) error { return r.ZFS.Sync(ctx, r.Pool.Parent) }); err != nil {
 		return pool.WrapError(err, "flush pool %q", r.Pool.Name)
 	}
-	return r.readStates(ctx, []string{r.Pool.Parent}, r.items)
+	if err := r.readStates(ctx, []string{r.Pool.Parent}, r.items); err != nil {
+		return err
+	}
+	return r.dropStaleBookmarks(ctx)
 }
 
 func (r *run) readStates(ctx context.Context, below []string, items []*item) error {
 	states, err := op.Get(ctx, r.step(), func(ctx context.Context) (map[string]zfs.Dataset, error) {
-		return r.ZFS.Effective(ctx, below, append([]string{written, "guid", "encryptionroot", "logicalreferenced", "referenced"}, catalog.Properties...))
+		return r.ZFS.Effective(ctx, below, append([]string{written, "guid", "createtxg", "encryptionroot", "logicalreferenced", "referenced"}, catalog.Properties...))
 	})
 	if err != nil {
 		return pool.WrapError(err, "read the changes in pool %q", r.Pool.Name)
@@ -53,7 +56,7 @@ func (it *item) hasChanged() bool {
 
 // isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
 func (r *run) isOutdated(b catalog.Backup, now time.Time) bool {
-	return b.HasSegments() && (!r.Target.UsesSegments || b.Segments.IsIncremental && b.Segments.IsAuditDue(now))
+	return b.HasSegments() && (!r.Target.UsesSegments || b.Segments.IsAuditDue(now))
 }
 
 // parent returns the backup from which restic may take unchanged files. The bookmark must prove that the volume descends

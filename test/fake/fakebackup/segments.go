@@ -19,6 +19,11 @@ import (
 
 // The text of a fake disk lies within its first segment.
 
+// LastReceives implements backup.ZFS.
+func (z *ZFS) LastReceives(context.Context, string) (map[string]int64, error) {
+	return z.Receives, z.HistoryErr
+}
+
 // CheckRanges implements backup.ZFS.
 func (z *ZFS) CheckRanges(isEncrypted bool) error {
 	if isEncrypted {

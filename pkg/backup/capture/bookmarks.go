@@ -1,0 +1,48 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// historyTimeout allows for the largest history of a pool, which has a gibibyte.
+const historyTimeout = 15 * time.Minute
+
+// dropStaleBookmarks destroys the bookmarks from which their volumes may no longer descend. A `zfs receive -F` discards
+// writes as a rollback does, but keeps the bookmarks, so ZFS would not report that change.
+//
+// Only a target with segments pays for this check, because there the error would spread to all later backups.
+func (r *run) dropStaleBookmarks(ctx context.Context) error {
+	marked := slices.DeleteFunc(slices.Clone(r.items), func(it *item) bool { return it.bookmark.Name == "" })
+	if !r.Target.UsesSegments || len(marked) == 0 {
+		return nil
+	}
+	limited, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	received, doubt := r.ZFS.LastReceives(limited, r.Pool.Parent)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	for _, it := range marked {
+		v, cause := it.Volume, doubt
+		if group, ok := received[v.Dataset.Name]; ok && group > it.bookmark.Bytes("createtxg") {
+			cause = errors.New("`zfs receive` has changed it")
+		} else if doubt == nil || v.DatasetKind() != volume.Disk {
+			continue
+		}
+		r.Pools.Log(v.ID).WithError(cause).Warn("reading all data of a volume")
+		err := r.Pools.ChangeHistory("backup", r.Pool.Name).Do(ctx, func(ctx context.Context) error {
+			return r.ZFS.DestroyBookmark(ctx, v.Dataset.Name, record.BackupBookmark)
+		})
+		it.bookmark, it.Err = zfs.Dataset{}, cmp.Or(it.Err, pool.WrapError(err, "destroy the outdated bookmark"))
+	}
+	return nil
+}
