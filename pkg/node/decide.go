@@ -38,6 +38,8 @@ type pathPlan struct {
 // It has no side effects.
 func decidePath(stage *stageOp, state *pathState) (pathPlan, error) {
 	switch {
+	case state.conflictIsActive && state.record.Target.IsLocal() != stage.Target.IsLocal():
+		return pathPlan{}, otherWayError(state.record)
 	case state.conflictIsActive:
 		return pathPlan{}, differentSettingError(stage, state.record.ConflictingField(&stage.Stage))
 	case state.record != nil && !state.record.IsSameVolume(&stage.Stage):

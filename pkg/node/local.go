@@ -33,6 +33,10 @@ func (s *Service) whileGranted(ctx context.Context, rec *record.Stage, fn func()
 	return s.local.WhileGranted(ctx, rec.Target, fn)
 }
 
+func otherWayError(staged *record.Stage) error {
+	return fault.New(fault.Precondition, "volume %s has changed between local access and the network since it was staged: stop all pods of the volume, wait until it is detached, and start them again", staged.VolumeID)
+}
+
 // mountDataset stages a local filesystem.
 func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
 	own := mount.MountsAt(stage.table, stage.Target.Share)

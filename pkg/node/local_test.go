@@ -32,3 +32,12 @@ func TestLocalCopyIsRefusedAfterAPromotion(t *testing.T) {
 		wantKind(t, e.publish(bind), fault.Precondition, "was promoted")
 	})
 }
+
+func TestStageOverTheNetworkServesNoLocalAttachment(t *testing.T) {
+	eachKind(t, func(t *testing.T, e *env, v *vol) {
+		must(t, e.stage(v.stageRequest()))
+		bind := v.publishRequest(filepath.Join(filepath.Dir(v.staging), "target"))
+		bind.PublishContext = map[string]string{volume.KeyDataset: "tank/csi/a"}
+		wantKind(t, e.publish(bind), fault.Precondition, "between local access and the network")
+	})
+}

@@ -52,6 +52,9 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	if err != nil {
 		return err
 	}
+	if len(req.PublishContext) > 0 && (req.PublishContext[volume.KeyDataset] != "") != staged.Target.IsLocal() {
+		return otherWayError(staged)
+	}
 	return s.whileGranted(ctx, staged, func() error { return s.publishStaged(ctx, req, staged, known) })
 }
 

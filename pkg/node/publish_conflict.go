@@ -50,6 +50,9 @@ func (s *Service) checkExistingPublish(pub *publication, old *record.Publish, mo
 		}
 	}
 	top := mounts[len(mounts)-1]
+	if fence.IsPlaceholder(top) { // old describes an earlier attachment
+		return false, nil
+	}
 	live := s.isPublicationMount(top, &pub.Publish) && !strings.HasSuffix(top.Root, deletedSuffix)
 	sameAccess := pub.IsBlock() || isBindReadOnly(top) == pub.bindReadOnly
 	switch {
@@ -111,7 +114,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 				pub.VolumeID, o.TargetPath, o.ReadOnly, o.Mode)
 		}
 	}
-	if pub.IsBlock() && !pub.ReadOnly && slices.ContainsFunc(stale, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
+	if pub.IsBlock() && !pub.ReadOnly && !pub.staged.WriteProtected && slices.ContainsFunc(stale, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
 		// An unpublish was interrupted after the unmount and left the device read-only.
 		return s.host.SetReadOnly(ctx, pub.source, false)
 	}
@@ -162,7 +165,7 @@ func (s *Service) restoreDeviceWrites(ctx context.Context, rec *record.Publish) 
 	for _, st := range staged {
 		if d, attached, err := s.findDevice(ctx, st); err != nil {
 			return err
-		} else if attached {
+		} else if attached && !st.WriteProtected { // the flag is the only protection of a local disk
 			return s.host.SetReadOnly(ctx, d.Path, false)
 		}
 	}

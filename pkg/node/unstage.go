@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -106,6 +107,10 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 
 // checkUnused returns an error if the volume is mounted anywhere but at its staging path.
 func (s *Service) checkUnused(ctx context.Context, rec *record.Stage) error {
+	// The controller has already ended the use of such a dataset, whose own mount point may have changed since.
+	if rec.Target.IsLocal() && s.local != nil && errors.Is(s.local.Reachable(ctx, rec.Target), fault.Precondition) {
+		return nil
+	}
 	path, err := s.findOtherMount(ctx, rec, true)
 	if err == nil && path != "" {
 		err = fault.New(fault.Precondition, "volume %s is still in use at %s: unpublish it there first", rec.VolumeID, path)

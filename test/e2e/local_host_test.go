@@ -5,6 +5,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,4 +82,41 @@ func TestLocalChrootNeitherHidesNorMakesAPod(t *testing.T) {
 	wantFailure(t, v.tryUnpublish(v.node), fmt.Sprintf("by perl (PID %d):", pod.cmd.Process.Pid))
 	pod.stop()
 	v.unpublish()
+}
+
+func TestLocalUnmountedParentMakesNoPod(t *testing.T) {
+	v := nearby(t, kinds[0])
+	v.up()
+	startContainer(t, "true")
+	realhost.Sh(t, "umount", v.info["share"], filepath.Dir(v.info["share"]))
+	defer realhost.Sh(t, "zfs", "mount", "-a")
+	v.stopPod()
+}
+
+// The kubelet was dead during a detach, so the node still has the records of the earlier attachment.
+func TestLocalStaleRecordsAreHarmless(t *testing.T) {
+	disk := nearby(t, kinds[3])
+	disk.publish()
+	disk.stage()
+	old := disk.target() + "-old"
+	must[*csiv0.NodePublishVolumeResponse](t, "NodePublishVolume")(nodeV0().NodePublishVolume(deadline(t), &csiv0.NodePublishVolumeRequest{
+		VolumeId: disk.id, StagingTargetPath: disk.staging(), TargetPath: old, VolumeCapability: disk.kind.capability(), Readonly: true}))
+	disk.unpublish()
+	disk.info = must[map[string]string](t, "publish")(disk.tryPublish(disk.node, true))
+	disk.stage()
+	disk.nodePublish()
+	must[*csiv0.NodeUnpublishVolumeResponse](t, "NodeUnpublishVolume")(nodeV0().NodeUnpublishVolume(deadline(t), &csiv0.NodeUnpublishVolumeRequest{VolumeId: disk.id, TargetPath: old}))
+	if os.WriteFile(disk.data(), []byte("lost"), 0o600) == nil {
+		t.Error("the read-only disk has become writable")
+	}
+
+	v := nearby(t, kinds[0])
+	v.up()
+	v.writeSynced("kept")
+	v.unpublish()
+	realhost.Sh(t, "zfs", "set", "mountpoint="+v.dir+"/elsewhere", v.datasetName())
+	if v.up(); v.isLocal() {
+		t.Error("a dataset with an unusual mount point is local")
+	}
+	v.wantStart("kept")
 }

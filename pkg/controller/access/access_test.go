@@ -117,6 +117,10 @@ func TestOnlyTheMarkedSyncIsRemoved(t *testing.T) {
 	h.MustPublish(rig.To(v, rig.NodeB))
 	h.wantOwnSync("always")
 
+	rig.Must(t, h.Pool.Put(rig.Parent, "sync", "disabled"))
+	attach(rig.NodeA, "always")
+	rig.Must(t, h.Pool.Put(rig.Parent, "sync", "standard"))
+
 	rig.Must(t, h.Modify(t.Context(), v.ID, map[string]string{"zfs.sync": "always"}))
 	attach(rig.NodeA, "always")
 }

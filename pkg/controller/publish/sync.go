@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"path"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -31,6 +32,11 @@ func syncSettings(r *record.Volume, publication record.Publication) []zfs.Settin
 // sync=standard for a choice, and keep it for the next writer on the network.
 func (pb *Publisher) dropAutomaticSync(ctx context.Context, r *record.Volume) (err error) {
 	if class.HasAutomaticSync(r.Dataset) {
+		var parent zfs.Dataset
+		parent, err = pb.cfg.ZFS.Lookup(ctx, path.Dir(r.Dataset.Name))
+		if inherited, _ := parent.Value("sync"); err != nil || inherited == "disabled" { // the disk would lose synced writes
+			return pool.WrapError(err, "read the parent of volume %s", r.ID)
+		}
 		err = pb.cfg.ZFS.Inherit(ctx, r.Dataset.Name, "sync")
 	}
 	if _, isMarked := r.Dataset.Own(volume.PropSync); isMarked && err == nil {

@@ -82,7 +82,9 @@ func (s *survey) isOfVolume(m mount.Info) bool {
 // races with the daemon can stack two of them.
 func (s *survey) isHome(table []mount.Info, m mount.Info) bool {
 	return !s.IsDisk() && slices.ContainsFunc(table, func(below mount.Info) bool {
-		return below.Target == m.Target && mount.PlaceOf(table, below) == s.home
+		// The place differs if the host has unmounted the parent dataset since the copy was made.
+		isParent := below.ID == m.ParentID && below.FSType == "zfs" && below.Source == filepath.Dir(s.Dataset)
+		return isParent && m.Target == filepath.Join(below.Target, filepath.Base(s.Dataset)) || below.Target == m.Target && mount.PlaceOf(table, below) == s.home
 	})
 }
 
