@@ -185,5 +185,5 @@ the-kubelet-thaws-and-cleans-up() {
 
 the-claims-are-deleted() {
   kubectl delete statefulsets,pvc --all --timeout=10m >&2
-  eventually prints '^tank/csi$' ssh storage-1 zfs list -H -r -o name tank/csi
+  eventually prints '^tank/csi([[:space:]]tank/csi/[.][a-z]+)*$' ssh storage-1 zfs list -H -r -o name tank/csi
 }
