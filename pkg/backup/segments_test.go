@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/pkg/zfs/sendstream"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -97,8 +98,9 @@ func TestEachDoubtReadsAllData(t *testing.T) {
 		"lost bookmark":         (*host).dropBookmark,
 		"other bookmark":        func(h *host) { rig.Must(h.T, h.misplaceBookmark(h.T.Context())) },
 		"bookmark that changes": func(h *host) { h.repo.During("segments", h.misplaceBookmark) },
-		"receive":               func(h *host) { h.zfs.Receives = map[string]int64{dataset("a"): 1 << 60} },
+		"receive":               func(h *host) { h.zfs.Received.Last = map[string]int64{dataset("a"): 1 << 60} },
 		"unreadable history":    func(h *host) { h.zfs.HistoryErr = errors.New("damaged") },
+		"overwritten history":   func(h *host) { h.zfs.Received.Since = 1 << 60 },
 		"promotion":             func(h *host) { h.pool().SetRole(record.Role{Revision: 1, Lineage: record.Lineage{Generation: 1}}) },
 		"unreadable parent":     func(h *host) { h.repo.During("segments", func(context.Context) error { return errors.New("lost") }) },
 		"unfit parent":          func(h *host) { h.repo.During("read", func(context.Context) error { return restic.ErrUnfitParent }) },
@@ -112,7 +114,7 @@ func TestEachDoubtReadsAllData(t *testing.T) {
 			h.write("a", "a2")
 			doubt(h)
 			h.wantRestoredAt(h.wantMethod("", "full"), "a2")
-			h.zfs.Receives, h.zfs.HistoryErr = nil, nil
+			h.zfs.Received, h.zfs.HistoryErr = zfs.Receives{}, nil
 			h.wantMethod("a3", "incremental")
 		})
 	}
@@ -219,4 +221,18 @@ func TestIdleReceiptOfTheReleasedVersionKeepsItsSegments(t *testing.T) {
 	rig.Must(t, h.backups.targets[0].Save(t.Context(), catalog.Receipt{Backups: []catalog.Backup{b.Backup}}))
 	h.wantRestoredAt(b, "a2")
 	h.wantMethod("a3", "incremental")
+}
+
+// A later write decides between the volumes of a claim.
+func TestAuditOfAnIdleDiskIsNoWrite(t *testing.T) {
+	h := hostWithSegments(t)
+	written := h.wantMethod("a2", "incremental").Content()
+	for _, method := range []string{"audit", "idle", "audit"} {
+		if method == "audit" {
+			h.now = h.now.Add(31 * day)
+		}
+		wantEqual(t, "the content", h.wantMethod("", method).Content(), written)
+	}
+	h.now = h.now.Add(31 * day)
+	wantEqual(t, "a write has changed the content", h.wantMethod("a3", "audit").Content() != written, true)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"maps"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -13,36 +14,47 @@ import (
 // maxHistoryLine exceeds the longest line of a pool's history, which has the arguments of a channel program.
 const maxHistoryLine = 16 << 20
 
-// These match the records of dsl_dataset_clone_swap_sync_impl and dsl_dir_rename_sync.
+// These match the records of dsl_dataset_clone_swap_sync_impl, dsl_dataset_snapshot_sync_impl and dsl_dir_rename_sync.
 var (
-	receiveRecord = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] clone swap (.+)/%recv \(\d+\) `)
-	renameRecord  = regexp.MustCompile(`^\S+ \[txg:\d+\] rename ([^@(]+) \(\d+\) -> (.+?) *$`)
+	receiveRecord  = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] clone swap (.+)/%recv \(\d+\) `)
+	snapshotRecord = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] snapshot [^$]+ \(\d+\)`)
+	renameRecord   = regexp.MustCompile(`^\S+ \[txg:\d+\] rename ([^@(]+) \(\d+\) -> (.+?) *$`)
 )
 
-// LastReceives returns the transaction group in which `zfs receive` has last replaced the content of each dataset in
-// a pool. It reads the pool's whole history, because no property shows that.
-func (c *Client) LastReceives(ctx context.Context, dataset string) (groups map[string]int64, err error) {
-	err = c.stream(ctx, "zpool", []string{"history", "-i", PoolOf(dataset)}, func(history io.Reader) (err error) {
-		groups, err = parseReceives(history)
-		return err
-	})
-	return groups, err
+// Receives records when `zfs receive` has replaced the content of datasets. Its numbers are transaction groups.
+type Receives struct {
+	// Last has the last receive of each dataset.
+	Last map[string]int64
+	// Since is the oldest snapshot in the history. That is a ring buffer, so earlier receives may be missing.
+	Since int64
 }
 
-func parseReceives(history io.Reader) (map[string]int64, error) {
-	groups, lines := map[string]int64{}, bufio.NewScanner(history)
+// Receives reads the whole history of a dataset's pool, because no property shows a receive.
+func (c *Client) Receives(ctx context.Context, dataset string) (found Receives, err error) {
+	err = c.stream(ctx, "zpool", []string{"history", "-i", PoolOf(dataset)}, func(history io.Reader) (err error) {
+		found, err = parseReceives(history)
+		return err
+	})
+	return found, err
+}
+
+func parseReceives(history io.Reader) (Receives, error) {
+	found, lines := Receives{Last: map[string]int64{}, Since: math.MaxInt64}, bufio.NewScanner(history)
+	groupOf := func(match []string) int64 {
+		group, _ := strconv.ParseInt(match[1], 10, 64) // the patterns admit only numbers that fit
+		return group
+	}
 	for lines.Buffer(nil, maxHistoryLine); lines.Scan(); {
-		if match := receiveRecord.FindStringSubmatch(lines.Text()); match != nil {
-			group, err := strconv.ParseInt(match[1], 10, 64)
-			if err != nil {
-				return nil, err
-			}
-			groups[match[2]] = max(groups[match[2]], group)
-		} else if match := renameRecord.FindStringSubmatch(lines.Text()); match != nil {
-			followRename(groups, match[1], match[2])
+		line := lines.Text()
+		if match := snapshotRecord.FindStringSubmatch(line); match != nil {
+			found.Since = min(found.Since, groupOf(match))
+		} else if match := receiveRecord.FindStringSubmatch(line); match != nil {
+			found.Last[match[2]] = max(found.Last[match[2]], groupOf(match))
+		} else if match := renameRecord.FindStringSubmatch(line); match != nil {
+			followRename(found.Last, match[1], match[2])
 		}
 	}
-	return groups, lines.Err()
+	return found, lines.Err()
 }
 
 // followRename also moves the children of the dataset.

@@ -34,7 +34,7 @@ func randomHistory(seed int64) (string, map[string]int64) {
 	for i, group := range last {
 		want[parent+"/"+names[i]] = group
 	}
-	return text.String(), want
+	return text.String() + "2027-01-02.06:37:46 [txg:30] snapshot tank/a@s (12)  \n", want
 }
 
 func FuzzReceives(f *testing.F) {
@@ -43,7 +43,7 @@ func FuzzReceives(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, seed int64, noise string) {
 		history, want := randomHistory(seed)
-		if got, err := parseReceives(strings.NewReader(history)); err != nil || !maps.Equal(got, want) {
+		if got, err := parseReceives(strings.NewReader(history)); err != nil || !maps.Equal(got.Last, want) || got.Since != 30 {
 			t.Errorf("got %v and %v, want %v from\n%s", got, err, want, history)
 		}
 		if _, err := parseReceives(strings.NewReader(noise + history)); err != nil {

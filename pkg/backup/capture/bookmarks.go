@@ -27,15 +27,18 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	received, doubt := r.ZFS.LastReceives(limited, r.Pool.Parent)
+	received, doubt := r.ZFS.Receives(limited, r.Pool.Parent)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	for _, it := range marked {
 		v, cause := it.Volume, doubt
-		if group, ok := received[v.Dataset.Name]; ok && group > it.bookmark.Bytes("createtxg") {
+		if doubt == nil && received.Since > it.bookmark.Bytes("createtxg") {
+			cause = errors.New("the history of the pool no longer includes the last backup")
+		}
+		if group, ok := received.Last[v.Dataset.Name]; ok && group > it.bookmark.Bytes("createtxg") {
 			cause = errors.New("`zfs receive` has changed it")
-		} else if doubt == nil || v.DatasetKind() != volume.Disk {
+		} else if cause == nil || v.DatasetKind() != volume.Disk {
 			continue
 		}
 		r.Pools.Log(v.ID).WithError(cause).Warn("reading all data of a volume")

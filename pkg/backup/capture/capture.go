@@ -36,7 +36,7 @@ type ZFS interface {
 	incremental.ZFS
 	Sync(ctx context.Context, dataset string) error
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
-	LastReceives(ctx context.Context, dataset string) (map[string]int64, error)
+	Receives(ctx context.Context, dataset string) (zfs.Receives, error)
 	History(ctx context.Context, dataset string) ([]zfs.Dataset, error)
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
 	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
@@ -228,7 +228,7 @@ func (r *run) choose(ctx context.Context) error {
 // otherwise erase this evidence.
 func (r *run) noteMissed(v *record.Volume, series catalog.Series) {
 	newest, recorded := series.Newest(), v.LastBackup()
-	if !recorded.IsZero() && newest.Time.After(recorded) && newest.Data != series.Until(recorded).Newest().Data {
+	if !recorded.IsZero() && newest.Time.After(recorded) && newest.Content() != series.Until(recorded).Newest().Content() {
 		r.missed[v.UUID] = newest.Time
 		r.Pools.Log(v.ID).WithField("backup", newest.Time).Warn("volume may be older than its last backup")
 	}

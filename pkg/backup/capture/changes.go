@@ -44,14 +44,17 @@ func (r *run) readStates(ctx context.Context, below []string, items []*item) err
 	return nil
 }
 
-// hasChanged is false only if the volume is proven to equal its last sound backup. There is no threshold,
+// hasChanged reports whether the volume must be read.
+func (it *item) hasChanged() bool { return it.needsRead || it.mayDiffer() }
+
+// mayDiffer is false only if the volume is proven to equal its last sound backup. There is no threshold,
 // because discarding a whole disk writes only a few kibibytes.
-func (it *item) hasChanged() bool {
+func (it *item) mayDiffer() bool {
 	bytes, _ := it.state.Value(written)
 	guid, isMarked := it.bookmark.Value("guid")
 	last := it.series.Sound().Newest()
 	mayBeTorn := last.Kind() == volume.Filesystem && last.Frozen == catalog.Span{}
-	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn || it.needsRead
+	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn
 }
 
 // isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
@@ -87,7 +90,7 @@ func (r *run) reuse(items ...*item) {
 	for _, it := range items {
 		last := it.series.Sound().Newest()
 		it.IsIdle, it.draft.DataBytes, it.draft.GUID = true, last.DataBytes, last.GUID
-		it.draft.Frozen, it.draft.Segments = last.Frozen, last.Segments
+		it.draft.Frozen, it.draft.Segments, it.draft.SameAs = last.Frozen, last.Segments, last.SameAs
 		it.draft.SetData(last.Data, 0, 0)
 	}
 	r.unconfirmed, r.done = append(r.unconfirmed, items...), r.done+len(items)

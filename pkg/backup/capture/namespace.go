@@ -84,7 +84,7 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 
 // inspectIdleAgain finds the volumes that have changed between the start of the run and their snapshot.
 func (r *run) inspectIdleAgain(ctx context.Context, items []*item) error {
-	idle := slices.DeleteFunc(slices.Clone(items), (*item).hasChanged)
+	idle := slices.DeleteFunc(slices.Clone(items), (*item).mayDiffer)
 	var names []string
 	for _, it := range idle {
 		names = append(names, it.Volume.Dataset.Name)

@@ -104,6 +104,9 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 			Draft: it.draft, Series: it.series, Progress: progress, Log: log,
 		}.Save(ctx)
 		if err == nil {
+			if !it.mayDiffer() && b.Audits.Last.Equal(b.Time) && !b.Audits.HasRecentMismatch(b.Time) {
+				b.SameAs = it.series.Sound().Newest().Content()
+			}
 			it.draft = b
 		}
 		if !errors.Is(err, incremental.ErrUnavailable) {

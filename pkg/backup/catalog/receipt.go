@@ -98,7 +98,12 @@ type Additions struct {
 	Transfer *Transfer `json:"transfer,omitempty"`
 	Segments Segments  `json:"segments,omitzero"`
 	Audits   Audits    `json:"audits,omitzero"`
+	// SameAs is the Data of an earlier backup with equal bytes, if an unchanged disk was read again.
+	SameAs string `json:"sameAs,omitempty"`
 }
+
+// Content returns an ID that changes only if the volume may have changed.
+func (b Backup) Content() string { return cmp.Or(b.SameAs, b.Data) }
 
 // Transfer is the cost of the attempt that has completed a backup. See restic.Saved.
 type Transfer struct {

@@ -32,7 +32,7 @@ func (s Series) Until(t time.Time) Series {
 // changed returns the time of the first backup that has the newest data.
 func (s Series) changed() (t time.Time) {
 	for _, e := range slices.Backward(s) {
-		if e.Data != s.Newest().Data {
+		if e.Content() != s.Newest().Content() {
 			break
 		}
 		t = e.Time

@@ -19,9 +19,9 @@ import (
 
 // The text of a fake disk lies within its first segment.
 
-// LastReceives implements backup.ZFS.
-func (z *ZFS) LastReceives(context.Context, string) (map[string]int64, error) {
-	return z.Receives, z.HistoryErr
+// Receives implements backup.ZFS.
+func (z *ZFS) Receives(context.Context, string) (zfs.Receives, error) {
+	return z.Received, z.HistoryErr
 }
 
 // CheckRanges implements backup.ZFS.

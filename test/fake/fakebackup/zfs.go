@@ -23,8 +23,8 @@ type ZFS struct {
 	Unsynced map[string]string
 	// Restored has the files that stand for the devices of restored disks.
 	Restored map[*storage.Disk]string
-	// Receives and HistoryErr are the results of LastReceives.
-	Receives   map[string]int64
+	// Received and HistoryErr are the results of Receives.
+	Received   zfs.Receives
 	HistoryErr error
 	// Opened is the dataset that was last mounted or opened.
 	Opened string
