@@ -3,6 +3,7 @@ package access_test
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -169,6 +170,7 @@ func TestLocalOnlyHostServesOnlyItself(t *testing.T) {
 	v := h.create(volume.NFS, "localAccess", "false")
 	h.MustPublish(rig.To(v, rig.NodeB))
 	h.local.IsOnlyWay, h.Config.Exporters = true, map[string]export.Exporter{volume.NFS: offline.Exporter{}}
+	h.Config.NodeNetworks = []netip.Prefix{netip.MustParsePrefix("192.0.2.22/32")}
 	h.Start()
 	rig.WantKind(t, h.Unpublish(t.Context(), v.ID, rig.NodeB), fault.Precondition, "turn localOnly off")
 	rig.Must(t, h.Publisher().ForceUnpublish(t.Context(), v.ID, rig.NodeB))

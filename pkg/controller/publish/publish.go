@@ -62,6 +62,9 @@ func (pb *Publisher) parseNode(id string) (volume.NodeID, error) {
 	if pb.isRemoved(node.Name) {
 		return node, fault.New(fault.NotFound, "node %s was removed: use another node, or see `tarn machines allow --help`", node.Name)
 	}
+	if pb.IsLocalOnly() { // it grants nothing to an address
+		return node, nil
+	}
 	for _, a := range node.Addresses {
 		if len(pb.cfg.NodeNetworks) > 0 && !slices.ContainsFunc(pb.cfg.NodeNetworks, func(n netip.Prefix) bool { return n.Contains(a) }) {
 			return node, fault.New(fault.NotFound, "node %s is unknown: its address %s is outside nodeNetworks", node.Name, a)
