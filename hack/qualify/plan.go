@@ -69,7 +69,7 @@ var pieces = []piece{
 
 	cluster("k8s", 33).in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
 	cluster("k8s-rebind", 16).core("a rebuilt cluster gets its data back"),
-	cluster("k8s-local", unmeasured).core("a local volume never has two writers, even with a frozen kubelet"),
+	cluster("k8s-local", 23).core("a local volume never has two writers, even with a frozen kubelet"),
 	cluster("k8s-move", 14),
 	cluster("k8s-router", 70),
 	cluster("k8s-join", 40),

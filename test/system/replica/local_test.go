@@ -73,7 +73,7 @@ func (c *localPods) attach(sources, sync string) {
 			fmt.Sprintf(`{"volume_id":%q,"node_id":%q,"volume_capability":%s}`, v.ID, c.NodeID, lab.Capability)), "publish_info")
 		method, request := v.Stage()
 		c.First.CallAt(nodeEndpoint, method, request)
-		c.First.Sh(fmt.Sprintf("findmnt -rno SOURCE,TARGET | grep /mnt/%[1]s/staging | tee /dev/stderr | grep -E '%s' >/run/mount; ln -sfn $(cut -d ' ' -f 2 /run/mount) /mnt/%[1]s/data", v.Name, sources))
+		c.First.Sh(fmt.Sprintf("findmnt -rno SOURCE,TARGET | grep /mnt/%[1]s/staging | tee /dev/stderr | grep -E '%s' >/run/staged; ln -sfn $(cut -d ' ' -f 2 /run/staged) /mnt/%[1]s/data", v.Name, sources))
 	}
 	if got := c.Storage.Sh("zfs get -Ho value sync " + c.ZpoolOf(c.Storage) + "/csi/pvc-1"); got != sync {
 		c.T.Fatalf("the disk has sync=%s, want %s", got, sync)
