@@ -98,7 +98,7 @@ func TestEachDoubtReadsAllData(t *testing.T) {
 		"lost bookmark":         (*host).dropBookmark,
 		"other bookmark":        func(h *host) { rig.Must(h.T, h.misplaceBookmark(h.T.Context())) },
 		"bookmark that changes": func(h *host) { h.repo.During("segments", h.misplaceBookmark) },
-		"receive":               func(h *host) { h.zfs.Received.Last = map[string]int64{dataset("a"): 1 << 60} },
+		"receive":               func(h *host) { h.zfs.Received.Last = map[string]int64{"/csi/a": 1 << 60} },
 		"unreadable history":    func(h *host) { h.zfs.HistoryErr = errors.New("damaged") },
 		"overwritten history":   func(h *host) { h.zfs.Received.Since = 1 << 60 },
 		"promotion":             func(h *host) { h.pool().SetRole(record.Role{Revision: 1, Lineage: record.Lineage{Generation: 1}}) },

@@ -14,19 +14,25 @@ import (
 // maxHistoryLine exceeds the longest line of a pool's history, which has the arguments of a channel program.
 const maxHistoryLine = 16 << 20
 
-// These match the records of dsl_dataset_clone_swap_sync_impl, dsl_dataset_snapshot_sync_impl and dsl_dir_rename_sync.
+// These match records of module/zfs/dsl_dataset.c and dsl_dir.c. Their names begin after the pool's, which an import can change.
 var (
-	receiveRecord  = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] clone swap (.+)/%recv \(\d+\) `)
+	receiveRecord  = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] clone swap [^/]+(/.+)/%recv \(\d+\) `)
 	snapshotRecord = regexp.MustCompile(`^\S+ \[txg:(\d{1,18})\] snapshot [^$]+ \(\d+\)`)
-	renameRecord   = regexp.MustCompile(`^\S+ \[txg:\d+\] rename ([^@(]+) \(\d+\) -> (.+?) *$`)
+	promoteRecord  = regexp.MustCompile(`^\S+ \[txg:\d+\] promote [^/]+(/[^(]+) \(\d+\)`)
+	renameRecord   = regexp.MustCompile(`^\S+ \[txg:\d+\] rename [^/]+(/[^@(]+) \(\d+\) -> [^/]+(/.+?) *$`)
 )
 
 // Receives records when `zfs receive` has replaced the content of datasets. Its numbers are transaction groups.
 type Receives struct {
-	// Last has the last receive of each dataset.
+	// Last has the last receive of each dataset, by its name without the pool, such as /csi/a.
 	Last map[string]int64
 	// Since is the oldest snapshot in the history. That is a ring buffer, so earlier receives may be missing.
 	Since int64
+}
+
+// LastOf returns the last receive of a dataset, or zero.
+func (r Receives) LastOf(dataset string) int64 {
+	return r.Last[strings.TrimPrefix(dataset, PoolOf(dataset))]
 }
 
 // Receives reads the whole history of a dataset's pool, because no property shows a receive.
@@ -44,12 +50,16 @@ func parseReceives(history io.Reader) (Receives, error) {
 		group, _ := strconv.ParseInt(match[1], 10, 64) // the patterns admit only numbers that fit
 		return group
 	}
+	var latest int64
 	for lines.Buffer(nil, maxHistoryLine); lines.Scan(); {
 		line := lines.Text()
 		if match := snapshotRecord.FindStringSubmatch(line); match != nil {
 			found.Since = min(found.Since, groupOf(match))
 		} else if match := receiveRecord.FindStringSubmatch(line); match != nil {
-			found.Last[match[2]] = max(found.Last[match[2]], groupOf(match))
+			latest = max(latest, groupOf(match))
+			found.Last[match[2]] = latest
+		} else if match := promoteRecord.FindStringSubmatch(line); match != nil {
+			found.Last[match[1]] = latest // the clone gets the bookmarks of its origin, which the record does not name
 		} else if match := renameRecord.FindStringSubmatch(line); match != nil {
 			followRename(found.Last, match[1], match[2])
 		}

@@ -32,7 +32,7 @@ func randomHistory(seed int64) (string, map[string]int64) {
 	}
 	want := map[string]int64{}
 	for i, group := range last {
-		want[parent+"/"+names[i]] = group
+		want[strings.TrimPrefix(parent, "tank")+"/"+names[i]] = group
 	}
 	return text.String() + "2027-01-02.06:37:46 [txg:30] snapshot tank/a@s (12)  \n", want
 }
@@ -50,4 +50,13 @@ func FuzzReceives(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestReceiveOutlastsANewPoolNameAndAPromotion(t *testing.T) {
+	got, err := parseReceives(strings.NewReader(`2027-01-02.06:37:45 [txg:104] clone swap tank/csi/a/%recv (224) parent=a
+2027-01-02.06:37:46 [txg:120] promote new/csi/b (230)
+`))
+	if err != nil || got.LastOf("new/csi/a") != 104 || got.LastOf("new/csi/b") != 104 || got.LastOf("new/csi/c") != 0 {
+		t.Errorf("got %+v, %v", got, err)
+	}
 }

@@ -34,9 +34,9 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 	for _, it := range marked {
 		v, cause := it.Volume, doubt
 		if doubt == nil && received.Since > it.bookmark.Bytes("createtxg") {
-			cause = errors.New("the history of the pool no longer includes the last backup")
+			cause = errors.New("the history of the pool no longer includes the last backup that read it")
 		}
-		if group, ok := received.Last[v.Dataset.Name]; ok && group > it.bookmark.Bytes("createtxg") {
+		if received.LastOf(v.Dataset.Name) > it.bookmark.Bytes("createtxg") {
 			cause = errors.New("`zfs receive` has changed it")
 		} else if cause == nil || v.DatasetKind() != volume.Disk {
 			continue
