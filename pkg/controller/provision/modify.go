@@ -48,13 +48,11 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		for _, s := range settings {
 			want[s.Name] = s.Value
 		}
+		if _, isMarked := rec.Dataset.Own(volume.PropSync); isMarked && want["sync"] != "" {
+			want[volume.PropSync] = "chosen" // removing the mark would take a second command
+		}
 		if err := pr.modify(ctx, rec, want); err != nil {
 			return err
-		}
-		if _, isMarked := rec.Dataset.Own(volume.PropSync); isMarked && want["sync"] != "" { // the value is now a choice
-			if err := pr.cfg.ZFS.Inherit(ctx, rec.Dataset.Name, volume.PropSync); err != nil {
-				return pool.WrapError(err, "modify volume %s", id)
-			}
 		}
 		if rec.Policy.Backup != "" && policy.Backup != rec.Policy.Backup {
 			if err := p.InterruptJobs(ctx, id, "a change of its backup target"); err != nil {
