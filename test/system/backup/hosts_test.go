@@ -40,7 +40,7 @@ func wantSaved(g *lab.Guest, claim, want string) {
 
 // markDisk returns a script that writes a word at a mebibyte of the disk shop/db.
 func markDisk(word string, mebibyte int) string {
-	return fmt.Sprintf("udevadm settle; printf %s | dd of=/dev/zvol/tank/csi/db bs=1M seek=%d conv=nocreat,fsync status=none; ", word, mebibyte)
+	return fmt.Sprintf("udevadm settle; printf %s | dd of=$(ls /dev/zvol/*/csi/db) bs=1M seek=%d conv=nocreat,fsync status=none; ", word, mebibyte)
 }
 
 // wantDiskSaved backs up the disk shop/db as segments, and compares the words in a restored copy.
@@ -48,7 +48,7 @@ func wantDiskSaved(g *lab.Guest, isIncremental bool, want string) {
 	g.T.Helper()
 	g.Sh(fmt.Sprintf(`tarn backup run shop/db --json | tee /dev/stderr | grep '"incremental": %t'`, isIncremental))
 	if got := g.Sh(`name=$(tarn backup restore shop/db --as trial/ | sed -n 's|.*volumeHandle: tank/||p')
-zvol_wait >&2; tr -d '\0' </dev/zvol/tank/csi/$name`); got != want {
+zvol_wait >&2; tr -d '\0' </dev/zvol/*/csi/$name`); got != want {
 		g.T.Fatalf("the backup of the disk has %q, want %q", got, want)
 	}
 }
