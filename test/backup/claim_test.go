@@ -245,3 +245,8 @@ func (h *host) wantContent(root, want string) {
 		h.Errorf("%s holds\n%s\nwant\n%s", root, got, want)
 	}
 }
+
+func (c *claim) remove() {
+	c.Helper()
+	c.ok(c.controller().DeleteVolume(c.deadline(), &csi.DeleteVolumeRequest{VolumeId: c.id}))
+}

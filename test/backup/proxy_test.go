@@ -15,8 +15,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/container-storage-interface/spec/lib/go/csi"
 )
 
 // proxiedHost has a proxy before its S3 server, which can hold restic in the middle of its work.
@@ -106,11 +104,6 @@ func (h *host) pair(parameters ...string) (claims []*claim, contents []string) {
 	contents = []string{claims[0].change(), claims[1].change()}
 	h.backup("run shop/data shop/db", 2)
 	return claims, contents
-}
-
-func (c *claim) remove() {
-	c.Helper()
-	c.ok(c.controller().DeleteVolume(c.deadline(), &csi.DeleteVolumeRequest{VolumeId: c.id}))
 }
 
 // wantBackup compares the last backup, by way of a temporary volume.
