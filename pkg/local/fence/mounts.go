@@ -79,8 +79,9 @@ func (s *survey) remove(m mount.Info) error {
 	return errors.Join(DetachCopies(m.Target), ignoreGone(Cover(m.Target)), s.readTables())
 }
 
-// unmountChildren removes the mounts that are directly on m. It does not recurse, because a deeper mount can be the peer
-// of one that the host needs. A child can hide those with longer paths, and its unmount can propagate to others.
+// unmountChildren removes the mounts that are directly on m. It does not recurse, because unmounting a deeper mount
+// could propagate to the host's own mounts. It starts with the shortest path, because a mount at /a hides a mount
+// at /a/b. It rereads the table each time, because one unmount can remove several mounts.
 func (s *survey) unmountChildren(m mount.Info) error {
 	for range len(s.table) {
 		children := slices.DeleteFunc(slices.Clone(s.table), func(i mount.Info) bool { return i.ParentID != m.ID })
