@@ -1,0 +1,98 @@
+# The steps that kill the plugin. They use the claims of the namespace lab, which have no pod.
+# shellcheck shell=bash source=test/k8s/import/lib.sh
+. "${BASH_SOURCE[0]%/*}/lib.sh"
+claim_deletion='delete .*persistentvolumeclaims'
+
+# kill-after PATTERN ARGUMENT... sets killed to false if the command succeeds without such a step. The command has its own home, so
+# the next one cannot depend on its files.
+kill-after() {
+  local status=0 real
+  real=$(type -P kubectl)
+  : >steps.txt
+  KUBECTL=$real KILL_AFTER=$1 HOME=$(mktemp -d -p "$PWD") PATH=$here/killer:$PATH kubectl-tarn import -n lab "${@:2}" >&2 || status=$?
+  echo "${*:2}: status $status after $(tail -n 1 steps.txt)" >>../logs/kills.txt
+  case $status in
+    0) killed=false ;;
+    137) killed=true ;;
+    *) return 1 ;;
+  esac
+}
+
+# has-note CLAIM DATASET reads the data on the host.
+has-note() {
+  if [ "$1" = files ]; then
+    prints '^precious$' on-host cat "/$2/note"
+  else
+    eventually prints '^precious$' on-host debugfs -R 'cat note' "/dev/zvol/$2"
+  fi
+}
+completes() {
+  exits 0 -n lab "$1" --storage-class "$2"
+  are-imported lab "$2" "$1"
+  has-note "$1" "tank/csi/$(new-volume lab "$1")"
+}
+returns() {
+  exits 0 -n lab "$1" --undo
+  are-unchanged lab "$1"
+  has-note "$1" "$(old-dataset lab "$1")"
+}
+
+killed-commands-are-repeated() {
+  local imports=0 undos=0
+  for ((n = 1; imports == n - 1 || undos == n - 1; n++)); do
+    kill-after "^$n " files --storage-class tarn-nfs
+    if $killed; then imports=$n; fi
+    completes files tarn-nfs
+    kill-after "^$n " files --undo
+    if $killed; then undos=$n; fi
+    returns files
+  done
+  ((imports >= 7 && undos >= 5))
+  echo "$imports steps of the import, and $undos of the undo"
+}
+
+killed-imports-are-undone() {
+  for ((n = 1; ; n++)); do
+    kill-after "^$n " files --storage-class tarn-nfs
+    returns files
+    $killed || break
+  done
+  ((n > 7))
+  echo "$((n - 1)) steps"
+}
+
+imports-of-disks-are-killed() {
+  for name in db queue; do
+    kill-after '^6 ' "$name" --storage-class tarn-ext4
+    $killed
+    returns "$name"
+    kill-after "$claim_deletion" "$name" --storage-class tarn-ext4
+    $killed
+    completes "$name" tarn-ext4
+  done
+}
+
+a-claim-returns-with-its-old-class() {
+  kill-after "$claim_deletion" files --storage-class tarn-nfs
+  $killed
+  await delete -n lab pvc/files
+  claim lab files zfs-nfs | apply
+  await-bound lab files
+  exits 0 -n lab files --storage-class tarn-nfs
+  said 'class zfs-nfs'
+  are-imported lab zfs-nfs files
+  has-note files "tank/csi/$(new-volume lab files)"
+}
+
+# A finish cannot be undone, so each run continues the last one, and gets one step further.
+a-killed-finish-is-repeated() {
+  for name in db queue; do
+    for ((n = 1; ; n++)); do
+      kill-after "^$n " "$name" --finish
+      $killed || break
+    done
+    ((n > 2))
+    are-finished lab tarn-ext4 "$name"
+    has-note "$name" "tank/csi/$(new-volume lab "$name")"
+  done
+}
