@@ -12,6 +12,7 @@ import (
 
 // passesSuite installs the chart and runs specs of the External Storage suite. It changes the cluster for each need in turn.
 func (c *cluster) passesSuite(ctx context.Context, s suite, pending []specs.Spec) error {
+	c.localAccess = s.local
 	err := c.acts(ctx,
 		act{"kube-scheduler", c.startScheduler},
 		c.release(firstVersion),
@@ -101,7 +102,8 @@ func (c *cluster) installForSuite(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = c.asUser(ctx, fmt.Sprintf("helm install tarn ./tarn-*.tgz --namespace tarn --create-namespace --wait --timeout 15m --values %q", values), "")
+	_, err = c.asUser(ctx, fmt.Sprintf("helm install tarn ./tarn-*.tgz --namespace tarn --create-namespace --wait --timeout 15m "+
+		"--values %q --set localAccess=%t", values, c.localAccess), "")
 	if err != nil {
 		return "", err
 	}

@@ -30,6 +30,7 @@ type suite struct {
 	revision    string
 	focus, skip string // regular expressions
 	jobs        int
+	local       bool // gives the classes local access
 }
 
 // execute runs the specs that match focus, and returns the JSON report and the log. Failed specs are no error.

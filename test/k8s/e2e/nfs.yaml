@@ -10,7 +10,8 @@ DriverInfo:
   MaxFileSize: 104857600
   SupportedSizeRange: {Min: 320Mi}
   TopologyKeys: [topology.tarn-csi.github.io/zone]
-  SupportedMountOption: {hard: {}, noatime: {}}
+  # The suite expects each option in the pod's mount, which has none of NFS with local access.
+  SupportedMountOption: {noatime: {}}
   Capabilities:
     # The chart's fsGroupPolicy excludes NFS, and a node has nothing to expand.
     block: false
