@@ -19,11 +19,25 @@ func (c *Cluster) AdaptNames(preferred ...string) {
 		"ssh worker-1", "ssh "+c.Node.Name, "ssh witness", "ssh "+c.Node.Name, "worker-1", "node-1",
 		"192.0.2.10", StorageAddress, "192.0.2.11", SecondAddress, "192.0.2.12", NodeAddress, "192.0.2.20", NodeAddress,
 		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1",
-		"kubectl -n tarn exec deployment/tarn-router -- /tarn ", InRouter)...)
+		"kubectl -n tarn exec deployment/tarn-router -- /tarn ", InRouter,
+		"kubectl tarn backup restore -A", "tarn backup restore --all", "kubectl tarn protect", "tarn protect")...)
 }
 
 // Lines returns the nth block of a section of the page. A section of another page has the form FILE#SECTION.
-func (c *Cluster) Lines(section string, n int) []string {
+// Of a block with output, it returns only the commands.
+func (c *Cluster) Lines(section string, n int) (lines []string) {
+	c.T.Helper()
+	block := c.block(section, n)
+	if !block.IsTranscript() {
+		return strings.Split(strings.TrimSpace(block.Text), "\n")
+	}
+	for _, entry := range block.Entries() {
+		lines = append(lines, entry.Input)
+	}
+	return lines
+}
+
+func (c *Cluster) block(section string, n int) markdown.Block {
 	c.T.Helper()
 	page := c.Page
 	if file, anchor, isElsewhere := strings.Cut(section, "#"); isElsewhere {
@@ -35,7 +49,8 @@ func (c *Cluster) Lines(section string, n int) []string {
 	if n >= len(blocks) {
 		c.T.Fatalf("the section %s has only %d blocks", section, len(blocks))
 	}
-	return strings.Split(c.names.Replace(strings.TrimSpace(blocks[n].Text)), "\n")
+	blocks[n].Text = c.names.Replace(blocks[n].Text)
+	return blocks[n]
 }
 
 // StandIns replaces the commands of the page that need a network. A reboot ends a guest.

@@ -17,33 +17,23 @@ type Command struct {
 	Appends bool
 }
 
-// Commands parses a shell block. It skips comments and joins continued lines.
+// Commands parses a shell block. It skips comments and output, and joins continued lines.
 // Unsupported syntax, such as $(...), is an error.
 func (b Block) Commands() ([]Command, error) {
 	var all []Command
-	var begun string
-	first := 0
-	for i, line := range strings.Split(b.Text, "\n") {
-		if begun == "" {
-			first = b.Line + i
-		}
-		if part, more := strings.CutSuffix(line, "\\"); more {
-			begun += part + " "
-			continue
-		}
-		list, err := split(begun + line)
+	for _, entry := range b.Entries() {
+		list, err := split(entry.Input)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", first, err)
+			return nil, fmt.Errorf("line %d: %w", entry.Line, err)
 		}
 		for _, words := range list {
-			c := Command{Line: first}
+			c := Command{Line: entry.Line}
 			if c.Argv, c.Writes, err = redirect(words); err != nil {
-				return nil, fmt.Errorf("line %d: %w", first, err)
+				return nil, fmt.Errorf("line %d: %w", entry.Line, err)
 			}
 			c.Appends = slices.Contains(words, word{">>", true})
 			all = append(all, c)
 		}
-		begun = ""
 	}
 	return all, nil
 }

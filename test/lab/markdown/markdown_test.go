@@ -48,3 +48,14 @@ func TestCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestTranscriptSeparatesCommandsFromOutput(t *testing.T) {
+	b := markdown.Block{Line: 10, Text: "$ a \\\n  b\nit's [output] \\\n\n# too\n$ c\n"}
+	want := []markdown.Entry{{Line: 10, Input: "a   b", Output: "it's [output] \\\n\n# too\n"}, {Line: 15, Input: "c"}}
+	if diff := cmp.Diff(want, b.Entries()); diff != "" {
+		t.Errorf("it differs (-want +got)\n%s", diff)
+	}
+	if commands, err := b.Commands(); err != nil || len(commands) != 2 {
+		t.Errorf("the commands are %v, %v", commands, err)
+	}
+}
