@@ -53,10 +53,14 @@ func (c *cluster) restoresBackups(ctx context.Context) error {
 }
 
 func (c *cluster) writeResticImage(ctx context.Context) (string, error) {
-	return c.writeImagesWith(ctx, []image{
+	return c.writeImagesWith(ctx, c.backupImages())
+}
+
+func (c *cluster) backupImages() []image {
+	return []image{
 		{name: shell, program: c.program("busybox"), links: tools},
 		{name: resticImage, program: filepath.Join(c.backupTools, "restic"), folder: "usr/bin/", busybox: c.program("busybox"), applets: []string{"cp"}},
-	})
+	}
 }
 
 func (c *cluster) startS3(context.Context) (string, error) {

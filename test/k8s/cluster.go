@@ -21,6 +21,7 @@ type cluster struct {
 	tokens          map[string]string // by user
 	keyID           string            // of the newest key of the KMS provider
 	manualOffset    int               // where the last executed section of the manual starts
+	staleOutput     []string          // the places in the manual whose output differs from the real one
 	daemons         []daemon
 	failed          context.CancelCauseFunc // cancels the run when a daemon exits
 }

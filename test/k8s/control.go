@@ -66,7 +66,7 @@ var controllers = []string{
 	"statefulset-controller", "daemonset-controller", "deployment-controller", "replicaset-controller", "disruption-controller",
 	"persistentvolume-binder-controller", "persistentvolume-attach-detach-controller", "persistentvolume-expander-controller",
 	"persistentvolumeclaim-protection-controller", "persistentvolume-protection-controller",
-	"volumeattributesclass-protection-controller", "ephemeral-volume-controller",
+	"volumeattributesclass-protection-controller", "ephemeral-volume-controller", "job-controller",
 }
 
 // startControllers starts the controller-manager.

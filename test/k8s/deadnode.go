@@ -38,10 +38,7 @@ func (c *cluster) freezeLateNode(ctx context.Context) (string, error) {
 	if err := c.signalMachine(lateNode, syscall.SIGSTOP); err != nil {
 		return "", err
 	}
-	// The controller-manager would set this status only after its long grace period.
-	_, err = c.kubectl(ctx, "patch", "node", lateNode, "--subresource=status", "-p",
-		`{"status": {"conditions": [{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]}}`)
-	return "", err
+	return "", c.markNotReady(ctx, lateNode)
 }
 
 func (c *cluster) signalKubelet(ctx context.Context, signal string) error {

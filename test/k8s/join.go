@@ -97,5 +97,9 @@ func (c *cluster) writeClientImage(ctx context.Context) (string, error) {
 }
 
 func (c *cluster) startProxy(context.Context) (string, error) {
-	return "", c.daemon("proxy", "hack/k8s/proxy", c.guest(nodeName).Name, c.program("kubectl"), "--kubeconfig", c.kubeconfig("admin"))
+	return "", c.serveProxy("proxy", nodeName)
+}
+
+func (c *cluster) serveProxy(name, node string) error {
+	return c.daemon(name, "hack/k8s/proxy", c.guest(node).Name, c.program("kubectl"), "--kubeconfig", c.kubeconfig("admin"))
 }

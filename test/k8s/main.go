@@ -23,10 +23,10 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind or plugin; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, import or manual; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
-	backupTools := flag.String("backup-tools", "", "backup, rebind and plugin: folder with restic and rclone: hack/backup-tools")
+	backupTools := flag.String("backup-tools", "", "backup, rebind, plugin and manual: folder with restic and rclone: hack/backup-tools")
 	postgres := flag.String("postgres", "", "local: folder with PostgreSQL: hack/vm/postgres")
 	pause := flag.Bool("pause", false, "keep the cluster after a failed step, and ask whether to repeat the step")
 	var s suite
@@ -35,6 +35,7 @@ func main() {
 	flag.StringVar(&s.focus, "focus", "", "e2e: run only specs whose protocol and name match this regular expression")
 	flag.StringVar(&s.skip, "skip", "", "e2e: do not run specs that match this regular expression")
 	flag.IntVar(&s.jobs, "jobs", 1, "e2e: how many specs run at once")
+	flag.BoolVar(&s.local, "local", false, "e2e: give the classes local access")
 	flag.Parse()
 	s.built = *built
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -82,6 +83,12 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "plugin":
 		c.slowTime = true
 		return c.run(ctx, c.operatesOneHost, c.operatesTwoHosts)
+	case "import":
+		c.slowTime = true
+		return c.run(ctx, c.startsOtherDrivers, c.importsClaims, c.interruptsImports, c.finishesImports)
+	case "manual":
+		c.slowTime = true
+		return c.run(ctx, c.startsQuickly, c.protectsClaim, c.survivesLosses)
 	case "e2e":
 		if s.jobs < 1 {
 			return fmt.Errorf("the number of jobs is %d: set TARN_E2E_JOBS to 1 or more", s.jobs)
@@ -93,7 +100,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, import, manual, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

@@ -14,6 +14,10 @@ import (
 // The pages whose commands the test runs.
 const (
 	manual           = "docs/install.md"
+	readme           = "README.md"
+	startPage        = "docs/getting-started.md"
+	troublePage      = "docs/troubleshooting.md"
+	restorePage      = "docs/restore.md"
 	backupsPage      = "docs/backups.md"
 	kmsPage          = "docs/kms.md"
 	encryptionPage   = "docs/encryption.md"
@@ -27,6 +31,7 @@ const (
 	operationsPage   = "docs/operations.md"
 	routerPage       = "docs/many-hosts.md"
 	sharedPage       = "docs/shared-certificates.md"
+	snapshotsPage    = "docs/snapshots.md"
 	upgradePage      = "docs/upgrade.md"
 )
 

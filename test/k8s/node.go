@@ -21,7 +21,7 @@ const (
 )
 
 // tools lists the busybox commands that the test pods use.
-var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "rm", "sh", "sleep", "sync"}
+var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "rm", "sh", "sleep", "sync", "tee", "test"}
 
 // imageLine matches the image of a container.
 var imageLine = regexp.MustCompile(`(?m)^ +image: (\S+)$`)
@@ -63,7 +63,7 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	id, address := "1", addresses[name]
-	if name == lateNode {
+	if name != nodeName {
 		id = "2"
 	}
 	// For `kubectl exec`, the API server reaches the kubelet through a port that QEMU forwards.
@@ -75,7 +75,10 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 		"hack/k8s/node", name, address, "/mnt/" + base(c.programs), "/mnt/" + base(c.dir)}
 	if c.localAccess {
 		// Tarn finds the pod of a process by its cgroup, so restore this default of the kubelet.
-		args = slices.Concat([]string{"--share", c.postgres}, args, []string{"--cgroups-per-qos=true"})
+		args = append(args, "--cgroups-per-qos=true")
+	}
+	if c.postgres != "" {
+		args = append([]string{"--share", c.postgres}, args...)
 	}
 	if c.slowTime {
 		args = append([]string{"--slow-time"}, args...)
@@ -109,6 +112,23 @@ func (c *cluster) signalMachine(name string, signal syscall.Signal) error {
 		}
 	}
 	return fmt.Errorf("the machine %s does not run", name)
+}
+
+// killMachine cuts the power of a guest.
+func (c *cluster) killMachine(ctx context.Context, name string) error {
+	for _, d := range c.daemons {
+		if d.name == name {
+			d.stopping.Store(true)
+		}
+	}
+	return c.guest(name).Kill(ctx)
+}
+
+// markNotReady sets the status that the controller-manager would set only after its long grace period.
+func (c *cluster) markNotReady(ctx context.Context, name string) error {
+	_, err := c.kubectl(ctx, "patch", "node", name, "--subresource=status", "-p",
+		`{"status": {"conditions": [{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]}}`)
+	return err
 }
 
 // onNode runs a command on the storage host and returns what it printed.

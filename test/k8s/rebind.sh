@@ -154,7 +154,6 @@ that-claim-has-a-warning() {
   events notes Warning EarlierVolume
 }
 
-# Like `kubeadm reset`, this step removes the containers and the kubelet's directory.
 reset-the-node-but-keep-its-mounts() {
   for claim in "${claims[@]}"; do
     volume-of "$claim" >"$claim.volume"
@@ -163,6 +162,11 @@ mkdir -p "/run/old/$1"
 mount --bind --make-private /var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/"$2"/mount "/run/old/$1"
 SCRIPT
   done
+  reset-the-node
+}
+
+# Like `kubeadm reset`, this step removes the containers and the kubelet's directory.
+reset-the-node() {
   ssh storage-1 cat /run/kubelet.pid >kubelet.pid
   ssh storage-1 mkfifo /run/kubelet.start
   ssh storage-1 kill -s KILL "$(<kubelet.pid)"

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"path/filepath"
-	"slices"
 )
 
 // outsideHost has systemd and no kubelet. It takes the name and the address of the second node.
@@ -97,7 +96,5 @@ func (c *cluster) bootOutsideHost(context.Context) (string, error) {
 }
 
 func (c *cluster) cutPower(ctx context.Context) (string, error) {
-	machine := c.daemons[slices.IndexFunc(c.daemons, func(d daemon) bool { return d.name == outsideHost })]
-	machine.stopping.Store(true)
-	return "", c.guest(outsideHost).Kill(ctx)
+	return "", c.killMachine(ctx, outsideHost)
 }

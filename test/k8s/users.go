@@ -22,13 +22,17 @@ const (
 // nodeName is the storage host. lateNode joins after the installation, and has the pool for a while.
 const nodeName, lateNode = "storage-1", "storage-2"
 
-var addresses = map[string]string{nodeName: "192.0.2.10", lateNode: "192.0.2.11"}
+// workerNode takes the place of lateNode where the manual has a node without a pool.
+const workerNode = "worker-1"
+
+var addresses = map[string]string{nodeName: "192.0.2.10", lateNode: "192.0.2.11", workerNode: "192.0.2.20"}
 
 // users lists the names and groups of the users that get a static token.
 var users = map[string]string{
 	"admin":              `admin,1,"system:masters"`,
 	"controller-manager": "system:kube-controller-manager,2",
 	"scheduler":          "system:kube-scheduler,3",
+	workerNode:           "system:node:" + workerNode + `,6,"system:nodes"`,
 	lateNode:             "system:node:" + lateNode + `,5,"system:nodes"`,
 	nodeName:             "system:node:" + nodeName + `,4,"system:nodes"`,
 }

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/test/lab/markdown"
+	"github.com/tarn-csi/tarn/test/lab/transcript"
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+// settleTimeout limits the wait for the state that a page shows.
+const settleTimeout = 5 * time.Minute
+
+// observation matches the commands that change nothing. A reader repeats them until the cluster has settled.
+var observation = regexp.MustCompile(`^kubectl (get|tarn (status|describe|volumes|snapshots|\w+ list))\b|--dry-run`)
+
+// standIns adapts the pages to the test. hack/k8s/run has built the release, and a second router would only cost time.
+var standIns = strings.NewReplacer(
+	"make release", "ls build/release",
+	"helm install", "helm install --set router.replicas=1",
+	"https://s3.example.com/tarn-backups", "http://10.99.0.1:9000/backups")
+
+// follow returns a step that saves the named YAML blocks of a section, enters its commands, and compares their output.
+// After a pause, the step continues with the command that has failed.
+func (c *cluster) follow(path, title string) act {
+	var comparer transcript.Comparer
+	done := 0
+	return act{path + ": " + title, func(ctx context.Context) (string, error) {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		count := 0
+		for _, block := range markdown.Parse(string(page)).Section(markdown.Parse("# " + title).Headings[0]) {
+			block.Text = standIns.Replace(block.Text)
+			if block.Language != "console" {
+				if err := c.saveNamed(block); err != nil {
+					return "", err
+				}
+				continue
+			}
+			for _, entry := range block.Entries() {
+				if count++; count <= done {
+					continue
+				}
+				out, err := c.enter(ctx, &comparer, entry)
+				if err != nil {
+					return "", fmt.Errorf("%s: %w", entry.Input, err)
+				}
+				if err := comparer.Compare(entry.Output, out); err != nil && block.IsTranscript() {
+					fmt.Printf("%s:%d: $ %s\n%v\n", path, entry.Line, entry.Input, err)
+					c.staleOutput = append(c.staleOutput, fmt.Sprintf("%s:%d", path, entry.Line))
+				}
+				done++
+			}
+		}
+		if count == 0 {
+			return "", errors.New("the section is missing, or has no commands")
+		}
+		return fmt.Sprintf("%d commands", count), nil
+	}}
+}
+
+var fileComment = regexp.MustCompile(`^# ([\w-]+\.yaml)\n`)
+
+// saveNamed writes a block into the user's directory if its first line names a file.
+func (c *cluster) saveNamed(block markdown.Block) error {
+	name := fileComment.FindStringSubmatch(block.Text)
+	if name == nil {
+		return nil
+	}
+	return os.WriteFile(c.userFile(name[1]), []byte(block.Text), 0o644)
+}
+
+// enter runs a command, and returns both of its streams. Standard input has the passphrase of the saved keys.
+func (c *cluster) enter(ctx context.Context, comparer *transcript.Comparer, entry markdown.Entry) (out string, err error) {
+	bin, err := filepath.Abs("bin")
+	if err != nil {
+		return "", err
+	}
+	script := fmt.Sprintf("set +x; unset -f kubectl; export TZ=UTC PATH=%q:$PATH; exec 2>&1\n%s", bin, comparer.Adapt(entry.Input))
+	end := time.Now().Add(settleTimeout)
+	err = poll.Poller{}.Every(10*time.Second).Wait(ctx, "the command", func() (err error) {
+		out, err = c.asUser(ctx, script, "a long passphrase\n")
+		if entry.Output == "" || !observation.MatchString(entry.Input) || time.Now().After(end) {
+			return poll.Stop(err)
+		}
+		return errors.Join(err, comparer.Compare(entry.Output, out))
+	})
+	return out, err
+}
+
+// showsRealOutput is the last step, so that one run finds all stale output.
+func (c *cluster) showsRealOutput(context.Context) (string, error) {
+	if len(c.staleOutput) > 0 {
+		return "", fmt.Errorf("the output is stale at %s: copy it from the lines above", strings.Join(c.staleOutput, ", "))
+	}
+	return "", nil
+}
