@@ -56,6 +56,7 @@ func tools() map[string]func(*reader, []string) error {
 		"modprobe":    nil,
 		"ssh":         (*reader).ssh,
 		"ctr":         flags("-n", "-"),
+		"k3s":         verbs("ctr"),
 		"scp":         nil,
 		"install":     nil,
 		"base64":      flags("-d"),
@@ -140,7 +141,7 @@ func (r *reader) kubectl(args []string) error {
 		args = args[2:]
 	}
 	if err := verbs("apply", "create", "delete", "get", "describe", "logs", "exec", "patch", "annotate", "label", "replace", "rollout",
-		"scale", "taint", "cordon", "uncordon", "drain", "wait", "kustomize", "diff", "version", "run", "krew", "tarn")(r, args); err != nil {
+		"scale", "taint", "cordon", "uncordon", "drain", "wait", "kustomize", "diff", "version", "run", "cp", "krew", "tarn")(r, args); err != nil {
 		return err
 	}
 	for i, a := range args {
@@ -283,6 +284,16 @@ func TestEveryCommandIsKnown(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestOutputAfterAPromptIsNotCheckedAsACommand(t *testing.T) {
+	commands, err := markdown.Block{Text: "$ kubectl get pvc\nit's [output]\n$ frobnicate\n"}.Commands()
+	if err != nil || len(commands) != 2 {
+		t.Fatalf("got %v, %v, want two commands", commands, err)
+	}
+	if r := newReader(t); r.check(commands[0].Argv) != nil || r.check(commands[1].Argv) == nil {
+		t.Errorf("only the first of %v must pass", commands)
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 // The Kubernetes tests would detect a renamed heading only after their cluster has started.
 func TestSectionsOfTheKubernetesTestsExist(t *testing.T) {
 	code, paths := sources(t, "test/k8s"), map[string]string{}
-	for _, m := range regexp.MustCompile(`(\w+) += "(docs/.+\.md)"`).FindAllStringSubmatch(code, -1) {
+	for _, m := range regexp.MustCompile(`(\w+) += "(docs/.+\.md|README\.md)"`).FindAllStringSubmatch(code, -1) {
 		paths[m[1]] = m[2]
 	}
-	calls := regexp.MustCompile(`\.sectionOf\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
+	calls := regexp.MustCompile(`\.(?:sectionOf|follow)\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
 	for _, m := range calls {
 		page, anchor := paths[m[1]], markdown.Parse("# " + m[2]).Headings[0]
 		if len(markdown.Parse(read(t, page)).Section(anchor)) == 0 {

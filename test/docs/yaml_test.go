@@ -53,7 +53,7 @@ func TestEveryYAMLBlockIsValid(t *testing.T) {
 }
 
 // chartOnly matches the values in a list of hosts that are not settings of the daemon.
-var chartOnly = regexp.MustCompile(`(?m)^(defaults:|router:\s+\{?nodeNames:).*`)
+var chartOnly = regexp.MustCompile(`(?m)^(defaults:|localAccess:|router:\s+\{?nodeNames:).*`)
 
 // judge validates one YAML document.
 func judge(t *testing.T, text string) error {
@@ -63,7 +63,7 @@ func judge(t *testing.T, text string) error {
 	if strings.HasPrefix(text, "# backup-values.yaml") { // test/manifests renders the chart with it
 		return nil
 	}
-	if strings.HasPrefix(text, "# hosts.yaml") { // values that the chart passes to the router
+	if strings.HasPrefix(text, "# hosts.yaml") || strings.HasPrefix(text, "# values.yaml") { // values that the chart passes to the router
 		text = chartOnly.ReplaceAllString(text, "") + "\nmode: router"
 	}
 	if strings.Contains(text, "\nwitness:") {
