@@ -20,11 +20,14 @@ func (h *host) script(page, heading string) (script string) {
 	check(h, err)
 	for _, block := range markdown.Parse(string(text)).Section(heading) {
 		if block.Language == "console" {
-			script += block.Text
+			script += withoutPlugin.Replace(block.Text)
 		}
 	}
 	return script
 }
+
+// withoutPlugin turns the manual's commands for kubectl into those for a host.
+var withoutPlugin = strings.NewReplacer("kubectl tarn ", "tarn ", "restore -A", "restore --all", " -A", "")
 
 // commands returns the commands below a heading of the manual.
 func (h *host) commands(page, heading string) []string {

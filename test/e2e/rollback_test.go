@@ -77,11 +77,11 @@ func followRollbackPage(t *testing.T) {
 	var last string
 	for _, block := range page.Section("roll-a-volume-back") {
 		for _, c := range must[[]markdown.Command](t, "parse the commands")(block.Commands()) {
-			_, line, isTarn := strings.Cut(strings.Join(c.Argv, " "), "-- /tarn ")
+			line, isTarn := strings.CutPrefix(strings.Join(c.Argv, " "), "kubectl tarn ")
 			if !isTarn {
 				continue
 			}
-			if strings.Contains(strings.Join(c.Argv, " "), " -it ") {
+			if strings.HasPrefix(line, "rollback ") {
 				line += " --yes"
 			}
 			last = tarn(t, strings.Fields(line)...)
