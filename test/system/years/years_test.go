@@ -4,6 +4,7 @@
 package years
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -28,12 +29,20 @@ type years struct {
 	disk lab.UsedVolume
 	// saved holds the transactions from before the last round or backup.
 	saved history
+	// from is the released version that is installed first.
+	from string
 }
 
-// TestYears follows one installation from version 0.3.0 to its restore after the loss of all machines.
+// TestYears follows one installation from a released version to its restore after the loss of all machines.
+// TARN_FROM selects that version.
 func TestYears(t *testing.T) {
-	y := &years{ReplicaCluster: lab.NewReplicaCluster(t)}
-	y.AdaptNames("worker-1", y.Node.Name, "big/", "vault/", "https://s3.example.com", "http://"+bucketServer)
+	from := cmp.Or(os.Getenv("TARN_FROM"), "0.3.0")
+	if known := []string{"0.3.0", "0.4.0"}; !slices.Contains(known, from) {
+		t.Fatalf("TARN_FROM is %q: use one of %q", from, known)
+	}
+	y := &years{ReplicaCluster: lab.NewReplicaCluster(t), from: from}
+	y.AdaptNames("worker-1", y.Node.Name, "big/", "vault/", "https://s3.example.com", "http://"+bucketServer,
+		"kubectl tarn ", "tarn ", "backup run -A", "backup run", "backup list -A", "backup list", "backup restore -A", "backup restore --all")
 	y.PlayScenarios(y.installReleased,
 		lab.NewScenario("Upgrade", func() { y.underLoad(y.upgrade) }),
 		lab.NewScenario("Protect", func() { y.underLoad(y.protect) }),
@@ -56,7 +65,8 @@ func (y *years) underLoad(step func()) {
 }
 
 func (y *years) installReleased() {
-	y.EmptyRoot, y.Installer = y.Node.Cached("systemd-root"), lab.InstallReleasedTarn
+	y.EmptyRoot = y.Node.Cached("systemd-root")
+	y.Installer = strings.Replace(lab.InstallTarn, "build/failover/", "build/failover-"+y.from+"/", 1)
 	y.Node.Flags = append(y.Node.Flags, "--share", y.Node.Cached("postgres"))
 	for _, g := range y.Guests() {
 		g.ShareBackupTools()
@@ -119,7 +129,9 @@ func (y *years) startDatabase(promised history) history {
 func (y *years) upgrade() {
 	y.UpgradePackage(y.First)
 	y.UpgradePackage(y.Node)
-	y.Follow(y.First, "upgrade.md#protect-the-attached-disks", 0)
+	if y.from == "0.3.0" { // later versions have set the property at the attachment
+		y.Follow(y.First, "upgrade.md#protect-the-attached-disks", 0)
+	}
 	y.First.Sh("zfs get -Ho value sync tank/csi/encrypted | grep -x always")
 	y.Installer = lab.InstallTarn
 }
