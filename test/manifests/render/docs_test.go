@@ -49,8 +49,15 @@ func commands(t *testing.T, tool string, use func(where string, argv []string)) 
 // savedValues is the file that `helm get values` writes in the manual.
 const savedValues = "tarn-values.yaml"
 
+// definingPages maps a file of values to the page on which the reader has written it.
+var definingPages = map[string]string{
+	"hosts.yaml":         "docs/machines.md",
+	"values.yaml":        "README.md",
+	"backup-values.yaml": "docs/getting-started.md",
+}
+
 // valuesFile returns the first block of a page that starts with the comment "# NAME", or else the repository's file NAME.
-// A page without its own hosts.yaml uses that of machines.md.
+// A page without such a block uses that of definingPages.
 func valuesFile(page, name string) ([]byte, error) {
 	raw, err := os.ReadFile(filepath.Join(Root(), page))
 	if err != nil {
@@ -60,8 +67,8 @@ func valuesFile(page, name string) ([]byte, error) {
 		block, _, _ := strings.Cut(rest, "```")
 		return []byte(block), nil
 	}
-	if machines := "docs/machines.md"; name == "hosts.yaml" && page != machines {
-		return valuesFile(machines, name)
+	if defining, ok := definingPages[name]; ok && page != defining {
+		return valuesFile(defining, name)
 	}
 	return os.ReadFile(filepath.Join(Root(), name))
 }
