@@ -176,7 +176,12 @@ func (r *reader) ssh(args []string) error {
 	if len(args) > 2 {
 		return r.check(args[1:])
 	}
-	list, err := markdown.Split(args[1])
+	return r.checkLine(args[1])
+}
+
+// checkLine checks each command of a line.
+func (r *reader) checkLine(line string) error {
+	list, err := markdown.Split(line)
 	for _, argv := range list {
 		err = errors.Join(err, r.check(argv))
 	}
@@ -201,7 +206,13 @@ var ours = regexp.MustCompile(`^(deploy|docs|hack|test)/`)
 // program matches the binary's directory after a build and in the image.
 var program = regexp.MustCompile(`^(bin)?/`)
 
+// assignment matches NAME="$(COMMAND)", after the parser has removed the quotes.
+var assignment = regexp.MustCompile(`^\w+=\$\((.+)\)$`)
+
 func (r *reader) check(argv []string) error {
+	if m := assignment.FindStringSubmatch(argv[0]); m != nil && len(argv) == 1 {
+		return r.checkLine(m[1])
+	}
 	if len(argv) > 1 && argv[0] == "sudo" {
 		argv = argv[1:]
 	}
@@ -301,7 +312,7 @@ func TestUnknownCommandsAreRefused(t *testing.T) {
 	for _, line := range []string{
 		"frobnicate", "zfs remove tank/a", "zpool", "make everything", "kubectl aply -k deploy", "kubectl apply -k deploy/nowhere",
 		"kubectl apply -f nowhere.yaml", "kubectl -n tarn exec a -- frobnicate", "kubectl exec a -- zfs nothing", "cat deploy/nothing.yaml",
-		"exportfs -x", "kubectl create secret generic a --from-file=nowhere.key", "kubectl frob", "helm frob", "install deploy/systemd/nothing-*.env a", "systemctl frob tarn", "ssh host zfs nothing", "ssh host 'ls && frobnicate'", "sudo frobnicate", "ls | frobnicate",
+		"exportfs -x", "kubectl create secret generic a --from-file=nowhere.key", "kubectl frob", "helm frob", "install deploy/systemd/nothing-*.env a", "systemctl frob tarn", "ssh host zfs nothing", "ssh host 'ls && frobnicate'", "sudo frobnicate", "ls | frobnicate", `a="$(frobnicate)"`,
 	} {
 		list, err := markdown.Split(line)
 		if err != nil {

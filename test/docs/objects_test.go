@@ -145,6 +145,14 @@ type pod struct {
 	} `yaml:"spec"`
 }
 
+type job struct {
+	head `yaml:",inline"`
+	Spec struct {
+		BackoffLimit int `yaml:"backoffLimit"`
+		Template     pod `yaml:"template"`
+	} `yaml:"spec"`
+}
+
 type secret struct {
 	head       `yaml:",inline"`
 	Type       string `yaml:"type"`
@@ -213,6 +221,7 @@ func object(text string) error {
 		"v1 PersistentVolumeClaim":                         as((*claim).wrong),
 		"v1 PersistentVolume":                              as(wrongVolume),
 		"v1 Pod":                                           as((*pod).wrong),
+		"batch/v1 Job":                                     as(func(o *job) error { return o.Spec.Template.wrong() }),
 		"v1 Namespace":                                     as(func(*head) error { return nil }),
 		"source.toolkit.fluxcd.io/v1 OCIRepository":        as((*ociRepository).wrong),
 		"helm.toolkit.fluxcd.io/v2 HelmRelease":            as((*helmRelease).wrong),
