@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func adoptCommand() *cobra.Command {
@@ -23,9 +25,12 @@ DATASET is moved under the parent dataset of a configured pool with "zfs rename"
 so both must be in the same ZFS pool. DATASET must not be in use: unmount it first.
 A running daemon can serve the volume immediately.
 
-The replica of a volume keeps its parameters, its claim and its wrapped key.`,
+The replica of a volume keeps its parameters, its claim and its wrapped key.
+
+For the claims of democratic-csi and zfs-localpv, use "kubectl tarn import".`,
 		Example: `  tarn adopt tank/photos --protocol nfs --size 100Gi --config /etc/tarn/tarn.yaml
   tarn adopt tank/vm-disk --protocol iscsi --block --config /etc/tarn/tarn.yaml
+  tarn adopt tank/media --protocol nfs --as shop/media --storage-class tarn-nfs
   tarn adopt tank/restored/pvc-1 --pv-yaml --storage-class tarn-nfs`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -37,15 +42,22 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 	c.Flags().BoolVar(&req.Block, "block", false, "adopt the zvol as a raw block volume, whatever it contains")
 	c.Flags().Int64Var(&req.SizeBytes, "size", 0, "quota of a filesystem, in bytes or as in 10Gi (default: its refquota, or else the size it can currently grow to)")
 	asPV := c.Flags().Bool("pv-yaml", false, "print the volume's PersistentVolume as YAML instead")
-	load := bindConfigAndClasses(c, "with --pv-yaml: storage class of the volume's claim")
+	as := c.Flags().String("as", "", "record this NAMESPACE/CLAIM, and print its PersistentVolume and claim instead")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only check the dataset, and print the future volume's ID and size")
+	load := bindConfigAndClasses(c, "with --as or --pv-yaml: storage class of the volume's claim")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, classes, err := load()
 		if err != nil {
 			return err
 		}
 		req.Protocol, req.FSType, req.Pool = input.Word(req.Protocol), input.Word(req.FSType), input.Word(req.Pool)
-		if len(classes) > 0 && !*asPV {
-			return errors.New("--storage-class requires --pv-yaml")
+		hasClaim := c.Flags().Changed("as")
+		req.As.Namespace, req.As.Claim, _ = strings.Cut(strings.TrimSpace(*as), "/")
+		switch {
+		case len(classes) > 0 && !*asPV && !hasClaim:
+			return errors.New("--storage-class requires --pv-yaml or --as")
+		case hasClaim && (!volume.ValidSubdomain(req.As.Claim) || !volume.ValidSubdomain(req.As.Namespace) || strings.Contains(req.As.Namespace, ".")):
+			return fmt.Errorf("--as is %q; it must be NAMESPACE/CLAIM, such as shop/data", volume.Printable(*as))
 		}
 		req.Dataset, req.Warn = args[0], func(line string) { printWarnings(c, line) }
 		volumes, err := client.OpenPassive(cfg, quiet.Logger())
@@ -56,11 +68,16 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.`,
 		if err != nil {
 			return err
 		}
-		if *asPV {
+		if req.DryRun {
+			c.PrintErrln("dry run: nothing was changed")
+		} else if *asPV || hasClaim {
 			c.PrintErrln("adopted", v.ID)
 			recovered, err := volumes.Finder.Recoverable(c.Context(), v.ID)
 			if err != nil {
 				return fmt.Errorf("%w; `tarn volumes --pv-yaml` prints the PersistentVolume", err)
+			}
+			if hasClaim {
+				return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, recovered)
 			}
 			return printPersistentVolume(c, cfg.DriverName, recovered, classes)
 		}

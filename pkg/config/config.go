@@ -3,6 +3,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -146,6 +147,9 @@ type Config struct {
 	// driver destroys such snapshots once their volume is deleted. Snapshots with clones or ZFS
 	// holds are never destroyed.
 	DeleteForeignSnapshots bool `yaml:"deleteForeignSnapshots"`
+	// ImportFrom lists the parent datasets of other CSI drivers whose volumes a cluster may import. It must never be among
+	// the shared settings, because a router could then reach datasets that this host has not offered.
+	ImportFrom []string `yaml:"importFrom"`
 
 	// OperationTimeout is the time limit for a call that changes a pool or kernel state.
 	OperationTimeout time.Duration `yaml:"operationTimeout"`
@@ -245,7 +249,7 @@ func (c *Config) Complete() error {
 	if _, err := SocketPath(c.Endpoint); err != nil {
 		return err
 	}
-	if err := c.completeHTTP(); err != nil {
+	if err := cmp.Or(c.completeHTTP(), c.checkImportFrom()); err != nil {
 		return err
 	}
 	if u, err := url.Parse(c.OTLPEndpoint); c.OTLPEndpoint != "" &&

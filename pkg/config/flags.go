@@ -50,6 +50,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.Int64Var(&v.Ephemeral.MaxBytes, "ephemeral-max-bytes", v.Ephemeral.MaxBytes, "maximum size of an ephemeral volume")
 	set.Int64Var(&v.Ephemeral.MaxVolumes, "ephemeral-max-volumes", v.Ephemeral.MaxVolumes, "maximum number of ephemeral volumes on this node")
 	set.StringSliceVar(&f.pools, "pool", nil, "pool name and the ZFS dataset under which its volumes are created, as NAME=PARENT (such as tank=tank/csi); repeatable")
+	set.StringSliceVar(&v.ImportFrom, "import-from", nil, "parent dataset of another CSI driver whose volumes a cluster may import; repeatable")
 	set.StringSliceVar(&v.RetiredPools, "retired-pool", nil, "name of a former pool whose volumes count as deleted; repeatable")
 	set.StringSliceVar(&f.addresses, "address", nil, "IP address of the storage host, on which it serves the pools given by --pool; repeatable")
 	set.StringVar(&f.chapMode, "chap", string(volume.CHAPDerived), "source of iSCSI passwords for the pools given by --pool: derived (from the master key), secrets or none")
@@ -130,6 +131,7 @@ func (f *Flags) overlay(c *Config) error {
 		"node-address":             func() { c.NodeAddresses = v.NodeAddresses },
 		"node-network":             func() { c.NodeNetworks = v.NodeNetworks },
 		"max-volumes-per-node":     func() { c.MaxVolumesPerNode = v.MaxVolumesPerNode },
+		"import-from":              func() { c.ImportFrom = v.ImportFrom },
 		"retired-pool":             func() { c.RetiredPools = v.RetiredPools },
 		"topology":                 func() { c.Topology = v.Topology },
 		"controller-endpoint":      func() { c.ControllerEndpoint = v.ControllerEndpoint },

@@ -48,6 +48,7 @@ var given = map[string]struct{ args, field string }{
 	"key-service-config-map": {"c", "KeyService.ConfigMap"}, "key-service-node-account": {"n", "KeyService.NodeAccount"},
 	"key-service-address":   {"192.0.2.5", "KeyService.Addresses"},
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
+	"import-from":           {"tank/old", "ImportFrom"},
 	"retired-pool":          {"old", "RetiredPools"},
 	"router-port":           {"9802", "Routing.Port"},
 	"log-level":             {"debug", "LogLevel"}, "log-format": {"json", "LogFormat"}, "address": {"192.0.2.10", "PortalHints"},
@@ -93,6 +94,7 @@ controllerEndpoint: /run/other.sock
 ephemeral: {pool: fast, defaultBytes: 1048576, maxBytes: 1073741824, maxVolumes: 9}
 portalHints: [192.0.2.98]
 retiredPools: [file]
+importFrom: [file/]
 router: {port: 3}
 `
 
@@ -158,7 +160,7 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		MaxVolumesPerNode: 7, VolumeMetricsLimit: 8, Topology: map[string]string{"example.com/zone": "file"},
 		IQNPrefix: "iqn.1999-01.com.example", Instance: "file", MasterKeyFile: "/file/m", NodeKeyFile: "/file/n", HostRoot: "/file",
 		StateDir: "/file/s", RunDir: "/file/r", DeleteForeignSnapshots: true, OperationTimeout: 9 * time.Minute, ReconcileInterval: 8 * time.Minute, ISCSIOutage: 7 * time.Minute,
-		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"},
+		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"}, ImportFrom: []string{"file"},
 		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", HostAccount: "file", Dir: "/file"},
 		HostName:   "file", CASecret: "file", KMSKeyFile: "/file",
 		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},

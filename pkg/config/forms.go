@@ -41,6 +41,7 @@ func (c *Config) normalize() {
 	c.KeyService.Addresses = normalizeList(c.KeyService.Addresses, normalizeAddress)
 	c.NodeNetworks = normalizeList(c.NodeNetworks, input.Word)
 	c.Isolation.Allow = normalizeList(c.Isolation.Allow, normalizeAddress)
+	c.ImportFrom = normalizeList(c.ImportFrom, normalizeDataset)
 	c.RetiredPools = normalizeList(c.RetiredPools, input.Word)
 	for key, value := range c.Topology {
 		// Trim the key, unless the trimmed key is already in the map. checkTopology later rejects
@@ -55,7 +56,7 @@ func (c *Config) normalize() {
 		p := &c.Pools[i]
 		p.Name = strings.TrimSpace(p.Name)
 		if !parentPattern.MatchString(p.Parent) {
-			p.Parent = strings.TrimRight(strings.TrimSpace(p.Parent), "/")
+			p.Parent = normalizeDataset(p.Parent)
 		}
 		p.Addresses = normalizeList(p.Addresses, normalizeAddress)
 		p.CHAP = volume.CHAPMode(input.Word(string(p.CHAP)))

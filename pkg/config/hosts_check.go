@@ -23,7 +23,7 @@ func (l Hosts) normalize() {
 		}
 		for j := range h.Pools {
 			p := &h.Pools[j]
-			p.Name, p.Parent = strings.TrimSpace(p.Name), strings.TrimRight(strings.TrimSpace(p.Parent), "/")
+			p.Name, p.Parent = strings.TrimSpace(p.Name), normalizeDataset(p.Parent)
 			p.Addresses, p.CHAP = normalizeList(p.Addresses, normalizeAddress), volume.CHAPMode(input.Word(string(p.CHAP)))
 		}
 	}

@@ -71,6 +71,6 @@ func (s *Service) NewFinder(node orphan.NodeState) *orphan.Finder {
 
 // NewAdopter builds the part that turns existing datasets into volumes.
 func (s *Service) NewAdopter(devices adopt.Devices) *adopt.Adopter {
-	cfg := adopt.Config{Driver: s.cfg.Driver, Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, Host: s.cfg.Host, Devices: devices}
+	cfg := adopt.Config{Driver: s.cfg.Driver, Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, Host: s.cfg.Host, BackupTargets: s.cfg.BackupTargets, Devices: devices}
 	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.destroyer)
 }

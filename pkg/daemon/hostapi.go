@@ -10,9 +10,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/detached"
 	"github.com/tarn-csi/tarn/pkg/browse"
 	"github.com/tarn-csi/tarn/pkg/bugreport"
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -27,7 +29,7 @@ func (d *daemon) startHostAPI(background context.Context, replicas *replica.Serv
 	restores := detached.New(background)
 	d.work.Go(func() error { restores.Wait(); return nil })
 	d.hostAPI = hostapi.Host{
-		Volumes: d.volumes, Backups: d.backups, Restores: restores, Report: d.report,
+		Volumes: d.volumes, Backups: d.backups, Restores: restores, Report: d.report, TakeOver: d.takeOver,
 		Files:          &hostapi.Files{OpenSnapshot: d.openSnapshot},
 		Summarize:      func([]string) status.Summary { return d.mon.sources.Summarize() },
 		MayReadSecrets: func(context.Context) bool { return true },
@@ -55,4 +57,12 @@ func (d *daemon) report(ctx context.Context) []bugreport.File {
 	defer cancel()
 	state, err := d.state()
 	return bugreport.Collect(ctx, append(state.Parts(err), bugreport.Host(d.cfg, d.runner)...))
+}
+
+func (d *daemon) takeOver(ctx context.Context, r takeover.Request) (takeover.Answer, error) {
+	m, err := assemble.Mover(d.cfg, d.volumes, d.runner, d.log)
+	if err != nil {
+		return takeover.Answer{}, err
+	}
+	return m.Do(ctx, r)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
+	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -46,6 +47,10 @@ func volumesIn(answer any) (ids []string) {
 		}
 	case provision.Cloned:
 		return []string{a.Volume.ID}
+	case takeover.Answer:
+		if a.Handle != "" {
+			return []string{a.Handle}
+		}
 	case trash.Restored:
 		return []string{a.Volume.ID}
 	case backup.Result:

@@ -107,3 +107,6 @@ const (
 	// PropVolume is set by a rebind. It keeps the volume's former name in the snapshot's ID.
 	PropVolume = "tarn:volume"
 )
+
+// PropImport holds what the undo of an import from another driver needs.
+const PropImport = "tarn:import"

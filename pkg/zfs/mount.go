@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
+	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
@@ -79,6 +81,22 @@ func (c *Client) MountNew(ctx context.Context, dataset, dir string, atime bool) 
 		flags |= unix.MS_NOATIME
 	}
 	return mountDataset(ctx, dataset, dir, flags)
+}
+
+// MountAndShare mounts and shares a filesystem by its properties, as a boot would. It is for the datasets of other tools.
+func (c *Client) MountAndShare(ctx context.Context, dataset string) error {
+	d, err := c.Get(ctx, dataset)
+	if mounted, _ := d.Value("mounted"); err == nil && mounted != "yes" {
+		_, err = c.zfs(ctx, []string{"mount", dataset}, dataset)
+	}
+	overNFS, _ := d.Value("sharenfs")
+	if overSMB, _ := d.Value("sharesmb"); err != nil || overNFS == "off" && overSMB == "off" {
+		return err
+	}
+	if _, err = c.zfs(ctx, []string{"share", dataset}, dataset); strings.Contains(run.Stderr(err), "already shared") {
+		return nil
+	}
+	return err
 }
 
 // mountReadOnly mounts a filesystem at a new temporary directory, and returns the directory.

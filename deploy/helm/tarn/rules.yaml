@@ -246,6 +246,7 @@ config: &config
     otlpEndpoint: {form: text, optional: true, match: '(?i)https?://[^\s/@?#]*:\d+/*', want: 'http://HOST:PORT or https://HOST:PORT'}
     events: *bool
     deleteForeignSnapshots: *bool
+    importFrom: {form: list, split: true, item: {form: text, match: '[A-Za-z][A-Za-z0-9_.:-]*(/[A-Za-z0-9_.:][A-Za-z0-9_.:-]*)*/*', want: 'the name of a dataset, such as tank/k8s'}}
     operationTimeout: {form: duration, min: 1, max: 3600, want: a duration from 1s to 1h}
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}
     iscsiOutage: {form: duration, min: 1, max: 86400, whole: true, want: whole seconds from 1s to 24h}

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 
 	"github.com/sirupsen/logrus"
@@ -9,14 +8,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
-	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
 // Passive is a controller for a command. It changes nothing when it is opened, so a command can use
@@ -45,7 +42,7 @@ func OpenPassive(c config.Config, log logrus.FieldLogger) (*Passive, error) {
 	runner := run.New(log)
 	return &Passive{
 		Service: volumes,
-		Adopter: volumes.NewAdopter(hostDevices{blockdev.New(runner), mount.NewFilesystems(runner)}),
+		Adopter: assemble.Adopter(volumes, runner),
 		Finder:  volumes.NewFinder(newNodeState(c, runner)),
 	}, nil
 }
@@ -67,15 +64,4 @@ func inDaemonOrHere[T any](c config.Config, log logrus.FieldLogger, inDaemon fun
 	result, err = here(volumes)
 	assemble.DrainOperations(log, volumes.Shutdown, assemble.DrainTimeout)
 	return result, errors.Join(err, volumes.Close())
-}
-
-// hostDevices implements adopt.Devices for the local machine.
-type hostDevices struct {
-	blockdev.Host
-	filesystems *mount.Filesystems
-}
-
-func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, what string, err error) {
-	c, err := h.filesystems.Probe(ctx, device)
-	return c.FSType, c.Description, err
 }

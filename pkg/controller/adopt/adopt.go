@@ -37,6 +37,12 @@ type Request struct {
 	// Without a refquota, the default is the sum of used and available space. The size of a zvol
 	// is never changed.
 	SizeBytes int64
+	// As is the claim to record. The default is the claim of a replica.
+	As volume.Owner
+	// DryRun only checks the dataset, and returns the future volume. It loads no key.
+	DryRun bool
+	// Import is nil unless the dataset comes from another CSI driver. It replaces Protocol and Pool.
+	Import *Import
 	// Warn receives the warnings of a successful adoption. It can be nil.
 	Warn func(string)
 }
@@ -67,6 +73,11 @@ func (ad *Adopter) Adopt(ctx context.Context, r Request) (volume.Volume, error) 
 		return volume.Volume{}, err
 	}
 	a := adoption{ad: ad, request: r}
+	if r.Import != nil {
+		if err := a.readClass(ctx); err != nil {
+			return volume.Volume{}, err
+		}
+	}
 	if r.Protocol != "" {
 		if err := a.checkProtocol(); err != nil {
 			return volume.Volume{}, err
@@ -100,7 +111,11 @@ type adoption struct {
 	encryption  class.Encryption
 	keySettings []zfs.Setting
 	// former is nil unless the dataset was a volume, here or on another host.
-	former   *record.Former
+	former *record.Former
+	// class is nil except in an import.
+	class *class.Variant
+	// planned is the volume that the planned properties describe.
+	planned  volume.Volume
 	warnings []string
 }
 
@@ -146,8 +161,12 @@ func (a *adoption) choosePool() error {
 	case a.p != nil:
 	case len(candidates) == 1:
 		a.p = a.ad.pools.Find(candidates[0])
+	case len(candidates) == 0 && a.class != nil:
+		return fault.New(fault.Precondition, "%s is in another ZFS pool than the volumes of this class: give Tarn a pool in %s, or copy the claim", whole, zpool)
 	case len(candidates) == 0:
 		return fault.New(fault.Precondition, "%s cannot be adopted: this driver has no parent dataset in zpool %s; check the dataset name, or copy the dataset to a configured pool with `zfs send` and `zfs receive` first", whole, zpool)
+	case a.class != nil:
+		return fault.New(fault.Invalid, "%s could move into pool %s: use a class with the parameter pool", whole, strings.Join(candidates, " or "))
 	default:
 		return fault.New(fault.Invalid, "%s could be adopted into pool %s: choose with --pool-name", whole, strings.Join(candidates, " or "))
 	}
@@ -156,7 +175,10 @@ func (a *adoption) choosePool() error {
 
 // completeRequest fills in the name and the protocol from the dataset.
 func (a *adoption) completeRequest() error {
-	if a.former = record.ReadFormer(a.dataset); a.former != nil && a.request.Protocol == "" {
+	if a.class == nil { // an import ignores the properties of its earlier attempt
+		a.former = record.ReadFormer(a.dataset)
+	}
+	if a.former != nil && a.request.Protocol == "" {
 		a.request.Protocol = a.former.Params.Protocol
 	}
 	a.name = cmp.Or(a.request.Name, defaultName(a.dataset.Name, a.former))
@@ -181,6 +203,14 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 	if err := a.checkLocation(ctx); err != nil {
 		return volume.Volume{}, err
 	}
+	if a.request.DryRun {
+		err := a.makeVolume(ctx, volume.NewUUID())
+		return a.planned, err
+	}
+	return a.complete(ctx)
+}
+
+func (a *adoption) complete(ctx context.Context) (volume.Volume, error) {
 	uuid, err := a.findInterruptedMove(ctx)
 	if err == nil && uuid == "" {
 		uuid = volume.NewUUID()
@@ -220,7 +250,7 @@ func (a *adoption) makeVolume(ctx context.Context, uuid string) error {
 		plan = a.planZvol
 	}
 	marks, native, err := plan(ctx, uuid)
-	if err != nil {
+	if err != nil || a.request.DryRun {
 		return err
 	}
 	if a.encryption.Encrypted && a.dataset.Type() == zfs.Filesystem {

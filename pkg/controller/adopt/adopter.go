@@ -17,6 +17,8 @@ type Config struct {
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
 	Host      pool.Host
+	// BackupTargets names the targets that the class of an import can select.
+	BackupTargets []string
 	// Devices is needed only for zvols.
 	Devices Devices
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -26,6 +27,9 @@ func (a *adoption) checkDataset(ctx context.Context) error {
 	}
 	if a.dataset.KeyMissing() {
 		return refuse("its encryption key is not loaded: run `zfs load-key`")
+	}
+	if !a.p.CanMove(d) && strings.HasPrefix(d.Name, d.EncryptionRoot()+"/") && a.request.DryRun { // ZFS would refuse the rename
+		return refuse("it cannot leave its encryption root %s: put %s below that root, or copy the data", d.EncryptionRoot(), a.p.Parent)
 	}
 	if token, set := d.Value("receive_resume_token"); set && token != "" {
 		return refuse("its `zfs receive` is incomplete")

@@ -60,7 +60,7 @@ func (a *adoption) convert(ctx context.Context, marks, native []zfs.Setting) err
 // `zfs receive` can still list its publications on the sending host. If the mountpoint is
 // "none" or "legacy", dropStale resets it to the inherited value.
 func (a *adoption) dropStale(ctx context.Context, marks []zfs.Setting) error {
-	kept := map[string]bool{}
+	kept := map[string]bool{volume.PropImport: a.class != nil}
 	for _, m := range marks {
 		kept[m.Name] = true
 	}
@@ -120,6 +120,14 @@ func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, by
 	if err == nil && a.former != nil {
 		kept, err = a.former.Settings(a.name)
 	}
+	if err == nil && a.class != nil {
+		kept, err = a.importSettings(p, bytes)
+	}
+	if as := a.request.As; as.Claim != "" {
+		as.Volume = a.name
+		kept = append(slices.DeleteFunc(kept, func(s zfs.Setting) bool { return s.Name == volume.PropOwner }), record.OwnerSettings(as)...)
+	}
+	a.planned = volume.Volume{ID: a.id.String(), CapacityBytes: bytes, Context: p.WithFilesystemOf(caps).VolumeContext()}
 	if _, stored := a.dataset.Own(volume.PropFilesystemID); stored {
 		// A copy of the former volume may have stored the ID that ZFS gives this dataset.
 		kept = append(kept, record.FilesystemIDSetting(volume.NewUUID(), uuid))
@@ -127,18 +135,21 @@ func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, by
 	return slices.Concat(list, kept, a.keySettings), err
 }
 
-// baseParams returns the parameters of the former volume, or else the defaults.
+// baseParams returns the parameters of the class or the former volume, or else the defaults.
 func (a *adoption) baseParams() (class.Params, error) {
 	var p class.Params
 	var err error
-	if a.former != nil {
+	switch {
+	case a.class != nil:
+		p = a.class.Params
+	case a.former != nil:
 		p = a.former.Params
 		p.Protocol = a.request.Protocol
-	} else if p, err = a.ad.rules.Parse(a.request.Protocol, nil); err != nil {
-		return p, err
+	default:
+		p, err = a.ad.rules.Parse(a.request.Protocol, nil)
 	}
 	p.Pool, p.Thin = a.p.Name, p.Thin && a.dataset.Bytes("refreservation") == 0
-	return p, nil
+	return p, err
 }
 
 // changedSettings returns only the settings that differ from the dataset's own values. An inherited

@@ -28,6 +28,9 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 	if err != nil || len(keyed) == 0 {
 		return err
 	}
+	if a.request.DryRun {
+		return a.planKey()
+	}
 	// The root can be a volume, whose key the daemon may be changing.
 	release, err := a.ad.keys.Lock(ctx, sharedKeyID(keyed))
 	if err != nil {
@@ -58,6 +61,15 @@ func (a *adoption) adoptKey(ctx context.Context) error {
 		a.waitForDevice(ctx)
 	}
 	return a.readDataset(ctx)
+}
+
+// planKey stands in for adoptKey in a dry run.
+func (a *adoption) planKey() error {
+	if a.dataset.KeyMissing() {
+		return fault.New(fault.Precondition, "%s cannot be checked, because a dry run does not load its wrapped key: omit --dry-run", a.dataset.Name)
+	}
+	a.encryption.Encrypted = true
+	return nil
 }
 
 // keyedDatasets returns the datasets that have a record of the dataset's key, starting with the

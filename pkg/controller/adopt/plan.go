@@ -48,7 +48,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 	case bytes < volume.MinBytes || bytes > volume.MaxBytes:
 		return nil, nil, fault.New(fault.Range, "the volume size must be between %s and %s, not %s", volume.Size(volume.MinBytes), volume.Size(volume.MaxBytes), volume.Size(bytes))
 	}
-	caps := class.CanonicalCaps(p, []volume.Capability{{Type: volume.Mount, Mode: volume.MultiNodeMultiWriter}})
+	caps := class.CanonicalCaps(p, a.capabilities(volume.MultiNodeMultiWriter))
 	if a.former != nil {
 		caps = a.former.Caps
 	}
@@ -75,7 +75,7 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 // checkNotMounted returns an error if the filesystem is mounted on this host.
 func (a *adoption) checkNotMounted(ctx context.Context) error {
 	dir, mounted, err := a.ad.cfg.Host.MountedAt(ctx, a.dataset.Name)
-	if err != nil || !mounted {
+	if err != nil || !mounted || a.hasOldShare() {
 		return err
 	}
 	var open []string
@@ -132,7 +132,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if err != nil {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: cannot inspect its device (%w): check that volmode is not none", d.Name, err)
 	}
-	if len(users) > 0 {
+	if len(users) > 0 && !a.hasOldShare() {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: it is used by %s: release the device first", d.Name, report.JoinNames(users))
 	}
 	p, err := a.baseParams()
@@ -156,7 +156,6 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 // zvolCapabilities returns the stored form of a zvol's capabilities, and sets the filesystem type
 // in p. A former volume keeps both, unless the request says how the zvol is used.
 func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device string) (caps []string, err error) {
-	c := volume.Capability{Type: volume.Block, Mode: volume.SingleNodeWriter}
 	switch {
 	case a.request.Block && a.request.FSType != "":
 		return nil, fault.New(fault.Invalid, "a block volume has no filesystem type")
@@ -164,12 +163,11 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device
 	case a.former != nil && a.request.FSType == "":
 		return a.former.Caps, nil
 	default:
-		c.Type = volume.Mount
 		if p.FSType, err = a.fsTypeOn(ctx, device); err != nil {
 			return nil, err
 		}
 	}
-	return class.CanonicalCaps(*p, []volume.Capability{c}), nil
+	return class.CanonicalCaps(*p, a.capabilities(volume.SingleNodeWriter)), nil
 }
 
 // fsTypeOn returns the filesystem type on a zvol. It fails if the type is unsupported or
@@ -179,10 +177,27 @@ func (a *adoption) fsTypeOn(ctx context.Context, device string) (string, error) 
 	switch {
 	case err != nil:
 		return "", err
+	case class.CheckFSType(fsType) != nil && a.class != nil:
+		return "", fault.New(fault.Precondition, "%s holds %s, but Tarn mounts only ext3, ext4 and xfs: make a new claim, and copy any files", a.dataset.Name, what)
 	case class.CheckFSType(fsType) != nil:
 		return "", fault.New(fault.Precondition, "%s cannot be adopted as a filesystem: it holds %s; use --block to adopt it as a raw block volume", a.dataset.Name, what)
 	case a.request.FSType != "" && a.request.FSType != fsType:
 		return "", fault.New(fault.Precondition, "%s cannot be adopted with filesystem type %s: it holds %s", a.dataset.Name, a.request.FSType, what)
 	}
 	return fsType, nil
+}
+
+// capabilities returns those of an imported claim, or else one with the given mode.
+func (a *adoption) capabilities(mode volume.AccessMode) (caps []volume.Capability) {
+	modes, kind := []volume.AccessMode{mode}, volume.Mount
+	if a.request.Import != nil {
+		modes = a.request.Import.Modes
+	}
+	if a.request.Block {
+		kind = volume.Block
+	}
+	for _, m := range modes {
+		caps = append(caps, volume.Capability{Type: kind, Mode: m})
+	}
+	return caps
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -50,6 +51,9 @@ const (
 	RestoreTrashed admin.Method[report.TrashEntry, admin.None, trash.Restored]           = "RestoreTrashed"
 	DiscardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]               = "DiscardTrashed"
 )
+
+// TakeOver is a step of an import. It reaches only the datasets that the host's own setting importFrom admits.
+const TakeOver admin.Method[takeover.Request, admin.None, takeover.Answer] = "TakeOver"
 
 // BackupCall is a call of `tarn backup`.
 type BackupCall[Request any] = admin.Method[Request, admin.Progress, backup.Result]

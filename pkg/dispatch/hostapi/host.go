@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/takeover"
 )
 
 // Replicas is implemented by replica.Service.
@@ -26,6 +27,8 @@ type Host struct {
 	Restores *detached.Restores
 	// Files can be nil, and the host then offers no files.
 	Files *Files
+	// TakeOver can be nil, and the host then offers no imports.
+	TakeOver func(context.Context, takeover.Request) (takeover.Answer, error)
 	// Replicas is nil without replication.
 	Replicas  Replicas
 	Summarize func(pools []string) status.Summary
@@ -43,6 +46,9 @@ func (h Host) Handle(on *admin.Server) {
 	h.handleVolumes(on)
 	h.handleBackups(on)
 	h.handleFiles(on)
+	if h.TakeOver != nil {
+		handle(on, TakeOver, h.TakeOver)
+	}
 }
 
 // handle registers a call that reports no progress.

@@ -26,6 +26,35 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 	if err := r.unlock(dir); err != nil {
 		return err
 	}
+	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
+		if slices.Contains(alive, addr) && !hasLapsed(client) {
+			return openFileError(addr, file)
+		}
+		// Expiring drops the client's state on all volumes. That is safe, because no volume is
+		// published to this client, or its lease has ended.
+		if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
+			return fmt.Errorf("cannot expire NFS client %s, which still uses the file %q: %w", addr, file, err)
+		}
+		return nil
+	})
+}
+
+// CheckIdle fails if an NFSv4 client with a lease has a file open on the filesystem at dir. It changes nothing.
+func (r *Releaser) CheckIdle(dir string) error {
+	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
+		if hasLapsed(client) {
+			return nil
+		}
+		return openFileError(addr, file)
+	})
+}
+
+func openFileError(addr netip.Addr, file string) error {
+	return fmt.Errorf("NFS client %s still has %q open: stop the process that uses it on that client", addr, file)
+}
+
+// eachClientOf visits the clients that have state on the filesystem at dir. client is a directory in /proc.
+func (r *Releaser) eachClientOf(dir string, visit func(client string, addr netip.Addr, file string) error) error {
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
 		return &os.PathError{Op: "stat", Path: dir, Err: err}
@@ -52,15 +81,7 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 			errs = append(errs, err)
 			continue
 		}
-		if slices.Contains(alive, addr) && !hasLapsed(client) {
-			errs = append(errs, fmt.Errorf("NFS client %s still has %q open: stop the process that uses it on that client", addr, file))
-			continue
-		}
-		// Expiring drops the client's state on all volumes. That is safe, because no volume is
-		// published to this client, or its lease has ended.
-		if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
-			errs = append(errs, fmt.Errorf("cannot expire NFS client %s, which still uses the file %q: %w", addr, file, err))
-		}
+		errs = append(errs, visit(client, addr, file))
 	}
 	return errors.Join(errs...)
 }

@@ -45,6 +45,23 @@ func (h host) find(pool string) ([]Blocker, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.blockers()
+}
+
+// Describe is like Find for a single dataset, and returns the descriptions.
+func Describe(dataset string) (names []string, _ error) {
+	s, err := local.newScanBelow(dataset)
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.blockers()
+	for _, b := range found {
+		names = append(names, b.String())
+	}
+	return names, err
+}
+
+func (s *scan) blockers() ([]Blocker, error) {
 	found, processErr := s.processes()
 	mounts, mountErr := s.blockingMounts()
 	for _, m := range mounts {

@@ -29,6 +29,11 @@ func (h host) newScan(pool string) (*scan, error) {
 	if pool == "" || strings.ContainsAny(pool, "/@") {
 		return nil, fmt.Errorf("%q is not the name of a pool", pool)
 	}
+	return h.newScanBelow(pool)
+}
+
+// newScanBelow also accepts a dataset, which then stands for the pool.
+func (h host) newScanBelow(pool string) (*scan, error) {
 	table, err := h.readTable("self")
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the mount table: %w", err)

@@ -162,6 +162,7 @@ var settings = map[string]forms{
 	"nvmeAuthentication: %s":     {`None|required`, `optional`},
 	"iscsiOutage: %s":            {`1.5m`, `1.5`},
 	"trimInterval: %s":           {`0|"0"|1w|90d`, `91d|-1h|weekly`},
+	"importFrom: %s":             {`tank|[tank/k8s/, Fast]`, `/tank|tank@now`},
 	"localOnly: %s":              booleans,
 	"tuneVolumes: %s":            booleans,
 	"logLevel: %s":               {`DEBUG|warn`, `fatal`},

@@ -1,0 +1,58 @@
+package assemble
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/lock"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/ha/blockers"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/takeover/mover"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Adopter returns the part that turns the datasets of this machine into volumes.
+func Adopter(volumes *controller.Service, runner *run.Runner) *adopt.Adopter {
+	return volumes.NewAdopter(hostDevices{blockdev.New(runner), mount.NewFilesystems(runner)})
+}
+
+// hostDevices implements adopt.Devices for the local machine.
+type hostDevices struct {
+	blockdev.Host
+	filesystems *mount.Filesystems
+}
+
+func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, what string, err error) {
+	if err := blockdev.DropCache(device); err != nil {
+		return "", "", err
+	}
+	c, err := h.filesystems.Probe(ctx, device)
+	return c.FSType, c.Description, err
+}
+
+// Mover returns the host's part of `kubectl tarn import`.
+func Mover(c config.Config, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*mover.Mover, error) {
+	name, nameErr := os.Hostname()
+	client, err := zfs.New(runner, c.OperationTimeout)
+	if err := errors.Join(nameErr, err); err != nil {
+		return nil, err
+	}
+	return &mover.Mover{
+		Parents: c.ImportFrom, HostNames: []string{strings.ToLower(name), c.HostName, c.NodeName},
+		Volumes: volumes, Adopter: Adopter(volumes, runner), ZFS: client, Zvols: newOpener(client, runner, log), NFS: nfsd.NewReleaser(),
+		Runner: runner, Users: blockers.Describe, DeviceUsers: blockdev.New(runner).Users, Log: log,
+		Configfs: configfs.NewHost(configfs.Root), ConfigfsLock: configfs.NewLock(filepath.Join(lock.Dir(c.RunDir), configfs.LockName)),
+	}, nil
+}

@@ -1,0 +1,54 @@
+package mover
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+func (c *call) finish(ctx context.Context) error {
+	if c.pool == nil {
+		return refusal("%s is still below its old parent: repeat the import", c.dataset.Name)
+	}
+	if c.journal == nil {
+		return nil
+	}
+	if disk := c.journal.Disk; disk != nil && c.isOriginal() {
+		err := c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.RemoveTarget(*disk) })
+		if fault.Kind(err) == fault.Precondition {
+			c.note("%v, so it stays", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	if _, isLive := c.pool.ReadChild(c.dataset); !isLive {
+		c.note("the volume has been deleted, and the safety snapshot keeps its data: free the space with `zfs destroy %s`", c.dataset.Name+safetySnapshot)
+		return c.dropJournal(ctx)
+	}
+	return c.forget(ctx)
+}
+
+// forget removes the last traces of the import from the dataset.
+func (c *call) forget(ctx context.Context) error {
+	if err := c.dropSafetySnapshot(ctx); err != nil {
+		return err
+	}
+	return c.dropJournal(ctx)
+}
+
+func (c *call) dropSafetySnapshot(ctx context.Context) error {
+	name := c.dataset.Name + safetySnapshot
+	if err := c.ZFS.DestroyDeferred(ctx, name); !errors.Is(err, zfs.ErrNotExist) {
+		return pool.WrapError(err, "destroy %s", name)
+	}
+	return nil
+}
+
+func (c *call) dropJournal(ctx context.Context) error {
+	return pool.WrapError(c.ZFS.Inherit(ctx, c.dataset.Name, volume.PropImport), "end the import of %s", c.dataset.Name)
+}

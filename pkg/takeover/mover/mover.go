@@ -1,0 +1,131 @@
+// Package mover is the storage host's part of `kubectl tarn import`. It moves a dataset from the parent of another CSI
+// driver into a pool, and back. It copies no data, and destroys no dataset.
+//
+// All its state is one property of the dataset (journal.go), so each step continues after a crash.
+package mover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/adopt"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// Mover answers the steps of an import.
+type Mover struct {
+	// Parents is the setting importFrom.
+	Parents []string
+	// HostNames has the names under which a cluster can list this machine.
+	HostNames []string
+
+	Volumes *controller.Service
+	Adopter *adopt.Adopter
+	ZFS     *zfs.Client
+	Zvols   *zvol.Opener
+	NFS     *nfsd.Releaser
+	Runner  *run.Runner
+	// Users describes the processes and the additional mounts that use a dataset.
+	Users func(dataset string) ([]string, error)
+	// DeviceUsers describes the targets and devices that hold a block device.
+	DeviceUsers func(device string) ([]string, error)
+
+	Configfs     configfs.FS
+	ConfigfsLock *configfs.Lock
+	Log          logrus.FieldLogger
+}
+
+// call is one step for one dataset.
+type call struct {
+	*Mover
+	takeover.Request
+	answer  takeover.Answer
+	dataset zfs.Dataset
+	// journal is nil before Prepare, and after Return or Finish.
+	journal *journal
+	// pool is nil while the dataset is below its old parent.
+	pool *pool.Pool
+}
+
+var steps = map[takeover.Step]func(*call, context.Context) error{
+	takeover.Locate:      func(*call, context.Context) error { return nil },
+	takeover.CheckImport: (*call).checkImport,
+	takeover.CheckUndo:   (*call).checkUndo,
+	takeover.Prepare:     (*call).prepare,
+	takeover.Move:        (*call).move,
+	takeover.Return:      (*call).giveBack,
+	takeover.Finish:      (*call).finish,
+}
+
+// Do runs a step, which continues if ctx ends. Only Locate accepts a missing dataset.
+func (m *Mover) Do(ctx context.Context, r takeover.Request) (takeover.Answer, error) {
+	step := steps[r.Step]
+	if step == nil {
+		return takeover.Answer{}, fault.New(fault.Invalid, "the step %q is unknown: upgrade Tarn on this host", volume.Printable(string(r.Step)))
+	}
+	if err := r.Source.CheckName(); err != nil {
+		return takeover.Answer{}, err
+	}
+	spec := op.Spec{What: "import", Keys: []string{"import " + r.Source.Name}, Detached: true, Wait: time.Minute, Background: true}
+	return op.Get(ctx, m.Volumes.Pools().Operation("", spec), func(ctx context.Context) (takeover.Answer, error) {
+		c := &call{Mover: m, Request: r}
+		err := c.locate(ctx)
+		if err == nil && c.dataset.Name == "" && r.Step != takeover.Locate {
+			err = fault.New(fault.NotFound, "the dataset %s is missing", r.Source.Name)
+		}
+		if err == nil {
+			err = step(c, ctx)
+		}
+		return c.answer, err
+	})
+}
+
+func (c *call) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(c.answer.Notes, text) {
+		c.answer.Notes = append(c.answer.Notes, text)
+	}
+}
+
+// addObstacles ignores nil errors.
+func (c *call) addObstacles(errs ...error) {
+	for _, err := range errs {
+		if err != nil {
+			c.answer.Obstacles = append(c.answer.Obstacles, err.Error())
+		}
+	}
+}
+
+// require runs a check, and turns its obstacles into an error.
+func (c *call) require(ctx context.Context, check func(context.Context) error) error {
+	if err := check(ctx); err != nil || len(c.answer.Obstacles) == 0 {
+		return err
+	}
+	return refusal("%s", strings.Join(c.answer.Obstacles, "\n"))
+}
+
+func refusal(format string, args ...any) error { return fault.New(fault.Precondition, format, args...) }
+
+func (c *call) isDisk() bool { return c.dataset.Type() == zfs.Volume }
+
+func (c *call) reload(ctx context.Context, name string) error {
+	d, err := c.ZFS.Get(ctx, name)
+	if err == nil {
+		c.dataset = d
+	}
+	return pool.WrapError(err, "read %s", name)
+}

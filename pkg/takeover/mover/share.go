@@ -1,0 +1,92 @@
+package mover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// checkOldShare fails if the old share or target is in use, or is not the one that the old driver's objects name.
+func (c *call) checkOldShare(ctx context.Context) error {
+	if c.isDisk() {
+		return c.checkOldTarget(ctx)
+	}
+	mountpoint, _ := c.dataset.Value("mountpoint")
+	if c.Source.Share != "" && c.GUID == "" && c.Source.Share != mountpoint {
+		return refusal("the old driver shares %s, but %s has the mountpoint %s, so it may be a copy: correct importFrom", volume.Printable(c.Source.Share), c.dataset.Name, mountpoint)
+	}
+	dir, isMounted, err := c.ZFS.MountedAt(ctx, c.dataset.Name)
+	if err != nil || !isMounted {
+		return err
+	}
+	if dir != mountpoint {
+		return refusal("%s is still mounted at %s: wait until its pod is gone", c.dataset.Name, dir)
+	}
+	return cmp.Or(c.NFS.CheckIdle(dir), c.checkOtherExports(ctx, dir))
+}
+
+// checkOtherExports finds the lines of /etc/exports that would outlast sharenfs=off.
+func (c *call) checkOtherExports(ctx context.Context, dir string) error {
+	sharenfs, _ := c.dataset.Value("sharenfs")
+	isOther := func(e export.Foreign) bool {
+		return strings.HasPrefix(e.Source, dir+"/") || e.Source == dir && sharenfs == "off"
+	}
+	for _, exporter := range c.Volumes.Publisher().Exporters(volume.Filesystem) {
+		list, err := exporter.ListForeign(ctx)
+		if i := slices.IndexFunc(list, isOther); i >= 0 {
+			return refusal("the export %s does not come from the property sharenfs: remove it from /etc/exports", list[i].Name)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) removeOldShare(ctx context.Context) error {
+	if c.isDisk() {
+		return c.detachTarget(ctx)
+	}
+	name := c.dataset.Name
+	dir, isMounted, err := c.ZFS.MountedAt(ctx, name)
+	c.journal.WasMounted = c.journal.WasMounted || isMounted
+	if err := cmp.Or(err, c.remember(ctx, "sharenfs", "sharesmb")); err != nil {
+		return err
+	}
+	if err := c.ZFS.SetAll(ctx, name, []zfs.Setting{{Name: "sharenfs", Value: "off"}, {Name: "sharesmb", Value: "off"}}); err != nil || !isMounted {
+		return pool.WrapError(err, "remove the share of %s", name)
+	}
+	return c.unmount(ctx, dir)
+}
+
+// unmount expires no NFS client that has a lease, because that client may hold locks on the old driver's other shares.
+func (c *call) unmount(ctx context.Context, dir string) error {
+	return pool.RetryBusy(ctx, volume.ID{Pool: path.Dir(c.dataset.Name), Component: path.Base(c.dataset.Name)}, func() error {
+		err := c.ZFS.Unmount(ctx, dir)
+		if !errors.Is(err, zfs.ErrBusy) {
+			return err
+		}
+		if inUse := c.NFS.CheckIdle(dir); inUse != nil {
+			return errors.Join(err, inUse)
+		}
+		return errors.Join(err, c.NFS.ReleaseFilesystem(ctx, dir, nil))
+	})
+}
+
+// restoreOldShare needs the former properties.
+func (c *call) restoreOldShare(ctx context.Context) error {
+	if c.journal.Disk != nil {
+		return c.attachTarget(ctx)
+	}
+	if !c.journal.WasMounted {
+		return nil
+	}
+	return pool.WrapError(c.ZFS.MountAndShare(ctx, c.dataset.Name), "share %s again", c.dataset.Name)
+}

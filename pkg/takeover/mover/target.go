@@ -1,0 +1,91 @@
+package mover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// sectorBytes is the size of the sectors that Tarn's disks have.
+const sectorBytes = "512"
+
+func (c *call) kernel(ctx context.Context) oldtarget.Kernel {
+	return oldtarget.Kernel{Tree: configfs.NewTree(ctx, c.Configfs, c.Log)}
+}
+
+// oldDisk returns nil if no target serves the zvol, and none did before the import.
+func (c *call) oldDisk(ctx context.Context) (*oldtarget.Disk, error) {
+	if c.journal != nil && c.journal.Disk != nil {
+		return c.journal.Disk, nil
+	}
+	return c.kernel(ctx).Find(zfs.DevicePath(c.dataset.Name))
+}
+
+func (c *call) checkOldTarget(ctx context.Context) error {
+	disk, findErr := c.oldDisk(ctx)
+	users, err := c.DeviceUsers(zfs.DevicePath(c.dataset.Name))
+	users = slices.DeleteFunc(users, func(user string) bool { return disk != nil && strings.HasSuffix(user, " "+path.Base(disk.Backstore)) })
+	switch {
+	case findErr != nil || err != nil:
+		return errors.Join(findErr, err)
+	case len(users) > 0:
+		return refusal("%s is still used by %s", c.dataset.Name, volume.ShortList(users))
+	case disk == nil && c.Source.Share != "" && c.GUID == "" && !c.IsHostChosen:
+		return refusal("no target serves %s, so it may be a copy: if it is the live data, name the host with --host", c.dataset.Name)
+	case disk == nil:
+		return nil
+	case !strings.EqualFold(disk.Target(), c.Source.Share):
+		return refusal("the target %s serves %s, but its PersistentVolume does not name that target", disk.Target(), c.dataset.Name)
+	case c.IsBlock && disk.Attributes["block_size"] != sectorBytes:
+		return refusal("the old target has sectors of %s bytes instead of %s, which would break a partition table: copy the data instead", disk.Attributes["block_size"], sectorBytes)
+	}
+	return c.kernel(ctx).CheckIdle(*disk)
+}
+
+func (c *call) detachTarget(ctx context.Context) (err error) {
+	if c.journal.Disk, err = c.oldDisk(ctx); err != nil || c.journal.Disk == nil {
+		return err
+	}
+	if err := c.remember(ctx); err != nil {
+		return err
+	}
+	return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Detach(*c.journal.Disk, zfs.DevicePath(c.dataset.Name)) })
+}
+
+func (c *call) attachTarget(ctx context.Context) error {
+	device := zfs.DevicePath(c.dataset.Name)
+	isServed := func() (bool, error) { return c.kernel(ctx).Serves(device) }
+	return c.Zvols.With(ctx, device, c.dataset.Bytes("volsize"), isServed, func(zvol.Device) error {
+		return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Attach(*c.journal.Disk, device) })
+	})
+}
+
+// changeTarget also saves the targets for the next boot, as each of democratic-csi's own changes does.
+func (c *call) changeTarget(ctx context.Context, change func(oldtarget.Kernel) error) error {
+	release, err := c.ConfigfsLock.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	// If the host has not restored its targets at boot, saving would lose all of them.
+	if exists, err := c.kernel(ctx).HasTarget(*c.journal.Disk); err != nil || !exists {
+		return cmp.Or(err, change(c.kernel(ctx)))
+	}
+	if err := change(c.kernel(ctx)); err != nil {
+		return err
+	}
+	if _, err := c.Runner.Run(ctx, run.Cmd{Tool: "targetcli", Args: []string{"saveconfig"}}); err != nil {
+		c.note("run `targetcli saveconfig` on the storage host before its next boot, because Tarn could not: %v", err)
+	}
+	return nil
+}
